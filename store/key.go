@@ -46,7 +46,7 @@ func (s KeyState) String() string {
 // Default values of key fields. Nearly every key has them, so a key record stores them as empty strings.
 const (
 	defaultSpec            = "Aliyun_AES_256"
-	defaultUsage           = "ENCRYPT/DECRYPT"
+	defaultUsage           = crypto.UsageEncrypt
 	defaultOrigin          = "Aliyun_KMS"
 	defaultProtectionLevel = "SOFTWARE"
 )
@@ -221,25 +221,13 @@ func stateAt(k *storepb.KeyRecord, now time.Time) storepb.KeyState {
 // originExternal is the origin of keys whose material is imported.
 const originExternal = replica.OriginExternal
 
-// specAlgorithms maps the API's key specs to their algorithms.
-var specAlgorithms = map[string]crypto.Algorithm{
-	"Aliyun_AES_256": crypto.AlgorithmXAES256GCM,
-	"Aliyun_SM4":     crypto.AlgorithmXSM4GCM,
-	"RSA_2048":       crypto.AlgorithmRSA2048,
-	"RSA_3072":       crypto.AlgorithmRSA3072,
-	"EC_P256":        crypto.AlgorithmECP256,
-	"EC_P256K":       crypto.AlgorithmECP256K,
-	"EC_SM2":         crypto.AlgorithmSM2,
-}
-
 // specAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown. An empty spec means the default spec.
-func specAlgorithm(spec string) crypto.Algorithm { return specAlgorithms[cmp.Or(spec, defaultSpec)] }
+func specAlgorithm(spec string) crypto.Algorithm {
+	return crypto.AlgorithmOf(cmp.Or(spec, defaultSpec))
+}
 
 // Algorithm returns the algorithm that every version of the key has, or 0 if the key's spec is unknown.
 func (k *Key) Algorithm() crypto.Algorithm { return specAlgorithm(k.Spec) }
-
-// isSymmetric reports whether the keys of a spec are symmetric.
-func isSymmetric(spec string) bool { return specAlgorithm(spec).Symmetric() }
 
 // checkAlgorithmMatchesSpec rejects a version whose algorithm is not the algorithm of its key's spec.
 func checkAlgorithmMatchesSpec(spec string, algorithm uint32) error {

@@ -25,7 +25,7 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkNewKey(c); err != nil {
+	if err := checkNewKey(c, a.featureLevel()); err != nil {
 		return nil, err
 	}
 	// A key id is never reused, even after the key is deleted or destroyed.
@@ -78,7 +78,7 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 }
 
 // checkNewKey rejects a CreateKey command whose fields are invalid or inconsistent.
-func checkNewKey(c *storepb.CreateKey) error {
+func checkNewKey(c *storepb.CreateKey, level uint32) error {
 	hasMaterial := len(c.Wrapped) > 0
 	if hasMaterial {
 		if _, err := parseVersionID(c.VersionId); err != nil {
@@ -94,24 +94,24 @@ func checkNewKey(c *storepb.CreateKey) error {
 	if err := checkInterval(c.RotationIntervalMs); err != nil {
 		return err
 	}
-	if err := checkSpec(c); err != nil {
+	if err := checkSpec(c, level); err != nil {
 		return err
 	}
 	return checkTags(c.Tags)
 }
 
-// checkSpec rejects a new key whose spec, origin, material and rotation settings do not fit together. Only symmetric
-// keys can be imported, and only symmetric keys that the service generated can be rotated automatically.
-func checkSpec(c *storepb.CreateKey) error {
+// checkSpec rejects a new key whose spec is unknown at a feature level, or whose spec, origin, material and rotation
+// settings do not fit together.
+func checkSpec(c *storepb.CreateKey, level uint32) error {
 	imported := c.Origin == originExternal
-	switch {
-	case specAlgorithm(c.Spec) == 0:
+	switch algorithm := specAlgorithm(c.Spec); {
+	case !isKnownAt(algorithm, level):
 		return rejectInvalid("spec %q", c.Spec)
 	case imported == (len(c.Wrapped) > 0):
 		return rejectInvalid("origin %q, material of %d bytes", c.Origin, len(c.Wrapped))
-	case c.RotationIntervalMs != 0 && (imported || !isSymmetric(c.Spec)):
+	case c.RotationIntervalMs != 0 && (imported || !algorithm.CanAutoRotate()):
 		return rejectInvalid("rotation of a key of spec %q and origin %q", c.Spec, c.Origin)
-	case imported && !isSymmetric(c.Spec):
+	case imported && !algorithm.CanImport():
 		return rejectInvalid("origin %q of a key of spec %q", c.Origin, c.Spec)
 	case imported:
 		return nil

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 )
@@ -14,9 +15,9 @@ import (
 // level, because older nodes would exit. RaiseFeatureLevel raises the region's level once every node runs a build that
 // supports it. From then on, older builds cannot open the region's state.
 //
-// Levels are detected by field, so a new value of an existing field, such as a new key spec, goes unnoticed. Older
-// nodes would reject as invalid a command that newer nodes apply, and their states would diverge. Such a change needs
-// a new field as well.
+// A command needs the level of each of its fields, and of each key spec that it names. A new value of any other field
+// goes unnoticed: older nodes would reject as invalid a command that newer nodes apply, and their states would diverge.
+// Such a change needs a new field as well.
 //
 //	1  the first release
 //	2  the RaiseFeatureLevel command
@@ -312,20 +313,34 @@ func LevelOf(c *storepb.Command) uint32 {
 	if c.GetRaiseFeatureLevel() != nil {
 		return FirstFeatureLevel
 	}
-	return highestFieldLevel(c.ProtoReflect(), fieldLevels)
+	return highestLevel(c.ProtoReflect(), fieldLevels, crypto.Algorithm.FeatureLevel)
 }
 
-// highestFieldLevel returns the highest level among the fields that are set in m and its nested messages.
-func highestFieldLevel(m protoreflect.Message, levels map[protoreflect.FullName]uint32) uint32 {
+// highestLevel returns the highest level among the fields that are set in m and its nested messages, and the key specs
+// that they name. A field that names a key spec must be called spec or algorithm.
+func highestLevel(
+	m protoreflect.Message, levels map[protoreflect.FullName]uint32, specLevel func(crypto.Algorithm) uint32,
+) uint32 {
 	highest := uint32(FirstFeatureLevel)
 	forEachMessage(m, func(m protoreflect.Message) {
-		m.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+		m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 			highest = max(highest, levels[f.FullName()])
+			switch f.Name() {
+			case "spec":
+				highest = max(highest, specLevel(specAlgorithm(v.String())))
+			case "algorithm":
+				highest = max(highest, specLevel(crypto.Algorithm(v.Uint())))
+			}
 			return true
 		})
 	})
 	return highest
 }
+
+// isKnownAt reports whether every build that supports a feature level knows an algorithm. Older builds reject a key of
+// an unknown spec as invalid, so below the spec's level this build must give the same result, or the states would
+// diverge. Once the region has that level, the older builds have stopped.
+func isKnownAt(a crypto.Algorithm, level uint32) bool { return a != 0 && a.FeatureLevel() <= level }
 
 // checkLevelSupported returns ErrUnknownCommand for a level above FeatureLevel. The node must then exit, because it may
 // not understand the following commands either.

@@ -2,7 +2,6 @@ package store
 
 import (
 	"errors"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"meridian/crypto"
 	"meridian/store/storepb"
 )
 
@@ -63,9 +63,6 @@ func TestValuesAreOfTheFirstLevel(t *testing.T) {
 	if n := states.Len() - 1; n != 5 { // DELETED is in no command, and in no record below GuardLevel
 		t.Errorf("there are %d states of keys, and older builds know 5", n)
 	}
-	if specs := slices.Sorted(maps.Keys(specAlgorithms)); !slices.Equal(specs, []string{"Aliyun_AES_256", "Aliyun_SM4", "EC_P256", "EC_P256K", "EC_SM2", "RSA_2048", "RSA_3072"}) {
-		t.Errorf("older builds do not know all of %q", specs)
-	}
 }
 
 // TestLevelOf gives fields levels of their own and looks for them in commands.
@@ -92,11 +89,11 @@ func TestLevelOf(t *testing.T) {
 		{"a new field in a list", tagged, 5},
 	} {
 		c := r.command(tt.body)
-		if got := highestFieldLevel(c.ProtoReflect(), levels); got != tt.want {
+		if got := highestLevel(c.ProtoReflect(), levels, crypto.Algorithm.FeatureLevel); got != tt.want {
 			t.Errorf("%s: level %d, want %d", tt.name, got, tt.want)
 		}
 		c.Nonce = &storepb.Nonce{Nonce: "n"}
-		if got := highestFieldLevel(c.ProtoReflect(), levels); got != 6 {
+		if got := highestLevel(c.ProtoReflect(), levels, crypto.Algorithm.FeatureLevel); got != 6 {
 			t.Errorf("%s with a nonce: level %d, want 6", tt.name, got)
 		}
 	}

@@ -95,7 +95,10 @@ func (v *View) readSharedAliases(id crypto.KeyID) (aliases []*storepb.SharedAlia
 func movedAt(alias *storepb.AliasRecord) int64 { return cmp.Or(alias.UpdatedMs, alias.CreatedMs) }
 
 // CheckSync returns an error unless the shares and versions of a command are well formed.
-func CheckSync(c *storepb.SyncReplicas) error {
+func CheckSync(c *storepb.SyncReplicas) error { return checkSyncAt(c, FeatureLevel) }
+
+// checkSyncAt is CheckSync with only the key specs of a feature level.
+func checkSyncAt(c *storepb.SyncReplicas, level uint32) error {
 	seen := make(map[string]bool, len(c.Keys))
 	for _, s := range c.Keys {
 		if err := replica.CheckShare(s, c.From); err != nil {
@@ -103,12 +106,12 @@ func CheckSync(c *storepb.SyncReplicas) error {
 		}
 		tags := s.Initial.GetTags()
 		isImported := s.Origin == originExternal
-		switch {
+		switch algorithm := ShareAlgorithm(s); {
 		case seen[string(s.KeyId)]:
 			return errors.New("a key is listed twice")
-		case specAlgorithm(s.Spec) == 0 || s.Spec == defaultSpec || s.Origin != "" && !isImported:
+		case !isKnownAt(algorithm, level) || s.Spec == defaultSpec || s.Origin != "" && !isImported:
 			return errors.New("a key has an unknown spec or origin")
-		case !isSymmetric(s.Spec) && (isImported || s.RotationIntervalMs != 0):
+		case isImported && !algorithm.CanImport(), s.RotationIntervalMs != 0 && !algorithm.CanAutoRotate():
 			return errors.New("an asymmetric key is imported or rotates automatically")
 		case len(tags) > maxSharedTags || checkTags(tags) != nil:
 			return errors.New("the tags of a key are malformed")
@@ -131,7 +134,7 @@ func syncMessage(c *storepb.SyncReplicas, s *storepb.KeyShare, featureLevel uint
 	m := replica.Message{
 		KeyShare:     s,
 		From:         c.From,
-		Symmetric:    isSymmetric(s.Spec),
+		UsesPrimary:  ShareAlgorithm(s).UsesPrimaryVersion(),
 		AdoptsImport: featureLevel >= RejoinLevel,
 		UseVersions:  c.UseVersions,
 	}
@@ -262,7 +265,7 @@ func reportOf(plan *replica.Plan, region, sender string, now time.Time) *storepb
 
 // syncReplicas applies the shares of a linked region. Each key is accepted or refused by itself.
 func (a *applier) syncReplicas(c *storepb.SyncReplicas) (*storepb.Result, error) {
-	if err := CheckSync(c); err != nil {
+	if err := checkSyncAt(c, a.featureLevel()); err != nil {
 		return nil, rejectInvalid("a malformed share") // the result is replicated, so its text must never change
 	}
 	if err := a.requireLink(c.From); err != nil {

@@ -58,10 +58,10 @@ func (a *applier) addKeyVersion(c *storepb.AddKeyVersion) (*storepb.Result, erro
 	if k.RotationIntervalMs != 0 {
 		k.NextRotationMs = a.timestamp + k.RotationIntervalMs
 	}
-	if isSymmetric(k.Spec) || a.isShared(k) {
+	if specAlgorithm(k.Spec).UsesPrimaryVersion() || a.isShared(k) {
 		k.NextVersion = c.VersionId
 	}
-	if !isSymmetric(k.Spec) && a.isShared(k) {
+	if !specAlgorithm(k.Spec).UsesPrimaryVersion() && a.isShared(k) {
 		k.Replication.UnusedVersions = append(k.Replication.UnusedVersions, c.VersionId)
 	}
 	a.putVersion(id, version, a.timestamp, c.Algorithm, c.Wrapped)
@@ -99,7 +99,7 @@ func (a *applier) checkCanAddVersion(c *storepb.AddKeyVersion, k *storepb.KeyRec
 	}
 	replaced := uint32(len(c.Replaces) / record.IDBytes) // 1 if a pending version is replaced, otherwise 0
 	pendingChanged := !bytes.Equal(k.NextVersion, c.Replaces)
-	primaryChanged := isSymmetric(k.Spec) && !bytes.Equal(k.PrimaryVersion, c.ExpectedPrimary)
+	primaryChanged := specAlgorithm(k.Spec).UsesPrimaryVersion() && !bytes.Equal(k.PrimaryVersion, c.ExpectedPrimary)
 	switch {
 	case a.timestamp-lastRotation(k) < c.MinIntervalMs:
 		return reject(storepb.Code_TOO_SOON)
@@ -127,7 +127,7 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 			return reject(storepb.Code_PRIMARY_CHANGED)
 		}
 		k.NextVersion = nil
-		if isSymmetric(k.Spec) {
+		if specAlgorithm(k.Spec).UsesPrimaryVersion() {
 			k.PrimaryVersion = c.VersionId
 		}
 		replica.MarkUsed(k.Replication, c.VersionId)
@@ -150,7 +150,7 @@ func (a *applier) discountAbandonedVersion(id crypto.KeyID, k *storepb.KeyRecord
 	for _, key := range a.recordKeysOf(record.Versions, id) {
 		versionID := key[record.IDBytes:]
 		isInUse := !replica.IsUnused(k.Replication, versionID)
-		if isSymmetric(k.Spec) {
+		if specAlgorithm(k.Spec).UsesPrimaryVersion() {
 			isInUse = bytes.Equal(versionID, k.PrimaryVersion)
 		}
 		if version := new(storepb.VersionRecord); isInUse && a.load(record.Versions, key, version) {
@@ -178,7 +178,7 @@ func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storep
 			return rejectState(state)
 		case cmp.Or(k.Origin, defaultOrigin) != defaultOrigin:
 			return reject(storepb.Code_UNSUPPORTED_ORIGIN)
-		case !isSymmetric(k.Spec):
+		case !specAlgorithm(k.Spec).CanAutoRotate():
 			return reject(storepb.Code_UNSUPPORTED_SPEC)
 		}
 		if err := a.requirePrimary(k); err != nil {

@@ -42,10 +42,10 @@ type Room struct{ Keys, Versions, Aliases int }
 // Message is a share with the circumstances of its arrival.
 type Message struct {
 	*storepb.KeyShare
-	From      string
-	Symmetric bool     // the key's spec is a symmetric one
-	Offered   [][]byte // the versions whose material came with the share
-	SameAs    []byte   // the id under which the region has imported the offered material, if it differs
+	From        string
+	UsesPrimary bool     // a new version of the key replaces its primary version
+	Offered     [][]byte // the versions whose material came with the share
+	SameAs      []byte   // the id under which the region has imported the offered material, if it differs
 	// AdoptsImport is set if the region's feature level lets it take over the version id of imported material.
 	AdoptsImport bool
 	// UseVersions is set if every node of the region is known to hold all versions of the share.
@@ -145,7 +145,7 @@ func (p *Plan) create(local *Local, m Message, env Env) {
 		p.Key.MaterialExpiresMs = 0
 	}
 	for _, v := range p.Versions {
-		p.addVersion(v.Id, !m.Symmetric && v.Unused)
+		p.addVersion(v.Id, !m.UsesPrimary && v.Unused)
 	}
 	p.takeProperties(m)
 	p.takePending(m)
@@ -221,7 +221,7 @@ func (p *Plan) addNewVersions(local *Local, m Message) {
 		p.Versions = nil
 	}
 	for _, v := range p.Versions {
-		p.addVersion(v.Id, !m.Symmetric)
+		p.addVersion(v.Id, !m.UsesPrimary)
 	}
 }
 
