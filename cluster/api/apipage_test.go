@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
 	"meridian/store/typo"
 )
 
@@ -236,23 +237,24 @@ func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
 func documentSpecs(b *strings.Builder) {
 	b.WriteString("\n## Key specs\n\n| KeySpec | usages | algorithms of the asymmetric actions | in FIPS-only mode |\n| --- | --- | --- | --- |\n")
-	for _, s := range actions.KeySpecs {
-		algorithms := append(schemeStrings(s.Algorithm.EncryptionSchemes()), schemeStrings(s.Algorithm.SignatureSchemes())...)
-		for i, e := range s.Algorithm.EncryptionSchemes() {
-			algorithms[i] += " (at most " + actions.Decimal(int64(s.Algorithm.MaxPlaintext(e))) + " bytes)"
+	for _, spec := range crypto.KeySpecs() {
+		a := crypto.AlgorithmOf(spec)
+		algorithms := append(crypto.SchemeNames(crypto.UsageEncrypt, spec), crypto.SchemeNames(crypto.UsageSign, spec)...)
+		for i, e := range a.EncryptionSchemes() {
+			algorithms[i] += " (at most " + actions.Decimal(int64(a.MaxPlaintext(e))) + " bytes)"
 		}
 		served := "supported"
-		if !approvedSpecs[s.Name] {
+		if !approvedSpecs[spec] {
 			served = "rejected"
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", s.Name, strings.Join(actions.KeyUsages(s.Algorithm), ", "), strings.Join(algorithms, ", "), served)
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", spec, strings.Join(a.Usages(), ", "), strings.Join(algorithms, ", "), served)
 	}
 	b.WriteString("\nAliyun_AES_256 encrypts with XAES-256-GCM, as specified by C2SP. Aliyun_SM4 encrypts with XSM4-GCM, a non-standard construction specific to Meridian: XAES-256-GCM with the SM4 block cipher in place of AES-256. Each message is encrypted with SM4-GCM (RFC 8998) under its own derived key. That key is the SM4-CMAC of four fixed bytes and the first half of a random 24-byte nonce. `crypto/xgcm.go` has the exact definition.\n")
 	b.WriteString("\n`GODEBUG=fips140=only` enables FIPS-only mode. In this mode RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are also rejected, and requests must be signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
 }
 
 // approvedSpecs are the specs that work in FIPS-only mode; TestInFIPSOnlyMode holds it against what the service does there.
-var approvedSpecs = map[string]bool{actions.SpecAES256: true, actions.SpecRSA2048: true, actions.SpecRSA3072: true, actions.SpecECP256: true}
+var approvedSpecs = map[string]bool{"Aliyun_AES_256": true, "RSA_2048": true, "RSA_3072": true, "EC_P256": true}
 
 // errorDetails documents protocol.ErrorDetails.
 const errorDetails = "Programs should use `Code` and the optional object `Details`, never the wording of `Message`. " +
@@ -303,11 +305,4 @@ func typeName(t actions.ParamType) string {
 		return "list-of-struct"
 	}
 	return "unknown"
-}
-
-func schemeStrings[S ~string](schemes []S) (all []string) {
-	for _, s := range schemes {
-		all = append(all, string(s))
-	}
-	return all
 }

@@ -35,7 +35,7 @@ func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *store
 // NewVersion generates key material and has node n wrap it for binding.
 func NewVersion(n *cluster.Node, binding crypto.Binding) ([]byte, error) {
 	material := crypto.NewMaterial(binding.Algorithm)
-	if !binding.Algorithm.Symmetric() {
+	if binding.Algorithm.Kind() == crypto.KindKeyPair {
 		pair, err := crypto.GenerateKey(binding.Algorithm)
 		if err != nil {
 			return nil, err

@@ -156,10 +156,10 @@ func (c *cipherCache) unwrapVersion(ring unwrapper, record *store.Version) (*cac
 	cached := &cachedVersion{id: record.ID}
 	switch {
 	case err != nil:
-	case record.Algorithm.Symmetric():
-		cached.cipher, err = crypto.NewCipher(record.Algorithm, material)
-	default:
+	case record.Algorithm.Kind() == crypto.KindKeyPair:
 		cached.private, err = crypto.ParsePrivateKey(record.Algorithm, material)
+	default: // NewCipher rejects any other kind
+		cached.cipher, err = crypto.NewCipher(record.Algorithm, material)
 	}
 	material.Wipe()
 	if err != nil {

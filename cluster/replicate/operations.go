@@ -189,7 +189,8 @@ func (s *Service) FinishRotation(ctx context.Context, id crypto.KeyID, version c
 		case err != nil:
 			return err
 		case k.NextVersion == version:
-		case k.PrimaryVersion == version, !k.Algorithm().Symmetric() && !replica.IsUnused(k.Replication, version[:]):
+		case k.PrimaryVersion == version,
+			!k.Algorithm().UsesPrimaryVersion() && !replica.IsUnused(k.Replication, version[:]):
 			s.ask(ctx, s.others(k), k, modeSync) // the leader retries what fails
 			return nil
 		default:

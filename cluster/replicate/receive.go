@@ -78,6 +78,13 @@ func (s *Service) preview(
 	ctx context.Context, c *storepb.SyncReplicas,
 ) (reports []*storepb.KeyReport, changes bool, err error) {
 	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		region, _ := v.Region()
+		for _, share := range c.Keys {
+			if a := store.ShareAlgorithm(share); a.FeatureLevel() > region.FeatureLevel {
+				return reject("keys of spec %s need feature level %d: run meridian cluster upgrade in %s",
+					a.Spec(), a.FeatureLevel(), s.cfg.RegionID)
+			}
+		}
 		reports, changes, err = v.PreviewSync(c, s.cfg.Now())
 		return err
 	})

@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
 	"meridian/crypto/strictjson"
 	"meridian/store"
 )
@@ -28,7 +29,7 @@ func translateCreateKey(x *Exchange) {
 	x.pass("Tags", strictjson.Array)
 	oldSpec, hasOldSpec := x.take("CustomerMasterKeySpec", strictjson.String)
 	spec, hasSpec := x.take("KeySpec", strictjson.String)
-	isPair := cmp.Or(spec, oldSpec, symmetricDefault) != symmetricDefault
+	needsUsage := cmp.Or(spec, oldSpec, symmetricDefault) != symmetricDefault
 	switch {
 	case hasSpec && hasOldSpec && spec != oldSpec:
 		x.reject(wire.Invalid("CustomerMasterKeySpec", "it differs from KeySpec"))
@@ -40,7 +41,7 @@ func translateCreateKey(x *Exchange) {
 	usage, found := x.take("KeyUsage", strictjson.String)
 	if found {
 		x.set("KeyUsage", x.nativeName(usages, "KeyUsage", usage))
-	} else if isPair { // the usage can never be changed
+	} else if needsUsage { // the usage can never be changed
 		x.reject(wire.Missing("KeyUsage"))
 	}
 	switch origin := x.takeOr("Origin", strictjson.String, "AWS_KMS"); origin {
@@ -74,25 +75,21 @@ func respondKeyMetadata(x *Exchange, _ object, out *wire.Response) {
 
 // writeKeyType writes a key's spec and usage, and the algorithms with which this API can use the key.
 func writeKeyType(k *store.Key, out *wire.Response) {
-	out.Text("KeySpec", allSpecs.awsName(k.Spec))
-	out.Text("CustomerMasterKeySpec", allSpecs.awsName(k.Spec))
+	algorithm := k.Algorithm()
+	spec, _ := algorithm.AWSSpec()
+	out.Text("KeySpec", spec)
+	out.Text("CustomerMasterKeySpec", spec)
 	out.Text("KeyUsage", usages.awsName(k.Usage))
-	algorithm := actions.AlgorithmOf(k.Spec)
-	switch {
-	case k.Usage == actions.UsageSign:
-		writeAlgorithms(out, "SigningAlgorithms", signingAlgorithms, algorithm.SignatureSchemes())
-	case algorithm.Symmetric():
-		writeAlgorithms(out, "EncryptionAlgorithms", encryptionAlgorithms, []string{symmetricDefault})
-	default:
-		writeAlgorithms(out, "EncryptionAlgorithms", encryptionAlgorithms, algorithm.EncryptionSchemes())
+	field, names := "EncryptionAlgorithms", encryptionAlgorithms
+	if k.Usage == crypto.UsageSign {
+		field, names = "SigningAlgorithms", signingAlgorithms
 	}
-}
-
-func writeAlgorithms[Scheme ~string](out *wire.Response, field string, names nameTable, schemes []Scheme) {
 	out.Array(field)
-	for _, scheme := range schemes {
-		name := names.awsName(string(scheme))
-		if name != "" {
+	if algorithm.Kind() == crypto.KindCipher {
+		out.ItemText(symmetricDefault)
+	}
+	for _, scheme := range crypto.SchemeNames(k.Usage, k.Spec) {
+		if name := names.awsName(scheme); name != "" {
 			out.ItemText(name)
 		}
 	}

@@ -13,18 +13,19 @@ type nameTable []struct{ aws, native string }
 // symmetricDefault is both the spec of a symmetric key and the name of its encryption algorithm.
 const symmetricDefault = "SYMMETRIC_DEFAULT"
 
-var (
-	creatableSpecs = nameTable{
-		{symmetricDefault, actions.SpecAES256},
-		{"RSA_2048", actions.SpecRSA2048},
-		{"RSA_3072", actions.SpecRSA3072},
-		{"ECC_NIST_P256", actions.SpecECP256},
-		{"ECC_SECG_P256K1", actions.SpecECP256K},
+// creatableSpecs lists the key specs that CreateKey accepts. The names that AWS uses only in China just describe keys
+// from the other API.
+var creatableSpecs = func() (t nameTable) {
+	for _, spec := range crypto.KeySpecs() {
+		if name, chinaOnly := crypto.AlgorithmOf(spec).AWSSpec(); !chinaOnly {
+			t = append(t, nameTable{{name, spec}}...)
+		}
 	}
-	// allSpecs adds the names that the AWS regions in China use, to describe keys from the other API.
-	allSpecs = append(nameTable{{symmetricDefault, actions.SpecSM4}, {"SM2", actions.SpecSM2}}, creatableSpecs...)
+	return t
+}()
 
-	usages  = nameTable{{"ENCRYPT_DECRYPT", actions.UsageEncrypt}, {"SIGN_VERIFY", actions.UsageSign}}
+var (
+	usages  = nameTable{{"ENCRYPT_DECRYPT", crypto.UsageEncrypt}, {"SIGN_VERIFY", crypto.UsageSign}}
 	origins = nameTable{{"AWS_KMS", actions.OriginKMS}, {"EXTERNAL", actions.OriginExternal}}
 
 	encryptionAlgorithms = nameTable{

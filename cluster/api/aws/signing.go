@@ -1,13 +1,14 @@
 package aws
 
 import (
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
+	"fmt"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
 	"meridian/crypto/strictjson"
 )
 
@@ -36,17 +37,20 @@ func translateSign(x *Exchange) {
 	translatePublicKey(x)
 	x.pass(fieldDryRun, strictjson.Boolean)
 	x.algorithm = x.takeRequired(fieldSigningAlgorithm, strictjson.String)
-	x.set("Algorithm", x.nativeName(signingAlgorithms, fieldSigningAlgorithm, x.algorithm))
-	x.set("Digest", base64.StdEncoding.EncodeToString(x.takeDigest()))
+	scheme := x.nativeName(signingAlgorithms, fieldSigningAlgorithm, x.algorithm)
+	x.set("Algorithm", scheme)
+	x.set("Digest", base64.StdEncoding.EncodeToString(x.takeDigest(crypto.SignatureScheme(scheme))))
 }
 
-// takeDigest returns the SHA-256 of the message, which the request contains either raw or already hashed.
-func (x *Exchange) takeDigest() []byte {
+// takeDigest returns the scheme's digest of the message, which the request contains either raw or already hashed.
+func (x *Exchange) takeDigest(s crypto.SignatureScheme) []byte {
 	const field = "Message"
 	_, message := x.takeBlob(field)
 	switch messageType := x.takeOr("MessageType", strictjson.String, "RAW"); {
-	case messageType == "DIGEST" && len(message) != sha256.Size:
-		x.reject(wire.Invalid(field, "a SHA-256 digest has 32 bytes"))
+	case s == "": // the algorithm has been rejected
+		return nil
+	case messageType == "DIGEST" && len(message) != s.DigestBytes():
+		x.reject(wire.Invalid(field, fmt.Sprintf("a %v digest has %d bytes", s.Hash(), s.DigestBytes())))
 	case messageType == "DIGEST":
 		return message
 	case messageType != "RAW":
@@ -54,8 +58,9 @@ func (x *Exchange) takeDigest() []byte {
 	case len(message) > maxMessageBytes:
 		x.reject(wire.Invalid(field, "it is longer than "+actions.Decimal(maxMessageBytes)+" bytes; send its digest"))
 	}
-	digest := sha256.Sum256(message)
-	return digest[:]
+	h := s.Hash().New()
+	h.Write(message)
+	return h.Sum(nil)
 }
 
 func respondSign(x *Exchange, native object, out *wire.Response) {

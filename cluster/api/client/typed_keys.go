@@ -39,7 +39,7 @@ type KeyMetadata struct {
 // CreateKeyRequest is the input of [Client.CreateKey]. The zero value creates a symmetric AES-256 key.
 type CreateKeyRequest struct {
 	Description string
-	// KeySpec is Aliyun_AES_256 (the default), Aliyun_SM4, RSA_2048, RSA_3072, EC_P256, EC_P256K or EC_SM2.
+	// KeySpec is Aliyun_AES_256 (the default), or another of [meridian/crypto.KeySpecs], such as RSA_2048 or EC_P256.
 	KeySpec string
 	// KeyUsage is ENCRYPT/DECRYPT or SIGN/VERIFY. The default is ENCRYPT/DECRYPT if the key spec supports it.
 	KeyUsage string

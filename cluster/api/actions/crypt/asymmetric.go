@@ -16,6 +16,8 @@ import (
 
 // Parameters of the asymmetric actions.
 var (
+	encryptionSchemes     = crypto.SchemeNames(crypto.UsageEncrypt, crypto.KeySpecs()...)
+	signatureSchemes      = crypto.SchemeNames(crypto.UsageSign, crypto.KeySpecs()...)
 	encryptionSchemeParam = actions.ParamSpec{
 		Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must match the key spec",
 	}
@@ -23,7 +25,8 @@ var (
 		Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must match the key spec",
 	}
 	digestParam = actions.ParamSpec{
-		Name: "Digest", Type: actions.TypeBase64, Required: true, Min: digestBytes, Max: digestBytes,
+		Name: "Digest", Type: actions.TypeBase64, Required: true,
+		Min: int64(slices.Min(crypto.DigestLengths())), Max: int64(slices.Max(crypto.DigestLengths())),
 		Note: "32-byte digest of the message: SHA-256, or for SM2DSA, SM3 over Z(A) and the message",
 	}
 	asymmetricErrors = slices.Concat(
@@ -34,9 +37,6 @@ var (
 
 // paramAlgorithm selects the encryption or signature scheme of an asymmetric action.
 const paramAlgorithm = "Algorithm"
-
-// digestBytes is the length of every digest that is signed.
-const digestBytes = 32
 
 // pairCall is a call together with the asymmetric key version that it uses.
 type pairCall struct {
@@ -112,15 +112,8 @@ func findPair(
 	if err != nil {
 		return nil, err
 	}
-	if err := c.CheckKeyState(k); err != nil {
+	if err := checkKey(c, k, crypto.KindKeyPair); err != nil {
 		return nil, err
-	}
-	algorithm := actions.AlgorithmOf(k.Spec)
-	if algorithm.Symmetric() {
-		return nil, errWrongKeyType(c, "key "+k.ID.String()+" has spec "+k.Spec)
-	}
-	if algorithm.Available() != nil {
-		return nil, errUnsupported(c, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
 	}
 	version, err := c.FindPairVersion(v, k, versionParam)
 	if err != nil {
@@ -159,22 +152,14 @@ func errWrongKeyType(c *actions.Call, reason string) *wire.Error {
 	return e
 }
 
-// schemeNames converts schemes to their names in the API.
-func schemeNames[S ~string](schemes []S) (all []string) {
-	for _, s := range schemes {
-		all = append(all, string(s))
-	}
-	return all
-}
-
-// checkScheme rejects a scheme that the key does not support, or that FIPS-only mode disables.
+// checkScheme rejects a scheme that an algorithm does not have for a usage, or that FIPS-only mode disables.
 func checkScheme[S interface {
 	~string
 	Available() error
-}](param string, chosen S, possible []S) error {
-	switch {
-	case !slices.Contains(possible, chosen):
-		e := wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
+}](param string, chosen S, usage string, a crypto.Algorithm) error {
+	switch possible := crypto.SchemeNames(usage, a.Spec()); {
+	case !slices.Contains(possible, string(chosen)):
+		e := wire.Invalid(param, "it must be "+typo.OrList(possible)+" for this key")
 		e.Details.Reason = protocol.ReasonWrongKeyType
 		return e
 	case chosen.Available() != nil:
@@ -196,7 +181,7 @@ func errNotDecrypted() *wire.Error {
 // pair or, for RSA, too long. A dry run therefore detects such a length too.
 func (p *pairCall) checkCiphertext(param string, s crypto.EncryptionScheme, ciphertext []byte) error {
 	algorithm := p.pair.Algorithm()
-	if err := checkScheme(param, s, algorithm.EncryptionSchemes()); err != nil {
+	if err := checkScheme(param, s, crypto.UsageEncrypt, algorithm); err != nil {
 		return err
 	}
 	minLength := algorithm.CiphertextBytes(s, 1)
@@ -216,11 +201,3 @@ func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto
 	}
 	return plaintext, err
 }
-
-// The schemes of the asymmetric actions, in the order of Alibaba Cloud's documentation.
-var (
-	encryptionSchemes = []string{string(crypto.RSAESOAEPSHA256), string(crypto.RSAESOAEPSHA1), string(crypto.SM2PKE)}
-	signatureSchemes  = []string{
-		string(crypto.RSAPSSSHA256), string(crypto.RSAPKCS1SHA256), string(crypto.ECDSASHA256), string(crypto.SM2DSA),
-	}
-)

@@ -41,7 +41,7 @@ func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
 	}
 	scheme := crypto.EncryptionScheme(c.Params.Value(paramAlgorithm))
 	check := func(p *pairCall) error {
-		if err := checkScheme(paramAlgorithm, scheme, p.pair.Algorithm().EncryptionSchemes()); err != nil {
+		if err := checkScheme(paramAlgorithm, scheme, crypto.UsageEncrypt, p.pair.Algorithm()); err != nil {
 			return err
 		}
 		if limit := p.pair.Algorithm().MaxPlaintext(scheme); len(plaintext) > limit {
@@ -56,7 +56,7 @@ func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
 		ciphertext, err = p.pair.Public().Encrypt(scheme, plaintext)
 		return err
 	}
-	return runWithPair(ctx, c, actions.UsageEncrypt, check, encrypt, func(p *pairCall) {
+	return runWithPair(ctx, c, crypto.UsageEncrypt, check, encrypt, func(p *pairCall) {
 		p.Response.Base64(paramBlob, ciphertext)
 	})
 }
@@ -95,7 +95,7 @@ func handleAsymmetricDecrypt(ctx context.Context, c *actions.Call) error {
 		plaintext, err = p.decrypt(scheme, ciphertext)
 		return err
 	}
-	return runWithPair(ctx, c, actions.UsageEncrypt, check, decrypt, func(p *pairCall) {
+	return runWithPair(ctx, c, crypto.UsageEncrypt, check, decrypt, func(p *pairCall) {
 		p.Response.Base64("Plaintext", plaintext)
 	})
 }

@@ -2,10 +2,12 @@ package crypt
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
 
@@ -35,7 +37,7 @@ func handleAsymmetricSign(ctx context.Context, c *actions.Call) error {
 		signature, err = p.pair.Sign(p.signatureScheme(), digest)
 		return err
 	}
-	return runWithPair(ctx, c, actions.UsageSign, checkSignatureScheme, sign, func(p *pairCall) {
+	return runWithPair(ctx, c, crypto.UsageSign, checkDigest(digest), sign, func(p *pairCall) {
 		p.Response.Base64("Value", signature)
 	})
 }
@@ -71,7 +73,7 @@ func handleAsymmetricVerify(ctx context.Context, c *actions.Call) error {
 		valid, err = p.pair.Public().Verify(p.signatureScheme(), digest, signature)
 		return err
 	}
-	return runWithPair(ctx, c, actions.UsageSign, checkSignatureScheme, verify, func(p *pairCall) {
+	return runWithPair(ctx, c, crypto.UsageSign, checkDigest(digest), verify, func(p *pairCall) {
 		p.Response.Bool("Value", valid)
 	})
 }
@@ -80,6 +82,14 @@ func (p *pairCall) signatureScheme() crypto.SignatureScheme {
 	return crypto.SignatureScheme(p.Params.Value(paramAlgorithm))
 }
 
-func checkSignatureScheme(p *pairCall) error {
-	return checkScheme(paramAlgorithm, p.signatureScheme(), p.pair.Algorithm().SignatureSchemes())
+// checkDigest returns a check that the key supports the request's scheme, and that digest has the scheme's length.
+func checkDigest(digest []byte) func(*pairCall) error {
+	return func(p *pairCall) error {
+		s := p.signatureScheme()
+		err := checkScheme(paramAlgorithm, s, crypto.UsageSign, p.pair.Algorithm())
+		if err == nil && len(digest) != s.DigestBytes() {
+			return wire.Invalid("Digest", fmt.Sprintf("it must have %d bytes for %s", s.DigestBytes(), s))
+		}
+		return err
+	}
 }

@@ -168,7 +168,7 @@ func (b *batchCall) findEncryptionCipher(id crypto.KeyID) (found cachedCipher, e
 	if err != nil {
 		return found, err
 	}
-	if err := checkSymmetricKey(b.CryptoCall, found.key); err != nil {
+	if err := checkKey(b.Call, found.key, crypto.KindCipher); err != nil {
 		return found, err
 	}
 	found.cipher, err = b.Config().Backend.Cipher(b.view, found.key, found.key.PrimaryVersion)

@@ -96,7 +96,7 @@ func findDecryptionKey(
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := checkSymmetricKey(cc, k); err != nil {
+	if err := checkKey(cc.Call, k, crypto.KindCipher); err != nil {
 		return nil, nil, err
 	}
 	// An imported key only ever has one material. If a restore loses the first import, the next import gives that

@@ -23,7 +23,7 @@ var (
 	wrappingKeySpecParam = actions.ParamSpec{
 		Name:     "WrappingKeySpec",
 		Required: true,
-		Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
+		Enum:     []string{crypto.AlgorithmRSA2048.Spec(), crypto.AlgorithmSM2.Spec()},
 		Note:     "type of the public key",
 	}
 	exportErrors = slices.Concat(
@@ -49,12 +49,12 @@ func parseExportTarget(c *actions.Call) (*exportTarget, error) {
 		return nil, err
 	}
 	spec := c.Params.Value("WrappingKeySpec")
-	algorithm := actions.AlgorithmOf(spec)
+	algorithm := crypto.AlgorithmOf(spec)
 	if algorithm.Available() != nil {
 		return nil, wire.Invalid("WrappingKeySpec", spec+" is not supported in FIPS-only mode")
 	}
 	t := &exportTarget{scheme: crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))}
-	if err := checkScheme("WrappingAlgorithm", t.scheme, algorithm.EncryptionSchemes()); err != nil {
+	if err := checkScheme("WrappingAlgorithm", t.scheme, crypto.UsageEncrypt, algorithm); err != nil {
 		return nil, err
 	}
 	t.public, err = crypto.ParsePublicKey(algorithm, der)

@@ -159,7 +159,7 @@ func findSourcePair(
 		if err != nil {
 			return err
 		}
-		if p.key.Usage != actions.UsageEncrypt {
+		if p.key.Usage != crypto.UsageEncrypt {
 			return errWrongKeyType(cc.Call, "key "+p.key.ID.String()+" has usage "+p.key.Usage)
 		}
 		if err := p.checkCiphertext(actions.ParamSourceAlgorithm, scheme, ciphertext); err != nil {

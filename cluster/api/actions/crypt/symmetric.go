@@ -8,16 +8,16 @@ import (
 	"meridian/store"
 )
 
-// checkSymmetricKey rejects a key that the symmetric actions cannot use because of its state or its spec.
-func checkSymmetricKey(cc *actions.CryptoCall, k *store.Key) error {
-	if err := cc.CheckKeyState(k); err != nil {
+// checkKey rejects a key that an action for one kind of key cannot use because of its state or its spec.
+func checkKey(c *actions.Call, k *store.Key, kind crypto.Kind) error {
+	if err := c.CheckKeyState(k); err != nil {
 		return err
 	}
-	switch {
-	case !actions.IsSymmetric(k):
-		return errWrongKeyType(cc.Call, "key "+k.ID.String()+" has spec "+k.Spec)
-	case k.Spec == actions.SpecSM4 && crypto.AlgorithmXSM4GCM.Available() != nil:
-		return errUnsupported(cc.Call, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
+	switch algorithm := k.Algorithm(); {
+	case algorithm.Kind() != kind:
+		return errWrongKeyType(c, "key "+k.ID.String()+" has spec "+k.Spec)
+	case algorithm.Available() != nil:
+		return errUnsupported(c, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func findSymmetricKey(
 	if err != nil {
 		return nil, err
 	}
-	return k, checkSymmetricKey(cc, k)
+	return k, checkKey(cc.Call, k, crypto.KindCipher)
 }
 
 // encryptAndRespond encrypts cc.Plaintext under the key's primary version, with that version's stored algorithm, and

@@ -22,11 +22,11 @@ var createKeyAction = actions.Action{
 		"kms:TagResource and Policy requires kms:SetKeyPolicy, on all keys that have those tags.",
 	Params: []actions.ParamSpec{
 		descriptionParam,
-		{Name: "KeySpec", Default: actions.SpecAES256, Enum: actions.KeySpecNames},
+		{Name: "KeySpec", Default: crypto.AlgorithmXAES256GCM.Spec(), Enum: crypto.KeySpecs()},
 		{
 			Name: "KeyUsage",
-			Enum: []string{actions.UsageEncrypt, actions.UsageSign},
-			Note: "default: " + actions.UsageEncrypt + " if the spec supports it, otherwise " + actions.UsageSign,
+			Enum: []string{crypto.UsageEncrypt, crypto.UsageSign},
+			Note: "default: " + crypto.UsageEncrypt + " if the spec supports it, otherwise " + crypto.UsageSign,
 		},
 		{
 			Name:    "Origin",
@@ -128,7 +128,7 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 			return nil, wire.Invalid(
 				"EnableAutomaticRotation", "keys with Origin "+actions.OriginExternal+" cannot be rotated automatically",
 			)
-		case !actions.AlgorithmOf(body.Spec).Symmetric():
+		case !crypto.AlgorithmOf(body.Spec).CanAutoRotate():
 			return nil, wire.Invalid(
 				"EnableAutomaticRotation", "keys of spec "+body.Spec+" cannot be rotated automatically",
 			)
@@ -147,8 +147,8 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 // checkNewKey rejects invalid combinations of spec, usage, origin and protection level. It also fills in the spec's
 // default usage.
 func checkNewKey(body *storepb.CreateKey) error {
-	algorithm := actions.AlgorithmOf(body.Spec)
-	possible := actions.KeyUsages(algorithm)
+	algorithm := crypto.AlgorithmOf(body.Spec)
+	possible := algorithm.Usages()
 	body.Usage = cmp.Or(body.Usage, possible[0])
 	switch {
 	case body.ProtectionLevel != actions.ProtectionSoftware:
@@ -157,17 +157,17 @@ func checkNewKey(body *storepb.CreateKey) error {
 		return wire.Invalid("KeySpec", body.Spec+" is not supported in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
 		return wire.Invalid("KeyUsage", body.Spec+" supports "+typo.OrList(possible)+" only")
-	case body.Origin != actions.OriginKMS && !algorithm.Symmetric():
+	case body.Origin != actions.OriginKMS && !algorithm.CanImport():
 		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
 	}
 	return nil
 }
 
 // checkLimitsForPair fails early if this node's state shows that an asymmetric key would exceed the region's limits, so
-// that no key pair is generated in vain. It checks nothing for a symmetric key. The limits are enforced when the
+// that no key pair is generated in vain. It checks nothing for other keys. The limits are enforced when the
 // command is applied.
 func checkLimitsForPair(ctx context.Context, c *actions.Call, body *storepb.CreateKey) error {
-	if actions.AlgorithmOf(body.Spec).Symmetric() {
+	if crypto.AlgorithmOf(body.Spec).Kind() != crypto.KindKeyPair {
 		return nil
 	}
 	return c.Read(ctx, func(v *store.View) error {
@@ -181,7 +181,7 @@ func checkLimitsForPair(ctx context.Context, c *actions.Call, body *storepb.Crea
 // addMaterial generates the key's first version and adds it to the command.
 func addMaterial(ctx context.Context, c *actions.Call, body *storepb.CreateKey) (err error) {
 	version := crypto.NewVersionID()
-	algorithm := actions.AlgorithmOf(body.Spec)
+	algorithm := crypto.AlgorithmOf(body.Spec)
 	body.VersionId = actions.IDBytes(version)
 	body.Algorithm = uint32(algorithm)
 	body.Wrapped, err = newMaterial(

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -44,7 +45,7 @@ var keyMetadataFields = []actions.ResponseField{
 	{Path: "KeyMetadata.KeyId", Type: "string", Note: "UUID"},
 	{Path: "KeyMetadata.KeySpec", Type: "string"},
 	{Path: "KeyMetadata.KeyState", Type: "string", Note: "Enabled, Disabled, PendingDeletion or PendingImport"},
-	{Path: "KeyMetadata.KeyUsage", Type: "string", Note: actions.UsageEncrypt + " or " + actions.UsageSign},
+	{Path: "KeyMetadata.KeyUsage", Type: "string", Note: crypto.UsageEncrypt + " or " + crypto.UsageSign},
 	{
 		Path: "KeyMetadata.LastRotationDate",
 		Type: "timestamp",
@@ -93,7 +94,7 @@ func writeKeyMetadata(c *actions.Call, k *store.Key) {
 	resp.Time("CreationDate", k.Created)
 	resp.Time("DeleteDate", k.DeleteAt)
 	resp.Time("MaterialExpireTime", k.MaterialExpires)
-	if actions.IsSymmetric(k) {
+	if k.Algorithm().UsesPrimaryVersion() {
 		resp.Text("PrimaryKeyVersion", primaryVersion(c, k))
 	}
 	resp.Time("LastRotationDate", k.LastRotation)

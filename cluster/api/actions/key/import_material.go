@@ -216,7 +216,7 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 	}
 	defer private.Wipe()
 	var material crypto.Secret
-	size := actions.AlgorithmOf(im.key.Spec).MaterialBytes()
+	size := im.key.Algorithm().MaterialBytes()
 	// Imports queue separately from the caller's other asymmetric work, because being throttled for that work could
 	// waste the token.
 	err = c.RunAsymmetric(ctx, "imports of "+c.Owner(), func() error {
@@ -244,7 +244,7 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) (*storepb.ImportKeyMaterial, error) {
 	k := im.key
 	backend := c.Config().Backend
-	algorithm := actions.AlgorithmOf(k.Spec)
+	algorithm := k.Algorithm()
 	version := k.ImportVersion
 	fingerprint := k.ImportFingerprint
 	if len(fingerprint) == 0 {

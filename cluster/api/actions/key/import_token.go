@@ -48,8 +48,8 @@ var getParametersForImportAction = actions.Action{
 		{
 			Name:     "WrappingKeySpec",
 			Required: true,
-			Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
-			Note:     actions.SpecSM2 + " is rejected",
+			Enum:     []string{crypto.AlgorithmRSA2048.Spec(), crypto.AlgorithmSM2.Spec()},
+			Note:     crypto.AlgorithmSM2.Spec() + " is rejected",
 		},
 	},
 	ResponseFields: []actions.ResponseField{
@@ -64,11 +64,11 @@ var getParametersForImportAction = actions.Action{
 
 func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 	scheme := crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))
-	switch {
-	case c.Params.Value("WrappingKeySpec") != actions.SpecRSA2048:
-		return wire.Invalid("WrappingKeySpec", "only "+actions.SpecRSA2048+" is supported")
+	switch spec := crypto.AlgorithmRSA2048.Spec(); {
+	case c.Params.Value("WrappingKeySpec") != spec:
+		return wire.Invalid("WrappingKeySpec", "only "+spec+" is supported")
 	case scheme == crypto.SM2PKE:
-		return wire.Invalid("WrappingAlgorithm", string(scheme)+" cannot be used with "+actions.SpecRSA2048)
+		return wire.Invalid("WrappingAlgorithm", string(scheme)+" cannot be used with "+spec)
 	case scheme.Available() != nil:
 		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not supported in FIPS-only mode")
 	}

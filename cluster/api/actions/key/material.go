@@ -10,10 +10,8 @@ import (
 // newMaterial generates the material of a new key version, wraps it under the binding b and tests the result. Key
 // material leaves this node only in wrapped form.
 func newMaterial(ctx context.Context, c *actions.Call, b crypto.Binding) (wrapped []byte, err error) {
-	var material crypto.Secret
-	if b.Algorithm.Symmetric() {
-		material = crypto.NewMaterial(b.Algorithm)
-	} else {
+	material := crypto.NewMaterial(b.Algorithm)
+	if b.Algorithm.Kind() == crypto.KindKeyPair {
 		pair, err := c.NewKeyPair(ctx, b.Algorithm)
 		if err != nil {
 			return nil, err
@@ -36,7 +34,7 @@ func newMaterial(ctx context.Context, c *actions.Call, b crypto.Binding) (wrappe
 // queue.
 func selfCheck(ctx context.Context, c *actions.Call, b crypto.Binding, wrapped []byte) error {
 	check := func() error { return c.Config().Backend.SelfCheck(b, wrapped) }
-	if b.Algorithm.Symmetric() {
+	if b.Algorithm.Kind() != crypto.KindKeyPair {
 		return check()
 	}
 	return c.RunAsymmetric(ctx, c.Owner(), check)

@@ -61,7 +61,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 		return finishRotation(ctx, c, &k, true)
 	}
 	version := crypto.NewVersionID()
-	binding := crypto.MaterialBinding(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
+	binding := crypto.MaterialBinding(c.Config().RegionID, k.ID, version, k.Algorithm())
 	wrapped, err := newMaterial(ctx, c, binding)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	if isShared(c, added) {
 		return finishRotation(ctx, c, added, false)
 	}
-	if binding.Algorithm.Symmetric() {
+	if binding.Algorithm.UsesPrimaryVersion() {
 		if err := switchPrimary(ctx, c, k.ID, version); err != nil {
 			// The version exists and will become primary. If the call reported a failure, the caller would create
 			// another.
@@ -194,7 +194,7 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 		if k.Origin != actions.OriginKMS {
 			return errOrigin(c, k)
 		}
-		if c.Conventions.FirstPairVersion && !actions.IsSymmetric(k) {
+		if c.Conventions.FirstPairVersion && k.Algorithm().Kind() == crypto.KindKeyPair {
 			return wire.NewError(
 				protocol.CodeRejectedUnsupportedOperation, c.Action.Name,
 				"this API uses only the first version of a key pair")

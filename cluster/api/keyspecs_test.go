@@ -1,0 +1,80 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// TestEveryKeySpecWorksFromItsLevel follows the table of key specs, so it also covers a spec that is added later.
+func TestEveryKeySpecWorksFromItsLevel(t *testing.T) {
+	for _, spec := range crypto.KeySpecs() {
+		t.Run(spec, func(t *testing.T) {
+			a := crypto.AlgorithmOf(spec)
+			h := newHarness(t, Limits{})
+			h.keepsLevel = true
+			if level := a.FeatureLevel(); level > store.FirstFeatureLevel {
+				rejection := h.fails(t, protocol.CodeUnsupportedOperation, "CreateKey", params{"KeySpec": spec})
+				says(t, rejection, fmt.Sprint("level ", level))
+				h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(level)})
+			}
+			usages := a.Usages()
+			created := h.ok(t, "CreateKey", params{"KeySpec": spec, "KeyUsage": usages[len(usages)-1]})
+			for _, scheme := range a.SignatureSchemes() {
+				checkSigns(t, h, created.text("KeyMetadata.KeyId"), scheme)
+			}
+			if _, chinaOnly := a.AWSSpec(); !chinaOnly && len(a.SignatureSchemes()) > 0 {
+				checkSignsThroughAWS(t, h, a)
+			}
+		})
+	}
+}
+
+// checkSigns checks that a key signs and verifies a digest of the scheme's length, and rejects other lengths.
+func checkSigns(t *testing.T, h *harness, key string, scheme crypto.SignatureScheme) {
+	t.Helper()
+	size := scheme.DigestBytes()
+	p := params{"KeyId": key, "KeyVersionId": h.newestVersion(t, key), "Algorithm": string(scheme)}
+	for _, wrong := range append(crypto.DigestLengths(), size-1, size+1) {
+		if wrong != size {
+			h.fails(t, protocol.CodeInvalidParameter, "AsymmetricSign", with(p, "Digest", zeros(int64(wrong))))
+		}
+	}
+	p = with(p, "Digest", b64(strings.Repeat("d", size)))
+	signature := h.ok(t, "AsymmetricSign", p).text("Value")
+	if r := h.ok(t, "AsymmetricVerify", with(p, "Value", signature)); !strings.Contains(string(r.raw), `"Value":true`) {
+		t.Errorf("%s: %s, want a valid signature", scheme, r.raw)
+	}
+}
+
+// checkSignsThroughAWS checks that the AWS API creates a signing key, and signs and verifies with all its schemes.
+func checkSignsThroughAWS(t *testing.T, h *harness, a crypto.Algorithm) {
+	t.Helper()
+	spec, _ := a.AWSSpec()
+	created := h.okAWS(t, "CreateKey", fields{"KeySpec": spec, "KeyUsage": "SIGN_VERIFY"})
+	var body struct {
+		KeyMetadata struct {
+			KeyId             string
+			SigningAlgorithms []string
+		}
+	}
+	if err := json.Unmarshal([]byte(created.raw), &body); err != nil {
+		t.Fatal(err)
+	}
+	key := body.KeyMetadata
+	if len(key.SigningAlgorithms) != len(a.SignatureSchemes()) {
+		t.Errorf("the AWS API lists %v, want a name for each of %v", key.SigningAlgorithms, a.SignatureSchemes())
+	}
+	for _, name := range key.SigningAlgorithms {
+		request := fields{"KeyId": key.KeyId, "SigningAlgorithm": name, "Message": b64("message")}
+		request["Signature"] = h.okAWS(t, "Sign", request).text("Signature")
+		h.okAWS(t, "Verify", request)
+	}
+}
