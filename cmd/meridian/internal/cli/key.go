@@ -10,7 +10,6 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/crypto"
 )
 
 // KeyMetadata is the API's description of a key, with a method that converts it for printing.
@@ -180,30 +179,6 @@ func CheckUnprotected(k Key) error {
 			k.ID, k.ID))
 	}
 	return nil
-}
-
-// KeySpecs lists the API's key specs with their algorithms.
-var KeySpecs = []struct {
-	Name      string
-	Algorithm crypto.Algorithm
-}{
-	{"Aliyun_AES_256", crypto.AlgorithmXAES256GCM},
-	{"Aliyun_SM4", crypto.AlgorithmXSM4GCM},
-	{"RSA_2048", crypto.AlgorithmRSA2048},
-	{"RSA_3072", crypto.AlgorithmRSA3072},
-	{"EC_P256", crypto.AlgorithmECP256},
-	{"EC_P256K", crypto.AlgorithmECP256K},
-	{"EC_SM2", crypto.AlgorithmSM2},
-}
-
-// SpecAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown.
-func SpecAlgorithm(spec string) crypto.Algorithm {
-	for _, s := range KeySpecs {
-		if s.Name == spec {
-			return s.Algorithm
-		}
-	}
-	return 0
 }
 
 // OriginExternal is the origin of keys whose material is imported.

@@ -1,10 +1,9 @@
 package console
 
 import (
-	"strings"
-
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/crypto"
 )
 
 // KeysMenu has the command that creates a key.
@@ -83,7 +82,7 @@ func (s shell) VersionsMenu(k cli.Key) menu {
 		calls = append(calls, newCall("Delete the imported material", "key delete-material", k.ID))
 	case isPrimary(k) && k.State == stateEnabled:
 		calls = append(calls, newCall("Add a version now", "key rotate", k.ID))
-		if strings.HasPrefix(k.Spec, "Aliyun_") { // only symmetric keys rotate automatically
+		if crypto.AlgorithmOf(k.Spec).CanAutoRotate() {
 			calls = append(calls, newCall("Rotate automatically", "key rotate", k.ID).with("--every", "90d"))
 		}
 		if k.Rotation == "Enabled" {

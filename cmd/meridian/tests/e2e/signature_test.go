@@ -20,7 +20,6 @@ import (
 	"github.com/emmansun/gmsm/smx509"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
 
@@ -93,9 +92,9 @@ func TestCheckSignatureRefuses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	for _, spec := range cli.KeySpecs {
-		for _, scheme := range spec.Algorithm.SignatureSchemes() {
-			pair, err := crypto.GenerateKey(spec.Algorithm)
+	for _, spec := range crypto.KeySpecs() {
+		for _, scheme := range crypto.AlgorithmOf(spec).SignatureSchemes() {
+			pair, err := crypto.GenerateKey(crypto.AlgorithmOf(spec))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -110,10 +109,10 @@ func TestCheckSignatureRefuses(t *testing.T) {
 			}
 			der := pair.Public().DER()
 			if err := checkSignature(string(scheme), der, []byte("a message"), signature); err != nil {
-				t.Errorf("%s %s: %v", spec.Name, scheme, err)
+				t.Errorf("%s %s: %v", spec, scheme, err)
 			}
 			if checkSignature(string(scheme), der, []byte("another message"), signature) == nil {
-				t.Errorf("%s %s: the signature of another message is taken", spec.Name, scheme)
+				t.Errorf("%s %s: the signature of another message is taken", spec, scheme)
 			}
 		}
 	}

@@ -89,7 +89,10 @@ type keyTrial struct {
 func exerciseKey(
 	ctx context.Context, s *cli.Session, region string, k *store.Key, check func(*keyTrial) bool,
 ) error {
-	payload := make([]byte, crypto.DigestBytes)
+	payload := make([]byte, 32)
+	if schemes := k.Algorithm().SignatureSchemes(); len(schemes) > 0 {
+		payload = make([]byte, schemes[0].DigestBytes())
+	}
 	rand.Read(payload)
 	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
 	var scope []string
@@ -139,7 +142,7 @@ func (t *keyTrial) callAsymmetric(action, scheme string, pairs ...string) trialR
 
 // checkEncryption reports whether the payload survives an encrypt and decrypt round trip.
 func (t *keyTrial) checkEncryption() bool {
-	if t.key.Algorithm().Symmetric() {
+	if t.key.Algorithm().Kind() == crypto.KindCipher {
 		blob := t.call(protocol.ActionEncrypt, "Plaintext", t.payload).CiphertextBlob
 		return t.call(protocol.ActionDecrypt, "CiphertextBlob", blob).Plaintext == t.payload
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,36 +16,18 @@ import (
 
 // asymmetricUsage describes one of the two usages of an asymmetric key: signing or encryption.
 type asymmetricUsage struct {
-	apiName   string                            // the API's KeyUsage
-	operation string                            // "sign" or "encrypt", for messages
-	schemes   func(a crypto.Algorithm) []string // the algorithms of a key spec, the default first
+	apiName   string // the API's KeyUsage
+	operation string // "sign" or "encrypt", for messages
 }
 
 var (
-	signUsage = asymmetricUsage{"SIGN/VERIFY", "sign", func(a crypto.Algorithm) (all []string) {
-		for _, s := range a.SignatureSchemes() {
-			all = append(all, string(s))
-		}
-		return all
-	}}
-	encryptUsage = asymmetricUsage{"ENCRYPT/DECRYPT", "encrypt", func(a crypto.Algorithm) (all []string) {
-		for _, s := range a.EncryptionSchemes() {
-			all = append(all, string(s))
-		}
-		return all
-	}}
+	signUsage    = asymmetricUsage{crypto.UsageSign, "sign"}
+	encryptUsage = asymmetricUsage{crypto.UsageEncrypt, "encrypt"}
 )
 
 // allSchemes returns the algorithms that any key spec supports for this usage, in the order of the API reference.
-func (u asymmetricUsage) allSchemes() (all []string) {
-	for _, spec := range cli.KeySpecs {
-		for _, scheme := range u.schemes(spec.Algorithm) {
-			if !slices.Contains(all, scheme) {
-				all = append(all, scheme)
-			}
-		}
-	}
-	return all
+func (u asymmetricUsage) allSchemes() []string {
+	return crypto.SchemeNames(u.apiName, crypto.KeySpecs()...)
 }
 
 // addAlgorithmFlag declares a flag with the given name that selects one of this usage's algorithms.
@@ -98,12 +79,12 @@ var errSymmetricKey = errors.New("symmetric")
 
 // defaultScheme returns the algorithm to use with k when no flag selects one. It fails if k does not have this usage.
 func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
-	schemes := u.schemes(cli.SpecAlgorithm(k.Spec))
+	schemes := crypto.SchemeNames(u.apiName, k.Spec)
 	if len(schemes) > 0 && k.Usage == u.apiName {
 		return schemes[0], nil
 	}
 	kind := errSymmetricKey
-	if !cli.SpecAlgorithm(k.Spec).Symmetric() {
+	if crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindCipher {
 		kind = errors.New("for " + strings.ToLower(k.Usage))
 	}
 	return "", clierr.Fail(clierr.ExitFailed, fmt.Errorf(

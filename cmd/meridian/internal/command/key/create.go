@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 	"meridian/store/typo"
 )
 
@@ -67,7 +69,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	cli.AllowEmpty(c, "description")
 	fl.StringVar(&f.alias, "alias", "", "also create this alias for the key (`alias/NAME`)")
 	cli.OnlyOnce(c, "alias")
-	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(keySpecNames()))
+	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(crypto.KeySpecs()))
 	fl.StringVar(&f.usage, "usage", "",
 		"key `USAGE`: encrypt or sign (default: encrypt if the spec supports it, otherwise sign)")
 	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of the key material: kms (generated) or external (imported)")
@@ -75,7 +77,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl.StringArrayVar(&f.tags, "tag", nil, "add a tag, as `NAME=VALUE` (repeatable)")
 	fl.StringVar(&f.policy, "policy", "", "read the key policy from this JSON `FILE` (- for stdin)")
 	fl.BoolVar(&f.protect, "protect", false, "enable deletion protection")
-	cli.CompleteFlag(c, "spec", keySpecNames())
+	cli.CompleteFlag(c, "spec", crypto.KeySpecs())
 	cli.CompleteFlag(c, "usage", flagValues(usageChoices))
 	cli.CompleteFlag(c, "origin", flagValues(originChoices))
 	cli.CompleteFlag(c, "rotate-every", suggestedRotationIntervals)
@@ -97,7 +99,7 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 		}
 	}
 	params := map[string]string{"Description": f.description}
-	params["KeySpec"], err = parseAPIName("--spec", f.spec, keySpecNames())
+	params["KeySpec"], err = parseAPIName("--spec", f.spec, crypto.KeySpecs())
 	if err != nil {
 		return nil, err
 	}
@@ -143,15 +145,11 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 // that a dry run fails too.
 func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	spec := params["KeySpec"]
-	algorithm := cli.SpecAlgorithm(spec)
-	encrypts := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0
-	signs := len(algorithm.SignatureSchemes()) > 0
-	wantsEncrypt := params["KeyUsage"] == usageChoices[0].apiValue
-	wantsSign := params["KeyUsage"] == usageChoices[1].apiValue
-	switch {
-	case wantsEncrypt && !encrypts, wantsSign && !signs:
+	algorithm := crypto.AlgorithmOf(spec)
+	switch usage := params["KeyUsage"]; {
+	case usage != "" && !slices.Contains(algorithm.Usages(), usage):
 		return clierr.UsageError("--usage %s: keys of spec %s do not support this usage", f.usage, spec)
-	case params["Origin"] == cli.OriginExternal && !algorithm.Symmetric():
+	case params["Origin"] == cli.OriginExternal && !algorithm.CanImport():
 		return clierr.UsageError(
 			"--origin external: keys of spec %s cannot be imported; only Aliyun_AES_256 and Aliyun_SM4 keys can", spec,
 		)
@@ -160,7 +158,7 @@ func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	case params["Origin"] == cli.OriginExternal:
 		return clierr.UsageError(
 			"--rotate-every: a key with origin external cannot be rotated; import a new key instead")
-	case !algorithm.Symmetric():
+	case !algorithm.CanAutoRotate():
 		return clierr.UsageError(
 			"--rotate-every: keys of spec %s do not support automatic rotation; "+
 				"use meridian key rotate to create a version", spec,

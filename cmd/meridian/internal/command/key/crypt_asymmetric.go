@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 )
 
 // asymmetricFlags select the key, algorithm and key version for asymmetric encryption or decryption.
@@ -65,7 +66,7 @@ func (f *asymmetricFlags) retryEncrypt(
 	encryptErr error,
 ) (cryptoResult, error) {
 	k, err := s.Describe(ctx, params["KeyId"])
-	if err != nil || cli.SpecAlgorithm(k.Spec) == 0 || cli.SpecAlgorithm(k.Spec).Symmetric() {
+	if err != nil || crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindKeyPair {
 		return cryptoResult{}, encryptErr
 	}
 	scheme, err := encryptUsage.defaultScheme(k)

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/base64"
@@ -44,14 +45,12 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		return clierr.UsageError("--to-public: %s %w", f.publicKeyFile, err)
 	}
 	for _, spec := range exportSpecs {
-		_, err = crypto.ParsePublicKey(cli.SpecAlgorithm(spec), der)
+		_, err = crypto.ParsePublicKey(crypto.AlgorithmOf(spec), der)
 		if err != nil {
 			continue
 		}
-		scheme, err := parseAPIName("--algorithm", f.algorithm, encryptUsage.schemes(cli.SpecAlgorithm(spec)))
-		if scheme == "" && err == nil {
-			scheme = encryptUsage.schemes(cli.SpecAlgorithm(spec))[0]
-		}
+		schemes := crypto.SchemeNames(crypto.UsageEncrypt, spec)
+		scheme, err := parseAPIName("--algorithm", cmp.Or(f.algorithm, schemes[0]), schemes)
 		params["PublicKeyBlob"] = base64.StdEncoding.EncodeToString(der)
 		params["WrappingKeySpec"] = spec
 		params["WrappingAlgorithm"] = scheme

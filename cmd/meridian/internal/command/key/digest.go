@@ -2,8 +2,9 @@ package key
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
+	stdcrypto "crypto"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -50,8 +51,8 @@ func (f *messageFlags) explicitDigest() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Take 32 bytes as a raw digest unless they are hex digits: an MD5 digest in hex has the same length.
-		if len(data) == crypto.DigestBytes && !isHex(data) {
+		// Hex digits are never a raw digest: an MD5 digest in hex has the length of a raw SHA-256 digest.
+		if slices.Contains(crypto.DigestLengths(), len(data)) && !isHex(data) {
 			return data, nil
 		}
 		text, err := textfile.Normalize(data)
@@ -74,17 +75,17 @@ func isHex(text []byte) bool {
 func parseDigest(flag string, text []byte) ([]byte, error) {
 	digits := strings.Join(strings.Fields(string(text)), "")
 	decode := hex.DecodeString
-	if strings.HasSuffix(digits, "=") { // the Base64 of 32 bytes is always padded
+	lengths := crypto.DigestLengths()
+	if strings.HasSuffix(digits, "=") || !isHex([]byte(digits)) && slices.Contains(lengths, len(digits)*3/4) {
 		decode = base64.StdEncoding.Strict().DecodeString
 	}
 	digest, err := decode(digits)
-	switch {
+	switch want := strings.ReplaceAll(strings.Trim(fmt.Sprint(lengths), "[]"), " ", " or "); {
 	case err != nil:
-		return nil, clierr.UsageError("%s: expected a digest of %d bytes in hex or Base64", flag, crypto.DigestBytes)
-	case len(digest) != crypto.DigestBytes:
+		return nil, clierr.UsageError("%s: expected a digest of %s bytes in hex or Base64", flag, want)
+	case !slices.Contains(lengths, len(digest)):
 		return nil, clierr.UsageError(
-			"%s: the digest is %d bytes, but all supported algorithms need %d", flag, len(digest), crypto.DigestBytes,
-		)
+			"%s: the digest is %d bytes, but all supported algorithms need %s", flag, len(digest), want)
 	}
 	return digest, nil
 }
@@ -121,7 +122,7 @@ func (f *messageFlags) digests(
 		return slices.Repeat([][]byte{explicit}, len(versions)), err
 	}
 	if scheme != string(crypto.SM2DSA) {
-		h := sha256.New()
+		h := cmp.Or(crypto.SignatureScheme(scheme).Hash(), stdcrypto.SHA256).New() // --explain-api may lack a scheme
 		err := f.hashMessage(s, h)
 		return slices.Repeat([][]byte{h.Sum(nil)}, len(versions)), err
 	}

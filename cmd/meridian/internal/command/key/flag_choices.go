@@ -4,25 +4,17 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
-
-func keySpecNames() (names []string) {
-	for _, s := range cli.KeySpecs {
-		names = append(names, s.Name)
-	}
-	return names
-}
 
 // flagChoice is one value of an enumerated flag, together with the API's name for it. The flag accepts both.
 type flagChoice struct{ flagValue, apiValue string }
 
 // The values of --usage, --origin and --wrapping.
 var (
-	usageChoices    = []flagChoice{{"encrypt", "ENCRYPT/DECRYPT"}, {"sign", "SIGN/VERIFY"}}
+	usageChoices    = []flagChoice{{"encrypt", crypto.UsageEncrypt}, {"sign", crypto.UsageSign}}
 	originChoices   = []flagChoice{{"kms", "Aliyun_KMS"}, {"external", "EXTERNAL"}}
 	wrappingChoices = []flagChoice{
 		{"oaep-sha256", string(crypto.RSAESOAEPSHA256)},

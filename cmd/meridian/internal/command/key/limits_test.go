@@ -40,7 +40,7 @@ func TestWordsOfTheAPI(t *testing.T) {
 		action, param string
 		own           []string
 	}{
-		{"CreateKey", "KeySpec", keySpecNames()},
+		{"CreateKey", "KeySpec", crypto.KeySpecs()},
 		{"CreateKey", "KeyUsage", apiValues(usageChoices)},
 		{"CreateKey", "Origin", apiValues(originChoices)},
 		{"AsymmetricSign", "Algorithm", signUsage.allSchemes()},

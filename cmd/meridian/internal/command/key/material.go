@@ -40,7 +40,7 @@ const maxMaterialText = 1024
 // consists of hex digits, which almost certainly lacks --format hex. Intermediate buffers are wiped; the caller wipes
 // the result.
 func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error) {
-	want := cli.SpecAlgorithm(spec).MaterialBytes()
+	want := crypto.AlgorithmOf(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
 		return nil, clierr.UsageError("--format %q: expected %s", f.format, typo.OrList(materialFormats))

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 )
 
 // Bounds of the automatic rotation interval (see UpdateRotationPolicy in the API reference).
@@ -161,8 +162,7 @@ func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) 
 // cannot be described, because the rotation has succeeded and does not need that permission.
 func warnIfKeyPair(ctx context.Context, s *cli.Session, id string) {
 	k, err := s.Probe().Describe(ctx, id)
-	algorithm := cli.SpecAlgorithm(k.Spec)
-	if err == nil && algorithm != 0 && !algorithm.Symmetric() {
+	if err == nil && crypto.AlgorithmOf(k.Spec).Kind() == crypto.KindKeyPair {
 		s.Warn("Clients of the AWS API keep using the first version of a key pair, so create a new key for them.")
 	}
 }
@@ -186,7 +186,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 		switch {
 		case err != nil:
 			return err
-		case cli.SpecAlgorithm(k.Spec) != 0 && !cli.SpecAlgorithm(k.Spec).Symmetric():
+		case crypto.AlgorithmOf(k.Spec) != 0 && !crypto.AlgorithmOf(k.Spec).CanAutoRotate():
 			return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 				"key %s has spec %s, which does not support automatic rotation", k.ID, k.Spec,
 			))

@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
 )
 
 // retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key version.
@@ -166,7 +167,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
 func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
-	if a := cli.SpecAlgorithm(k.Spec); a == 0 || !a.Symmetric() {
+	if crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindCipher {
 		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s has spec %s: its ciphertexts do not identify the key pair, so a census cannot count them",
 			k.ID, k.Spec,

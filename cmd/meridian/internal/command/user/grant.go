@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 	"meridian/store/policy"
 )
 
@@ -260,15 +261,18 @@ func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) er
 	return nil
 }
 
-// isAsymmetric reports whether k's spec is not known to be symmetric, so it is also true for an unknown spec.
-func isAsymmetric(k cli.Key) bool { return !cli.SpecAlgorithm(k.Spec).Symmetric() }
+// isAsymmetric reports whether k's spec has key pairs or is unknown to this build.
+func isAsymmetric(k cli.Key) bool {
+	kind := crypto.AlgorithmOf(k.Spec).Kind()
+	return kind == crypto.KindKeyPair || kind == 0
+}
 
 // actionsFor returns the group's permissions for k's kind of key, or nil if the group does not apply to k.
 func (group actionGroup) actionsFor(k cli.Key) []string {
 	switch {
 	case isAsymmetric(k) && group.asymmetric != "":
 		return strings.Fields(group.asymmetric)
-	case !isAsymmetric(k) && group.symmetric != "":
+	case crypto.AlgorithmOf(k.Spec).Kind() == crypto.KindCipher && group.symmetric != "":
 		return strings.Fields(group.symmetric)
 	}
 	return nil
