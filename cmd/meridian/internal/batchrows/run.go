@@ -217,9 +217,9 @@ func (b *Run) send(ctx context.Context, rows []*row) (wasThrottled bool, err err
 	if len(rows) == 0 {
 		return false, nil
 	}
-	results, err := b.call(ctx, b.session.Client, rows)
+	results, err := b.call(ctx, b.session.Conn, rows)
 	if err != nil && !isThrottled(err) {
-		return false, b.session.CallError(explainMissingBatches(err), "")
+		return false, b.session.ConvertError(explainMissingBatches(err), "")
 	}
 	accepted := 0
 	for i, result := range results {

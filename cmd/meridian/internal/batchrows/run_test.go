@@ -39,6 +39,7 @@ func echoRows(_ context.Context, _ *client.Client, rows []*row) (results []itemR
 // newTestRun returns a run of encrypt whose messages go to stderr.
 func newTestRun(call batchCall, stderr io.Writer) *Run {
 	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &cli.Target{}}
+	s.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
 	return newRun(s, encryptFormat(), call)
 }
 
@@ -53,7 +54,7 @@ func connectRun(t *testing.T, b *Run, handler http.HandlerFunc) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	b.session.Client = c
+	b.session.Conn = c
 }
 
 // numberedRows returns n rows that have a value in this field.

@@ -12,38 +12,30 @@ import (
 	"strings"
 	"syscall"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/durable"
 )
 
-// AccessKey is an access key in the form in which files store it.
-type AccessKey struct {
-	AccessKeyID     string `json:"access_key_id,omitempty"`
-	AccessKeySecret string `json:"access_key_secret,omitempty"`
-}
-
 // StoredAccessKey is the content of an AccessKeyFile. Releases before 0.3.0 set neither User nor Root.
 type StoredAccessKey struct {
-	AccessKey
+	kms.Credentials
 	User string `json:"user,omitempty"` // the name of the user that the access key belongs to
 	Root bool   `json:"root,omitempty"` // it is the region's root access key
 }
 
 // OwnAccessKey returns the access key with which the session signs, and asks the region whose it is.
 func (s *Session) OwnAccessKey(ctx context.Context) (StoredAccessKey, error) {
-	key := StoredAccessKey{AccessKey: AccessKey{s.Target.AccessKeyID, string(s.Target.Secret)}}
-	var caller struct{ IdentityType, Arn string }
-	_, err := s.callVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
-	apiErr, ok := errors.AsType[*client.Error](err)
+	own := kms.Credentials{AccessKeyID: s.Target.AccessKeyID, AccessKeySecret: string(s.Target.Secret)}
+	key := StoredAccessKey{Credentials: own}
+	caller, _, err := s.CallerIdentity(ctx)
 	switch {
-	case ok && (apiErr.Code == protocol.CodeInvalidVersion || apiErr.Code == protocol.CodeInvalidActionNotFound):
+	case IsUnknownAction(err):
 		key.Root = true // the region's build has no users
 	case err != nil:
 		return StoredAccessKey{}, err
 	case caller.IdentityType == "RAMUser":
-		_, key.User, _ = strings.Cut(caller.Arn, ":user/")
+		_, key.User, _ = strings.Cut(caller.ARN, ":user/")
 	default:
 		key.Root = true
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // completionTimeout limits how long shell completion waits for the region.
@@ -114,24 +116,34 @@ const maxCompletions = 200
 // maxCompletions results, and scans at most 20 pages of keys.
 func (s *Session) keyCompletions(ctx context.Context, toComplete string, withIDs bool) ([]cobra.Completion, error) {
 	var found []cobra.Completion
-	err := s.EachAlias(ctx, func(a Alias) bool {
+	for a, err := range s.ListAliases(ctx) {
+		if err != nil {
+			return found, err
+		}
 		if strings.HasPrefix(a.Name, toComplete) {
 			found = append(found, cobra.CompletionWithDesc(a.Name, "key "+a.KeyID))
 		}
-		return len(found) < maxCompletions
-	})
-	if err != nil || !withIDs || strings.HasPrefix(toComplete, "alias/") {
-		return found, err
+		if len(found) >= maxCompletions {
+			break
+		}
+	}
+	if !withIDs || strings.HasPrefix(toComplete, "alias/") {
+		return found, nil
 	}
 	scanned := 0
-	err = s.EachKey(ctx, func(id, _ string) bool {
-		if strings.HasPrefix(id, strings.ToLower(toComplete)) {
-			found = append(found, cobra.Completion(id))
+	for k, err := range s.ListKeys(ctx) {
+		if err != nil {
+			return found, err
+		}
+		if strings.HasPrefix(k.ID, strings.ToLower(toComplete)) {
+			found = append(found, k.ID)
 		}
 		scanned++
-		return len(found) < maxCompletions && scanned < 20*maxPageSize
-	})
-	return found, err
+		if len(found) >= maxCompletions || scanned == 20*kms.MaxPageSize {
+			break
+		}
+	}
+	return found, nil
 }
 
 // CompleteFlag registers a fixed list of completions for a flag, which must already be declared.

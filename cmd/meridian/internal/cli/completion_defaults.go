@@ -7,8 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"meridian/cluster/api/protocol"
 )
 
 // addDefaultCompletions gives c's flags and arguments that have no completion the one that fits their placeholder.
@@ -95,13 +93,6 @@ func connectionOf(c *cobra.Command) (v *APICommand, err error) {
 
 // knownRegions returns the ids of the session's region and of the regions that it knows.
 func knownRegions(ctx context.Context, s *Session) ([]string, error) {
-	var body struct {
-		Regions struct{ Region []struct{ RegionId string } }
-	}
-	_, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
-	var ids []string
-	for _, r := range body.Regions.Region {
-		ids = append(ids, r.RegionId)
-	}
+	ids, _, err := s.RegionIDs(ctx)
 	return ids, err
 }

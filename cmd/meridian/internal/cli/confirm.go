@@ -12,6 +12,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // ConfirmFlags holds the flags of every destructive command: --yes, --reason and --dry-run.
@@ -33,15 +34,6 @@ func (f *ConfirmFlags) AddTo(c *cobra.Command) {
 // AddDryRun declares only --dry-run.
 func AddDryRun(c *cobra.Command, to *bool) {
 	c.Flags().BoolVar(to, "dry-run", false, "show what would be done without doing it")
-}
-
-// Params writes --reason, if it is set, into a request's parameters p and returns p, which must not be nil. The reason
-// is signed and goes into the audit log.
-func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
-	if f.Reason != "" {
-		p["Reason"] = f.Reason
-	}
-	return p
 }
 
 // Check returns a usage error if --yes lacks --reason, or if the change could never be confirmed because there is
@@ -85,15 +77,15 @@ func (f *ConfirmFlags) NeedsPreview(s *Session) bool {
 // --explain-api, or after CheckOptional found no terminal. It returns nil in a dry run too, so the caller must still
 // skip the change. The preview shows the key, its usage, and lines, which are label and value pairs. action completes
 // the prompt, as in "disable it". Confirm stores any aliases and usage that it fetches in k.
-func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, action string, lines ...string) error {
+func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *kms.Key, name, action string, lines ...string) error {
 	if err := f.LoadPreview(ctx, s, k); err != nil {
 		return err
 	}
-	return f.Prompt(s, name, action, func(w io.Writer) { k.Preview(w, name, lines...) })
+	return f.Prompt(s, name, action, func(w io.Writer) { PreviewKey(w, *k, name, lines...) })
 }
 
 // LoadPreview fetches a key's aliases and usage into k, if a preview is needed.
-func (f *ConfirmFlags) LoadPreview(ctx context.Context, s *Session, k *Key) (err error) {
+func (f *ConfirmFlags) LoadPreview(ctx context.Context, s *Session, k *kms.Key) (err error) {
 	if !f.NeedsPreview(s) {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (t *Target) checkAccessKeyKnown(ctx context.Context) error {
 		return err
 	}
 	defer s.Client.Close()
-	_, _, err = s.Account(ctx)
+	_, _, err = s.CallerIdentity(ctx)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == protocol.CodeInvalidAccessKeyIdNotFound {
 		return fmt.Errorf("the region does not know the access key %s from %s", t.AccessKeyID, t.KeySource)
 	}

@@ -1,9 +1,9 @@
 // Package cli holds the code that the commands of the meridian binary share.
 //
 // An [APICommand] declares the flags of a command that calls the API. It resolves a [Target], which is the endpoints
-// and credentials, and runs the command in a [Session]. The session sends requests, turns API errors into messages with
-// exit codes, and implements --explain-api. [ConfirmFlags] previews and confirms destructive changes. [Key] and similar
-// types are the forms in which API responses are printed. A [ReadyFile] describes running regions.
+// and credentials, and runs the command in a [Session]. The session embeds the typed client of package kms, and turns
+// its errors into messages with exit codes. [ConfirmFlags] previews and confirms destructive changes. A [ReadyFile]
+// describes running regions.
 //
 // The subpackages hold exit codes (clierr), printing (cliout), process setup (process) and access to backup files
 // (backupfile). None of these packages imports a command, and code that only one command needs belongs to that command.

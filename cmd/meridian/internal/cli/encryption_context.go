@@ -9,33 +9,41 @@ import (
 	"meridian/crypto"
 )
 
-// AddContext validates an encryption context given as NAME=VALUE pairs, and stores it as JSON in params[name]. It does
-// nothing if pairs is empty.
-func AddContext(params map[string]string, name string, pairs []string) error {
+// ContextJSON validates an encryption context given as NAME=VALUE pairs, and returns it as the API takes it. It
+// returns "" if pairs is empty.
+func ContextJSON(pairs []string) (string, error) {
 	if len(pairs) == 0 {
-		return nil
+		return "", nil
 	}
 	context := map[string]string{}
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
-			return clierr.UsageError("context %q: expected NAME=VALUE", pair)
+			return "", clierr.UsageError("context %q: expected NAME=VALUE", pair)
 		}
 		if !utf8.ValidString(pair) {
-			return clierr.UsageError("context %q is not valid UTF-8", pair)
+			return "", clierr.UsageError("context %q is not valid UTF-8", pair)
 		}
 		if _, duplicate := context[key]; duplicate {
-			return clierr.UsageError("context: %q is given twice", key)
+			return "", clierr.UsageError("context: %q is given twice", key)
 		}
 		context[key] = value
 	}
 	text, err := json.Marshal(context)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if _, err := crypto.ParseContext(text); err != nil {
-		return clierr.UsageError("context: %w", err)
+		return "", clierr.UsageError("context: %w", err)
 	}
-	params[name] = string(text)
-	return nil
+	return string(text), nil
+}
+
+// ParseContext is like ContextJSON, but returns the parsed context.
+func ParseContext(pairs []string) (crypto.Context, error) {
+	text, err := ContextJSON(pairs)
+	if err != nil {
+		return crypto.Context{}, err
+	}
+	return crypto.ParseContext([]byte(text))
 }

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
@@ -77,23 +75,16 @@ func (t *Target) readCAVariable() (err error) {
 	return nil
 }
 
-// Account returns the account id and the region id. The request needs no permission.
-func (s *Session) Account(ctx context.Context) (account, region string, err error) {
-	var caller struct{ AccountId string }
-	resp, err := s.callVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
-	return caller.AccountId, resp.Region, err
-}
-
 // ConnectionInfo returns what another host needs in order to call the session's region, except for an access key. The
 // endpoints are the target's own. For this host's node they also include the other members, if the caller may list
 // them.
 func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
-	account, region, err := s.Account(ctx)
+	caller, info, err := s.CallerIdentity(ctx)
 	if err != nil {
 		return nil, err
 	}
 	t := s.Target
-	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.advertised(t.Endpoints...)}
+	r := &ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.advertised(t.Endpoints...)}
 	if t.IsHostNode() { // the target names only one of the region's nodes
 		if all, err := s.Probe().currentEndpoints(ctx); err == nil {
 			r.Endpoints = all

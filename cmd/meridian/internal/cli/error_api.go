@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // CallError converts the error of an API call into an error with an exit code and a one-line message that says what
@@ -31,7 +32,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		text := apiErrorText(apiErr, node, keySource, now)
 		switch {
 		case apiErr.RequestID == "":
-		case IsPermissionCode(apiErr.Code), apiErr.Code == protocol.CodeForbiddenAccessKey:
+		case kms.IsPermissionCode(apiErr.Code), apiErr.Code == protocol.CodeForbiddenAccessKey:
 			text += ". A user who can read policies can see why: meridian explain " + apiErr.RequestID
 		default:
 			text += " (request " + apiErr.RequestID + ")"
@@ -103,7 +104,7 @@ func apiErrorExitCode(e *client.Error) int {
 // IsPermissionDenied reports whether a call failed because the caller lacks a permission.
 func IsPermissionDenied(err error) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
-	return ok && IsPermissionCode(apiErr.Code)
+	return ok && kms.IsPermissionCode(apiErr.Code)
 }
 
 // ErrorReason returns the reason in the details of an API error, or "" if there is none.
@@ -120,13 +121,6 @@ func IsUnknownAction(err error) bool {
 	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
 }
 
-// IsPermissionCode reports whether an error code is that for a missing permission in KMS, in a KMS dry run, or in RAM.
-func IsPermissionCode(code string) bool {
-	return code == protocol.CodeForbiddenNoPermission ||
-		code == protocol.CodeAccessDeniedError ||
-		code == protocol.CodeNoPermission
-}
-
 // isCiphertextRejected reports whether the server rejected the ciphertext of a request.
 func isCiphertextRejected(e *client.Error) bool { return e.Details.Parameter == "CiphertextBlob" }
 
@@ -137,7 +131,7 @@ func IsAsymmetricDecryptFailure(e *client.Error) bool {
 
 // apiErrorText returns the message for an error response, with advice where there is any, and without the request id.
 func apiErrorText(e *client.Error, node, keySource string, now time.Time) string {
-	if IsPermissionCode(e.Code) {
+	if kms.IsPermissionCode(e.Code) {
 		return "Denied: " + PlainMessage(e)
 	}
 	switch e.Code {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // Failover is the second region of a command, which --failover names.
@@ -117,7 +118,7 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 	if err != nil {
 		return nil, hostError(err)
 	}
-	saved := &Trust{Trusted: []RegionDescriptor{d}, ResponseInfo: ResponseInfo{Region: h.Region.ID}}
+	saved := &kms.Trust{Trusted: []kms.RegionDescriptor{d}, ResponseInfo: kms.ResponseInfo{Region: h.Region.ID}}
 	t, err := f.trustedTarget(home, saved, id, s.In)
 	if err == nil && v.Flags.hasExplicitKey() && s.Target.AccessKeyID != t.AccessKeyID {
 		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func sessionAt(t *testing.T, endpoint string) *Session {
@@ -32,7 +32,7 @@ func TestSessionErrorsSayWhetherTheRegionIsUnreachable(t *testing.T) {
 			fmt.Fprint(w, `{"Code":"SomeCode"}`)
 		}))
 		defer node.Close()
-		_, err := sessionAt(t, node.URL).Send(t.Context(), protocol.ActionDecrypt, nil, nil)
+		_, err := sessionAt(t, node.URL).Decrypt(t.Context(), kms.DecryptRequest{})
 		if errors.Is(err, client.ErrUnreachable) != want {
 			t.Errorf("status %d: got %v, want ErrUnreachable: %t", status, err, want)
 		}

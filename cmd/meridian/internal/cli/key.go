@@ -7,75 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
-// KeyMetadata is the API's description of a key, with a method that converts it for printing.
-type KeyMetadata struct {
-	client.KeyMetadata
-	MultiRegion *MultiRegion
-}
-
-// Key is a key in the form in which commands print it.
-type Key struct {
-	ID                 string      `json:"key_id"`
-	ARN                string      `json:"arn"`
-	AWSARN             string      `json:"aws_arn,omitempty"` // set only by key describe
-	State              string      `json:"state"`
-	Spec               string      `json:"spec"`
-	Usage              string      `json:"usage"`
-	Origin             string      `json:"origin"`
-	ProtectionLevel    string      `json:"protection_level"`
-	Description        string      `json:"description"`
-	Creator            string      `json:"creator"`
-	Created            string      `json:"created"`
-	DeleteAt           string      `json:"delete_at,omitempty"`
-	PrimaryVersion     string      `json:"primary_version,omitempty"`
-	Rotation           string      `json:"automatic_rotation,omitempty"`
-	RotationInterval   string      `json:"rotation_interval,omitempty"`
-	LastRotation       string      `json:"last_rotation,omitempty"`
-	NextRotation       string      `json:"next_rotation,omitempty"`
-	DeletionProtection string      `json:"deletion_protection,omitempty"`
-	ProtectionReason   string      `json:"deletion_protection_description,omitempty"`
-	MaterialExpires    string      `json:"material_expires,omitempty"`
-	Aliases            []string    `json:"aliases"`
-	MultiRegion        *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
-	Use                *KeyUsage   `json:"use,omitempty"`          // set only by key describe and by previews
-	ResponseInfo
-}
-
-// View converts the metadata to a Key that also identifies the response r.
-func (m KeyMetadata) View(r client.Response) Key {
-	return Key{
-		ID:                 m.KeyID,
-		ARN:                m.ARN,
-		State:              m.KeyState,
-		Spec:               m.KeySpec,
-		Usage:              m.KeyUsage,
-		Origin:             m.Origin,
-		ProtectionLevel:    m.ProtectionLevel,
-		Description:        m.Description,
-		Creator:            m.Creator,
-		Created:            m.CreationDate,
-		DeleteAt:           m.DeleteDate,
-		PrimaryVersion:     m.PrimaryKeyVersion,
-		Rotation:           m.AutomaticRotation,
-		RotationInterval:   m.RotationInterval,
-		LastRotation:       m.LastRotationDate,
-		NextRotation:       m.NextRotationDate,
-		DeletionProtection: m.DeletionProtection,
-		ProtectionReason:   m.DeletionProtectionDescription,
-		MaterialExpires:    m.MaterialExpireTime,
-		Aliases:            []string{},
-		MultiRegion:        m.MultiRegion.View(),
-		ResponseInfo:       NewResponseInfo(r),
-	}
-}
-
-// Write prints the fields of the key that are set, for people.
-func (k Key) Write(w io.Writer) {
+// WriteKey prints the fields of a key that are set, for people.
+func WriteKey(w io.Writer, k kms.Key) {
 	rotation := k.Rotation
 	if k.RotationInterval != "" {
 		rotation += " every " + FormatInterval(k.RotationInterval)
@@ -101,15 +39,15 @@ func (k Key) Write(w io.Writer) {
 		"rotation", rotation,
 		"last rotation", k.LastRotation,
 		"next rotation", k.NextRotation,
-		"deletion", k.protectionText(),
+		"deletion", protectionText(k),
 		"last used", used,
 		"not counted", gaps,
 	}
-	cliout.Fields(w, append(fields, k.regionFields()...)...)
+	cliout.Fields(w, append(fields, regionFields(k)...)...)
 }
 
 // protectionText returns "protected", followed by the reason if there is one, or "" if deletion protection is off.
-func (k Key) protectionText() string {
+func protectionText(k kms.Key) string {
 	switch {
 	case k.DeletionProtection != "Enabled":
 		return ""
@@ -131,17 +69,17 @@ func FormatInterval(interval string) string {
 }
 
 // shortID abbreviates the key id to eight characters.
-func (k Key) shortID() string {
+func shortID(k kms.Key) string {
 	if len(k.ID) < 8 {
 		return k.ID
 	}
 	return k.ID[:8] + "…"
 }
 
-// Preview prints a summary of a key that a command is about to change. ref is the name that the user typed, and lines
-// are additional label and value pairs.
-func (k Key) Preview(w io.Writer, ref string, lines ...string) {
-	fmt.Fprintf(w, "%s  (key %s, %s)\n\n", ref, k.shortID(), k.State)
+// PreviewKey prints a summary of a key that a command is about to change. ref is the name that the user typed, and
+// lines are additional label and value pairs.
+func PreviewKey(w io.Writer, k kms.Key, ref string, lines ...string) {
+	fmt.Fprintf(w, "%s  (key %s, %s)\n\n", ref, shortID(k), k.State)
 	aliases := "none"
 	if len(k.Aliases) > 0 {
 		aliases = strings.Join(k.Aliases, ", ")
@@ -149,7 +87,7 @@ func (k Key) Preview(w io.Writer, ref string, lines ...string) {
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
 	pairs = append(pairs, "  regions", k.MultiRegion.String())
 	if k.Use != nil {
-		pairs = append(pairs, k.Use.previewFields()...)
+		pairs = append(pairs, usageFields(k.Use)...)
 	}
 	cliout.Fields(w, append(pairs, lines...)...)
 }
@@ -163,7 +101,7 @@ const (
 
 // RejectStates returns an error if the key is in one of the states that rule out action. It lets a dry run fail as the
 // real request would.
-func RejectStates(k Key, action string, states ...string) error {
+func RejectStates(k kms.Key, action string, states ...string) error {
 	if slices.Contains(states, k.State) {
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s is %s; %s is not possible in that state", k.ID, k.State, action))
@@ -172,7 +110,7 @@ func RejectStates(k Key, action string, states ...string) error {
 }
 
 // CheckUnprotected returns an error if the key has deletion protection.
-func CheckUnprotected(k Key) error {
+func CheckUnprotected(k kms.Key) error {
 	if k.DeletionProtection == "Enabled" {
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s is protected from deletion; remove the protection first: meridian key protect %s --off",
@@ -183,3 +121,34 @@ func CheckUnprotected(k Key) error {
 
 // OriginExternal is the origin of keys whose material is imported.
 const OriginExternal = "EXTERNAL"
+
+// regionFields returns the label and value pairs that describe a key's regions.
+func regionFields(k kms.Key) []string {
+	r := k.MultiRegion
+	if r == nil {
+		return nil
+	}
+	var primary, removed, order, pending string
+	switch {
+	case r.Primary == "":
+		primary = "none since this region was restored; see meridian key replica list"
+	case !r.Has(r.Primary):
+		primary = r.Primary
+	}
+	if k.Region != "" && !r.Has(k.Region) {
+		removed = "is not one of the key's regions, and gets no new versions"
+	}
+	if r.LastOrder != "" {
+		order = r.LastOrder + " everywhere"
+	}
+	if r.PendingVersion != "" {
+		pending = r.PendingVersion + ", used once every region has it"
+	}
+	return []string{
+		"regions", r.String(),
+		"primary region", primary,
+		"this copy", removed,
+		"last order", order,
+		"pending version", pending,
+	}
+}

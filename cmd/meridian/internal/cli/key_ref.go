@@ -7,22 +7,16 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
-const (
-	minIDPrefixLen = 4   // the shortest prefix that may abbreviate a key id
-	maxPageSize    = 100 // the largest PageSize that the API accepts
-)
+// minIDPrefixLen is the length of the shortest prefix that may abbreviate a key id.
+const minIDPrefixLen = 4
 
 func isUUID(s string) bool {
 	_, ok := crypto.ParseKeyID(s)
 	return ok && len(s) == 36
-}
-
-// IsAliasRef reports whether a key reference is an alias name or an alias ARN.
-func IsAliasRef(ref string) bool {
-	return strings.HasPrefix(ref, "alias/") || strings.HasPrefix(ref, "acs:kms:") && strings.Contains(ref, ":alias/")
 }
 
 // isIDPrefix reports whether a key reference could be an abbreviated key id.
@@ -63,14 +57,14 @@ func (s *Session) NativeKeyRef(ctx context.Context, ref string) (string, error) 
 		return ref, nil
 	}
 	if s.account == "" {
-		account, _, err := s.Account(ctx)
+		caller, _, err := s.CallerIdentity(ctx)
 		if err != nil {
 			return "", err
 		}
-		s.account = account
+		s.account = caller.AccountID
 	}
 	if s.Explain {
-		arn.account = Placeholder("AccountId", "GetCallerIdentity")
+		arn.account = kms.Placeholder("AccountId", "GetCallerIdentity")
 	} else if arn.account == protocol.AWSAccount(s.account) {
 		arn.account = s.account
 	}
@@ -86,7 +80,7 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 		return "", err
 	}
 	switch {
-	case IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
+	case kms.IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
 		return ref, nil
 	case isIDPrefix(ref) && s.isInteractive():
 		return s.findByIDPrefix(ctx, ref)
@@ -104,30 +98,15 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 // permission to describe the key. It returns a key's ARN unchanged.
 func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 	ref, err := s.KeyRef(ctx, ref)
-	if err != nil || !IsAliasRef(ref) {
+	if err != nil || !kms.IsAliasRef(ref) {
 		return ref, err
 	}
 	k, err := s.Describe(ctx, ref)
 	return k.ID, err
 }
 
-// Describe fetches a key's metadata, without its aliases and usage. Under --explain-api, the result has only an ID,
-// which is a placeholder if ref is an alias.
-func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
-	var body struct{ KeyMetadata KeyMetadata }
-	resp, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": ref}, &body)
-	k := body.KeyMetadata.View(resp)
-	if s.Explain {
-		k.ID = ref
-		if IsAliasRef(ref) {
-			k.ID = Placeholder("KeyId", ref)
-		}
-	}
-	return k, err
-}
-
 // Find resolves a key argument with KeyRef, and returns the reference and the key's metadata.
-func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err error) {
+func (s *Session) Find(ctx context.Context, text string) (ref string, k kms.Key, err error) {
 	ref, err = s.KeyRef(ctx, text)
 	if err == nil {
 		k, err = s.Describe(ctx, ref)
@@ -140,17 +119,20 @@ func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err
 func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, error) {
 	prefix = strings.ToLower(prefix)
 	var found []string
-	err := s.EachKey(ctx, func(id, _ string) bool {
-		if strings.HasPrefix(id, prefix) {
-			found = append(found, id)
+	for k, err := range s.ListKeys(ctx) {
+		if err != nil {
+			return "", err
 		}
-		return len(found) < 5
-	})
+		if strings.HasPrefix(k.ID, prefix) {
+			found = append(found, k.ID)
+		}
+		if len(found) == 5 {
+			break
+		}
+	}
 	switch {
-	case err != nil:
-		return "", err
 	case s.Explain:
-		return Placeholder("KeyId", prefix+"…"), nil
+		return kms.Placeholder("KeyId", prefix+"…"), nil
 	case len(found) == 0:
 		return "", clierr.Fail(clierr.ExitNotFound,
 			fmt.Errorf("no key id begins with %s; to list keys: meridian key list", prefix))
@@ -158,4 +140,19 @@ func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, er
 		return "", clierr.UsageError("the prefix %s matches several key ids: %s", prefix, strings.Join(found, ", "))
 	}
 	return found[0], nil
+}
+
+// KeyAliases returns the names of a key's aliases, for display. If the caller may not list them, it prints a warning
+// and returns none.
+func (s *Session) KeyAliases(ctx context.Context, id string) ([]string, error) {
+	aliases, err := kms.Collect(s.Probe().ListKeyAliases(ctx, id))
+	names := []string{}
+	for _, a := range aliases {
+		names = append(names, a.Name)
+	}
+	if IsPermissionDenied(err) {
+		s.Warn("Aliases are not shown: you lack kms:ListAliasesByKeyId on the key.")
+		return names, nil
+	}
+	return names, err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -49,13 +50,13 @@ func TestAPreviewSaysNoMoreThanIsKnown(t *testing.T) {
 		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used unknown: the responding node does not support this query"},
 		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used unknown: "},
 	} {
-		k := Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
+		k := kms.Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
 		var err error
 		if k.Use, err = sessionResponding(t, tt.status, tt.answer).KeyUsage(t.Context(), k, true); err != nil {
 			t.Fatal(err)
 		}
 		var shown strings.Builder
-		if k.Preview(&shown, "alias/a"); !strings.Contains(strings.Join(strings.Fields(shown.String()), " "), tt.want) {
+		if PreviewKey(&shown, k, "alias/a"); !strings.Contains(strings.Join(strings.Fields(shown.String()), " "), tt.want) {
 			t.Errorf("%s: want %q in\n%s", tt.answer, tt.want, &shown)
 		}
 	}

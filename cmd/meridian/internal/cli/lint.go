@@ -10,18 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/policy"
 )
-
-// PolicyDocument is the text of a policy for users, or of a key's policy.
-type PolicyDocument struct {
-	Name  string // the name of a policy for users; empty for a key policy
-	KeyID string // empty for a key that is not created yet
-	Text  string
-}
 
 // PolicyFinding is a finding of the linter, with the policy that has it.
 type PolicyFinding struct {
@@ -49,7 +42,7 @@ func (f *LintFlags) AddTo(c *cobra.Command) {
 }
 
 // Check lints policies and prints the findings as warnings. With --strict, a finding or a failed lookup is an error.
-func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDocument) error {
+func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...kms.PolicyDocument) error {
 	findings, incomplete := s.Lint(ctx, documents)
 	for _, finding := range findings {
 		s.WarnAlways("%s", finding)
@@ -76,13 +69,13 @@ func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) erro
 // Lint checks policies against the session's region. If a lookup fails, it returns the findings that do not depend on
 // that lookup together with the error. It skips a document that does not parse: the region rejects that. Under
 // --explain-api it checks nothing.
-func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (findings []PolicyFinding, incomplete error) {
+func (s *Session) Lint(ctx context.Context, documents []kms.PolicyDocument) (findings []PolicyFinding, incomplete error) {
 	return s.LintWithin(ctx, documents, math.MaxInt)
 }
 
 // LintWithin is like Lint, but looks up at most maxLookups keys and users. Beyond that the check is incomplete.
 func (s *Session) LintWithin(
-	ctx context.Context, documents []PolicyDocument, maxLookups int,
+	ctx context.Context, documents []kms.PolicyDocument, maxLookups int,
 ) (findings []PolicyFinding, incomplete error) {
 	if s.Explain || len(documents) == 0 {
 		return nil, nil
@@ -110,19 +103,21 @@ func (s *Session) LintWithin(
 	}
 	catalog := policycatalog.PolicyCatalog()
 	catalog.Now = time.Now()
-	catalog.Account, catalog.Region, incomplete = s.Account(ctx)
+	caller, info, incomplete := s.CallerIdentity(ctx)
+	catalog.Account = caller.AccountID
+	catalog.Region = info.Region
 	if incomplete == nil {
 		catalog.KeyExists = exists(func(id string) error {
 			_, err := s.Probe().Describe(ctx, id)
 			return err
 		})
 		catalog.UserExists = exists(func(name string) error {
-			_, err := s.Probe().CallRAM(ctx, protocol.ActionGetUser, map[string]string{"UserName": name}, nil)
+			_, err := s.Probe().GetUser(ctx, name)
 			return err
 		})
 	}
 	for _, d := range documents {
-		for _, finding := range d.lint(&catalog) {
+		for _, finding := range lint(d, &catalog) {
 			findings = append(findings, PolicyFinding{d.Name, d.KeyID, finding})
 		}
 	}
@@ -131,7 +126,7 @@ func (s *Session) LintWithin(
 
 // lint returns the findings for the document, which is a key policy if it has no name. A document that cannot be parsed
 // has no findings.
-func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
+func lint(d kms.PolicyDocument, catalog *policy.Catalog) []policy.Finding {
 	if d.Name == "" {
 		p, err := policy.ParseKey(d.Text)
 		if err != nil {
@@ -144,11 +139,4 @@ func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
 		return nil
 	}
 	return catalog.Lint(p)
-}
-
-// KeyPolicy fetches the policy of a key. Under --explain-api it returns ErrExplained.
-func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, ResponseInfo, error) {
-	var response struct{ Policy string }
-	resp, err := s.Call(ctx, protocol.ActionGetKeyPolicy, map[string]string{"KeyId": id}, &response)
-	return PolicyDocument{KeyID: id, Text: response.Policy}, NewResponseInfo(resp), err
 }

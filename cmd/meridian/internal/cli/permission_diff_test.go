@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func TestImpactCheckFailsClosed(t *testing.T) {
@@ -43,7 +44,7 @@ func TestImpactCheckFailsClosed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rights, err := c.flags.CheckPermissionDiff(t.Context(), s, map[string]string{})
+		rights, err := c.flags.CheckPermissionDiff(t.Context(), s, kms.PolicyChange{})
 		if (err == nil) != c.continues || err == nil && rights.Unknown == "" {
 			t.Errorf("%s: got %+v, %v", name, rights, err)
 		}

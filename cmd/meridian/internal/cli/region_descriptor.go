@@ -6,36 +6,27 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
-// RegionDescriptor holds what one region needs in order to trust and call another. Its field names match those of a
-// regions file.
-type RegionDescriptor struct {
-	ID           string   `json:"id"`
-	Endpoints    []string `json:"endpoints"`
-	TransportKey string   `json:"transport_key"` // sha256:HEX
-	CA           string   `json:"ca,omitempty"`  // PEM; if empty, the system's CAs apply
-	AccessKey
-}
-
 // Descriptor returns the region's descriptor, as far as the file has the information, including any access key. It
 // reads the region's CA file.
-func (r *ReadyRegion) Descriptor() (*RegionDescriptor, error) {
+func (r *ReadyRegion) Descriptor() (*kms.RegionDescriptor, error) {
 	var t Target
 	t.useRegion(r, "")
 	ca, err := t.caPEM()
-	return &RegionDescriptor{r.ID, t.Endpoints, r.TransportKey, ca, AccessKey{r.AccessKeyID, r.AccessKeySecret}}, err
+	key := kms.Credentials{AccessKeyID: r.AccessKeyID, AccessKeySecret: r.AccessKeySecret}
+	d := kms.RegionDescriptor{ID: r.ID, Endpoints: t.Endpoints, TransportKey: r.TransportKey, CA: ca, Credentials: key}
+	return &d, err
 }
 
 // RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
 // Its CA is the one that this session trusts; the region does not report it.
-func (s *Session) RegionDescriptor(ctx context.Context) (*RegionDescriptor, error) {
-	var key client.GetTransportKeyResponse
-	if _, err := s.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
+func (s *Session) RegionDescriptor(ctx context.Context) (*kms.RegionDescriptor, error) {
+	key, _, err := s.GetTransportKey(ctx)
+	if err != nil {
 		return nil, err
 	}
 	endpoints, err := s.currentEndpoints(ctx)
@@ -43,7 +34,7 @@ func (s *Session) RegionDescriptor(ctx context.Context) (*RegionDescriptor, erro
 		return nil, err
 	}
 	ca, err := s.Target.caPEM()
-	return &RegionDescriptor{
+	return &kms.RegionDescriptor{
 		ID:           key.RegionID,
 		Endpoints:    slices.DeleteFunc(endpoints, LacksTLS),
 		TransportKey: key.Fingerprint,
@@ -75,8 +66,8 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	endpoints := s.Target.advertised(s.Client.Endpoint())
-	if slices.ContainsFunc(members.Nodes, func(m Member) bool { return m.Endpoint == "" }) {
+	endpoints := s.Target.advertised(s.Conn.Endpoint())
+	if slices.ContainsFunc(members.Nodes, func(m kms.Member) bool { return m.Endpoint == "" }) {
 		endpoints = s.Target.advertised(s.Target.Endpoints...)
 	}
 	for _, m := range members.Nodes {
@@ -89,7 +80,7 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 
 // ForRegion returns a target for the region that d describes, with the same client settings as t except for MinIndex,
 // which it clears. The result signs with d's access key, trusts only d's CA if there is one, and has t as its home.
-func (t *Target) ForRegion(d *RegionDescriptor, keySource string) *Target {
+func (t *Target) ForRegion(d *kms.RegionDescriptor, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
 	other.Endpoints = d.Endpoints
 	other.CA = []byte(d.CA)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/durable"
@@ -23,8 +24,8 @@ func savedRegionPath(home, other string) string {
 
 // SaveTrustedRegion stores the descriptor of a region that home trusts on this host, without any access key. The
 // original is in home's replicated state, which commands cannot read during an outage.
-func SaveTrustedRegion(home string, d RegionDescriptor) error {
-	d.AccessKey = AccessKey{}
+func SaveTrustedRegion(home string, d kms.RegionDescriptor) error {
+	d.Credentials = kms.Credentials{}
 	text, err := json.Marshal(d)
 	if err != nil {
 		return err
@@ -48,8 +49,8 @@ func ForgetTrustedRegion(home, other string) error {
 
 // readSavedRegion reads the descriptor that SaveTrustedRegion stored. The error matches fs.ErrNotExist if there is
 // none.
-func readSavedRegion(home, other string) (RegionDescriptor, error) {
-	var d RegionDescriptor
+func readSavedRegion(home, other string) (kms.RegionDescriptor, error) {
+	var d kms.RegionDescriptor
 	path := savedRegionPath(home, other)
 	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil {
@@ -63,8 +64,8 @@ func readSavedRegion(home, other string) (RegionDescriptor, error) {
 
 // savedTrust returns the saved descriptors of regions that home trusts, for use while home is down. It returns outage,
 // the error from home, if an id names home itself or a region that this host has not saved.
-func savedTrust(home string, ids []string, outage error) (*Trust, error) {
-	trust := &Trust{ResponseInfo: ResponseInfo{Region: home}}
+func savedTrust(home string, ids []string, outage error) (*kms.Trust, error) {
+	trust := &kms.Trust{ResponseInfo: kms.ResponseInfo{Region: home}}
 	for _, id := range ids {
 		if id == home || !crypto.ValidRegion(id) {
 			return nil, outage

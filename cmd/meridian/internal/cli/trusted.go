@@ -8,82 +8,10 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
-
-// Trust lists the destinations to which a region allows data keys to be exported.
-type Trust struct {
-	Trusted     []RegionDescriptor `json:"trusted"`
-	Peers       []string           `json:"peers"`         // from the configuration of the node that responded
-	ExportToAny bool               `json:"export_to_any"` // from the same configuration
-	ExportKeys  bool               `json:"export_keys"`   // from the same configuration
-	Linked      []string           `json:"linked"`        // the trusted regions with which keys can be replicated
-	ResponseInfo
-}
-
-// IsLinked reports whether the region has a link to the region with this id.
-func (t *Trust) IsLinked(id string) bool { return slices.Contains(t.Linked, id) }
-
-// Find returns the trusted region with this id, or nil.
-func (t *Trust) Find(id string) *RegionDescriptor {
-	if i := slices.IndexFunc(t.Trusted, func(d RegionDescriptor) bool { return d.ID == id }); i >= 0 {
-		return &t.Trusted[i]
-	}
-	return nil
-}
-
-// Trust fetches the regions that the session's region trusts.
-func (s *Session) Trust(ctx context.Context) (*Trust, error) {
-	var body struct {
-		Regions struct {
-			Region []struct {
-				RegionId, Fingerprint, Endpoints, CA string
-				Linked                               bool
-			}
-		}
-		Peers                   struct{ RegionId []string }
-		ExportToAny, ExportKeys bool
-	}
-	resp, err := s.CallMeridian(ctx, protocol.ActionListTrustedRegions, nil, &body)
-	trust := &Trust{
-		Trusted:      []RegionDescriptor{},
-		Peers:        body.Peers.RegionId,
-		ExportToAny:  body.ExportToAny,
-		ExportKeys:   body.ExportKeys,
-		ResponseInfo: NewResponseInfo(resp),
-	}
-	for _, r := range body.Regions.Region {
-		trust.Trusted = append(trust.Trusted, RegionDescriptor{
-			ID:           r.RegionId,
-			Endpoints:    strings.Split(r.Endpoints, ","),
-			TransportKey: r.Fingerprint,
-			CA:           r.CA,
-		})
-		if r.Linked {
-			trust.Linked = append(trust.Linked, r.RegionId)
-		}
-	}
-	return trust, err
-}
-
-// OtherRegionIDs returns the ids of the regions that the session's region trusts or has as peers. The request needs no
-// permission.
-func (s *Session) OtherRegionIDs(ctx context.Context) ([]string, error) {
-	var body struct {
-		Regions struct{ Region []struct{ RegionId string } }
-	}
-	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
-	var ids []string
-	for _, r := range body.Regions.Region {
-		if r.RegionId != resp.Region {
-			ids = append(ids, r.RegionId)
-		}
-	}
-	return ids, err
-}
 
 const trustPipeline = "ssh HOST meridian region describe --with-access-key | meridian region trust -"
 
@@ -141,7 +69,7 @@ func (t *Target) lacksKeyFileFor(id string) bool {
 
 // trustedTarget returns the target for a region that home trusts, with the endpoints and CA that home has pinned. The
 // access key comes from the flags, the region's access key file, the environment or a profile, in that order.
-func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io.Reader) (*Target, error) {
+func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, in io.Reader) (*Target, error) {
 	pinned := trust.Find(id)
 	if pinned == nil {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
@@ -153,7 +81,7 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	keyFile := AccessKeyFileFor(trust.Region, id)
 	if !f.hasKeyFlags() {
 		stored, err := keyFile.Read()
-		d.AccessKey = stored.AccessKey
+		d.Credentials = stored.Credentials
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, clierr.UsageError("the access key of region %s: %w", id, err)
 		}

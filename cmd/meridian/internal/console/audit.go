@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,69 +10,68 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
 const defaultSince = "1h"
 
-var auditLimits = auditclient.Limits{Rows: 100, Requests: 4}
+var auditLimits = kms.AuditLimits{Rows: 100, Requests: 4}
 
 // auditPage is the body of the audit search.
 type auditPage struct {
 	Since    string // as typed
-	Rows     result[auditclient.Rows]
+	Rows     result[kms.AuditRows]
 	Warnings []string
 }
 
 func loadAudit(ctx context.Context, f *frame) auditPage {
 	page := auditPage{Since: cmp.Or(f.Param("since"), defaultSince)}
-	params, err := searchParams(ctx, f, page.Since)
+	query, err := searchQuery(ctx, f, page.Since)
 	if err != nil {
 		page.Rows.Failure = newFailure(err)
 		return page
 	}
 	// The console's own reads would fill the page, unless the search asks for them.
 	showOwnReads := f.Param("own") != "" || f.Param("user") != "" || f.Param("action") != ""
-	omit := func(r *auditclient.Record) bool {
+	omit := func(r *kms.AuditRecord) bool {
 		return !showOwnReads && r.AccessKey == f.session.Target.AccessKeyID && isSuccessfulRead(r)
 	}
-	page.Rows = newResult(auditclient.NewPager(f.session, params).ReadRows(ctx, auditLimits, omit))
+	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadRows(ctx, auditLimits, omit))
 	page.Warnings = slices.Collect(strings.Lines(f.warnings.String()))
 	return page
 }
 
-// searchParams converts the search form to parameters of SearchAuditTrail.
-func searchParams(ctx context.Context, f *frame, since string) (map[string]string, error) {
+// searchQuery converts the search form to a query.
+func searchQuery(ctx context.Context, f *frame, since string) (q kms.AuditQuery, _ error) {
 	actions, err := auditsearch.ParseActions(f.Param("action"))
 	if err != nil {
-		return nil, clierr.UsageError("Action: %w", err)
+		return q, clierr.UsageError("Action: %w", err)
 	}
-	params := map[string]string{
-		"Who":          f.Param("user"),
-		"ActionName":   strings.Join(actions, ","),
-		"Outcome":      f.Param("outcome"),
-		"Cursor":       f.Param("cursor"),
-		"OnlyRequests": "true",
-		"BestEffort":   "true",
+	q = kms.AuditQuery{
+		Who:          f.Param("user"),
+		ActionName:   strings.Join(actions, ","),
+		Outcome:      f.Param("outcome"),
+		OnlyRequests: new(true),
+		BestEffort:   true,
 	}
-	params["Since"], err = parseBound("Since", since)
+	if cursor := f.Param("cursor"); cursor != "" {
+		q.Cursor = &cursor
+	}
+	q.Since, err = parseBound("Since", since)
 	if err != nil {
-		return nil, err
+		return q, err
 	}
-	params["Until"], err = parseBound("Until", f.Param("until"))
+	q.Until, err = parseBound("Until", f.Param("until"))
 	if err != nil {
-		return nil, err
+		return q, err
 	}
-	if params["Until"] != "" && params["Until"] <= params["Since"] && params["Cursor"] == "" {
-		return nil, clierr.UsageError("Until (%s) must be later than Since (%s)", f.Param("until"), since)
+	if q.Until != "" && q.Until <= q.Since && q.Cursor == nil {
+		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", f.Param("until"), since)
 	}
-	params["KeyId"], err = f.session.NativeKeyRef(ctx, withAliasPrefix(f.Param("key")))
-	maps.DeleteFunc(params, func(_, value string) bool { return value == "" })
-	return params, err
+	q.KeyID, err = f.session.NativeKeyRef(ctx, withAliasPrefix(f.Param("key")))
+	return q, err
 }
 
 // parseBound converts the text of a time field for the API. It returns "" for an empty field.
@@ -81,7 +79,7 @@ func parseBound(field, text string) (string, error) {
 	if text == "" {
 		return "", nil
 	}
-	t, ok := auditclient.ParseTime(text, time.Now())
+	t, ok := kms.ParseAuditTime(text, time.Now())
 	if !ok {
 		return "", clierr.UsageError(
 			"%s: %q is neither an age, such as 90m, 24h or 30d, nor a time in UTC, such as 2026-12-25 08:00",
@@ -93,19 +91,19 @@ func parseBound(field, text string) (string, error) {
 // withAliasPrefix turns a bare name into an alias, and returns an id, an alias or an ARN unchanged.
 func withAliasPrefix(key string) string {
 	_, isID := crypto.ParseKeyID(key)
-	if key == "" || isID || cli.IsAliasRef(key) || strings.Contains(key, ":kms:") {
+	if key == "" || isID || kms.IsAliasRef(key) || strings.Contains(key, ":kms:") {
 		return key
 	}
 	return "alias/" + key
 }
 
-func isSuccessfulRead(r *auditclient.Record) bool {
+func isSuccessfulRead(r *kms.AuditRecord) bool {
 	isThisRead := func(a protocol.Action) bool { return a.Name == r.Action && a.Kind == protocol.KindRead }
 	isBackup := r.Action == protocol.ActionSaveBackup // a read that an auditor wants to see
 	return r.Outcome == auditsearch.OutcomeOK && !isBackup && slices.ContainsFunc(protocol.Actions(), isThisRead)
 }
 
 // IsDenied reports whether the record's call lacked a permission or failed authentication.
-func (auditPage) IsDenied(r auditclient.Record) bool { return isDenied(r) }
+func (auditPage) IsDenied(r kms.AuditRecord) bool { return isDenied(r) }
 
-func isDenied(r auditclient.Record) bool { return ramclient.IsDenial(r.Outcome) }
+func isDenied(r kms.AuditRecord) bool { return kms.IsDenial(r.Outcome) }

@@ -2,7 +2,7 @@
 //
 // A [Console] runs on the user's own machine. It renders each page from API calls that it signs with the command line's
 // access key, so the nodes serve no pages, and policies and the audit log apply as they do to commands. It fetches
-// through the same packages as the commands: cli, regionstatus, keyinfo, ramclient and auditclient.
+// through the same packages as the commands: kms, cli and regionstatus.
 //
 // # Pages
 //

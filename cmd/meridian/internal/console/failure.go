@@ -6,6 +6,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // result is one part of a page, or the reason why that part is missing.
@@ -31,7 +32,7 @@ func newFailure(err error) *failure {
 	if err == nil {
 		return nil
 	}
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && cli.IsPermissionCode(apiErr.Code) {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && kms.IsPermissionCode(apiErr.Code) {
 		return &failure{Title: "Missing permission", Text: cli.PlainMessage(apiErr), Denied: true}
 	}
 	if cli.IsUnknownAction(err) {

@@ -106,19 +106,19 @@ func params(pairs ...string) map[string]string {
 
 func (r *testRegion) kms(t *testing.T, action string, pairs ...string) {
 	t.Helper()
-	_, err := r.Send(t.Context(), action, params(pairs...), nil)
+	_, err := r.CallRaw(t.Context(), action, params(pairs...), nil)
 	check(t, err)
 }
 
 func (r *testRegion) ram(t *testing.T, action string, pairs ...string) {
 	t.Helper()
-	_, err := r.CallRAM(t.Context(), action, params(pairs...), nil)
+	_, err := r.CallRaw(t.Context(), action, params(pairs...), nil)
 	check(t, err)
 }
 
 func (r *testRegion) createKey(t *testing.T, description string) (id string) {
 	t.Helper()
-	created, err := r.Client.CreateKey(t.Context(), client.CreateKeyRequest{Description: description})
+	created, err := r.Conn.CreateKey(t.Context(), client.CreateKeyRequest{Description: description})
 	check(t, err)
 	return created.KeyMetadata.KeyID
 }

@@ -12,12 +12,13 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // templateFuncs format values for the templates. None returns HTML, so the templates escape all text.
 var templateFuncs = template.FuncMap{
 	"age":         formatAge,
-	"ago":         cli.FormatAgo,
+	"ago":         kms.FormatAgo,
 	"count":       formatCount,
 	"date":        cliout.FormatDate,
 	"day":         func(t time.Time) string { return t.UTC().Format(time.DateOnly) },

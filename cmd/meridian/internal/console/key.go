@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const (
@@ -19,22 +18,22 @@ const (
 
 // keyPage is the body of the page of one key.
 type keyPage struct {
-	Key          cli.Key
+	Key          kms.Key
 	AliasFailure *failure
 	MoreAliases  bool // the key has more than maxShownAliases
-	Tags         result[[]keyinfo.Tag]
-	Usage        result[*cli.KeyUsage]
+	Tags         result[[]kms.Tag]
+	Usage        result[*kms.KeyUsage]
 	Chart        usageChart
 	Versions     result[[]keyVersion]
 	Pager        pager // of Versions
-	Replicas     result[[]keyinfo.ReplicaRow]
-	Users        result[keyinfo.Users]
+	Replicas     result[[]kms.ReplicaRow]
+	Users        result[kms.KeyUsers]
 	Policy       result[lintedPolicy]
 }
 
 // keyVersion is a row of the table of versions.
 type keyVersion struct {
-	cli.KeyVersion
+	kms.KeyVersion
 	Number   int // 1 is the oldest
 	Pending  bool
 	LastUsed string
@@ -56,11 +55,11 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 	k := page.Key
 	concurrently(
 		func() { page.loadAliases(ctx, s, k.ID) },
-		func() { page.Tags = newResult(keyinfo.FetchTags(ctx, s, k.ID)) },
+		func() { page.Tags = newResult(s.ListTags(ctx, k.ID)) },
 		func() { page.Usage = newResult(s.KeyUsageByDay(ctx, k)) },
 		func() { page.loadVersions(ctx, f, k, number) },
 		func() { page.Replicas = newResult(fetchReplicas(ctx, s, k)) },
-		func() { page.Users = newResult(keyinfo.FetchUsers(ctx, s, k.ID, maxShownUsers)) },
+		func() { page.Users = newResult(s.ListKeyUsers(ctx, k.ID, maxShownUsers)) },
 		func() { page.Policy = newResult(fetchKeyPolicy(ctx, s, k.ID)) },
 	)
 	if usage := page.Usage.Value; usage != nil {
@@ -72,18 +71,17 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 }
 
 func (page *keyPage) loadAliases(ctx context.Context, s *cli.Session, id string) {
-	add := func(alias cli.Alias) bool {
-		page.MoreAliases = len(page.Key.Aliases) == maxShownAliases
-		if !page.MoreAliases {
-			page.Key.Aliases = append(page.Key.Aliases, alias.Name)
+	for alias, err := range s.ListKeyAliases(ctx, id) {
+		page.AliasFailure = newFailure(err)
+		page.MoreAliases = err == nil && len(page.Key.Aliases) == maxShownAliases
+		if err != nil || page.MoreAliases {
+			return
 		}
-		return !page.MoreAliases
+		page.Key.Aliases = append(page.Key.Aliases, alias.Name)
 	}
-	err := s.EachAliasFrom(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, add)
-	page.AliasFailure = newFailure(err)
 }
 
-func (page *keyPage) loadVersions(ctx context.Context, f *frame, k cli.Key, number int) {
+func (page *keyPage) loadVersions(ctx context.Context, f *frame, k kms.Key, number int) {
 	found, total, err := f.session.VersionPage(ctx, k.ID, number, versionsPerPage)
 	page.Pager = f.newPager(number, versionsPerPage, total)
 	var versions []keyVersion
@@ -100,10 +98,10 @@ func (page *keyPage) loadVersions(ctx context.Context, f *frame, k cli.Key, numb
 }
 
 // addLastUses sets the last use of each version. The page names the uses that are not counted once, under the chart.
-func (page *keyPage) addLastUses(usage *cli.KeyUsage) {
+func (page *keyPage) addLastUses(usage *kms.KeyUsage) {
 	for i := range page.Versions.Value {
 		version := &page.Versions.Value[i]
-		at := slices.IndexFunc(usage.Versions, func(v cli.VersionUsage) bool { return v.ID == version.ID })
+		at := slices.IndexFunc(usage.Versions, func(v kms.VersionUsage) bool { return v.ID == version.ID })
 		if at >= 0 {
 			version.LastUsed = usage.FormatLastUse(usage.Versions[at].LastUse)
 		}
@@ -111,7 +109,7 @@ func (page *keyPage) addLastUses(usage *cli.KeyUsage) {
 }
 
 // fetchReplicas returns nothing for a key that has never been replicated.
-func fetchReplicas(ctx context.Context, s *cli.Session, k cli.Key) ([]keyinfo.ReplicaRow, error) {
+func fetchReplicas(ctx context.Context, s *cli.Session, k kms.Key) ([]kms.ReplicaRow, error) {
 	if k.MultiRegion == nil {
 		return nil, nil
 	}
@@ -119,7 +117,7 @@ func fetchReplicas(ctx context.Context, s *cli.Session, k cli.Key) ([]keyinfo.Re
 	if err != nil {
 		return nil, err
 	}
-	return keyinfo.ReplicaRows(replicated, info.Region), nil
+	return kms.ReplicaRows(replicated, info.Region), nil
 }
 
 func fetchKeyPolicy(ctx context.Context, s *cli.Session, id string) (lintedPolicy, error) {

@@ -2,7 +2,7 @@ package console
 
 import (
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -12,7 +12,7 @@ func (s shell) KeysMenu() menu {
 }
 
 // KeyMenu has the commands that change a key's state and description.
-func (s shell) KeyMenu(k cli.Key) menu {
+func (s shell) KeyMenu(k kms.Key) menu {
 	var calls []call
 	switch k.State {
 	case statePendingDeletion:
@@ -36,7 +36,7 @@ func (s shell) KeyMenu(k cli.Key) menu {
 
 // stateChange returns the forms of a change of state that a key allows. A replicated key changes either in one region
 // or, through its primary region, in all of them.
-func (s shell) stateChange(k cli.Key, change call) (calls []call) {
+func (s shell) stateChange(k kms.Key, change call) (calls []call) {
 	if !k.IsShared() {
 		return []call{change}
 	}
@@ -62,7 +62,7 @@ func (s shell) stateChange(k cli.Key, change call) (calls []call) {
 }
 
 // keyName returns a key's first alias, or else its id.
-func keyName(k cli.Key) string {
+func keyName(k kms.Key) string {
 	if len(k.Aliases) > 0 {
 		return k.Aliases[0]
 	}
@@ -70,10 +70,10 @@ func keyName(k cli.Key) string {
 }
 
 // isPrimary reports whether the region that described a key decides on its versions and replicas.
-func isPrimary(k cli.Key) bool { return k.MultiRegion == nil || k.MultiRegion.Primary == k.Region }
+func isPrimary(k kms.Key) bool { return k.MultiRegion == nil || k.MultiRegion.Primary == k.Region }
 
 // VersionsMenu has the commands that change a key's material.
-func (s shell) VersionsMenu(k cli.Key) menu {
+func (s shell) VersionsMenu(k kms.Key) menu {
 	var calls []call
 	switch {
 	case k.Origin == cli.OriginExternal && k.State == statePendingImport:
@@ -93,7 +93,7 @@ func (s shell) VersionsMenu(k cli.Key) menu {
 }
 
 // AliasesMenu has the commands that change a key's aliases.
-func (s shell) AliasesMenu(k cli.Key) menu {
+func (s shell) AliasesMenu(k kms.Key) menu {
 	var calls []call
 	if k.State != statePendingDeletion {
 		calls = append(calls, newCall("Add an alias", "alias create", "alias/NAME", k.ID))
@@ -108,7 +108,7 @@ func (s shell) AliasesMenu(k cli.Key) menu {
 }
 
 // TagsMenu has the commands that change a key's tags.
-func (s shell) TagsMenu(k cli.Key, tags []keyinfo.Tag) menu {
+func (s shell) TagsMenu(k kms.Key, tags []kms.Tag) menu {
 	if k.State == statePendingDeletion {
 		return menu{}
 	}
@@ -120,7 +120,7 @@ func (s shell) TagsMenu(k cli.Key, tags []keyinfo.Tag) menu {
 }
 
 // ReplicasMenu has the commands that change a key's regions.
-func (s shell) ReplicasMenu(k cli.Key) menu {
+func (s shell) ReplicasMenu(k kms.Key) menu {
 	regions := k.MultiRegion
 	if !isPrimary(k) {
 		promote := newCall("Make this region the primary one", "key promote", k.ID)
@@ -145,7 +145,7 @@ func (s shell) ReplicasMenu(k cli.Key) menu {
 }
 
 // KeyAccessMenu has the commands that change who may use a key.
-func (s shell) KeyAccessMenu(k cli.Key) menu {
+func (s shell) KeyAccessMenu(k kms.Key) menu {
 	if k.State == statePendingDeletion {
 		return menu{}
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const keysPerPage = 50
@@ -26,7 +26,7 @@ type keysPage struct {
 	States   []string
 	IsSearch bool
 	Named    string // the key that the search text names, if it is a whole alias or id
-	Found    result[keyinfo.Found]
+	Found    result[kms.FoundKeys]
 	Pager    pager
 }
 
@@ -36,21 +36,21 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 		f.fail(err)
 		return keysPage{}
 	}
-	q := keyinfo.Query{
-		Text:     withoutARN(f.Param("alias")),
-		TagName:  f.Query.Get("tag"), // A tag may start or end with a space.
-		TagValue: f.Query.Get("value"),
-		State:    f.Param("state"),
-		Page:     number,
-		PageSize: keysPerPage,
+	q := kms.KeyQuery{
+		Text:       withoutARN(f.Param("alias")),
+		TagKey:     f.Query.Get("tag"), // A tag may start or end with a space.
+		TagValue:   f.Query.Get("value"),
+		KeyState:   f.Param("state"),
+		PageNumber: number,
+		PageSize:   keysPerPage,
 	}
-	page := keysPage{States: keyStates, IsSearch: q.Text+q.TagName+q.TagValue+q.State != ""}
+	page := keysPage{States: keyStates, IsSearch: q.Text+q.TagKey+q.TagValue+q.KeyState != ""}
 	page.Named = withAliasPrefix(q.Text)
-	if q.TagName == "" && q.TagValue != "" {
+	if q.TagKey == "" && q.TagValue != "" {
 		page.Found.Failure = newFailure(clierr.UsageError("a search for a tag's value also needs the tag's name"))
 		return page
 	}
-	page.Found = newResult(keyinfo.Search(ctx, f.session, q))
+	page.Found = newResult(f.session.SearchKeys(ctx, q))
 	page.Pager = f.newPager(number, keysPerPage, page.Found.Value.Total)
 	return page
 }

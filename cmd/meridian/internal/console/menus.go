@@ -4,8 +4,7 @@ import (
 	"cmp"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -55,11 +54,11 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
 }
 
 // LinksMenu has the commands that change the regions that a region trusts.
-func (s shell) LinksMenu(trust *cli.Trust) menu {
+func (s shell) LinksMenu(trust *kms.Trust) menu {
 	calls := []call{
 		newCall("Link with the region that FILE describes", "region trust", "FILE").with("--both", "--replicas", "--create-user"),
 	}
-	for _, other := range cmp.Or(trust, new(cli.Trust)).Trusted {
+	for _, other := range cmp.Or(trust, new(kms.Trust)).Trusted {
 		calls = append(calls, newCall("Stop trusting "+other.ID, "region untrust", other.ID))
 	}
 	return s.menu("links", calls...)
@@ -76,7 +75,7 @@ func (s shell) UsersMenu() menu {
 }
 
 // UserMenu has the commands that change a user, its access keys and its policies.
-func (s shell) UserMenu(u ramclient.UserAccess) menu {
+func (s shell) UserMenu(u kms.UserAccess) menu {
 	calls := []call{newCall("Create an access key", "ak create", u.Name).intoSecret(u.Name + ".next.env")}
 	for _, k := range u.AccessKeys {
 		if k.Status == "Active" {
@@ -113,9 +112,9 @@ func (s shell) PoliciesMenu() menu {
 }
 
 // PolicyMenu has the commands that change a policy.
-func (s shell) PolicyMenu(p ramclient.PolicySummary) menu {
+func (s shell) PolicyMenu(p kms.PolicySummary) menu {
 	attach := newCall("Attach it to a user", "policy attach", p.Name, "USER")
-	if p.Type == ramclient.PolicyTypeSystem {
+	if p.Type == kms.PolicyTypeSystem {
 		return s.menu(p.Name, attach)
 	}
 	return s.menu(p.Name,

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -34,7 +35,7 @@ type regionReport struct {
 	Status        regionstatus.Status
 	StatusFailure *failure
 	Holders       result[[]protocol.KeyHolder]
-	Trust         result[*cli.Trust]
+	Trust         result[*kms.Trust]
 	Time          time.Time // when the report was complete; zero if there is none yet
 	Slow          bool      // the page stopped waiting for a current report
 }

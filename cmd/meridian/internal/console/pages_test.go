@@ -41,23 +41,23 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 	r := startRegion(t)
 	key := r.createKey(t, "the first key")
 	repeat(t, keysPerPage, func(i int) error {
-		_, err := r.Send(t.Context(), protocol.ActionCreateKey, nil, nil)
+		_, err := r.CallRaw(t.Context(), protocol.ActionCreateKey, nil, nil)
 		return err
 	})
 	// A search also matches the start of the random key ids, so the aliases must not be hexadecimal.
 	repeat(t, maxShownAliases+1, func(i int) error {
-		_, err := r.Send(t.Context(), "CreateAlias", params("KeyId", key, "AliasName", fmt.Sprintf("alias/n%02d", i)), nil)
+		_, err := r.CallRaw(t.Context(), "CreateAlias", params("KeyId", key, "AliasName", fmt.Sprintf("alias/n%02d", i)), nil)
 		return err
 	})
 	repeat(t, usersPerPage+1, func(i int) error {
 		user := params("UserName", fmt.Sprintf("user%02d", i))
-		_, errUser := r.CallRAM(t.Context(), protocol.ActionCreateUser, user, nil)
-		_, errKey := r.CallRAM(t.Context(), protocol.ActionCreateAccessKey, user, nil)
+		_, errUser := r.CallRaw(t.Context(), protocol.ActionCreateUser, user, nil)
+		_, errKey := r.CallRaw(t.Context(), protocol.ActionCreateAccessKey, user, nil)
 		return errors.Join(errUser, errKey)
 	})
 	repeat(t, policiesPerPage+1, func(i int) error {
 		policy := params("PolicyName", fmt.Sprintf("policy%02d", i), "PolicyDocument", policyOnKeys(100*i, maxLintLookups))
-		_, err := r.CallRAM(t.Context(), protocol.ActionCreatePolicy, policy, nil)
+		_, err := r.CallRaw(t.Context(), protocol.ActionCreatePolicy, policy, nil)
 		return err
 	})
 	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))

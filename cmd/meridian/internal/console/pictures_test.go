@@ -8,16 +8,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // trusting returns a region that trusts the others, and is linked with the first of them.
 func trusting(id string, others ...string) regionOverview {
-	trust := &cli.Trust{Linked: others[:min(1, len(others))]}
+	trust := &kms.Trust{Linked: others[:min(1, len(others))]}
 	for _, other := range others {
-		trust.Trusted = append(trust.Trusted, cli.RegionDescriptor{ID: other})
+		trust.Trusted = append(trust.Trusted, kms.RegionDescriptor{ID: other})
 	}
-	report := regionReport{Trust: result[*cli.Trust]{Value: trust}, Time: time.Now()}
+	report := regionReport{Trust: result[*kms.Trust]{Value: trust}, Time: time.Now()}
 	return regionOverview{Region: Region{ID: id}, regionReport: report}
 }
 
@@ -69,7 +69,7 @@ func TestRegionsDoNotOverlap(t *testing.T) {
 
 func TestChartStacksUsersOnEachDay(t *testing.T) {
 	const app = "acs:ram::1:user/app"
-	usage := &cli.KeyUsage{Days: []cli.DailyCalls{
+	usage := &kms.KeyUsage{Days: []kms.DailyCalls{
 		{Date: "2026-12-01", Principal: app, Calls: 500},
 		{Date: "2026-12-31", Principal: "", Calls: 500},
 		{Date: "2026-12-31", Principal: app, Calls: 1500},

@@ -6,9 +6,8 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // requestWindow is how far before and after the time in its link the records of a request are looked for.
@@ -17,7 +16,7 @@ const requestWindow = time.Minute
 // requestPage is the body of the page of one request.
 type requestPage struct {
 	ID          string
-	Rows        result[auditclient.Rows]
+	Rows        result[kms.AuditRows]
 	Explanation *result[explanation] // nil if nothing shows that the request was denied
 }
 
@@ -34,13 +33,13 @@ func loadRequest(ctx context.Context, f *frame) requestPage {
 		f.fail(clierr.UsageError("the address needs the id and the time of a request"))
 		return page
 	}
-	pager := auditclient.NewPager(f.session, map[string]string{
-		"Request":    page.ID,
-		"Since":      at.Add(-requestWindow).UTC().Format(auditlog.TimeLayout),
-		"Until":      at.Add(requestWindow).UTC().Format(auditlog.TimeLayout),
-		"BestEffort": "true",
-	})
-	page.Rows = newResult(pager.ReadRows(ctx, auditLimits, func(*auditclient.Record) bool { return false }))
+	search := f.session.SearchAudit(kms.AuditQuery{
+		Request:    page.ID,
+		Since:      at.Add(-requestWindow).UTC().Format(auditlog.TimeLayout),
+		Until:      at.Add(requestWindow).UTC().Format(auditlog.TimeLayout),
+		BestEffort: true,
+	}, f.session.Warn)
+	page.Rows = newResult(search.ReadRows(ctx, auditLimits, func(*kms.AuditRecord) bool { return false }))
 	records := page.Rows.Value.Records
 	mayBeDenied := len(records) == 0 || records[0].HasRejectedRows() // A row is also rejected for a bad ciphertext.
 	if !mayBeDenied && !slices.ContainsFunc(records, isDenied) {
@@ -54,7 +53,7 @@ func loadRequest(ctx context.Context, f *frame) requestPage {
 }
 
 func explain(ctx context.Context, f *frame, id string) (explanation, error) {
-	e, err := ramclient.FetchExplanation(ctx, f.session, id)
+	e, err := f.session.ExplainRefusal(ctx, id)
 	if err != nil {
 		return explanation{}, err
 	}

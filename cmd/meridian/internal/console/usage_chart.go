@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const (
-	chartDays     = cli.UsageDays + 1 // and today
+	chartDays     = kms.UsageDays + 1 // and today
 	chartColours  = 8                 // the classes series-0 to series-7 of the style sheet
 	daysPerLabel  = 7
 	barWidthShare = 0.72 // of a day's width
@@ -51,7 +51,7 @@ type chartLabel struct {
 }
 
 // drawUsage lays out the chart. It has no bars if the key was not used.
-func drawUsage(usage *cli.KeyUsage, now time.Time) usageChart {
+func drawUsage(usage *kms.KeyUsage, now time.Time) usageChart {
 	var chart usageChart
 	byDay := map[string]map[string]int64{} // date, then principal
 	byPrincipal := map[string]int64{}
@@ -108,20 +108,20 @@ func drawUsage(usage *cli.KeyUsage, now time.Time) usageChart {
 }
 
 // newSeries returns a series for each principal, in the same order.
-func newSeries(principals []string, calls map[string]int64, callers []cli.Caller) (all []chartSeries) {
+func newSeries(principals []string, calls map[string]int64, callers []kms.Caller) (all []chartSeries) {
 	users := 0
 	for _, principal := range principals {
 		series := chartSeries{Name: "other users", Class: "series-other", Calls: calls[principal]}
 		switch {
 		case principal != "":
-			series.Name = cli.CallerName(principal)
+			series.Name = kms.CallerName(principal)
 			series.IsUser = true
 			series.Class = "series-" + strconv.Itoa(users%chartColours)
 			users++
 		case len(principals) == 1:
 			series.Name = "all users"
 		}
-		at := slices.IndexFunc(callers, func(c cli.Caller) bool { return c.Principal == principal })
+		at := slices.IndexFunc(callers, func(c kms.Caller) bool { return c.Principal == principal })
 		if at >= 0 {
 			series.LastUsed = callers[at].LastUsedDate
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const (
@@ -18,9 +18,9 @@ const (
 
 // usersPage is the body of the page of users and policies.
 type usersPage struct {
-	Users  result[ramclient.UserPage]
+	Users  result[kms.UserPage]
 	Custom result[customPolicies]
-	System result[ramclient.PolicyPage]
+	System result[kms.PolicyPage]
 }
 
 // customPolicies is one page of custom policies.
@@ -31,7 +31,7 @@ type customPolicies struct {
 }
 
 type customPolicy struct {
-	ramclient.PolicySummary
+	kms.PolicySummary
 	Linted result[lintedPolicy]
 }
 
@@ -44,12 +44,12 @@ type lintedPolicy struct {
 
 func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 	s := f.session
-	firstSystemPolicy := ramclient.PolicyRef{Type: ramclient.PolicyTypeSystem}
+	firstSystemPolicy := kms.PolicyRef{Type: kms.PolicyTypeSystem}
 	concurrently(
-		func() { page.Users = newResult(ramclient.DescribeUsers(ctx, s, f.Param("user"), usersPerPage)) },
+		func() { page.Users = newResult(s.DescribeUsers(ctx, f.Param("user"), usersPerPage)) },
 		func() { page.Custom = newResult(fetchCustomPolicies(ctx, s, f.Param("policy"))) },
 		func() {
-			page.System = newResult(ramclient.ListPolicyPage(ctx, s, firstSystemPolicy, maxSystemPolicies))
+			page.System = newResult(s.ListPolicyPage(ctx, firstSystemPolicy, maxSystemPolicies))
 		},
 	)
 	return page
@@ -57,7 +57,7 @@ func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 
 // Callers returns the value with which an audit search finds a user's calls. It includes the access keys, because the
 // record of a call that fails authentication names no user.
-func (usersPage) Callers(u ramclient.UserAccess) string {
+func (usersPage) Callers(u kms.UserAccess) string {
 	callers := []string{"user/" + u.Name}
 	for _, k := range u.AccessKeys {
 		callers = append(callers, k.ID)
@@ -67,18 +67,17 @@ func (usersPage) Callers(u ramclient.UserAccess) string {
 
 // fetchCustomPolicies fetches and lints one page of policies, starting at the name from.
 func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (customPolicies, error) {
-	first := ramclient.PolicyRef{Name: from, Type: ramclient.PolicyTypeCustom}
-	listed, err := ramclient.ListPolicyPage(ctx, s, first, policiesPerPage)
+	listed, err := s.ListPolicyPage(ctx, kms.CustomPolicy(from), policiesPerPage)
 	if err != nil {
 		return customPolicies{}, err
 	}
 	page := customPolicies{Next: listed.Next}
-	var documents []cli.PolicyDocument
+	var documents []kms.PolicyDocument
 	for _, p := range listed.Policies {
-		_, version, err := ramclient.GetPolicy(ctx, s, p.PolicyRef)
+		_, version, err := s.GetPolicy(ctx, p.PolicyRef)
 		page.Policies = append(page.Policies, customPolicy{p, newResult(lintedPolicy{Document: version.Document}, err)})
 		if err == nil {
-			documents = append(documents, cli.PolicyDocument{Name: p.Name, Text: version.Document})
+			documents = append(documents, kms.PolicyDocument{Name: p.Name, Text: version.Document})
 		}
 	}
 	var findings []cli.PolicyFinding
@@ -96,7 +95,7 @@ func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (cust
 
 // lint returns the linter's findings, and the reason if they may be incomplete.
 func lint(
-	ctx context.Context, s *cli.Session, documents ...cli.PolicyDocument,
+	ctx context.Context, s *cli.Session, documents ...kms.PolicyDocument,
 ) (findings []cli.PolicyFinding, unchecked string) {
 	findings, err := s.LintWithin(ctx, documents, maxLintLookups)
 	if err != nil {

@@ -101,10 +101,8 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 
 	var cryptoErr, leaderErr error
 	var wg sync.WaitGroup
-	wg.Go(func() { _, cryptoErr = plain.Client.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, nil) })
-	wg.Go(func() {
-		_, leaderErr = linearizable.Client.Call(ctx, protocol.ActionListKeys, map[string]string{"PageSize": "1"}, nil)
-	})
+	wg.Go(func() { _, _, cryptoErr = plain.Direct().GetTransportKey(ctx) })
+	wg.Go(func() { _, leaderErr = linearizable.Direct().CheckRead(ctx) })
 	err = probe.identify(ctx, plain)
 	wg.Wait()
 	if err != nil {
@@ -127,11 +125,8 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 // identify calls DescribeRegions, which every implementation of the API serves, and records the node's id, latency and
 // applied index, its region, and the peer regions.
 func (probe *endpointProbe) identify(ctx context.Context, s *cli.Session) error {
-	var body struct {
-		Regions struct{ Region []struct{ RegionId string } }
-	}
 	start := time.Now()
-	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
+	regions, resp, err := s.RegionIDs(ctx)
 	if err != nil {
 		return err
 	}
@@ -141,9 +136,9 @@ func (probe *endpointProbe) identify(ctx context.Context, s *cli.Session) error 
 	if resp.Node != "" {
 		probe.node.ID = resp.Node
 	}
-	for _, r := range body.Regions.Region {
-		if r.RegionId != resp.Region {
-			probe.peers = append(probe.peers, r.RegionId)
+	for _, id := range regions {
+		if id != resp.Region {
+			probe.peers = append(probe.peers, id)
 		}
 	}
 	return nil

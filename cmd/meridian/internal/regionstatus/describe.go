@@ -2,11 +2,7 @@ package regionstatus
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -22,16 +18,9 @@ func Describe(ctx context.Context, s *cli.Session) (Status, error) {
 }
 
 func describeOnce(ctx context.Context, s *cli.Session) (Status, error) {
-	var body struct{ Status string }
-	if _, err := s.CallMeridian(ctx, protocol.ActionDescribeStatus, nil, &body); err != nil {
+	report, err := s.DescribeStatus(ctx)
+	if err != nil {
 		return Status{}, err
-	}
-	var report protocol.RegionStatus
-	if err := json.Unmarshal([]byte(body.Status), &report); err != nil {
-		return Status{}, fmt.Errorf("the response to DescribeStatus is malformed: %w", err)
-	}
-	if report.Status == nil {
-		return Status{}, errors.New("the response to DescribeStatus lacks the node's own status")
 	}
 	return statusFromOps(&cli.OpsStatus{Status: report.Status, Members: report.Members}), nil
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // keyringStatus describes who opens a region's keyring.
@@ -66,7 +66,7 @@ func (r *Status) addKeyringStatus(members []*member, leader *member, now time.Ti
 	isDamaged := rotation.Damaged > 0 && !rotation.GiveUpDamaged
 	if isDamaged || rotation.Error != "" || slices.ContainsFunc(rotation.WaitingFor, isBlocking) {
 		r.addProblem(runbookSlowRotation,
-			"the rotation of the keyring is held up ("+cli.RotationText(&rotation)+"): see meridian seal status")
+			"the rotation of the keyring is held up ("+kms.RotationText(&rotation)+"): see meridian seal status")
 	}
 }
 

@@ -44,8 +44,8 @@ func TestUnreachableEndpointIsReportedWithItsCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Client.Close()
-	_, cause := s.Client.Call(t.Context(), protocol.ActionDescribeRegions, nil, nil)
-	probe := endpointProbe{node: Node{Address: node.URL}}.asDown(s.CallError(cause, ""))
+	_, _, cause := s.Direct().RegionIDs(t.Context())
+	probe := endpointProbe{node: Node{Address: node.URL}}.asDown(s.ConvertError(cause, ""))
 	if got := probe.problems[0]; !strings.HasPrefix(got.Text, cause.Error()) || !strings.Contains(got.Text, node.URL) {
 		t.Errorf("got %q, want the endpoint and the prefix %q", got, cause)
 	}

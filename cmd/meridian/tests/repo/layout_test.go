@@ -28,7 +28,7 @@ var clients = []string{
 	"cluster/api/client", "cmd/meridian/internal/migrate/...", "cmd/meridian/internal/cli",
 	"cmd/meridian/internal/batchrows",
 	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
-	"cmd/meridian/internal/auditclient", "cmd/meridian/internal/keyinfo", "cmd/meridian/internal/ramclient",
+	"cmd/meridian/internal/kms",
 }
 
 // importRules says which packages must not depend on which others, directly or through packages of the project. The
@@ -56,6 +56,11 @@ var importRules = []struct {
 		[]string{"cmd/...", "cluster/...", "store/...", "crypto/..."},
 	},
 	{"clients never link the server", clients, server},
+	{
+		"the typed client knows nothing of flags, sessions or commands",
+		[]string{"cmd/meridian/internal/kms"},
+		[]string{"cmd/meridian/internal/cli", commands + "..."},
+	},
 	{
 		"the lease protocol has no I/O, so that it can be simulated",
 		[]string{"cluster/internal/lease"},

@@ -9,12 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // checkpointsView is the result of `meridian audit checkpoint`.
@@ -23,7 +22,7 @@ type checkpointsView struct {
 	Checkpoints []checkpointView `json:"checkpoints"`
 	// UnreachableNodes did not respond. Their checkpoints are the latest ones that other members hold.
 	UnreachableNodes []string `json:"silent_nodes,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 type checkpointView struct {
@@ -50,22 +49,18 @@ Requires meridian:GetAuditCheckpoints, which the policy MeridianAuditAccess gran
 		Args:    cobra.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		var body struct {
-			Checkpoints struct{ Checkpoint []string }
-			SilentNodes struct{ NodeId []string }
-		}
-		resp, err := s.CallMeridian(ctx, protocol.ActionGetAuditCheckpoints, nil, &body)
+		body, info, err := s.GetAuditCheckpoints(ctx)
 		if err != nil || s.Explain {
 			return err
 		}
-		all, err := parseCheckpoints(body.Checkpoints.Checkpoint)
+		all, err := parseCheckpoints(body.Checkpoints)
 		if err != nil {
 			return err
 		}
 		view := checkpointsView{
 			Key:              all[0].Key,
-			UnreachableNodes: body.SilentNodes.NodeId,
-			ResponseInfo:     cli.NewResponseInfo(resp),
+			UnreachableNodes: body.SilentNodes,
+			ResponseInfo:     info,
 		}
 		for _, c := range all {
 			view.Checkpoints = append(view.Checkpoints, checkpointView{
@@ -77,11 +72,11 @@ Requires meridian:GetAuditCheckpoints, which the policy MeridianAuditAccess gran
 		for _, node := range view.UnreachableNodes {
 			isFromNode := func(c auditlog.Checkpoint) bool { return auditlog.NodeOf(c.Stream.Chain) == node }
 			if i := slices.IndexFunc(all, isFromNode); i < 0 {
-				s.Warn("There is %s, and the other nodes hold no checkpoint for it.", auditclient.UnreachableText([]string{node}))
+				s.Warn("There is %s, and the other nodes hold no checkpoint for it.", kms.UnreachableText([]string{node}))
 			} else {
 				s.Warn(
 					"There is %s: using its latest checkpoints that the other nodes hold, from %s.",
-					auditclient.UnreachableText([]string{node}), cliout.FormatTime(all[i].Time),
+					kms.UnreachableText([]string{node}), cliout.FormatTime(all[i].Time),
 				)
 			}
 		}

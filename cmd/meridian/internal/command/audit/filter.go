@@ -3,7 +3,6 @@ package audit
 import (
 	"context"
 	"fmt"
-	"maps"
 	"regexp"
 	"strings"
 	"time"
@@ -12,10 +11,10 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // filterFlags are the flags with which search and tail select audit records.
@@ -47,60 +46,55 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
 
-// params validates the flags and returns them as parameters of SearchAuditTrail. It may call the region to resolve
-// --key.
-func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
+// query validates the flags and returns the search that they describe. It may call the region to resolve --key.
+func (f *filterFlags) query(ctx context.Context, s *cli.Session) (q kms.AuditQuery, err error) {
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
-		return nil, clierr.UsageError("--file %q: expected changes or uses", f.file)
+		return q, clierr.UsageError("--file %q: expected changes or uses", f.file)
 	}
 	names, err := auditsearch.ParseActions(strings.Join(f.actions, ","))
 	if err != nil {
-		return nil, clierr.UsageError("--action: %w", err)
+		return q, clierr.UsageError("--action: %w", err)
 	}
 	outcome, err := auditsearch.ParseOutcome(f.outcome)
 	if err != nil {
-		return nil, clierr.UsageError("--outcome: %w", err)
+		return q, clierr.UsageError("--outcome: %w", err)
 	}
-	params := map[string]string{
-		"Who":        strings.Join(f.users, ","),
-		"ActionName": strings.Join(names, ","),
-		"Request":    f.request,
-		"Outcome":    outcome,
-		"NodeId":     f.node,
-		"File":       f.file,
+	q = kms.AuditQuery{
+		Who:        strings.Join(f.users, ","),
+		ActionName: strings.Join(names, ","),
+		Request:    f.request,
+		Outcome:    outcome,
+		NodeID:     f.node,
+		File:       f.file,
 	}
-	maps.DeleteFunc(params, func(_, value string) bool { return value == "" })
-	if err := addTimeParam(s.Printer, params, "Since", f.since); err != nil {
-		return nil, err
+	q.Since, err = parseTimeFlag(s.Printer, "Since", f.since)
+	if err == nil {
+		q.EncryptionContext, err = cli.ContextJSON(f.contexts)
 	}
-	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
-		return nil, err
+	if err == nil && f.key != "" {
+		q.KeyID, err = s.KeyRef(ctx, f.key)
 	}
-	if f.key != "" {
-		params["KeyId"], err = s.KeyRef(ctx, f.key)
-	}
-	return params, err
+	return q, err
 }
 
-// addTimeParam parses text, the value of --since or --until, and stores it in params[name]. It does nothing if text is
-// empty, and warns if the time is probably not the one that the user meant.
-func addTimeParam(p *cliout.Printer, params map[string]string, name, text string) error {
+// parseTimeFlag converts text, the value of --since or --until, for the API. It returns "" if text is empty, and warns
+// if the time is probably not the one that the user meant.
+func parseTimeFlag(p *cliout.Printer, name, text string) (string, error) {
 	if text == "" {
-		return nil
+		return "", nil
 	}
-	t, ok := auditclient.ParseTime(text, time.Now())
+	t, ok := kms.ParseAuditTime(text, time.Now())
 	if !ok {
-		return clierr.UsageError(
+		return "", clierr.UsageError(
 			"--%s %q: expected an age, such as 90m, 24h or 30d, or a time in 1970 or later, such as 2026-12-25 or "+
 				"2026-12-25T08:00:00Z",
 			strings.ToLower(name), text,
 		)
 	}
-	params[name] = t.UTC().Format(auditlog.TimeLayout)
 	if caveat := timeCaveat(name, text, t, time.Now()); caveat != "" {
 		p.WarnAlways("--%s %s %s", strings.ToLower(name), text, caveat)
 	}
-	return nil
+	return t.UTC().Format(auditlog.TimeLayout), nil
 }
 
 // zonelessTimePattern matches the times that parseTime takes as UTC.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cmd/meridian/internal/auditclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func TestTimeCaveats(t *testing.T) {
@@ -23,7 +23,7 @@ func TestTimeCaveats(t *testing.T) {
 		{"Until", "2027-01-01", utc, ""},
 		{"Since", "90m", shanghai, ""},
 	} {
-		at, _ := auditclient.ParseTime(c.text, c.now)
+		at, _ := kms.ParseAuditTime(c.text, c.now)
 		if got := timeCaveat(c.name, c.text, at, c.now); !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s %s: got %q, want %q", c.name, c.text, got, c.want)
 		}

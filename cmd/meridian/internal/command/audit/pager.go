@@ -3,11 +3,8 @@ package audit
 import (
 	"context"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/audit/auditlog"
-	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // findReportRecords returns the audit records of successful RecordReport calls for the report with the given SHA-256,
@@ -16,28 +13,19 @@ func findReportRecords(
 	ctx context.Context,
 	s *cli.Session,
 	digest string,
-) (found []auditclient.Record, unreachable []string, err error) {
-	pager := auditclient.NewPager(s, map[string]string{
-		"ActionName":   protocol.ActionRecordReport,
-		"ReportDigest": digest,
-		"Outcome":      auditsearch.OutcomeOK,
-		"File":         string(auditlog.Changes),
-		"BestEffort":   "true",
-	})
-	for {
-		p, err := pager.Next(ctx)
+) (found []kms.AuditRecord, unreachable []string, err error) {
+	for p, err := range s.SearchAudit(kms.ReportQuery(digest), s.Warn).Pages(ctx) {
 		if err != nil {
 			return nil, nil, err
 		}
 		for _, text := range p.Lines.Line {
-			l, err := auditclient.ParseRecord(text)
+			l, err := kms.ParseAuditRecord(text)
 			if err != nil {
 				return nil, nil, err
 			}
 			found = append(found, l)
 		}
-		if !p.More {
-			return found, p.SilentNodes.NodeId, nil
-		}
+		unreachable = p.SilentNodes.NodeId
 	}
+	return found, unreachable, nil
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // defaultLimit is the default of --limit for the output formats that are buffered, which are all except jsonl.
@@ -22,13 +22,13 @@ const defaultLimit = 1000
 
 // searchView is the result of `meridian audit search`.
 type searchView struct {
-	Lines            []auditclient.Record `json:"lines"`
-	More             bool                 `json:"more"` // --limit cut the result short
-	UnreachableNodes []string             `json:"silent_nodes,omitempty"`
-	Gaps             []auditclient.Gap    `json:"gaps,omitempty"`
+	Lines            []kms.AuditRecord `json:"lines"`
+	More             bool              `json:"more"` // --limit cut the result short
+	UnreachableNodes []string          `json:"silent_nodes,omitempty"`
+	Gaps             []kms.AuditGap    `json:"gaps,omitempty"`
 	// SampledCallers are callers for whom some rejected requests were only counted, not recorded.
 	SampledCallers []string `json:"sampled_callers,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newSearchCommand() *cobra.Command {
@@ -62,25 +62,26 @@ because they were evicted or belonged to a removed node.`,
 		} else if !c.Flags().Changed("limit") && s.Format != "jsonl" {
 			limit = defaultLimit
 		}
-		params, err := filter.params(ctx, s)
+		query, err := filter.query(ctx, s)
 		if err != nil {
 			return err
 		}
-		if err := addTimeParam(s.Printer, params, "Until", until); err != nil {
+		query.Until, err = parseTimeFlag(s.Printer, "Until", until)
+		if err != nil {
 			return err
 		}
-		if until != "" && params["Until"] <= params["Since"] {
+		if until != "" && query.Until <= query.Since {
 			return clierr.UsageError("--until %s is not after --since %s", until, filter.since)
 		}
-		params["OnlyRequests"] = fmt.Sprint(!all)
-		params["BestEffort"] = "true"
+		query.OnlyRequests = new(!all)
+		query.BestEffort = true
 		search := &searchRun{
 			Session:       s,
 			limit:         limit,
-			view:          searchView{Lines: []auditclient.Record{}},
+			view:          searchView{Lines: []kms.AuditRecord{}},
 			pendingWrites: map[string]int{},
 		}
-		if err := search.fetchAll(ctx, auditclient.NewPager(s, params)); err != nil {
+		if err := search.fetchAll(ctx, s.SearchAudit(query, s.Warn)); err != nil {
 			return err
 		}
 		return search.finish()
@@ -102,19 +103,17 @@ type searchRun struct {
 	count         int // records accepted so far
 	view          searchView
 	pendingWrites map[string]int // request id of a begun write -> its index in view.Lines
-	firstPage     *auditclient.Page
+	firstPage     *kms.AuditPage
 	nextTime      string // the time of the first record beyond the limit
 }
 
 // fetchAll reads pages until the search ends or exceeds the limit. It prints jsonl output immediately, and collects the
 // records for other formats.
-func (s *searchRun) fetchAll(ctx context.Context, pager *auditclient.Pager) error {
-	for more := true; more && !s.view.More; {
-		p, err := pager.Next(ctx)
+func (s *searchRun) fetchAll(ctx context.Context, search *kms.AuditSearch) error {
+	for p, err := range search.Pages(ctx) {
 		if err != nil {
 			return err
 		}
-		more = p.More
 		// Only the last page's list matters: a node that was unreachable earlier has caught up since.
 		s.view.UnreachableNodes = p.SilentNodes.NodeId
 		s.view.ResponseInfo = p.Origin
@@ -127,7 +126,7 @@ func (s *searchRun) fetchAll(ctx context.Context, pager *auditclient.Pager) erro
 		if s.Format == "jsonl" {
 			handle = s.streamRecords
 		}
-		if err := handle(p.Lines.Line); err != nil {
+		if err := handle(p.Lines.Line); err != nil || s.view.More {
 			return err
 		}
 	}
@@ -144,7 +143,7 @@ func (s *searchRun) countTowardLimit(text string) (bool, error) {
 	if s.view.More {
 		return false, nil
 	}
-	l, err := auditclient.ParseRecord(text)
+	l, err := kms.ParseAuditRecord(text)
 	s.view.More = true
 	s.nextTime = l.Time
 	return false, err
@@ -168,7 +167,7 @@ func (s *searchRun) streamRecords(texts []string) error {
 // replaces the write's "begun" record but keeps its time, so that each request has one row.
 func (s *searchRun) collectRecords(texts []string) error {
 	for _, text := range texts {
-		l, err := auditclient.ParseRecord(text)
+		l, err := kms.ParseAuditRecord(text)
 		if err != nil {
 			return err
 		}
@@ -221,8 +220,8 @@ func (s *searchRun) warnAboutMissingRecords() {
 	}
 }
 
-func hasCorruptGap(gaps []auditclient.Gap) bool {
-	return slices.ContainsFunc(gaps, func(g auditclient.Gap) bool { return g.Why == auditsearch.GapCorrupt })
+func hasCorruptGap(gaps []kms.AuditGap) bool {
+	return slices.ContainsFunc(gaps, func(g kms.AuditGap) bool { return g.Why == auditsearch.GapCorrupt })
 }
 
 // incompleteResultError returns an error, with the matching exit code, if nodes were unreachable or records are
@@ -231,7 +230,7 @@ func incompleteResultError(unreachable []string, corrupt bool) error {
 	switch {
 	case len(unreachable) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, errors.New(
-			"the result is incomplete: "+auditclient.UnreachableText(unreachable)))
+			"the result is incomplete: "+kms.UnreachableText(unreachable)))
 	case corrupt:
 		return clierr.Fail(clierr.ExitVerification, errors.New(
 			"the result is incomplete: records are corrupt or missing"))

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"io"
 
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // writeTable writes records as a table, or nothing if there are none. Under --quiet only the first column is printed,
 // so it holds the request id or the record id instead of the time.
-func writeTable(p *cliout.Printer, w io.Writer, lines []auditclient.Record) {
+func writeTable(p *cliout.Printer, w io.Writer, lines []kms.AuditRecord) {
 	var rows [][]string
 	for _, l := range lines {
 		row := l.Row()

@@ -19,9 +19,9 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/textfile"
 )
 
@@ -59,22 +59,23 @@ exit codes are those of "audit search". Requires meridian:SearchAuditTrail.`,
 		Args: cobra.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		params, err := filter.params(ctx, s)
+		query, err := filter.query(ctx, s)
 		if err != nil {
 			return err
 		}
 		t := &tailRun{Session: s, follow: follow, after: time.After}
 		if c.Flags().Changed("after") {
-			params["Cursor"], err = parseAfterFlag(after, s.In)
+			cursor, err := parseAfterFlag(after, s.In)
 			if err != nil {
 				return err
 			}
+			query.Cursor = &cursor
 		} else if filter.since == "" {
-			params["Last"] = fmt.Sprint(defaultTailLines)
+			query.Last = defaultTailLines
 			t.firstPageLimit = defaultTailLines
 		}
 		signal.Ignore(syscall.SIGPIPE)
-		err = t.run(ctx, auditclient.NewPager(s, params))
+		err = t.run(ctx, s.SearchAudit(query, s.Warn))
 		if t.pipeClosed || follow && ctx.Err() != nil {
 			return nil
 		}
@@ -139,9 +140,9 @@ type tailRun struct {
 
 // run prints the available records. Under --follow it then polls until ctx ends, retrying temporary errors. The poll
 // interval grows while the log is idle.
-func (t *tailRun) run(ctx context.Context, pager *auditclient.Pager) error {
+func (t *tailRun) run(ctx context.Context, search *kms.AuditSearch) error {
 	for interval := minPollInterval; ; interval = min(interval+minPollInterval, maxPollInterval) {
-		sawActivity, err := t.catchUp(ctx, pager)
+		sawActivity, err := t.catchUp(ctx, search)
 		switch {
 		case !t.follow && err == nil:
 			return incompleteResultError(t.unreachable, t.sawCorruption)
@@ -172,24 +173,24 @@ func isRetryable(err error) bool {
 
 // catchUp prints pages until it reaches the end of the log. It reports whether it saw any request other than an audit
 // search.
-func (t *tailRun) catchUp(ctx context.Context, pager *auditclient.Pager) (sawActivity bool, err error) {
-	for {
-		p, err := pager.Next(ctx)
+func (t *tailRun) catchUp(ctx context.Context, search *kms.AuditSearch) (sawActivity bool, err error) {
+	for p, err := range search.Pages(ctx) {
 		if err != nil {
 			return sawActivity, err
 		}
 		t.reportChanges(p)
 		pageHadActivity, err := t.printPage(p)
 		sawActivity = sawActivity || pageHadActivity
-		if err != nil || !p.More {
+		if err != nil {
 			return sawActivity, err
 		}
 	}
+	return sawActivity, nil
 }
 
 // reportChanges warns about the page's gaps and, under --follow, about changes in reachability since the previous page.
 // It also updates t.failing, t.unreachable and t.sawCorruption.
-func (t *tailRun) reportChanges(p *auditclient.Page) {
+func (t *tailRun) reportChanges(p *kms.AuditPage) {
 	if t.failing {
 		t.Warn("The region is responding again.")
 	}
@@ -197,7 +198,7 @@ func (t *tailRun) reportChanges(p *auditclient.Page) {
 		if len(unreachable) == 0 {
 			t.Warn("All members are responding again.")
 		} else {
-			t.Warn("Continuing with %s. The missing records will follow later.", auditclient.UnreachableText(unreachable))
+			t.Warn("Continuing with %s. The missing records will follow later.", kms.UnreachableText(unreachable))
 		}
 	}
 	t.failing = false
@@ -212,7 +213,7 @@ func (t *tailRun) reportChanges(p *auditclient.Page) {
 // page it prints only the last firstPageLimit records, if that is set. Each record is a separate write, so that a
 // killed process is unlikely to leave half a line. printPage reports whether the page has any request other than an
 // audit search.
-func (t *tailRun) printPage(p *auditclient.Page) (sawActivity bool, err error) {
+func (t *tailRun) printPage(p *kms.AuditPage) (sawActivity bool, err error) {
 	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {
 		return false, fmt.Errorf("cannot parse the response: %w", err)

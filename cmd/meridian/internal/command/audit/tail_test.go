@@ -14,10 +14,10 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const tailedChain = "a.00000001.mjk0"
@@ -29,8 +29,8 @@ func tailedLine(number int, members string) string {
 }
 
 // pageOf returns a page with one record for each string of JSON fields, numbered from after+1.
-func pageOf(after int, members ...string) *auditclient.Page {
-	p := &auditclient.Page{Cursor: fmt.Sprintf("%s::%d", tailedChain, after), NextCursor: fmt.Sprintf("%s::%d", tailedChain, after+len(members))}
+func pageOf(after int, members ...string) *kms.AuditPage {
+	p := &kms.AuditPage{Cursor: fmt.Sprintf("%s::%d", tailedChain, after), NextCursor: fmt.Sprintf("%s::%d", tailedChain, after+len(members))}
 	for i, m := range members {
 		p.Lines.Line = append(p.Lines.Line, tailedLine(after+1+i, m))
 	}
@@ -76,14 +76,14 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	const use, own = `"event":"request","action":"Decrypt"`, `"event":"request","action":"SearchAuditTrail"`
 	first, unreachable := pageOf(0, use, use, use), pageOf(4, own)
-	first.More, unreachable.SilentNodes.NodeId, unreachable.Gaps.Gap = true, []string{"b"}, []auditclient.Gap{{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}}
+	first.More, unreachable.SilentNodes.NodeId, unreachable.Gaps.Gap = true, []string{"b"}, []kms.AuditGap{{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}}
 	s, stdout, stderr, cursors := scriptedSession(t, first, pageOf(3, own), 500, 500, unreachable, pageOf(5, `"event":"checkpoint"`), pageOf(6), pageOf(6, use), 403)
 	var pauses []float64
 	follower := &tailRun{Session: s, follow: true, firstPageLimit: 2, after: func(d time.Duration) <-chan time.Time {
 		pauses = append(pauses, d.Seconds())
 		return time.After(0)
 	}}
-	if err := follower.run(t.Context(), auditclient.NewPager(s, map[string]string{})); clierr.ExitCode(err) != clierr.ExitDenied {
+	if err := follower.run(t.Context(), s.SearchAudit(kms.AuditQuery{}, s.Warn)); clierr.ExitCode(err) != clierr.ExitDenied {
 		t.Errorf("it ends with %v", err)
 	}
 	if want := []float64{1, 2, 3, 4, 5, 5, 1}; !slices.Equal(pauses, want) {
@@ -110,12 +110,12 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 }
 
 func TestTailReportsGapsUnderQuiet(t *testing.T) {
-	gap := auditclient.Gap{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}
+	gap := kms.AuditGap{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}
 	page := pageOf(0)
-	page.Gaps.Gap = []auditclient.Gap{gap}
+	page.Gaps.Gap = []kms.AuditGap{gap}
 	s, _, stderr, _ := scriptedSession(t, page)
 	s.Quiet = true
-	if err := (&tailRun{Session: s}).run(t.Context(), auditclient.NewPager(s, map[string]string{})); err != nil {
+	if err := (&tailRun{Session: s}).run(t.Context(), s.SearchAudit(kms.AuditQuery{}, s.Warn)); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(stderr.String(), gap.String()) {
@@ -145,7 +145,7 @@ func TestTimesOfFlags(t *testing.T) {
 		"2026-12-01 09:30": "2026-12-01T09:30:00Z", "2026-12-01 09:30:05": "2026-12-01T09:30:05Z", "2026-12-01T09:30:00.5+08:00": "2026-12-01T01:30:00.5Z",
 		"1969-12-31": "", "30000d": "", "-1h": "", "30": "", "d": "", "yesterday": "", "2026-13-01": "",
 	} {
-		if got, ok := auditclient.ParseTime(text, now); ok != (want != "") || ok && got.UTC().Format(time.RFC3339Nano) != want {
+		if got, ok := kms.ParseAuditTime(text, now); ok != (want != "") || ok && got.UTC().Format(time.RFC3339Nano) != want {
 			t.Errorf("%s is %v, %v", text, got, ok)
 		}
 	}
@@ -157,10 +157,10 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 	}
 	first := pageOf(0, write("begun", "r1", ""), write("begun", "r2", ""))
 	second := pageOf(2, `"event":"request","request":"r3"`, write("ended", "r1", `,"context":{"\u001b[2J":"x"},"reason":"a\u202e\nb","outcome":"OK"`))
-	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditclient.Gap{{Stream: "a/uses", From: 3, To: 3, Why: auditsearch.GapCorrupt}}
+	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []kms.AuditGap{{Stream: "a/uses", From: 3, To: 3, Why: auditsearch.GapCorrupt}}
 	s, stdout, stderr, _ := scriptedSession(t, first, second)
 	found := &searchRun{Session: s, limit: 2, pendingWrites: map[string]int{}}
-	if err := found.fetchAll(t.Context(), auditclient.NewPager(s, map[string]string{})); err != nil {
+	if err := found.fetchAll(t.Context(), s.SearchAudit(kms.AuditQuery{}, s.Warn)); err != nil {
 		t.Fatal(err)
 	}
 	if err := found.finish(); clierr.ExitCode(err) != clierr.ExitVerification {
@@ -181,10 +181,10 @@ func FuzzTailedTexts(f *testing.F) {
 	f.Add("30d")
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseAfterFlag(text, strings.NewReader(""))
-		auditclient.ParseTime(text, time.Now())
-		if l, err := auditclient.ParseRecord(text); err == nil {
+		kms.ParseAuditTime(text, time.Now())
+		if l, err := kms.ParseAuditRecord(text); err == nil {
 			var table bytes.Buffer
-			if writeTable(new(cliout.Printer), &table, []auditclient.Record{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
+			if writeTable(new(cliout.Printer), &table, []kms.AuditRecord{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
 				t.Errorf("%q", table.String())
 			}
 		}

@@ -16,10 +16,10 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/verify"
-	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // verifyView is the result of `meridian audit verify`: the findings on the log files, and whether each migration report
@@ -221,7 +221,7 @@ func (v *verifyView) finish(p *cliout.Printer) error {
 		))
 	case reports != "" && len(v.UnreachableNodes) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"no record of %s was found, but there is %s", reports, auditclient.UnreachableText(v.UnreachableNodes),
+			"no record of %s was found, but there is %s", reports, kms.UnreachableText(v.UnreachableNodes),
 		))
 	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(

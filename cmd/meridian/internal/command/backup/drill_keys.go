@@ -7,15 +7,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
@@ -75,8 +74,7 @@ func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, region 
 	return group.Wait()
 }
 
-// keyTrial makes the API calls that exercise one key. After a call fails, the remaining calls are skipped and err holds
-// the failure.
+// keyTrial makes the API calls that exercise one key. After a call fails, err holds the failure.
 type keyTrial struct {
 	ctx     context.Context
 	session *cli.Session
@@ -95,66 +93,59 @@ func exerciseKey(
 	}
 	rand.Read(payload)
 	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
-	var scope []string
+	everywhere := false
 	if r := k.Replication; replica.IsBlocked(r) { // only another order lifts an order, and only a primary gives one
-		lost := strings.Join(replica.Others(r, region), ",")
-		promotion := map[string]string{"KeyId": k.ID.String(), "Region": region, "Lost": lost}
-		_, t.err = s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, promotion, nil)
-		scope = []string{"Scope", "all"}
+		promotion := kms.ReplicaChange{KeyID: k.ID.String(), Region: region}
+		t.err = s.UpdatePrimaryRegion(ctx, promotion, replica.Others(r, region)...)
+		everywhere = true
 	}
-	switch k.State {
-	case store.Disabled:
-		t.call(protocol.ActionEnableKey, scope...)
-	case store.PendingDeletion:
-		t.call(protocol.ActionCancelKeyDeletion, scope...)
+	switch {
+	case t.err != nil:
+	case k.State == store.Disabled:
+		_, t.err = s.EnableKey(ctx, k.ID.String(), everywhere)
+	case k.State == store.PendingDeletion:
+		_, t.err = s.CancelKeyDeletion(ctx, k.ID.String(), everywhere)
 	}
-	if !check(t) {
+	if t.err != nil || !check(t) {
 		cause := cmp.Or(t.err, errors.New("the node returned a wrong result"))
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("key %s failed the drill: %w", k.ID, cause))
 	}
 	return nil
 }
 
-// trialResponse has the response fields that the drill reads. Value is the signature from AsymmetricSign, or the
-// boolean from AsymmetricVerify.
-type trialResponse struct {
-	CiphertextBlob, Plaintext string
-	Value                     any
-}
-
-// call calls action on the key. pairs holds further parameters as alternating names and values. A failure is stored in
-// t.err; once that is set, call sends nothing and returns an empty response.
-func (t *keyTrial) call(action string, pairs ...string) (response trialResponse) {
-	params := map[string]string{"KeyId": t.key.ID.String()}
-	for pair := range slices.Chunk(pairs, 2) {
-		params[pair[0]] = pair[1]
-	}
-	if t.err == nil {
-		_, t.err = t.session.Send(t.ctx, action, params, &response)
-	}
-	return response
-}
-
-// callAsymmetric is like call, and adds the key's primary version and the algorithm.
-func (t *keyTrial) callAsymmetric(action, scheme string, pairs ...string) trialResponse {
-	return t.call(action, append(pairs, "KeyVersionId", t.key.PrimaryVersion.String(), "Algorithm", scheme)...)
+// keyPairUse selects the key's primary version and an algorithm.
+func (t *keyTrial) keyPairUse(scheme string) kms.KeyPairUse {
+	return kms.KeyPairUse{KeyID: t.key.ID.String(), KeyVersionID: t.key.PrimaryVersion.String(), Algorithm: scheme}
 }
 
 // checkEncryption reports whether the payload survives an encrypt and decrypt round trip.
 func (t *keyTrial) checkEncryption() bool {
 	if t.key.Algorithm().Kind() == crypto.KindCipher {
-		blob := t.call(protocol.ActionEncrypt, "Plaintext", t.payload).CiphertextBlob
-		return t.call(protocol.ActionDecrypt, "CiphertextBlob", blob).Plaintext == t.payload
+		var result kms.CryptoResult
+		request := kms.EncryptRequest{KeyID: t.key.ID.String(), Plaintext: client.Plaintext(t.payload)}
+		result, t.err = t.session.Encrypt(t.ctx, request)
+		if t.err == nil {
+			result, t.err = t.session.Decrypt(t.ctx, kms.DecryptRequest{CiphertextBlob: result.Ciphertext})
+		}
+		return string(result.Plaintext) == t.payload
 	}
 	scheme := string(t.key.Algorithm().EncryptionSchemes()[0])
-	blob := t.callAsymmetric(protocol.ActionAsymmetricEncrypt, scheme, "Plaintext", t.payload).CiphertextBlob
-	return t.callAsymmetric(protocol.ActionAsymmetricDecrypt, scheme, "CiphertextBlob", blob).Plaintext == t.payload
+	var result kms.CryptoResult
+	result, t.err = t.session.AsymmetricEncrypt(t.ctx, t.keyPairUse(scheme), client.Plaintext(t.payload))
+	if t.err == nil {
+		result, t.err = t.session.AsymmetricDecrypt(t.ctx, t.keyPairUse(scheme), result.Ciphertext)
+	}
+	return string(result.Plaintext) == t.payload
 }
 
 // checkSigning reports whether the key verifies its own signature of the payload.
 func (t *keyTrial) checkSigning() bool {
 	scheme := string(t.key.Algorithm().SignatureSchemes()[0])
-	signature, _ := t.callAsymmetric(protocol.ActionAsymmetricSign, scheme, "Digest", t.payload).Value.(string)
-	verified := t.callAsymmetric(protocol.ActionAsymmetricVerify, scheme, "Digest", t.payload, "Value", signature)
-	return verified.Value == true
+	var signature kms.Signature
+	var verified kms.Verification
+	signature, _, t.err = t.session.AsymmetricSign(t.ctx, t.keyPairUse(scheme), t.payload)
+	if t.err == nil {
+		verified, _, t.err = t.session.AsymmetricVerify(t.ctx, t.keyPairUse(scheme), t.payload, signature.Value)
+	}
+	return verified.Valid
 }

@@ -135,14 +135,14 @@ func download(
 // openBackupStream requests a backup from the region. It accepts a possibly stale backup only if no endpoint can
 // provide a current one.
 func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
-	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
+	stream, err := s.SaveBackup(ctx, false)
 	if err != nil && clierr.ExitCode(err) == clierr.ExitUnavailable {
-		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
+		return s.SaveBackup(ctx, true)
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
 		err = fmt.Errorf(
 			"%s runs a build that does not support backups: upgrade one node of the region and use that node",
-			s.Client.Endpoint())
+			s.Conn.Endpoint())
 	}
 	return stream, err
 }

@@ -73,7 +73,7 @@ func (b *benchRun) prepareBatch(ctx context.Context, c *benchCase) error {
 	if b.Explain {
 		return nil
 	}
-	if _, err := b.Send(ctx, c.batchAction, c.params, nil); err != nil {
+	if _, err := b.CallRaw(ctx, c.batchAction, c.params, nil); err != nil {
 		return clierr.Wrap(err, "%s: ", c.batchAction)
 	}
 	return nil

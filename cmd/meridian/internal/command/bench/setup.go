@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"strconv"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -95,14 +96,13 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		plaintext := ""
 		if c.action.name == protocol.ActionDecrypt || c.action.name == protocol.ActionReEncrypt {
 			plaintext = loadgen.RandomBase64(c.size)
-			var encrypted struct{ CiphertextBlob string }
-			params := map[string]string{"KeyId": key, "Plaintext": plaintext}
-			if _, err := b.Send(ctx, protocol.ActionEncrypt, params, &encrypted); err != nil {
+			encrypted, err := b.Encrypt(ctx, kms.EncryptRequest{KeyID: key, Plaintext: client.Plaintext(plaintext)})
+			if err != nil && !errors.Is(err, kms.ErrExplained) {
 				return cleanUp, err
 			}
-			blob = encrypted.CiphertextBlob
+			blob = encrypted.Ciphertext
 			if b.Explain {
-				blob = cli.Placeholder("CiphertextBlob", protocol.ActionEncrypt)
+				blob = kms.Placeholder("CiphertextBlob", protocol.ActionEncrypt)
 			}
 		}
 		c.params = c.action.params(key, c.size, blob)
@@ -110,7 +110,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 			continue
 		}
 		var response struct{ Plaintext string }
-		if _, err := b.Send(ctx, c.action.name, c.params, &response); err != nil {
+		if _, err := b.CallRaw(ctx, c.action.name, c.params, &response); err != nil {
 			return cleanUp, clierr.Wrap(err, "%s: ", c.action.name)
 		}
 		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
@@ -153,20 +153,14 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 			return devregion.DemoAlias, nil, nil
 		}
 	}
-	var created struct{ KeyMetadata struct{ KeyId string } }
-	params := map[string]string{"Description": benchDescription}
-	if _, err := b.Send(ctx, protocol.ActionCreateKey, params, &created); err != nil {
+	k, err := b.CreateKey(ctx, kms.CreateKeyRequest{Description: benchDescription})
+	if err != nil {
 		return "", nil, err
 	}
-	id := created.KeyMetadata.KeyId
-	if b.Explain {
-		id = cli.Placeholder("KeyId", protocol.ActionCreateKey)
-	}
-	return id, func(ctx context.Context) error {
-		params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
-		_, err := b.Send(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
+	return k.ID, func(ctx context.Context) error {
+		_, err := b.ScheduleKeyDeletion(ctx, k.ID, cli.MinDeletionDays, false)
 		if err != nil {
-			return fmt.Errorf("key %s was created for the benchmark and could not be deleted: %w", id, err)
+			return fmt.Errorf("key %s was created for the benchmark and could not be deleted: %w", k.ID, err)
 		}
 		return nil
 	}, nil
@@ -175,7 +169,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 // explainCases prints the request of each case. Call it only under --explain-api, because it would otherwise send one.
 func (b *benchRun) explainCases() error {
 	for _, c := range b.cases {
-		if _, err := b.Call(context.Background(), c.actionName(), c.params, nil); !errors.Is(err, cli.ErrExplained) {
+		if _, err := b.CallRaw(context.Background(), c.actionName(), c.params, nil); err != nil {
 			return err
 		}
 	}

@@ -12,10 +12,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/console"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -124,9 +123,9 @@ func addMemberEndpoints(ctx context.Context, r *console.Region) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	var members cli.Members
+	var members kms.Members
 	for _, n := range regionstatus.NewTarget(r.Session).Fetch(ctx).Nodes {
-		members.Nodes = append(members.Nodes, cli.Member{ID: n.ID, Endpoint: n.Endpoint})
+		members.Nodes = append(members.Nodes, kms.Member{ID: n.ID, Endpoint: n.Endpoint})
 	}
 	withMembers, err := r.Session.WithMemberEndpoints(&members, r.Session.Target.HostNode().Node.ID)
 	if err == nil {
@@ -140,12 +139,11 @@ func introduce(ctx context.Context, r *console.Region) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	s := r.Session
-	var caller struct{ Arn string }
-	resp, err := s.Client.CallVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
-	r.ID = cmp.Or(r.ID, resp.Region, s.Target.Endpoints[0])
+	caller, info, err := s.Direct().CallerIdentity(ctx)
+	r.ID = cmp.Or(r.ID, info.Region, s.Target.Endpoints[0])
 	r.Caller = "access key " + s.Target.AccessKeyID
 	if err == nil {
-		r.Caller = cli.CallerName(caller.Arn)
+		r.Caller = kms.CallerName(caller.ARN)
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
@@ -76,7 +76,7 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 
 // generateRows writes a JSON lines file of new data keys from a region.
 func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path string) (err error) {
-	c, err := r.Client(r.Nodes...)
+	c, err := connect(r, r.Nodes...)
 	if err != nil {
 		return err
 	}
@@ -88,15 +88,12 @@ func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path strin
 	defer func() { err = errors.Join(err, file.Close()) }()
 	rows := bufio.NewWriter(file)
 	for i := range demoRows {
-		var generated struct{ CiphertextBlob string }
-		_, err := c.Call(
-			ctx, protocol.ActionGenerateDataKeyWithoutPlaintext,
-			map[string]string{"KeyId": demoAlias, "EncryptionContext": demoContext}, &generated,
-		)
+		request := kms.DataKeyRequest{KeyID: demoAlias, EncryptionContext: demoContext}
+		generated, err := c.GenerateDataKeyWithoutPlaintext(ctx, request)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(rows, `{"id":"%d","ciphertext":"%s","context":%s}`+"\n", i, generated.CiphertextBlob, demoContext)
+		fmt.Fprintf(rows, `{"id":"%d","ciphertext":"%s","context":%s}`+"\n", i, generated.Ciphertext, demoContext)
 	}
 	return rows.Flush()
 }

@@ -1,13 +1,14 @@
 package dev
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // loseRegion replicates a key, kills every node of its primary region, and decrypts in the second region a data key
@@ -17,9 +18,7 @@ func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) 
 	if err := d.createKey(ctx, first, alias); err != nil {
 		return err
 	}
-	var generated, decrypted struct{ Plaintext, CiphertextBlob string }
-	err := d.call(ctx, first, first.Nodes[2], "Generate a data key under "+alias, protocol.ActionGenerateDataKey,
-		map[string]string{"KeyId": alias, "EncryptionContext": demoContext}, &generated)
+	generated, err := d.generateDataKey(ctx, first, first.Nodes[2], alias)
 	if err != nil {
 		return err
 	}
@@ -38,9 +37,8 @@ func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) 
 	if err != nil {
 		return err
 	}
-	err = d.call(ctx, second, survivor, "Decrypt that data key with the replica", protocol.ActionDecrypt,
-		map[string]string{"CiphertextBlob": generated.CiphertextBlob, "EncryptionContext": demoContext}, &decrypted)
-	if err == nil && decrypted.Plaintext != generated.Plaintext {
+	decrypted, err := d.decrypt(ctx, second, survivor, "Decrypt that data key with the replica", generated)
+	if err == nil && !bytes.Equal(decrypted.Plaintext, generated.Plaintext) {
 		err = errors.New("the data key that the replica decrypted differs from the original")
 	}
 	return err
@@ -48,14 +46,13 @@ func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) 
 
 // replicate adds a replica of a key, and prints the step.
 func (d *demo) replicate(ctx context.Context, from, to *devregion.Region, alias string) error {
-	c, err := from.Client(from.Nodes...)
+	c, err := connect(from, from.Nodes...)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	stepStart := time.Now()
-	params := map[string]string{"KeyId": alias, "Region": to.ID}
-	resp, err := c.CallMeridian(ctx, protocol.ActionReplicateKey, params, nil)
+	_, resp, err := c.ReplicateKey(ctx, kms.ReplicaChange{KeyID: alias, Region: to.ID}, false)
 	if err != nil {
 		return fmt.Errorf("replicating %s to %s: %w", alias, to.ID, err)
 	}

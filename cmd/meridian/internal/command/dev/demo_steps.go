@@ -1,10 +1,10 @@
 package dev
 
 import (
+	"bytes"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -40,13 +41,11 @@ func (d *demo) runSteps(ctx context.Context) error {
 	}
 
 	// Generate a data key in the first region and encrypt data with it.
-	var generated struct{ Plaintext, CiphertextBlob string }
-	err := d.call(ctx, first, first.Nodes[1], "Generate a data key under "+demoAlias, protocol.ActionGenerateDataKey,
-		map[string]string{"KeyId": demoAlias, "KeySpec": "AES_256", "EncryptionContext": demoContext}, &generated)
+	generated, err := d.generateDataKey(ctx, first, first.Nodes[1], demoAlias)
 	if err != nil {
 		return err
 	}
-	dataKey, err := base64.StdEncoding.DecodeString(generated.Plaintext)
+	dataKey, err := generated.Plaintext.Decode()
 	if err != nil {
 		return err
 	}
@@ -64,24 +63,20 @@ func (d *demo) runSteps(ctx context.Context) error {
 	}
 
 	// Move the data key to the second region by decrypting and encrypting it.
-	var decrypted struct{ Plaintext string }
-	err = d.call(ctx, first, first.Nodes[2], "Decrypt the data key on another node", protocol.ActionDecrypt,
-		map[string]string{"CiphertextBlob": generated.CiphertextBlob, "EncryptionContext": demoContext}, &decrypted)
+	decrypted, err := d.decrypt(ctx, first, first.Nodes[2], "Decrypt the data key on another node", generated)
 	if err != nil {
 		return err
 	}
-	if decrypted.Plaintext != generated.Plaintext {
+	if !bytes.Equal(decrypted.Plaintext, generated.Plaintext) {
 		return errors.New("the decrypted data key differs from the original")
 	}
-	var moved struct{ CiphertextBlob string }
-	err = d.call(ctx, second, second.Nodes[0], "Re-encrypt the data key in "+second.ID, protocol.ActionEncrypt,
-		map[string]string{
-			"KeyId": demoAlias, "Plaintext": decrypted.Plaintext, "EncryptionContext": demoContext,
-		}, &moved)
+	request := kms.EncryptRequest{KeyID: demoAlias, Plaintext: decrypted.Plaintext, EncryptionContext: demoContext}
+	moved, err := callNode(d, second, second.Nodes[0], "Re-encrypt the data key in "+second.ID,
+		func(c *kms.Client) (kms.CryptoResult, error) { return c.Encrypt(ctx, request) })
 	if err != nil {
 		return err
 	}
-	if err := d.expectWrongRegion(ctx, second, generated.CiphertextBlob, first.ID); err != nil {
+	if err := d.expectWrongRegion(ctx, second, generated.Ciphertext, first.ID); err != nil {
 		return err
 	}
 
@@ -97,14 +92,12 @@ func (d *demo) runSteps(ctx context.Context) error {
 	if other == leader {
 		other = second.Nodes[1]
 	}
-	var recovered struct{ Plaintext string }
-	err = d.call(ctx, second, other, "Decrypt the data key on a surviving node", protocol.ActionDecrypt,
-		map[string]string{"CiphertextBlob": moved.CiphertextBlob, "EncryptionContext": demoContext}, &recovered)
+	recovered, err := d.decrypt(ctx, second, other, "Decrypt the data key on a surviving node", moved)
 	if err != nil {
 		return err
 	}
 	err = d.local("Decrypt the data locally: it matches the original", func() error {
-		key, err := base64.StdEncoding.DecodeString(recovered.Plaintext)
+		key, err := recovered.Plaintext.Decode()
 		if err != nil {
 			return err
 		}
@@ -133,25 +126,42 @@ func (d *demo) runSteps(ctx context.Context) error {
 
 // createKey creates a key on one node of a region, and its alias on another.
 func (d *demo) createKey(ctx context.Context, r *devregion.Region, alias string) error {
-	var key struct{ KeyMetadata struct{ KeyId string } }
-	if err := d.call(ctx, r, r.Nodes[0], "Create a key", protocol.ActionCreateKey, nil, &key); err != nil {
-		return err
+	k, err := callNode(d, r, r.Nodes[0], "Create a key",
+		func(c *kms.Client) (kms.Key, error) { return c.CreateKey(ctx, kms.CreateKeyRequest{}) })
+	if err == nil {
+		_, err = callNode(d, r, r.Nodes[1], "Give the key the alias "+alias,
+			func(c *kms.Client) (kms.ResponseInfo, error) { return c.CreateAlias(ctx, alias, k.ID) })
 	}
-	return d.call(ctx, r, r.Nodes[1], "Give the key the alias "+alias, protocol.ActionCreateAlias,
-		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": alias}, nil)
+	return err
+}
+
+// generateDataKey is the step that generates a data key on one node.
+func (d *demo) generateDataKey(
+	ctx context.Context, r *devregion.Region, n *devregion.Node, alias string,
+) (kms.CryptoResult, error) {
+	return callNode(d, r, n, "Generate a data key under "+alias, func(c *kms.Client) (kms.CryptoResult, error) {
+		return c.GenerateDataKey(ctx, kms.DataKeyRequest{KeyID: alias, KeySpec: "AES_256", EncryptionContext: demoContext})
+	})
+}
+
+// decrypt is a step that decrypts a data key on one node.
+func (d *demo) decrypt(
+	ctx context.Context, r *devregion.Region, n *devregion.Node, step string, dataKey kms.CryptoResult,
+) (kms.CryptoResult, error) {
+	return callNode(d, r, n, step, func(c *kms.Client) (kms.CryptoResult, error) {
+		return c.Decrypt(ctx, kms.DecryptRequest{CiphertextBlob: dataKey.Ciphertext, EncryptionContext: demoContext})
+	})
 }
 
 // expectWrongRegion checks that a region rejects another region's blob and names that region in the error.
 func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob, owner string) error {
-	c, err := r.Client(r.Nodes[1])
+	c, err := connect(r, r.Nodes[1])
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	stepStart := time.Now()
-	resp, err := c.Call(
-		ctx, protocol.ActionDecrypt, map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil,
-	)
+	resp, err := c.Decrypt(ctx, kms.DecryptRequest{CiphertextBlob: blob, EncryptionContext: demoContext})
 	took := time.Since(stepStart)
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {
@@ -178,30 +188,28 @@ func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 	return nil
 }
 
-// call calls an action on one node, checks that this node served it, and prints the step.
-func (d *demo) call(
-	ctx context.Context, r *devregion.Region, n *devregion.Node, step, action string, params map[string]string, out any,
-) error {
-	c, err := r.Client(n)
+// callNode makes a call on one node, checks that this node served it, and prints the step.
+func callNode[Result interface{ Info() kms.ResponseInfo }](
+	d *demo, r *devregion.Region, n *devregion.Node, step string, call func(*kms.Client) (Result, error),
+) (result Result, _ error) {
+	c, err := connect(r, n)
 	if err != nil {
-		return err
+		return result, err
 	}
 	defer c.Close()
 	stepStart := time.Now()
-	resp, err := c.Call(ctx, action, params, out)
+	result, err = call(c)
 	took := time.Since(stepStart)
 	if err != nil {
-		return fmt.Errorf("%s on %s: %w", action, n.ID, err)
+		return result, fmt.Errorf("%s on %s: %w", step, n.ID, err)
 	}
+	resp := result.Info()
 	if resp.Region != r.ID || resp.Node != n.ID || resp.RequestID == "" {
-		return fmt.Errorf(
-			"%s was sent to %s, but the response came from node %q of region %q, request %q", action, n.ID, resp.Node,
-			resp.Region,
-			resp.RequestID,
-		)
+		return result, fmt.Errorf("%s: the request was sent to %s, but the response came from node %q of region %q, "+
+			"request %q", step, n.ID, resp.Node, resp.Region, resp.RequestID)
 	}
 	d.printStep(step, resp.Region, resp.Node, resp.RequestID, took)
-	return nil
+	return result, nil
 }
 
 // local runs a step in this process and prints it.

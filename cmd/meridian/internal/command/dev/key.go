@@ -7,6 +7,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // demoKey is the key that the demo alias names in one region.
@@ -14,27 +15,23 @@ type demoKey struct{ id, spec string }
 
 // ensureDemoKey creates the demo key and its alias, unless the region has them from an earlier run.
 func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
-	c, err := r.Client(r.Nodes...)
+	c, err := connect(r, r.Nodes...)
 	if err != nil {
 		return demoKey{}, err
 	}
 	defer c.Close()
-	var key struct {
-		KeyMetadata struct{ KeyId, KeySpec string }
-	}
-	lookup := map[string]string{"KeyId": devregion.DemoAlias, protocol.ParamProbe: "true"}
-	_, err = c.Call(ctx, protocol.ActionDescribeKey, lookup, &key)
+	k, err := c.Probe().Describe(ctx, devregion.DemoAlias)
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeForbiddenAliasNotFound {
-		if _, err := c.Call(
-			ctx, protocol.ActionCreateKey, map[string]string{"Description": "made by meridian dev"}, &key,
-		); err != nil {
-			return demoKey{}, err
+		k, err = c.CreateKey(ctx, kms.CreateKeyRequest{Description: "made by meridian dev"})
+		if err == nil {
+			_, err = c.CreateAlias(ctx, devregion.DemoAlias, k.ID)
 		}
-		_, err = c.Call(
-			ctx, protocol.ActionCreateAlias,
-			map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
-			nil,
-		)
 	}
-	return demoKey{key.KeyMetadata.KeyId, key.KeyMetadata.KeySpec}, err
+	return demoKey{k.ID, k.Spec}, err
+}
+
+// connect returns a client that tries the given nodes of a region in order. The caller closes it.
+func connect(r *devregion.Region, nodes ...*devregion.Node) (*kms.Client, error) {
+	conn, err := r.Client(nodes...)
+	return &kms.Client{Conn: conn}, err
 }

@@ -4,19 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // linkRegions makes all regions trust each other and links them, so that keys can be replicated between them.
 func linkRegions(ctx context.Context, regions []*devregion.Region) error {
-	var sessions []*cli.Session
-	var descriptors []cli.RegionDescriptor
+	var clients []*kms.Client
+	var descriptors []kms.RegionDescriptor
 	for _, r := range regions {
-		c, err := r.Client(r.Nodes...)
+		c, err := connect(r, r.Nodes...)
 		if err != nil {
 			return err
 		}
@@ -25,10 +27,12 @@ func linkRegions(ctx context.Context, regions []*devregion.Region) error {
 		if err != nil {
 			return fmt.Errorf("region %s: %w", r.ID, err)
 		}
-		sessions = append(sessions, &cli.Session{Client: c, Target: new(cli.Target)})
+		c.Retry = true
+		c.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
+		clients = append(clients, c)
 		descriptors = append(descriptors, *d)
 	}
-	for i, s := range sessions {
+	for i, s := range clients {
 		trust, err := s.Trust(ctx)
 		for j, d := range descriptors {
 			if i != j && err == nil {
@@ -39,9 +43,9 @@ func linkRegions(ctx context.Context, regions []*devregion.Region) error {
 			return fmt.Errorf("region %s: %w", regions[i].ID, err)
 		}
 	}
-	for i, a := range sessions {
-		for _, b := range sessions[i+1:] {
-			if err := cli.LinkRegions(ctx, a, b); err != nil {
+	for i, a := range clients {
+		for _, b := range clients[i+1:] {
+			if err := kms.LinkRegions(ctx, a, b); err != nil {
 				return err
 			}
 		}
@@ -49,7 +53,7 @@ func linkRegions(ctx context.Context, regions []*devregion.Region) error {
 	return nil
 }
 
-func describeRegion(ctx context.Context, r *devregion.Region) (*cli.RegionDescriptor, error) {
+func describeRegion(ctx context.Context, r *devregion.Region) (*kms.RegionDescriptor, error) {
 	key, err := readTransportKey(ctx, r)
 	if err != nil {
 		return nil, err

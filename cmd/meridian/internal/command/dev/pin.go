@@ -3,7 +3,6 @@ package dev
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,19 +11,10 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/crypto"
+	"meridian/cmd/meridian/internal/kms"
 )
-
-// transportKey is the response of GetTransportKey.
-type transportKey struct {
-	TransportKeyVersion int
-	PublicKey           []byte
-	Fingerprint         string
-}
 
 // connectsRegions reports whether there are several regions, and --set does not configure their peers.
 func (d *devRun) connectsRegions() bool {
@@ -39,7 +29,7 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 	if !d.connectsRegions() {
 		return nil
 	}
-	keys := map[*devregion.Region]transportKey{}
+	keys := map[*devregion.Region]kms.TransportKey{}
 	for _, r := range d.layout.Regions {
 		k, err := readTransportKey(ctx, r)
 		if err != nil {
@@ -65,14 +55,14 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 }
 
 // readTransportKey fetches a region's transport key, waiting while the region generates its first.
-func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey, err error) {
-	c, err := r.Client(r.Nodes...)
+func readTransportKey(ctx context.Context, r *devregion.Region) (k kms.TransportKey, err error) {
+	c, err := connect(r, r.Nodes...)
 	if err != nil {
 		return k, err
 	}
 	defer c.Close()
-	err = retryUntilOK(ctx, func() error {
-		_, err := c.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &k)
+	err = retryUntilOK(ctx, func() (err error) {
+		k, _, err = c.GetTransportKey(ctx)
 		return err
 	})
 	return k, err
@@ -80,20 +70,18 @@ func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey,
 
 // awaitPins waits until a node passes a dry run of an export to each other region.
 func awaitPins(
-	ctx context.Context, r *devregion.Region, n *devregion.Node, keys map[*devregion.Region]transportKey,
+	ctx context.Context, r *devregion.Region, n *devregion.Node, keys map[*devregion.Region]kms.TransportKey,
 ) error {
-	c, err := r.Client(n)
+	c, err := connect(r, n)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	var encrypted struct{ CiphertextBlob string }
-	if _, err := c.Call(
-		ctx, protocol.ActionEncrypt, map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted,
-	); err != nil {
+	encrypted, err := c.Encrypt(ctx, kms.EncryptRequest{KeyID: devregion.DemoAlias, Plaintext: client.Plaintext("AA==")})
+	if err != nil {
 		return err
 	}
-	blob, err := base64.StdEncoding.DecodeString(encrypted.CiphertextBlob)
+	blob, err := base64.StdEncoding.DecodeString(encrypted.Ciphertext)
 	if err != nil {
 		return err
 	}
@@ -101,19 +89,7 @@ func awaitPins(
 		if other == r {
 			continue
 		}
-		body := batch.AppendBytes(
-			batch.AppendBytes(batch.AppendBytes(nil, key.PublicKey), blob), crypto.Context{}.Canonical(),
-		)
-		params := map[string]string{
-			"To": other.ID, "TransportKeyVersion": fmt.Sprint(key.TransportKeyVersion), "DryRun": "true",
-		}
-		if err := retryUntilOK(ctx, func() error {
-			_, err := c.CallRows(ctx, protocol.ActionExportDataKeys, params, body)
-			if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
-				return nil
-			}
-			return err
-		}); err != nil {
+		if err := retryUntilOK(ctx, func() error { return c.CheckExport(ctx, key, blob) }); err != nil {
 			return err
 		}
 	}

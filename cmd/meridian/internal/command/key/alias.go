@@ -8,15 +8,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // aliasList is the result of `meridian alias list`.
 type aliasList struct {
-	Aliases []cli.Alias `json:"aliases"`
+	Aliases []kms.Alias `json:"aliases"`
 	Total   int         `json:"total"`
 }
 
@@ -31,8 +31,8 @@ func NewAliasCommand() *cobra.Command {
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newAliasSetCommand(v, "create", "Create an alias for a key", protocol.ActionCreateAlias, "created"),
-		newAliasSetCommand(v, "retarget", "Point an alias at another key", protocol.ActionUpdateAlias, "moved"),
+		newAliasSetCommand(v, "create", "Create an alias for a key", "created"),
+		newAliasSetCommand(v, "retarget", "Point an alias at another key", "moved"),
 		newAliasListCommand(v), newAliasDeleteCommand(v),
 	)
 	return c
@@ -49,9 +49,9 @@ func parseAliasName(text string) (string, error) {
 	return "", clierr.UsageError("%q is not an alias: an alias begins with alias/", text)
 }
 
-// newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command calls
-// the given API action and reports outcome in its result.
-func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome string) *cobra.Command {
+// newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command
+// reports outcome in its result.
+func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:     subcommand + " ALIAS KEY",
@@ -90,9 +90,13 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome st
 		if dryRun && !s.Explain {
 			return dryRunSetAlias(ctx, s, subcommand, name, id)
 		}
-		params := map[string]string{"AliasName": name, "KeyId": id}
+		set := s.CreateAlias
+		if subcommand == "retarget" {
+			set = s.UpdateAlias
+		}
 		result := changeResult{Done: outcome, Alias: name, Key: id}
-		err = applyChange(ctx, s, action, params, result, fmt.Sprintf("%s points to key %s", name, id))
+		result.ResponseInfo, err = set(ctx, name, id)
+		err = printOutcome(s, err, result, fmt.Sprintf("%s points to key %s", name, id))
 		if err == nil && isPrimary {
 			warnAliasConflicts(ctx, s, k.ID, name)
 		}
@@ -109,8 +113,8 @@ func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
 		s.WarnAlways("could not check %s in the key's other regions: %v", alias, err)
 		return
 	}
-	for _, r := range k.Replicas.Replica {
-		if slices.Contains(r.AliasConflicts.AliasName, alias) {
+	for _, r := range k.Replicas {
+		if slices.Contains(r.AliasConflicts, alias) {
 			s.WarnAlways("In %s, %s names another key, so this command does not affect that region. To change that: "+
 				"meridian alias delete %[2]s --region %[1]s", r.RegionId, alias)
 		}
@@ -147,29 +151,23 @@ func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: v.CompleteKeys,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-			action := protocol.ActionListAliases
-			params := map[string]string{}
+			list := s.ListAliases(ctx)
 			if len(args) == 1 {
 				id, err := s.KeyID(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				action = protocol.ActionListAliasesByKeyId
-				params["KeyId"] = id
+				list = s.ListKeyAliases(ctx, id)
 			}
-			aliases := []cli.Alias{}
-			err := s.EachAliasFrom(ctx, action, params, func(a cli.Alias) bool {
-				aliases = append(aliases, a)
-				return true
-			})
+			aliases, err := kms.Collect(list)
 			if err != nil {
 				return err
 			}
 			if s.Explain {
-				return cli.ErrExplained
+				return kms.ErrExplained
 			}
 			header := []string{"ALIAS", "KEY"}
-			return cliout.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a cli.Alias) []string {
+			return cliout.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a kms.Alias) []string {
 				return []string{a.Name, a.KeyID}
 			})
 		}),
@@ -206,9 +204,9 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 		if f.DryRun && !s.Explain {
 			return changeResult{Use: k.Use}.printDryRun(s, "delete", name)
 		}
-		params := f.Params(map[string]string{"AliasName": name})
 		result := changeResult{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}
-		return applyChange(ctx, s, protocol.ActionDeleteAlias, params, result, name+" is deleted")
+		result.ResponseInfo, err = s.WithReason(f.Reason).DeleteAlias(ctx, name)
+		return printOutcome(s, err, result, name+" is deleted")
 	})
 	f.AddTo(c)
 	return c

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -59,7 +60,7 @@ func resolveAsymmetricKey(
 		return "", "", suggestFlagIfDenied(err, "the key's algorithm")
 	}
 	if s.Explain {
-		return k.ID, cli.Placeholder("Algorithm", "the key's KeySpec"), nil
+		return k.ID, kms.Placeholder("Algorithm", "the key's KeySpec"), nil
 	}
 	scheme, err = usage.defaultScheme(k)
 	return k.ID, scheme, err
@@ -78,7 +79,7 @@ func suggestFlagIfDenied(err error, subject string) error {
 var errSymmetricKey = errors.New("symmetric")
 
 // defaultScheme returns the algorithm to use with k when no flag selects one. It fails if k does not have this usage.
-func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
+func (u asymmetricUsage) defaultScheme(k kms.Key) (string, error) {
 	schemes := crypto.SchemeNames(u.apiName, k.Spec)
 	if len(schemes) > 0 && k.Usage == u.apiName {
 		return schemes[0], nil

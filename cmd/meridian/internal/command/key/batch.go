@@ -60,16 +60,6 @@ func checkBatchFlags(c *cobra.Command, s *cli.Session, dataArgs []string) error 
 	return nil
 }
 
-// parseContextFlag returns the encryption context of NAME=VALUE pairs.
-func parseContextFlag(pairs []string) (crypto.Context, error) {
-	const name = "context"
-	params := map[string]string{}
-	if err := cli.AddContext(params, name, pairs); err != nil {
-		return crypto.Context{}, err
-	}
-	return crypto.ParseContext([]byte(params[name]))
-}
-
 // encryptBatch implements `meridian encrypt --batch`.
 func (f *dataFlags) encryptBatch(ctx context.Context, c *cobra.Command, s *cli.Session, args, contexts []string) error {
 	if err := checkBatchFlags(c, s, args[1:]); err != nil {
@@ -89,7 +79,7 @@ func (f *dataFlags) decryptBatch(
 	if err := checkBatchFlags(c, s, args); err != nil {
 		return err
 	}
-	context, err := parseContextFlag(contexts)
+	context, err := cli.ParseContext(contexts)
 	if err != nil {
 		return err
 	}
@@ -127,7 +117,7 @@ func (f *reencryptFlags) reencryptBatch(ctx context.Context, c *cobra.Command, s
 	}
 	var toContext *crypto.Context
 	if f.dropContext || len(f.toContexts) > 0 {
-		parsed, err := parseContextFlag(f.toContexts)
+		parsed, err := cli.ParseContext(f.toContexts)
 		if err != nil {
 			return err
 		}
@@ -142,7 +132,7 @@ func (f *reencryptFlags) reencryptBatch(ctx context.Context, c *cobra.Command, s
 
 // batchDefaults returns the key and the encryption context for rows that have none.
 func batchDefaults(ctx context.Context, s *cli.Session, key string, contexts []string) (string, crypto.Context, error) {
-	context, err := parseContextFlag(contexts)
+	context, err := cli.ParseContext(contexts)
 	if err != nil {
 		return "", crypto.Context{}, err
 	}

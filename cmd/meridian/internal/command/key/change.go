@@ -4,17 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // changeResult is the result of a command that changes a key or an alias, and of every dry run.
@@ -27,10 +25,10 @@ type changeResult struct {
 	DeleteAt string              `json:"delete_at,omitempty"`
 	Expires  string              `json:"material_expires,omitempty"`
 	Reason   string              `json:"reason,omitempty"`
-	Use      *cli.KeyUsage       `json:"use,omitempty"`     // recent use of the key; dry runs only
-	Rights   *cli.PermissionDiff `json:"rights,omitempty"`  // permissions gained and lost; dry runs only
-	Regions  []cli.RegionResult  `json:"regions,omitempty"` // with --everywhere: each region, this one first
-	cli.ResponseInfo
+	Use      *kms.KeyUsage       `json:"use,omitempty"`     // recent use of the key; dry runs only
+	Rights   *kms.PermissionDiff `json:"rights,omitempty"`  // permissions gained and lost; dry runs only
+	Regions  []kms.RegionResult  `json:"regions,omitempty"` // with --everywhere: each region, this one first
+	kms.ResponseInfo
 }
 
 // printDryRun prints "would OPERATION SUBJECT [ALIAS]" as the result of a dry run.
@@ -61,7 +59,7 @@ func describeAndCheckState(
 	s *cli.Session,
 	ref, operation string,
 	invalidStates ...string,
-) (cli.Key, error) {
+) (kms.Key, error) {
 	k, err := s.Describe(ctx, ref)
 	if err == nil {
 		err = cli.RejectStates(k, operation, invalidStates...)
@@ -69,26 +67,20 @@ func describeAndCheckState(
 	return k, err
 }
 
-// applyChange calls a write action and, if the call succeeds, prints result or message with printChange. Under
-// --explain-api it prints only the request and returns cli.ErrExplained.
-func applyChange(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	result changeResult,
-	message string,
-) error {
-	resp, err := s.Call(ctx, action, params, nil)
+// printOutcome returns the error of a write or, if there is none, prints result or message with printChange.
+func printOutcome(s *cli.Session, err error, result changeResult, message string) error {
 	if err != nil {
 		return err
 	}
-	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printChange(s, result, message)
 }
 
 // printChange prints c as structured output. In table format it prints message, or only the key id under --quiet.
+// Under --explain-api it prints nothing and returns kms.ErrExplained.
 func printChange(s *cli.Session, c changeResult, message string) error {
+	if s.Explain {
+		return kms.ErrExplained
+	}
 	return s.Value(c, func(w io.Writer) {
 		if s.Quiet {
 			fmt.Fprintln(w, c.Key)
@@ -119,9 +111,11 @@ but a replica that was disabled with --here stays so.
 		if dryRun && !s.Explain {
 			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
 		}
-		result := changeResult{Done: "enabled", Key: id, State: "Enabled"}
-		params := map[string]string{"KeyId": id}
-		return scope.apply(ctx, s, protocol.ActionEnableKey, params, result, "key "+id+" is enabled")
+		change, err := s.EnableKey(ctx, id, scope.everywhere)
+		if err != nil {
+			return err
+		}
+		return scope.print(s, change, changeResult{Done: "enabled", Key: id, State: "Enabled"}, "key "+id+" is enabled")
 	})
 	scope.addTo(c)
 	cli.AddDryRun(c, &dryRun)
@@ -143,10 +137,12 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			scope:     &scope,
 			operation: "disable",
-			action:    protocol.ActionDisableKey,
 			outcome:   "disabled",
 			newState:  "Disabled",
 			prompt:    "disable it",
+			apply: func(c *kms.Client, id string) (kms.StateChange, error) {
+				return c.DisableKey(ctx, id, scope.everywhere)
+			},
 			previewLines: []string{
 				"  takes effect", "on every node when this command returns; to undo: meridian key enable" + scope.flag(),
 			},
@@ -187,12 +183,13 @@ three more days. After that, all data encrypted under it is permanently lost.
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			scope:     &scope,
 			operation: "delete",
-			action:    protocol.ActionScheduleKeyDeletion,
 			outcome:   "waiting to be deleted",
 			newState:  "PendingDeletion",
 			prompt:    "delete it",
-			params:    map[string]string{"PendingWindowInDays": strconv.Itoa(days)},
 			deleteAt:  deleteAt,
+			apply: func(c *kms.Client, id string) (kms.StateChange, error) {
+				return c.ScheduleKeyDeletion(ctx, id, days, scope.everywhere)
+			},
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
 				"  destroyed", cliout.FormatDate(deleteAt) + ", after which data encrypted under it is lost",
@@ -213,16 +210,16 @@ three more days. After that, all data encrypted under it is permanently lost.
 // confirmation.
 type destructiveChange struct {
 	operation     string              // names the change in messages, such as "disable"
-	action        string              // the API action
 	outcome       string              // completes "key ID is ..."
 	newState      string              // the key's state afterwards
 	prompt        string              // names the change in the confirmation prompt, such as "disable it"
-	params        map[string]string   // request parameters besides KeyId
 	deleteAt      string              // when the key will be destroyed, if ever
 	previewLines  []string            // label and value pairs that the preview adds
 	invalidStates []string            // key states that rule the change out
-	check         func(cli.Key) error // an additional precondition; may be nil
+	check         func(kms.Key) error // an additional precondition; may be nil
 	scope         *scopeFlags         // nil if the change is always regional
+
+	apply func(c *kms.Client, id string) (kms.StateChange, error)
 }
 
 // confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
@@ -266,8 +263,10 @@ func confirmAndApply(
 	if f.DryRun && !s.Explain {
 		return changeResult{Use: k.Use}.printDryRun(s, change.operation, scope.subject(k))
 	}
-	params := f.Params(map[string]string{"KeyId": k.ID})
-	maps.Copy(params, change.params)
+	applied, err := change.apply(s.WithReason(f.Reason), k.ID)
+	if err != nil {
+		return err
+	}
 	result := changeResult{
 		Done:     change.outcome,
 		Key:      k.ID,
@@ -275,5 +274,5 @@ func confirmAndApply(
 		DeleteAt: change.deleteAt,
 		Reason:   f.Reason,
 	}
-	return scope.apply(ctx, s, change.action, params, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
+	return scope.print(s, applied, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
 }

@@ -2,15 +2,14 @@ package key
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -38,7 +37,7 @@ Each rotation adds a new key version; older versions can still decrypt.`,
   meridian key create --alias alias/own --origin external`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		params, err := f.params(s)
+		request, err := f.request(s)
 		if err != nil {
 			return err
 		}
@@ -46,14 +45,14 @@ Each rotation adds a new key version; older versions can still decrypt.`,
 			return err
 		}
 		if f.policy != "" {
-			if err := f.lint.Check(ctx, s, cli.PolicyDocument{Text: params["Policy"]}); err != nil {
+			if err := f.lint.Check(ctx, s, kms.PolicyDocument{Text: request.Policy}); err != nil {
 				return err
 			}
 		}
 		if f.dryRun && !s.Explain {
-			return printDryRun(s, "create", "a key of spec "+params["KeySpec"], f.alias)
+			return printDryRun(s, "create", "a key of spec "+request.KeySpec, f.alias)
 		}
-		k, err := f.create(ctx, s, params)
+		k, err := f.create(ctx, s, request)
 		if err != nil {
 			return err
 		}
@@ -85,77 +84,62 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	f.lint.AddTo(c)
 }
 
-// params validates the flags and returns the parameters of CreateKey. It also normalizes f.alias and reads the file
+// request validates the flags and returns the request that they describe. It also normalizes f.alias and reads the file
 // that --policy names.
-func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
-	var err error
+func (f *keyCreateFlags) request(s *cli.Session) (r kms.CreateKeyRequest, err error) {
 	if f.alias != "" {
-		if !cli.IsAliasRef(f.alias) {
-			return nil, clierr.UsageError("--alias %q: expected alias/NAME", f.alias)
+		if !kms.IsAliasRef(f.alias) {
+			return r, clierr.UsageError("--alias %q: expected alias/NAME", f.alias)
 		}
 		f.alias, err = parseAliasName(f.alias)
 		if err != nil {
-			return nil, err
+			return r, err
 		}
 	}
-	params := map[string]string{"Description": f.description}
-	params["KeySpec"], err = parseAPIName("--spec", f.spec, crypto.KeySpecs())
+	r.Description = f.description
+	r.KeySpec, err = parseAPIName("--spec", f.spec, crypto.KeySpecs())
 	if err != nil {
-		return nil, err
+		return r, err
 	}
-	usage, err := parseChoice("--usage", f.usage, usageChoices)
+	r.KeyUsage, err = parseChoice("--usage", f.usage, usageChoices)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	origin, err := parseChoice("--origin", f.origin, originChoices)
 	if err != nil {
-		return nil, err
-	}
-	if usage != "" {
-		params["KeyUsage"] = usage
+		return r, err
 	}
 	if origin == cli.OriginExternal {
-		params["Origin"] = origin
+		r.Origin = origin
 	}
-	if f.rotation != "" {
-		params["EnableAutomaticRotation"] = "true"
-		params["RotationInterval"] = f.rotation
+	r.EnableAutomaticRotation = f.rotation != ""
+	r.RotationInterval = f.rotation
+	if err := f.checkKeySpec(r); err != nil {
+		return r, err
 	}
-	if err := f.checkKeySpec(params); err != nil {
-		return nil, err
-	}
-	if len(f.tags) > 0 {
-		tags, err := parseTags(f.tags)
-		if err != nil {
-			return nil, err
-		}
-		params["Tags"] = tagsParam(tags)
-	}
-	if f.policy != "" {
+	r.Tags, err = parseTags(f.tags)
+	if err == nil && f.policy != "" {
 		file := dataFlags{in: f.policy}
-		params["Policy"], err = file.readPolicy(s)
-		if err != nil {
-			return nil, err
-		}
+		r.Policy, err = file.readPolicy(s)
 	}
-	return params, nil
+	return r, err
 }
 
 // checkKeySpec rejects combinations of spec, usage, origin and rotation that no key can have. The check is local so
 // that a dry run fails too.
-func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
-	spec := params["KeySpec"]
+func (f *keyCreateFlags) checkKeySpec(r kms.CreateKeyRequest) error {
+	spec := r.KeySpec
 	algorithm := crypto.AlgorithmOf(spec)
-	switch usage := params["KeyUsage"]; {
-	case usage != "" && !slices.Contains(algorithm.Usages(), usage):
+	switch {
+	case r.KeyUsage != "" && !slices.Contains(algorithm.Usages(), r.KeyUsage):
 		return clierr.UsageError("--usage %s: keys of spec %s do not support this usage", f.usage, spec)
-	case params["Origin"] == cli.OriginExternal && !algorithm.CanImport():
+	case r.Origin == cli.OriginExternal && !algorithm.CanImport():
 		return clierr.UsageError(
 			"--origin external: keys of spec %s cannot be imported; only Aliyun_AES_256 and Aliyun_SM4 keys can", spec,
 		)
 	case f.rotation == "":
 		return nil
-	case params["Origin"] == cli.OriginExternal:
+	case r.Origin == cli.OriginExternal:
 		return clierr.UsageError(
 			"--rotate-every: a key with origin external cannot be rotated; import a new key instead")
 	case !algorithm.CanAutoRotate():
@@ -170,19 +154,13 @@ func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 // create creates the key and then, if the flags ask for them, creates its alias and enables deletion protection. The
 // key may exist despite an error: a failed alias is left to undoCreate, and a failed protection leaves the key
 // unprotected.
-func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[string]string) (cli.Key, error) {
-	var body struct{ KeyMetadata cli.KeyMetadata }
-	resp, err := s.Send(ctx, protocol.ActionCreateKey, params, &body)
+func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, r kms.CreateKeyRequest) (kms.Key, error) {
+	k, err := s.CreateKey(ctx, r)
 	if err != nil {
-		return cli.Key{}, err
-	}
-	k := body.KeyMetadata.View(resp)
-	if s.Explain {
-		k.ID = cli.Placeholder("KeyId", protocol.ActionCreateKey)
+		return kms.Key{}, err
 	}
 	if f.alias != "" {
-		aliasParams := map[string]string{"AliasName": f.alias, "KeyId": k.ID}
-		resp, err := s.Send(ctx, protocol.ActionCreateAlias, aliasParams, nil)
+		resp, err := s.CreateAlias(ctx, f.alias, k.ID)
 		if err != nil {
 			return k, undoCreate(ctx, s, k.ID, f.alias, err)
 		}
@@ -190,8 +168,7 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		k.Index = resp.Index
 	}
 	if f.protect {
-		protectParams := map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}
-		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, protectParams, nil)
+		resp, err := s.SetDeletionProtection(ctx, k.ID, true, "")
 		if err != nil {
 			return k, clierr.Wrap(err,
 				"key %s was created, but deletion protection may not be enabled (run meridian key protect %s): ",
@@ -205,22 +182,16 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 }
 
 // printKey prints all fields of a key, or only its id in table format under --quiet. Under --explain-api it prints
-// nothing and returns cli.ErrExplained.
-func printKey(s *cli.Session, k cli.Key) error {
+// nothing and returns kms.ErrExplained.
+func printKey(s *cli.Session, k kms.Key) error {
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
 	return s.Value(k, func(w io.Writer) {
 		if s.Quiet {
 			_, _ = io.WriteString(w, k.ID+"\n") // w is an in-memory buffer
 			return
 		}
-		k.Write(w)
+		cli.WriteKey(w, k)
 	})
-}
-
-// jsonParam encodes a slice of strings, or of structs of strings, as a JSON request parameter.
-func jsonParam(v any) string {
-	text, _ := json.Marshal(v) // cannot fail for these types
-	return string(text)
 }

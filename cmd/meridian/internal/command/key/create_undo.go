@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -43,8 +41,7 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 				"create the alias: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
 	}
-	params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
-	_, err := s.Client.Call(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
+	_, err := s.Direct().ScheduleKeyDeletion(ctx, id, cli.MinDeletionDays, false)
 	if err != nil {
 		reason := "no response"
 		if apiErr, ok := errors.AsType[*client.Error](err); ok {

@@ -2,11 +2,9 @@ package key
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"strings"
 
@@ -17,35 +15,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/bounded"
 )
-
-// cryptoResponse is the union of the response fields of the cryptographic actions. Each action sets some of them.
-type cryptoResponse struct {
-	KeyId, KeyVersionId, CiphertextBlob, ExportedDataKey string
-	Plaintext                                            client.Plaintext
-}
-
-// cryptoResult is the structured output of encrypt, decrypt, datakey and reencrypt.
-type cryptoResult struct {
-	KeyID      string           `json:"key_id"`
-	Version    string           `json:"key_version_id"`
-	Ciphertext string           `json:"ciphertext_blob,omitempty"`   // Base64
-	Plaintext  client.Plaintext `json:"plaintext,omitempty"`         // Base64
-	Exported   string           `json:"exported_data_key,omitempty"` // Base64, encrypted under a public key
-	cli.ResponseInfo
-}
-
-func (a cryptoResponse) result(r client.Response) cryptoResult {
-	return cryptoResult{
-		KeyID:        a.KeyId,
-		Version:      a.KeyVersionId,
-		Ciphertext:   a.CiphertextBlob,
-		Plaintext:    a.Plaintext,
-		Exported:     a.ExportedDataKey,
-		ResponseInfo: cli.NewResponseInfo(r),
-	}
-}
 
 // NewEncryptCommand returns `meridian encrypt`. Unless a flag indicates an asymmetric key, the command tries Encrypt
 // first and falls back to AsymmetricEncrypt, so that a symmetric key needs no DescribeKey call.
@@ -89,8 +61,8 @@ Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
 		if batch {
 			return data.encryptBatch(ctx, c, s, args, contexts)
 		}
-		params := map[string]string{}
-		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
+		contextJSON, err := cli.ContextJSON(contexts)
+		if err != nil {
 			return err
 		}
 		key, err := s.KeyRef(ctx, args[0])
@@ -108,15 +80,14 @@ Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
 		encoded := client.PlaintextOf(plaintext)
 		clear(plaintext)
 		defer encoded.Wipe()
-		params["KeyId"] = key
-		params["Plaintext"] = encoded.Param()
-		var result cryptoResult
+		request := kms.EncryptRequest{KeyID: key, Plaintext: encoded, EncryptionContext: contextJSON, DryRun: dryRun}
+		var result kms.CryptoResult
 		if asymmetric.hasAlgorithmOrVersion() {
-			result, err = asymmetric.encrypt(ctx, s, params, dryRun)
+			result, err = asymmetric.encrypt(ctx, s, request)
 		} else {
-			result, err = callCrypto(ctx, s, protocol.ActionEncrypt, params, dryRun)
+			result, err = s.Encrypt(ctx, request)
 			if isUnsupportedOperation(err) {
-				result, err = asymmetric.retryEncrypt(ctx, s, params, dryRun, err)
+				result, err = asymmetric.retryEncrypt(ctx, s, request, err)
 			}
 		}
 		switch {
@@ -188,8 +159,8 @@ rows of other keys fail.
 		if batch {
 			return data.decryptBatch(ctx, c, s, args, contexts, asymmetric.key, yes)
 		}
-		params := map[string]string{}
-		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
+		contextJSON, err := cli.ContextJSON(contexts)
+		if err != nil {
 			return err
 		}
 		if asymmetric.hasAlgorithmOrVersion() && asymmetric.key == "" {
@@ -200,7 +171,6 @@ rows of other keys fail.
 		}
 		var failover *cli.Failover
 		if c.Flags().Changed("failover") {
-			var err error
 			failover, err = v.NewFailover(ctx, s, failoverID)
 			if err != nil {
 				return err
@@ -211,13 +181,12 @@ rows of other keys fail.
 		if err != nil {
 			return err
 		}
-		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
 		if !dryRun {
 			if err := data.confirmTerminalOutput(s, yes); err != nil {
 				return err
 			}
 		}
-		request := decryptRequest{blob: blob, params: params, asymmetric: asymmetric, dryRun: dryRun}
+		request := decryptRequest{blob: blob, context: contextJSON, asymmetric: asymmetric, dryRun: dryRun}
 		result, err := request.sendWithFailover(ctx, s, failover)
 		defer result.Plaintext.Wipe()
 		switch {
@@ -255,48 +224,11 @@ func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
 	return err
 }
 
-// callCrypto calls a cryptographic action. If dryRun is set, it only asks the server whether the call would succeed and
-// returns an empty result. Under --explain-api it returns cli.ErrExplained. The caller wipes the result's Plaintext.
-func callCrypto(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	dryRun bool,
-) (cryptoResult, error) {
-	if dryRun {
-		return cryptoResult{}, sendDryRun(ctx, s, action, params)
-	}
-	var body cryptoResponse
-	resp, err := s.Call(ctx, action, params, &body)
-	return body.result(resp), err
-}
-
 // printCryptoDryRun prints "would OPERATION" as the result of a cryptographic command's dry run.
 func printCryptoDryRun(s *cli.Session, operation string) error {
 	return s.Value(changeResult{Done: "would " + operation}, func(w io.Writer) {
 		fmt.Fprintf(w, "would %s; nothing was done\n", operation)
 	})
-}
-
-// sendDryRun sends a cryptographic call with DryRun=true and returns nil if the call would succeed, which the API
-// reports as DryRunOperationError. It does not retry a throttled call. Under --explain-api it returns cli.ErrExplained.
-func sendDryRun(ctx context.Context, s *cli.Session, action string, params map[string]string) error {
-	params = maps.Clone(params)
-	params["DryRun"] = "true"
-	if s.Explain {
-		_, err := s.Call(ctx, action, params, nil)
-		return err
-	}
-	resp, err := s.Client.Call(ctx, action, params, nil)
-	clear(resp.Body)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
-		return nil
-	}
-	if err == nil {
-		return errors.New("the endpoint does not support dry runs and performed the operation")
-	}
-	return s.CallError(err, "")
 }
 
 func addRawFlag(c *cobra.Command, raw *bool) {

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -42,85 +43,57 @@ func isUnsupportedOperation(err error) bool {
 // errAsymmetricContext rejects --context with an asymmetric key: only symmetric keys bind an encryption context.
 var errAsymmetricContext = clierr.UsageError("--context cannot be used with an asymmetric key")
 
-// encrypt takes the parameters of an Encrypt request and encrypts their plaintext with AsymmetricEncrypt.
-func (f *asymmetricFlags) encrypt(
-	ctx context.Context,
-	s *cli.Session,
-	params map[string]string,
-	dryRun bool,
-) (cryptoResult, error) {
-	key, scheme, err := resolveAsymmetricKey(ctx, s, params["KeyId"], f.algorithm, encryptUsage)
+// encrypt serves an Encrypt request with AsymmetricEncrypt.
+func (f *asymmetricFlags) encrypt(ctx context.Context, s *cli.Session, r kms.EncryptRequest) (kms.CryptoResult, error) {
+	key, scheme, err := resolveAsymmetricKey(ctx, s, r.KeyID, f.algorithm, encryptUsage)
 	if err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
-	return f.encryptWithKey(ctx, s, key, scheme, params, dryRun)
+	return f.encryptWithKey(ctx, s, key, scheme, r)
 }
 
 // retryEncrypt falls back to AsymmetricEncrypt after Encrypt failed with encryptErr. It returns encryptErr if the key
 // cannot be described, has an unknown spec, or is symmetric after all.
 func (f *asymmetricFlags) retryEncrypt(
-	ctx context.Context,
-	s *cli.Session,
-	params map[string]string,
-	dryRun bool,
-	encryptErr error,
-) (cryptoResult, error) {
-	k, err := s.Describe(ctx, params["KeyId"])
+	ctx context.Context, s *cli.Session, r kms.EncryptRequest, encryptErr error,
+) (kms.CryptoResult, error) {
+	k, err := s.Describe(ctx, r.KeyID)
 	if err != nil || crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindKeyPair {
-		return cryptoResult{}, encryptErr
+		return kms.CryptoResult{}, encryptErr
 	}
 	scheme, err := encryptUsage.defaultScheme(k)
 	if err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
-	return f.encryptWithKey(ctx, s, k.ID, scheme, params, dryRun)
+	return f.encryptWithKey(ctx, s, k.ID, scheme, r)
 }
 
-// encryptWithKey calls AsymmetricEncrypt with the plaintext in params, using the key version of --version or else the
-// newest one. It fails if params has an encryption context.
+// encryptWithKey calls AsymmetricEncrypt with the plaintext of r, using the key version of --version or else the newest
+// one. It fails if r has an encryption context.
 func (f *asymmetricFlags) encryptWithKey(
-	ctx context.Context,
-	s *cli.Session,
-	key, scheme string,
-	params map[string]string,
-	dryRun bool,
-) (cryptoResult, error) {
-	if params["EncryptionContext"] != "" {
-		return cryptoResult{}, errAsymmetricContext
+	ctx context.Context, s *cli.Session, key, scheme string, r kms.EncryptRequest,
+) (kms.CryptoResult, error) {
+	if r.EncryptionContext != "" {
+		return kms.CryptoResult{}, errAsymmetricContext
 	}
 	version, err := resolveVersion(ctx, s, key, f.version)
 	if err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
-	params = map[string]string{
-		"KeyId":        key,
-		"KeyVersionId": version,
-		"Algorithm":    scheme,
-		"Plaintext":    params["Plaintext"],
-	}
-	return callCrypto(ctx, s, protocol.ActionAsymmetricEncrypt, params, dryRun)
+	use := kms.KeyPairUse{KeyID: key, KeyVersionID: version, Algorithm: scheme, DryRun: r.DryRun}
+	return s.AsymmetricEncrypt(ctx, use, r.Plaintext)
 }
 
-// decrypt takes the parameters of a Decrypt request and decrypts their ciphertext with AsymmetricDecrypt, trying key
-// versions with tryVersions. It fails if params has an encryption context.
-func (f *asymmetricFlags) decrypt(
-	ctx context.Context,
-	s *cli.Session,
-	params map[string]string,
-	dryRun bool,
-) (cryptoResult, error) {
-	if params["EncryptionContext"] != "" {
-		return cryptoResult{}, clierr.UsageError("--context cannot be used with this ciphertext: it is corrupt, or " +
+// decrypt serves a Decrypt request with AsymmetricDecrypt, trying key versions with tryVersions. It fails if r has an
+// encryption context.
+func (f *asymmetricFlags) decrypt(ctx context.Context, s *cli.Session, r kms.DecryptRequest) (kms.CryptoResult, error) {
+	if r.EncryptionContext != "" {
+		return kms.CryptoResult{}, clierr.UsageError("--context cannot be used with this ciphertext: it is corrupt, or " +
 			"is that of an asymmetric key")
 	}
-	return f.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
-		params := map[string]string{
-			"KeyId":          key,
-			"KeyVersionId":   version,
-			"Algorithm":      scheme,
-			"CiphertextBlob": params["CiphertextBlob"],
-		}
-		return callCrypto(ctx, s, protocol.ActionAsymmetricDecrypt, params, dryRun)
+	return f.tryVersions(ctx, s, func(key, version, scheme string) (kms.CryptoResult, error) {
+		use := kms.KeyPairUse{KeyID: key, KeyVersionID: version, Algorithm: scheme, DryRun: r.DryRun}
+		return s.AsymmetricDecrypt(ctx, use, r.CiphertextBlob)
 	})
 }
 
@@ -130,27 +103,27 @@ func (f *asymmetricFlags) decrypt(
 func (f *asymmetricFlags) tryVersions(
 	ctx context.Context,
 	s *cli.Session,
-	call func(key, version, scheme string) (cryptoResult, error),
-) (cryptoResult, error) {
+	call func(key, version, scheme string) (kms.CryptoResult, error),
+) (kms.CryptoResult, error) {
 	key, scheme, err := resolveAsymmetricKey(ctx, s, f.key, f.algorithm, encryptUsage)
 	if errors.Is(err, errSymmetricKey) {
 		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"%s is symmetric, but the ciphertext is corrupt or is not that of a symmetric key", f.key))
 	}
 	if err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
 	versions, err := versionsToTry(ctx, s, key, f.version)
 	if err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
 	err = clierr.Fail(clierr.ExitNotFound, errors.New("the key has no version"))
 	for _, version := range versions {
-		var result cryptoResult
+		var result kms.CryptoResult
 		result, err = call(key, version, scheme)
 		if apiErr, ok := errors.AsType[*client.Error](err); !ok || !cli.IsAsymmetricDecryptFailure(apiErr) {
 			return result, err
 		}
 	}
-	return cryptoResult{}, err
+	return kms.CryptoResult{}, err
 }

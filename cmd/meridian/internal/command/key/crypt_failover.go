@@ -2,31 +2,34 @@ package key
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // decryptRequest is the work of `meridian decrypt`, independently of the region that does it.
 type decryptRequest struct {
 	blob       []byte
-	params     map[string]string // of the Decrypt action
+	context    string // in JSON
 	asymmetric asymmetricFlags
 	dryRun     bool
 }
 
 // send decrypts in the session's region. The caller wipes the result's Plaintext.
-func (r decryptRequest) send(ctx context.Context, s *cli.Session) (cryptoResult, error) {
+func (r decryptRequest) send(ctx context.Context, s *cli.Session) (kms.CryptoResult, error) {
+	ciphertext := base64.StdEncoding.EncodeToString(r.blob)
+	request := kms.DecryptRequest{CiphertextBlob: ciphertext, EncryptionContext: r.context, DryRun: r.dryRun}
 	if r.asymmetric.selectsAsymmetricKey(r.blob) {
-		return r.asymmetric.decrypt(ctx, s, r.params, r.dryRun)
+		return r.asymmetric.decrypt(ctx, s, request)
 	}
 	if err := r.asymmetric.checkSymmetricKey(ctx, s, r.blob); err != nil {
-		return cryptoResult{}, err
+		return kms.CryptoResult{}, err
 	}
-	return callCrypto(ctx, s, protocol.ActionDecrypt, r.params, r.dryRun)
+	return s.Decrypt(ctx, request)
 }
 
 // sendWithFailover is like send, but starts again in the failover region, unless that is nil, if the session's region
@@ -35,7 +38,7 @@ func (r decryptRequest) send(ctx context.Context, s *cli.Session) (cryptoResult,
 // missing replica or a wrong access key before an outage.
 func (r decryptRequest) sendWithFailover(
 	ctx context.Context, s *cli.Session, failover *cli.Failover,
-) (cryptoResult, error) {
+) (kms.CryptoResult, error) {
 	result, firstErr := r.send(ctx, s)
 	if failover == nil {
 		return result, firstErr

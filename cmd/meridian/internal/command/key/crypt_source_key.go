@@ -56,13 +56,14 @@ func resolveKeyID(ctx context.Context, s *cli.Session, key string) (crypto.KeyID
 	if id, ok := crypto.ParseKeyID(ref); ok || s.Explain {
 		return id, nil
 	}
-	account, region, err := s.Account(ctx)
+	caller, info, err := s.CallerIdentity(ctx)
 	if err != nil {
 		return crypto.KeyID{}, err
 	}
-	id, ok := crypto.ParseKeyID(strings.TrimPrefix(ref, "acs:kms:"+region+":"+account+":key/"))
+	id, ok := crypto.ParseKeyID(strings.TrimPrefix(ref, "acs:kms:"+info.Region+":"+caller.AccountID+":key/"))
 	if !ok {
-		return id, clierr.UsageError("%s is not the ARN of a key in region %s of account %s", key, region, account)
+		return id, clierr.UsageError(
+			"%s is not the ARN of a key in region %s of account %s", key, info.Region, caller.AccountID)
 	}
 	return id, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/crypto"
 )
 
 // A ciphertext is taken as the text that databases, editors and mail make of it,
@@ -40,23 +39,18 @@ func TestBlobOf(t *testing.T) {
 	}
 }
 
-func TestAddContext(t *testing.T) {
-	params := map[string]string{}
-	if err := cli.AddContext(params, "EncryptionContext", []string{"b=x=y", "a=", "c=<&>"}); err != nil {
-		t.Fatal(err)
-	}
-	c, err := crypto.ParseContext([]byte(params["EncryptionContext"]))
+func TestParseContext(t *testing.T) {
+	c, err := cli.ParseContext([]string{"b=x=y", "a=", "c=<&>"})
 	if err != nil || len(c.Pairs()) != 3 || c.Pairs()[1].Value != "x=y" || c.Pairs()[2].Value != "<&>" {
-		t.Errorf("%s: %v %v", params["EncryptionContext"], c.Pairs(), err)
+		t.Errorf("got %v, %v; want the pairs a=, b=x=y and c=<&>", c.Pairs(), err)
 	}
 	for _, pairs := range [][]string{{"a"}, {"=b"}, {"a=1", "a=1"}, {"a=\xff"}} {
-		if err := cli.AddContext(map[string]string{}, "x", pairs); clierr.ExitCode(err) != clierr.ExitUsage {
+		if _, err := cli.ParseContext(pairs); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%q: %v", pairs, err)
 		}
 	}
-	empty := map[string]string{}
-	if err := cli.AddContext(empty, "x", nil); err != nil || len(empty) != 0 {
-		t.Errorf("%v %v", empty, err)
+	if text, err := cli.ContextJSON(nil); err != nil || text != "" {
+		t.Errorf("no pairs: got %q, %v; want no parameter", text, err)
 	}
 }
 

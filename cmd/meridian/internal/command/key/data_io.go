@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
@@ -208,7 +209,7 @@ func writeOutput(path string, stdout io.Writer, data []byte) error {
 }
 
 // writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.
-func (f *dataFlags) writeBlob(s *cli.Session, v cryptoResult, raw bool) error {
+func (f *dataFlags) writeBlob(s *cli.Session, v kms.CryptoResult, raw bool) error {
 	if !s.IsHuman() {
 		return f.writeResult(s, v, nil)
 	}
@@ -246,7 +247,7 @@ func decodePlaintext(plaintext client.Plaintext, verbatim bool) ([]byte, error) 
 // writePlaintext writes the plaintext of v as bytes, or all of v if the output format is structured. On a terminal it
 // adds a missing final newline. text says that the plaintext is verbatim text and not Base64; writing it as bytes then
 // wipes v.Plaintext.
-func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) error {
+func (f *dataFlags) writePlaintext(s *cli.Session, v kms.CryptoResult, text bool) error {
 	if !s.IsHuman() {
 		return f.writeResult(s, v, nil)
 	}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/outfile"
 )
@@ -45,15 +44,22 @@ that the holder of the private key can decrypt it.`,
   meridian datakey alias/payments --out key.enc --to-public sh.pem --exported-out key.sh`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		action, params, err := f.buildRequest(s, c.Flags().Changed("spec"))
+		request, err := f.buildRequest(s, c.Flags().Changed("spec"))
 		if err != nil {
 			return err
 		}
-		params["KeyId"], err = s.KeyRef(ctx, key)
+		request.KeyID, err = s.KeyRef(ctx, key)
 		if err != nil {
 			return err
 		}
-		result, err := callCrypto(ctx, s, action, params, f.dryRun)
+		generate := s.GenerateDataKeyWithoutPlaintext
+		switch {
+		case f.export.publicKeyFile != "":
+			generate = s.GenerateAndExportDataKey
+		case f.plaintext || f.plaintextOut != "":
+			generate = s.GenerateDataKey
+		}
+		result, err := generate(ctx, request)
 		defer result.Plaintext.Wipe()
 		switch {
 		case err != nil:
@@ -85,33 +91,23 @@ func (f *datakeyFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "spec", []string{"AES_256", "AES_128"})
 }
 
-// buildRequest validates the flags and returns the action that they select, with all its parameters except KeyId.
-func (f *datakeyFlags) buildRequest(
-	s *cli.Session,
-	specGiven bool,
-) (action string, params map[string]string, err error) {
-	params = map[string]string{}
-	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
-		return "", nil, err
-	}
-	if err := f.checkOutputs(s); err != nil {
-		return "", nil, err
+// buildRequest validates the flags and returns the request that they describe, without its key.
+func (f *datakeyFlags) buildRequest(s *cli.Session, specGiven bool) (r kms.DataKeyRequest, err error) {
+	r = kms.DataKeyRequest{NumberOfBytes: f.size, DryRun: f.dryRun}
+	r.EncryptionContext, err = cli.ContextJSON(f.contexts)
+	if err := cmp.Or(err, f.checkOutputs(s)); err != nil {
+		return r, err
 	}
 	switch {
 	case f.size != 0 && specGiven:
-		return "", nil, clierr.UsageError("--spec and --bytes cannot be used together")
-	case f.size != 0:
-		params["NumberOfBytes"] = strconv.Itoa(f.size)
-	default:
-		params["KeySpec"] = f.spec
+		return r, clierr.UsageError("--spec and --bytes cannot be used together")
+	case f.size == 0:
+		r.KeySpec = f.spec
 	}
-	switch {
-	case f.export.publicKeyFile != "":
-		return protocol.ActionGenerateAndExportDataKey, params, f.export.addParams(params)
-	case f.plaintext || f.plaintextOut != "":
-		return protocol.ActionGenerateDataKey, params, nil
+	if f.export.publicKeyFile != "" {
+		err = f.export.load(&r.WrappingKey)
 	}
-	return protocol.ActionGenerateDataKeyWithoutPlaintext, params, nil
+	return r, err
 }
 
 // checkOutputs rejects output flags that conflict, and a raw data key that would be written to a terminal.
@@ -143,7 +139,7 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 }
 
 // write writes the plaintext, exported and encrypted forms of the data key to the outputs that the flags select.
-func (f *datakeyFlags) write(s *cli.Session, result cryptoResult) error {
+func (f *datakeyFlags) write(s *cli.Session, result kms.CryptoResult) error {
 	if f.plaintextOut != "" {
 		dataKey, err := result.Plaintext.Decode()
 		if err != nil {

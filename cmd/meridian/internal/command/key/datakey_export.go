@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -30,9 +30,8 @@ func (f *exportFlags) addTo(c *cobra.Command) {
 // exportSpecs are the specs of the public keys under which a data key can be exported.
 var exportSpecs = []string{"RSA_2048", "EC_SM2"}
 
-// addParams reads the file of --to-public, detects the public key's spec, and sets PublicKeyBlob, WrappingKeySpec and
-// WrappingAlgorithm in params.
-func (f *exportFlags) addParams(params map[string]string) error {
+// load reads the file of --to-public into key, and detects the public key's spec.
+func (f *exportFlags) load(key *kms.WrappingKey) error {
 	if f.publicKeyFile == "" {
 		return clierr.UsageError("--to-public FILE is required")
 	}
@@ -51,9 +50,9 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		}
 		schemes := crypto.SchemeNames(crypto.UsageEncrypt, spec)
 		scheme, err := parseAPIName("--algorithm", cmp.Or(f.algorithm, schemes[0]), schemes)
-		params["PublicKeyBlob"] = base64.StdEncoding.EncodeToString(der)
-		params["WrappingKeySpec"] = spec
-		params["WrappingAlgorithm"] = scheme
+		key.PublicKeyBlob = base64.StdEncoding.EncodeToString(der)
+		key.WrappingKeySpec = spec
+		key.WrappingAlgorithm = scheme
 		return err
 	}
 	return clierr.UsageError(
@@ -106,20 +105,21 @@ The exporting region decides which public keys are allowed.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		params := map[string]string{}
-		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
+		request := kms.ExportRequest{DecryptRequest: kms.DecryptRequest{DryRun: dryRun}}
+		request.EncryptionContext, err = cli.ContextJSON(contexts)
+		if err != nil {
 			return err
 		}
-		if err := export.addParams(params); err != nil {
+		if err := export.load(&request.WrappingKey); err != nil {
 			return err
 		}
 		blob, err := data.readBlob(s, args)
 		if err != nil {
 			return err
 		}
-		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
-		result, err := callCrypto(ctx, s, protocol.ActionExportDataKey, params, dryRun)
+		request.CiphertextBlob = base64.StdEncoding.EncodeToString(blob)
+		result, err := s.ExportDataKey(ctx, request)
 		switch {
 		case err != nil:
 			return err

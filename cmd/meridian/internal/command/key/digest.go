@@ -17,6 +17,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/textfile"
 )
@@ -147,11 +148,11 @@ func (f *messageFlags) digests(
 // newSM2Hash fetches the public key of an SM2 key version and returns the message hash for its signatures. It returns
 // nil under --explain-api.
 func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.Hash, error) {
-	view, err := fetchPublicKey(ctx, s, key, version)
+	view, err := s.GetPublicKey(ctx, key, version)
 	if err != nil || s.Explain {
 		return nil, err
 	}
-	der, err := view.der()
+	der, err := view.DER()
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +167,7 @@ func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.
 // placeholder.
 func digestParam(digest []byte) string {
 	if digest == nil {
-		return cli.Placeholder("Digest", "the message: SM3 over Z(A) of PublicKey and the message")
+		return kms.Placeholder("Digest", "the message: SM3 over Z(A) of PublicKey and the message")
 	}
 	return base64.StdEncoding.EncodeToString(digest)
 }

@@ -15,11 +15,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/outfile"
@@ -35,13 +34,6 @@ const (
 // wrappedBytes is the length of key material that is wrapped under an RSA_2048 public key.
 const wrappedBytes = 256
 
-// importParameters holds the response of GetParametersForImport and the wrapping algorithm that was requested.
-type importParameters struct {
-	scheme                                  crypto.EncryptionScheme
-	ImportToken, PublicKey, TokenExpireTime string
-	response                                client.Response
-}
-
 // importParametersView is the result of `meridian key import --parameters-only`.
 type importParametersView struct {
 	KeyID     string `json:"key_id"`
@@ -49,26 +41,11 @@ type importParametersView struct {
 	PublicKey string `json:"public_key_file"`
 	Token     string `json:"import_token_file"`
 	Expires   string `json:"import_token_expires"`
-	cli.ResponseInfo
-}
-
-// fetchImportParameters requests a public key for wrapping key material, and the import token that goes with it.
-func fetchImportParameters(
-	ctx context.Context,
-	s *cli.Session,
-	id string,
-	scheme crypto.EncryptionScheme,
-) (*importParameters, error) {
-	p := &importParameters{scheme: scheme}
-	var err error
-	p.response, err = s.Send(ctx, protocol.ActionGetParametersForImport, map[string]string{
-		"KeyId": id, "WrappingAlgorithm": string(scheme), "WrappingKeySpec": "RSA_2048",
-	}, p)
-	return p, err
+	kms.ResponseInfo
 }
 
 // publicKeyDER returns the wrapping key as a DER SubjectPublicKeyInfo.
-func (p *importParameters) publicKeyDER() ([]byte, error) {
+func publicKeyDER(p kms.ImportParameters) ([]byte, error) {
 	der, err := base64.StdEncoding.DecodeString(p.PublicKey)
 	if err != nil {
 		return nil, errors.New("the public key in the response is not valid Base64")
@@ -76,10 +53,10 @@ func (p *importParameters) publicKeyDER() ([]byte, error) {
 	return der, nil
 }
 
-// wrap encrypts material under the wrapping key as ImportKeyMaterial specifies. OAEP uses the same hash for the label
-// and the mask, and an empty label.
-func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
-	der, err := p.publicKeyDER()
+// wrapMaterial encrypts material under the wrapping key as ImportKeyMaterial specifies. OAEP uses the same hash for the
+// label and the mask, and an empty label.
+func wrapMaterial(material crypto.Secret, p kms.ImportParameters, scheme crypto.EncryptionScheme) ([]byte, error) {
+	der, err := publicKeyDER(p)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +68,7 @@ func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
 	if !ok || public.Size() != wrappedBytes {
 		return nil, errors.New("the public key in the response is not an RSA_2048 key")
 	}
-	switch p.scheme {
+	switch scheme {
 	case crypto.RSAESOAEPSHA1:
 		return rsa.EncryptOAEP(sha1.New(), rand.Reader, public, material, nil)
 	case crypto.RSAESPKCS1v15:
@@ -117,14 +94,14 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 			return clierr.UsageError("--parameters-only: %w", err)
 		}
 	}
-	p, err := fetchImportParameters(ctx, s, k.ID, r.scheme)
+	p, info, err := s.GetParametersForImport(ctx, k.ID, r.scheme)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
-	der, err := p.publicKeyDER()
+	der, err := publicKeyDER(p)
 	if err != nil {
 		return err
 	}
@@ -134,7 +111,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		PublicKey:    filepath.Join(f.parametersDir, publicKeyFile),
 		Token:        filepath.Join(f.parametersDir, tokenFile),
 		Expires:      p.TokenExpireTime,
-		ResponseInfo: cli.NewResponseInfo(p.response),
+		ResponseInfo: info,
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 	keyErr := writeOutput(view.PublicKey, s.Out, text)

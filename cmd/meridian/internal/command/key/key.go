@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewCommand returns `meridian key` with its subcommands. extra holds the constructors of further subcommands, which
@@ -87,33 +88,33 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return err
 	}
 	aliases := map[string][]string{}
-	err = s.Probe().EachAlias(ctx, func(a cli.Alias) bool {
+	all, err := kms.Collect(s.Probe().ListAliases(ctx))
+	for _, a := range all {
 		aliases[a.KeyID] = append(aliases[a.KeyID], a.Name)
-		return true
-	})
+	}
 	if cli.IsPermissionDenied(err) {
 		s.Warn("Aliases are not shown: you lack kms:ListAliases.")
 	} else if err != nil {
 		return err
 	}
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
 	for i, k := range keys {
 		keys[i].Aliases = append(k.Aliases, aliases[k.ID]...)
 	}
-	if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.ID != "" && k.State == "" }) {
+	if slices.ContainsFunc(keys, func(k kms.Key) bool { return k.ID != "" && k.State == "" }) {
 		s.Warn("The state of some keys is unknown: you lack kms:DescribeKey on them.")
 	}
-	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
+	keys = slices.DeleteFunc(keys, func(k kms.Key) bool {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
 	})
 	header := []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}
-	hasReplicas := slices.ContainsFunc(keys, func(k cli.Key) bool { return k.MultiRegion != nil })
+	hasReplicas := slices.ContainsFunc(keys, func(k kms.Key) bool { return k.MultiRegion != nil })
 	if hasReplicas {
 		header = append(header, "REGIONS")
 	}
-	return cliout.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k cli.Key) []string {
+	return cliout.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k kms.Key) []string {
 		cells := []string{
 			k.ID,
 			cmp.Or(k.State, "?"),
@@ -130,7 +131,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 }
 
 // regionsCell describes a key's regions in a table, with its last order and whether a version is pending.
-func regionsCell(r *cli.KeyRegions) string {
+func regionsCell(r *kms.KeyRegions) string {
 	if r == nil {
 		return ""
 	}

@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -207,13 +208,14 @@ func TestWrap(t *testing.T) {
 	material := make(crypto.Secret, 32)
 	_, _ = rand.Read(material) // never fails
 	for _, w := range wrappingChoices {
-		p := importParameters{scheme: crypto.EncryptionScheme(w.apiValue), PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
-		wrapped, err := p.wrap(material)
+		scheme := crypto.EncryptionScheme(w.apiValue)
+		p := kms.ImportParameters{PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
+		wrapped, err := wrapMaterial(material, p, scheme)
 		if err != nil || len(wrapped) != wrappedBytes {
 			t.Errorf("%s: %d bytes, %v", w.flagValue, len(wrapped), err)
 			continue
 		}
-		if got, err := pair.DecryptImport(p.scheme, wrapped, len(material)); err != nil || !got.Equal(material) {
+		if got, err := pair.DecryptImport(scheme, wrapped, len(material)); err != nil || !got.Equal(material) {
 			t.Errorf("%s: it does not come back: %v", w.flagValue, err)
 		}
 	}
@@ -222,8 +224,8 @@ func TestWrap(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, public := range map[string]string{"another spec": base64.StdEncoding.EncodeToString(other.Public().DER()), "no Base64": "!", "no key": "AAAA"} {
-		p := importParameters{scheme: crypto.RSAESOAEPSHA256, PublicKey: public}
-		if _, err := p.wrap(material); err == nil {
+		p := kms.ImportParameters{PublicKey: public}
+		if _, err := wrapMaterial(material, p, crypto.RSAESOAEPSHA256); err == nil {
 			t.Errorf("%s was taken", name)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // maxPolicyBytes is the API's limit on the length of a key policy (see SetKeyPolicy in the API reference).
@@ -25,7 +25,7 @@ const policyIsRegional = "Key policies are regional"
 type policyView struct {
 	KeyID  string `json:"key_id"`
 	Policy string `json:"policy"` // JSON, exactly as it was stored
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newKeyPolicyCommand(v *cli.APICommand) *cobra.Command {
@@ -124,13 +124,13 @@ func putKeyPolicy(
 	if err != nil {
 		return err
 	}
-	k := cli.Key{ID: ref}
+	k := kms.Key{ID: ref}
 	preview := changeResult{}
-	if cli.IsAliasRef(ref) || f.NeedsPreview(s) {
+	if kms.IsAliasRef(ref) || f.NeedsPreview(s) {
 		described, err := s.Probe().Describe(ctx, ref)
 		if err == nil {
 			k = described
-		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.IsPermissionDenied(err) {
+		} else if kms.IsAliasRef(ref) || f.DryRun || !cli.IsPermissionDenied(err) {
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
@@ -138,7 +138,7 @@ func putKeyPolicy(
 	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
 		return err
 	}
-	if err := lint.Check(ctx, s, cli.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
+	if err := lint.Check(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
 		return err
 	}
 	if f.NeedsPreview(s) {
@@ -150,10 +150,9 @@ func putKeyPolicy(
 	if f.DryRun && !s.Explain {
 		return preview.printDryRun(s, "replace", "the policy of key "+k.ID)
 	}
-	params := f.Params(map[string]string{"KeyId": k.ID, "Policy": policy})
 	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
-	return applyChange(ctx, s, protocol.ActionSetKeyPolicy, params, result, fmt.Sprintf(
-		"replaced the policy of key %s", k.ID))
+	result.ResponseInfo, err = s.WithReason(f.Reason).SetKeyPolicy(ctx, k.ID, policy)
+	return printOutcome(s, err, result, "replaced the policy of key "+k.ID)
 }
 
 // confirmKeyPolicy shows who uses the key and which permissions the new policy adds and removes, and asks for
@@ -162,7 +161,7 @@ func confirmKeyPolicy(
 	ctx context.Context,
 	s *cli.Session,
 	f *cli.ConfirmFlags,
-	k cli.Key,
+	k kms.Key,
 	ref, policy string,
 ) (preview changeResult, err error) {
 	if err := cli.RejectStates(k, "put policy", "PendingDeletion"); err != nil {
@@ -172,18 +171,14 @@ func confirmKeyPolicy(
 		return preview, err
 	}
 	preview.Use = k.Use
-	preview.Rights, err = f.CheckPermissionDiff(ctx, s, map[string]string{
-		"Change": "KeyPolicy",
-		"KeyId":  k.ID,
-		"Policy": policy,
-	})
+	preview.Rights, err = f.CheckPermissionDiff(ctx, s, kms.PolicyChange{Change: "KeyPolicy", KeyID: k.ID, Policy: policy})
 	if err != nil {
 		return preview, err
 	}
 	return preview, f.Prompt(s, ref, "replace its policy", func(w io.Writer) {
-		k.Preview(w, ref)
+		cli.PreviewKey(w, k, ref)
 		fmt.Fprintln(w)
-		preview.Rights.Preview(w)
+		cli.PreviewDiff(w, preview.Rights)
 	})
 }
 

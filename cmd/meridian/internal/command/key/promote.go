@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // promotedKeys is the result of `meridian key promote`.
@@ -28,7 +27,7 @@ type promotedKeys struct {
 
 type promotedKey struct {
 	Key      string             `json:"key_id"`
-	Regions  []cli.RegionResult `json:"regions"`            // whether each other region follows the new primary region
+	Regions  []kms.RegionResult `json:"regions"`            // whether each other region follows the new primary region
 	Removed  []string           `json:"removed,omitempty"`  // the regions that the key no longer lists
 	Detached bool               `json:"detached,omitempty"` // a removed region's copy is now a key of its own
 }
@@ -88,7 +87,7 @@ removed from the key. If one returns, add it again with
 
 func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *regionSessions, args []string) error {
 	// A key whose other regions are all removed still matches, so that the command can be repeated.
-	keys, err := selectKeys(ctx, s, args, func(k cli.Key) bool { return k.MultiRegion.Has(k.Region) })
+	keys, err := selectKeys(ctx, s, args, func(k kms.Key) bool { return k.MultiRegion.Has(k.Region) })
 	if err == nil && !s.Explain {
 		err = f.check(ctx, s, keys)
 	}
@@ -96,7 +95,7 @@ func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *regionSe
 		return err
 	}
 	check := newCopyCheck(ctx, s, others, f.keepDifferences)
-	promoted, err := forEachKey(ctx, s, keys, func(k cli.Key) (*promotedKey, error) {
+	promoted, err := forEachKey(ctx, s, keys, func(k kms.Key) (*promotedKey, error) {
 		followers, _ := f.splitRegions(k)
 		for _, region := range followers {
 			if err := check.restoredCopy(ctx, k, region); err != nil {
@@ -110,7 +109,7 @@ func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *regionSe
 }
 
 // check returns an error if there is nothing to promote, or if --lost names a wrong region.
-func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []cli.Key) error {
+func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []kms.Key) error {
 	switch {
 	case len(keys) == 0:
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no replicated keys"))
@@ -121,7 +120,7 @@ func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []cli.Key
 			"that remains", keys[0].Region)
 	}
 	for _, region := range f.lost {
-		if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.MultiRegion.Has(region) }) {
+		if slices.ContainsFunc(keys, func(k kms.Key) bool { return k.MultiRegion.Has(region) }) {
 			continue
 		}
 		if err := checkRegionIsKnown(ctx, s, region); err != nil {
@@ -134,13 +133,13 @@ func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []cli.Key
 // promote makes the session's region the primary region of one key. It stops if the old primary region cannot be told,
 // because the key would then have two. Any other region that cannot be told is reported, with an error.
 func (f *promoteFlags) promote(
-	ctx context.Context, s *cli.Session, others *regionSessions, k cli.Key,
+	ctx context.Context, s *cli.Session, others *regionSessions, k kms.Key,
 ) (*promotedKey, error) {
 	if err := f.promoteHere(ctx, s, k, true); err != nil {
 		return nil, err
 	}
 	followers, removed := f.splitRegions(k)
-	result := &promotedKey{Key: k.ID, Regions: []cli.RegionResult{}, Removed: removed}
+	result := &promotedKey{Key: k.ID, Regions: []kms.RegionResult{}, Removed: removed}
 	result.Detached = !k.MultiRegion.Has(k.Region)
 	for _, region := range followers {
 		_, err := others.follow(ctx, region, k, f.dryRun)
@@ -164,7 +163,7 @@ func (f *promoteFlags) promote(
 // awaitVersions waits until the regions that follow the new primary region hold all its versions. It corrects the
 // result of each region that does not.
 func (f *promoteFlags) awaitVersions(ctx context.Context, s *cli.Session, result *promotedKey) error {
-	following := map[string]*cli.RegionResult{}
+	following := map[string]*kms.RegionResult{}
 	for i, r := range result.Regions {
 		if r.Result == protocol.OrderDone {
 			following[r.Region] = &result.Regions[i]
@@ -177,7 +176,7 @@ func (f *promoteFlags) awaitVersions(ctx context.Context, s *cli.Session, result
 			return err
 		}
 		isWaiting := false
-		for _, r := range k.Replicas.Replica {
+		for _, r := range k.Replicas {
 			if region := following[r.RegionId]; region != nil {
 				region.Result = deliveryResult(r.Problem)
 				region.Reason = r.Reason
@@ -211,18 +210,14 @@ func deliveryResult(problem protocol.ReplicaProblem) protocol.OrderResult {
 }
 
 // promoteHere calls UpdatePrimaryRegion in the region that described the key.
-func (f *promoteFlags) promoteHere(ctx context.Context, s *cli.Session, k cli.Key, dryRun bool) error {
-	params := map[string]string{"KeyId": k.ID, "Region": describingRegion(k), "DryRun": strconv.FormatBool(dryRun)}
-	if len(f.lost) > 0 {
-		params["Lost"] = strings.Join(f.lost, ",")
-	}
-	_, err := s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, params, nil)
-	return cli.IgnorePassedDryRun(err)
+func (f *promoteFlags) promoteHere(ctx context.Context, s *cli.Session, k kms.Key, dryRun bool) error {
+	change := kms.ReplicaChange{KeyID: k.ID, Region: describingRegion(k), DryRun: dryRun}
+	return s.UpdatePrimaryRegion(ctx, change, f.lost...)
 }
 
 // splitRegions divides the other regions of a key into those that must follow the new primary region, with the old one
 // first, and those that the promotion removes. Both are empty for the copy in a removed region.
-func (f *promoteFlags) splitRegions(k cli.Key) (followers, removed []string) {
+func (f *promoteFlags) splitRegions(k kms.Key) (followers, removed []string) {
 	if !k.MultiRegion.Has(k.Region) {
 		return nil, nil
 	}
@@ -240,14 +235,14 @@ func (f *promoteFlags) splitRegions(k cli.Key) (followers, removed []string) {
 	return followers, removed
 }
 
-func followResult(region string, err error) cli.RegionResult {
+func followResult(region string, err error) kms.RegionResult {
 	switch {
 	case err == nil:
-		return cli.RegionResult{Region: region, Result: protocol.OrderDone}
+		return kms.RegionResult{Region: region, Result: protocol.OrderDone}
 	case clierr.ExitCode(err) == clierr.ExitUnavailable:
-		return cli.RegionResult{Region: region, Result: protocol.OrderUnknown, Reason: err.Error()}
+		return kms.RegionResult{Region: region, Result: protocol.OrderUnknown, Reason: err.Error()}
 	}
-	return cli.RegionResult{Region: region, Result: protocol.OrderRefused, Reason: err.Error()}
+	return kms.RegionResult{Region: region, Result: protocol.OrderRefused, Reason: err.Error()}
 }
 
 func (view promotedKeys) write(w io.Writer, quiet bool) {
@@ -279,7 +274,7 @@ func (k *promotedKey) write(w io.Writer, primary string, dryRun bool) {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "%s %s the primary region of key %s\n", primary, is, k.Key)
-	cli.WriteRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r cli.RegionResult) bool {
+	cli.WriteRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r kms.RegionResult) bool {
 		return dryRun && r.Result == protocol.OrderDone
 	}))
 	if k.Detached {

@@ -3,11 +3,9 @@ package key
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -47,13 +45,9 @@ protection is turned off with --off. A protected key can still be disabled, and
 			}
 			return printDryRunOutcome(s, outcome, k.ID)
 		}
-		params := map[string]string{"KeyId": id, "EnableDeletionProtection": strconv.FormatBool(!off)}
-		if description != "" {
-			params["DeletionProtectionDescription"] = description
-		}
 		result := changeResult{Done: outcome, Key: id}
-		message := fmt.Sprintf("key %s is %s", id, outcome)
-		return applyChange(ctx, s, protocol.ActionSetDeletionProtection, params, result, message)
+		result.ResponseInfo, err = s.SetDeletionProtection(ctx, id, !off, description)
+		return printOutcome(s, err, result, fmt.Sprintf("key %s is %s", id, outcome))
 	})
 	c.Flags().BoolVar(&off, "off", false, "turn deletion protection off")
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that explains why the key is protected")

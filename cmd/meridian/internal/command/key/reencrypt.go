@@ -9,9 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -112,15 +114,15 @@ func (f *reencryptFlags) checkSourceFlags() error {
 	return err
 }
 
-// destinationContext returns the NAME=VALUE pairs of the new ciphertext's encryption context.
-func (f *reencryptFlags) destinationContext() []string {
-	switch {
-	case f.dropContext:
-		return nil
-	case len(f.toContexts) > 0:
-		return f.toContexts
+// parseContexts returns the encryption contexts of the old and the new ciphertext, in JSON.
+func (f *reencryptFlags) parseContexts() (source, destination string, _ error) {
+	pairs := f.toContexts
+	if len(pairs) == 0 && !f.dropContext {
+		pairs = f.contexts
 	}
-	return f.contexts
+	source, sourceErr := cli.ContextJSON(f.contexts)
+	destination, destinationErr := cli.ContextJSON(pairs)
+	return source, destination, errors.Join(sourceErr, destinationErr)
 }
 
 // reencryptInRegion calls ReEncrypt, so that the plaintext never leaves the server, and writes the new ciphertext.
@@ -129,19 +131,23 @@ func (f *reencryptFlags) reencryptInRegion(ctx context.Context, s *cli.Session, 
 	if err != nil {
 		return err
 	}
-	params := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob), "DestinationKeyId": key}
-	if err := errors.Join(cli.AddContext(params, "SourceEncryptionContext", f.contexts),
-		cli.AddContext(params, "DestinationEncryptionContext", f.destinationContext())); err != nil {
+	request := kms.ReEncryptRequest{
+		CiphertextBlob:   base64.StdEncoding.EncodeToString(blob),
+		DestinationKeyID: key,
+		DryRun:           f.dryRun,
+	}
+	request.SourceEncryptionContext, request.DestinationEncryptionContext, err = f.parseContexts()
+	if err != nil {
 		return err
 	}
-	var result cryptoResult
+	var result kms.CryptoResult
 	if f.source.selectsAsymmetricKey(blob) {
-		result, err = f.reencryptFromAsymmetric(ctx, s, params)
+		result, err = f.reencryptFromAsymmetric(ctx, s, request)
 	} else {
 		if err := f.source.checkSymmetricKey(ctx, s, blob); err != nil {
 			return err
 		}
-		result, err = callCrypto(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
+		result, err = s.ReEncrypt(ctx, request)
 	}
 	switch {
 	case err != nil:
@@ -152,24 +158,21 @@ func (f *reencryptFlags) reencryptInRegion(ctx context.Context, s *cli.Session, 
 	return f.data.writeBlob(s, result, f.raw)
 }
 
-// reencryptFromAsymmetric calls ReEncrypt for a ciphertext of an asymmetric key, trying the key's versions in turn. It
-// writes the source key, version and algorithm into params.
+// reencryptFromAsymmetric calls ReEncrypt for a ciphertext of an asymmetric key, trying the key's versions in turn.
 func (f *reencryptFlags) reencryptFromAsymmetric(
-	ctx context.Context,
-	s *cli.Session,
-	params map[string]string,
-) (cryptoResult, error) {
+	ctx context.Context, s *cli.Session, request kms.ReEncryptRequest,
+) (kms.CryptoResult, error) {
 	if len(f.contexts) > 0 || f.dropContext {
-		return cryptoResult{}, clierr.UsageError(
+		return kms.CryptoResult{}, clierr.UsageError(
 			"the ciphertext of an asymmetric key has no encryption context; " +
 				"use --to-context to set one for the new ciphertext",
 		)
 	}
-	return f.source.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
-		params["SourceKeyId"] = key
-		params["SourceKeyVersionId"] = version
-		params["SourceEncryptionAlgorithm"] = scheme
-		return callCrypto(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
+	return f.source.tryVersions(ctx, s, func(key, version, scheme string) (kms.CryptoResult, error) {
+		request.SourceKeyID = key
+		request.SourceKeyVersionID = version
+		request.SourceEncryptionAlgorithm = scheme
+		return s.ReEncrypt(ctx, request)
 	})
 }
 
@@ -189,62 +192,58 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	}
 	defer from.Client.Close()
 	defer to.Client.Close()
-	decryptParams := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}
-	encryptParams := map[string]string{}
-	sourceErr := cli.AddContext(decryptParams, "EncryptionContext", f.contexts)
-	destinationErr := cli.AddContext(encryptParams, "EncryptionContext", f.destinationContext())
-	if err := errors.Join(sourceErr, destinationErr); err != nil {
-		return err
-	}
-	if s.Explain {
-		return explainAcrossRegions(ctx, from, to, ref, decryptParams, encryptParams)
-	}
-	// Check the destination with a dry run first, so that nothing is decrypted that cannot be encrypted again.
-	encryptParams["KeyId"], err = to.KeyRef(ctx, ref)
+	decrypt := kms.DecryptRequest{CiphertextBlob: base64.StdEncoding.EncodeToString(blob)}
+	var encrypt kms.EncryptRequest
+	decrypt.EncryptionContext, encrypt.EncryptionContext, err = f.parseContexts()
 	if err != nil {
 		return err
 	}
-	encryptParams["Plaintext"] = "AA=="
-	if err := sendDryRun(ctx, to, protocol.ActionEncrypt, encryptParams); err != nil {
+	if s.Explain {
+		return explainAcrossRegions(ctx, from, to, ref, decrypt, encrypt)
+	}
+	// Check the destination with a dry run first, so that nothing is decrypted that cannot be encrypted again.
+	encrypt.KeyID, err = to.KeyRef(ctx, ref)
+	if err != nil {
+		return err
+	}
+	encrypt.Plaintext = client.Plaintext("AA==")
+	encrypt.DryRun = true
+	if _, err := to.Encrypt(ctx, encrypt); err != nil {
 		return clierr.Wrap(err, "destination %s: ", f.toRegion)
 	}
+	decrypt.DryRun = f.dryRun
+	decrypted, err := from.Decrypt(ctx, decrypt)
+	defer decrypted.Plaintext.Wipe()
+	if err != nil {
+		return clierr.Wrap(err, "source: ")
+	}
 	if f.dryRun {
-		if err := sendDryRun(ctx, from, protocol.ActionDecrypt, decryptParams); err != nil {
-			return clierr.Wrap(err, "source: ")
-		}
 		return s.Value(changeResult{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
 			fmt.Fprintf(w, "would re-encrypt it in %s; nothing was done\n", f.toRegion)
 		})
 	}
-	var decrypted, encrypted cryptoResponse
-	if _, err := from.Call(ctx, protocol.ActionDecrypt, decryptParams, &decrypted); err != nil {
-		return clierr.Wrap(err, "source: ")
-	}
-	defer decrypted.Plaintext.Wipe()
-	encryptParams["Plaintext"] = decrypted.Plaintext.Param()
-	resp, err := to.Call(ctx, protocol.ActionEncrypt, encryptParams, &encrypted)
+	encrypt.Plaintext = decrypted.Plaintext
+	encrypt.DryRun = false
+	encrypted, err := to.Encrypt(ctx, encrypt)
 	if err != nil {
 		return clierr.Wrap(err, "destination %s: ", f.toRegion)
 	}
-	return f.data.writeBlob(s, encrypted.result(resp), f.raw)
+	return f.data.writeBlob(s, encrypted, f.raw)
 }
 
 // explainAcrossRegions implements --explain-api for reencryptAcrossRegions. It omits the dry-run requests.
 func explainAcrossRegions(
-	ctx context.Context,
-	from, to *cli.Session,
-	ref string,
-	decryptParams, encryptParams map[string]string,
+	ctx context.Context, from, to *cli.Session, ref string, decrypt kms.DecryptRequest, encrypt kms.EncryptRequest,
 ) (err error) {
-	if _, err := from.Send(ctx, protocol.ActionDecrypt, decryptParams, nil); err != nil {
+	if _, err := from.Decrypt(ctx, decrypt); !errors.Is(err, kms.ErrExplained) {
 		return err
 	}
-	encryptParams["KeyId"], err = to.KeyRef(ctx, ref)
+	encrypt.KeyID, err = to.KeyRef(ctx, ref)
 	if err != nil {
 		return err
 	}
-	encryptParams["Plaintext"] = cli.Placeholder("Plaintext", protocol.ActionDecrypt)
-	_, err = to.Call(ctx, protocol.ActionEncrypt, encryptParams, nil)
+	encrypt.Plaintext = client.Plaintext(kms.Placeholder("Plaintext", protocol.ActionDecrypt))
+	_, err = to.Encrypt(ctx, encrypt)
 	return err
 }
 

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // newKeyReplicaCommand returns `meridian key replica` with its subcommands.
@@ -36,8 +36,8 @@ Link the regions first:
 
 // replicaList is the result of `meridian key replica list`.
 type replicaList struct {
-	Replicas []keyinfo.ReplicaRow `json:"replicas"`
-	cli.ResponseInfo
+	Replicas []kms.ReplicaRow `json:"replicas"`
+	kms.ResponseInfo
 }
 
 func newReplicaListCommand(v *cli.APICommand) *cobra.Command {
@@ -56,15 +56,15 @@ is wrong. Without KEY, it lists all keys that have ever been replicated.`,
 		if err != nil || s.Explain {
 			return err
 		}
-		list := replicaList{[]keyinfo.ReplicaRow{}, info}
+		list := replicaList{[]kms.ReplicaRow{}, info}
 		for _, k := range keys {
-			list.Replicas = append(list.Replicas, keyinfo.ReplicaRows(k, info.Region)...)
+			list.Replicas = append(list.Replicas, kms.ReplicaRows(k, info.Region)...)
 		}
 		if len(list.Replicas) <= 1 {
 			s.Hint("To replicate a key: meridian key replica add KEY --to REGION")
 		}
 		header := []string{"KEY", "REGION", "ROLE", "STATE", "VERSIONS", "PROBLEM"}
-		return cliout.Rows(s.Printer, list, list.Replicas, header, keyinfo.ReplicaRow.Cells)
+		return cliout.Rows(s.Printer, list, list.Replicas, header, kms.ReplicaRow.Cells)
 	})
 	return c
 }
@@ -72,16 +72,16 @@ is wrong. Without KEY, it lists all keys that have ever been replicated.`,
 // compareReplicas asks all regions about the key in args or, if there is none, about every replicated key.
 func compareReplicas(
 	ctx context.Context, s *cli.Session, args []string,
-) ([]cli.ReplicatedKey, cli.ResponseInfo, error) {
+) ([]kms.ReplicatedKey, kms.ResponseInfo, error) {
 	if len(args) == 0 {
 		return s.ReplicatedKeys(ctx, true)
 	}
 	ref, err := s.KeyRef(ctx, args[0])
 	if err != nil {
-		return nil, cli.ResponseInfo{}, err
+		return nil, kms.ResponseInfo{}, err
 	}
 	k, info, err := s.DescribeReplicas(ctx, ref)
-	return []cli.ReplicatedKey{k}, info, err
+	return []kms.ReplicatedKey{k}, info, err
 }
 
 // otherRegions is Session.OtherRegionIDs in the form that shell completion needs.

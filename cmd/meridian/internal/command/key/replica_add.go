@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // addedReplicas is the result of `meridian key replica add`.
@@ -30,9 +29,9 @@ type addedReplica struct {
 	Versions       int      `json:"versions,omitempty"`        // that the replica holds; not in a dry run
 	AliasConflicts []string `json:"alias_conflicts,omitempty"` // aliases that name other keys in that region
 	TakenOver      bool     `json:"taken_over,omitempty"`      // the region had a copy that did not follow this one
-	cli.ResponseInfo
+	kms.ResponseInfo
 
-	before  cli.Key // in the primary region
+	before  kms.Key // in the primary region
 	hadCopy bool    // the region had the key before, as far as the command knows
 }
 
@@ -87,7 +86,7 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 	if f.to == "" {
 		return clierr.UsageError("--to REGION is required; meridian region list shows the linked regions")
 	}
-	keys, err := selectKeys(ctx, s, args, func(k cli.Key) bool { return k.MultiRegion.Primary == k.Region })
+	keys, err := selectKeys(ctx, s, args, func(k kms.Key) bool { return k.MultiRegion.Primary == k.Region })
 	if err != nil {
 		return err
 	}
@@ -95,7 +94,7 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
 	}
 	check := newCopyCheck(ctx, s, others, f.keepDifferences)
-	added, err := forEachKey(ctx, s, keys, func(k cli.Key) (*addedReplica, error) {
+	added, err := forEachKey(ctx, s, keys, func(k kms.Key) (*addedReplica, error) {
 		result, err := f.add(ctx, s, others, k)
 		if err == nil && result != nil {
 			err = f.checkPermissions(ctx, check, result)
@@ -126,7 +125,7 @@ func joinFailures(s *cli.Session, first, second error) error {
 
 // add replicates one key. It returns nil for a key that --all skips.
 func (f *replicaAddFlags) add(
-	ctx context.Context, s *cli.Session, others *regionSessions, k cli.Key,
+	ctx context.Context, s *cli.Session, others *regionSessions, k kms.Key,
 ) (*addedReplica, error) {
 	if err := k.CheckPrimary("adding a replica"); err != nil {
 		return nil, err
@@ -146,19 +145,8 @@ func (f *replicaAddFlags) add(
 			return result, nil
 		}
 	}
-	var body struct {
-		KeyState       string
-		Versions       int
-		AliasConflicts struct{ AliasName []string }
-		Returned       *bool // nil from an earlier release, which revokes nothing
-	}
-	resp, err := s.CallMeridian(ctx, protocol.ActionReplicateKey, map[string]string{
-		"KeyId":              k.ID,
-		"Region":             f.to,
-		"KeepAliasConflicts": strconv.FormatBool(f.keepAliases),
-		"DryRun":             strconv.FormatBool(f.dryRun),
-	}, &body)
-	switch err = cli.IgnorePassedDryRun(err); {
+	body, info, err := s.ReplicateKey(ctx, kms.ReplicaChange{KeyID: k.ID, Region: f.to, DryRun: f.dryRun}, f.keepAliases)
+	switch {
 	case err != nil && result.TakenOver:
 		return nil, clierr.Wrap(err, "the copy in %s now follows %s, but is not a confirmed replica: ", f.to, k.Region)
 	case err != nil:
@@ -169,9 +157,9 @@ func (f *replicaAddFlags) add(
 	}
 	result.State = body.KeyState
 	result.Versions = body.Versions
-	result.AliasConflicts = body.AliasConflicts.AliasName
+	result.AliasConflicts = body.AliasConflicts
 	result.hadCopy = result.hadCopy || body.Returned != nil && *body.Returned
-	result.ResponseInfo = cli.NewResponseInfo(resp)
+	result.ResponseInfo = info
 	return result, nil
 }
 

@@ -17,8 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/keyinfo"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/policy"
 )
 
@@ -60,7 +59,7 @@ func (c *copyCheck) report(difference string, failure error) error {
 
 // restoredCopy checks the copy of a key in a region that still lists it, if that region was restored. While it was
 // away, the key could be revoked only with --here.
-func (c *copyCheck) restoredCopy(ctx context.Context, k cli.Key, region string) error {
+func (c *copyCheck) restoredCopy(ctx context.Context, k kms.Key, region string) error {
 	other, err := c.others.get(ctx, region)
 	if err != nil {
 		return nil // the promotion reports this, and fails
@@ -77,7 +76,7 @@ func (c *copyCheck) restoredCopy(ctx context.Context, k cli.Key, region string) 
 }
 
 // warnOfOtherKeys names the replicated keys of a region that are not among the keys which this region has added it to.
-func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []cli.Key) error {
+func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []kms.Key) error {
 	other, err := c.others.get(ctx, region)
 	if err != nil {
 		return err
@@ -88,10 +87,10 @@ func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []
 		isAdded[k.ID] = true
 	}
 	for _, k := range keys {
-		disagrees := func(r cli.Replica) bool { return r.Problem == protocol.ReplicaOtherPrimary }
-		if i := slices.IndexFunc(k.Replicas.Replica, disagrees); i >= 0 && !isAdded[k.KeyId] {
+		disagrees := func(r kms.Replica) bool { return r.Problem == protocol.ReplicaOtherPrimary }
+		if i := slices.IndexFunc(k.Replicas, disagrees); i >= 0 && !isAdded[k.KeyId] {
 			c.home.WarnAlways("key %s in %s has another primary region than this one, and was not checked: %s",
-				k.KeyId, region, k.Replicas.Replica[i].Reason)
+				k.KeyId, region, k.Replicas[i].Reason)
 		}
 	}
 	if err != nil {
@@ -104,15 +103,7 @@ func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []
 // them serves there. It deletes nothing, because the deletion here may have been meant for this region's copy alone.
 func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 	serving := 0
-	params := map[string]string{"Region": region}
-	for {
-		var page struct {
-			Keys struct {
-				Key []struct{ KeyId, KeyState, PrimaryRegion string }
-			}
-			Marker string
-		}
-		resp, err := c.home.CallMeridian(ctx, protocol.ActionListRemainingCopies, params, &page)
+	for k, err := range c.home.ListRemainingCopies(ctx, region) {
 		if cli.IsUnknownAction(err) {
 			c.home.WarnAlways("this region runs an earlier release, and cannot tell whether %s serves keys that were "+
 				"deleted here", region)
@@ -121,20 +112,14 @@ func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 		if err != nil {
 			return c.report("", clierr.Wrap(err, "cannot tell whether %s serves keys that were deleted here: ", region))
 		}
-		for _, k := range page.Keys.Key {
-			if k.KeyState == "Enabled" {
-				serving++
-			}
-			if k.KeyState != "PendingDeletion" {
-				advice := protocol.AdviseOnRemainingCopy(k.KeyId, region, resp.Region, k.PrimaryRegion == region)
-				c.home.WarnAlways("key %s was deleted in %s, but is still %s in %s: %s",
-					k.KeyId, resp.Region, k.KeyState, region, advice)
-			}
+		if k.KeyState == "Enabled" {
+			serving++
 		}
-		if page.Marker == "" {
-			break
+		if k.KeyState != "PendingDeletion" {
+			advice := protocol.AdviseOnRemainingCopy(k.KeyID, region, k.Region, k.PrimaryRegion == region)
+			c.home.WarnAlways("key %s was deleted in %s, but is still %s in %s: %s",
+				k.KeyID, k.Region, k.KeyState, region, advice)
 		}
-		params["Marker"] = page.Marker
 	}
 	if serving == 0 {
 		return nil
@@ -145,7 +130,7 @@ func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 
 // comparePermissions compares a key's policy with that of its copy, and also the tags if a policy depends on tags. It
 // returns the first difference with advice, or "" if there is none.
-func (c *copyCheck) comparePermissions(ctx context.Context, k cli.Key, region string) (string, error) {
+func (c *copyCheck) comparePermissions(ctx context.Context, k kms.Key, region string) (string, error) {
 	if k.State == "PendingDeletion" {
 		return "", nil
 	}
@@ -180,7 +165,7 @@ func (c *copyCheck) comparePermissions(ctx context.Context, k cli.Key, region st
 // regions that allow the same.
 type keyPermissions struct {
 	policy string
-	tags   []keyinfo.Tag
+	tags   []kms.Tag
 }
 
 // arnScope matches the region and the account in an ARN.
@@ -195,7 +180,7 @@ func fetchKeyPermissions(ctx context.Context, s *cli.Session, id string) (keyPer
 	if err := json.Compact(&compact, []byte(document.Text)); err != nil {
 		return keyPermissions{}, fmt.Errorf("the policy of key %s is not JSON: %w", id, err)
 	}
-	tags, err := keyinfo.FetchTags(ctx, s, id) // sorted by name
+	tags, err := s.ListTags(ctx, id) // sorted by name
 	return keyPermissions{arnScope.ReplaceAllString(compact.String(), `"acs:$1:::`), tags}, err
 }
 
@@ -205,25 +190,17 @@ func usesTags(document string) bool {
 
 // anyPolicyUsesTags reports whether a custom policy that is attached to a user has a condition on a key's tags.
 func anyPolicyUsesTags(ctx context.Context, s *cli.Session) (bool, error) {
-	const pageSize = 1000
-	from := ramclient.PolicyRef{Type: ramclient.PolicyTypeCustom}
-	for {
-		page, err := ramclient.ListPolicyPage(ctx, s, from, pageSize)
+	for p, err := range s.ListCustomPolicies(ctx) {
 		if err != nil {
 			return false, err
 		}
-		for _, p := range page.Policies {
-			if p.Users == 0 {
-				continue
-			}
-			_, version, err := ramclient.GetPolicy(ctx, s, p.PolicyRef)
-			if err != nil || usesTags(version.Document) {
-				return true, err
-			}
+		if p.Users == 0 {
+			continue
 		}
-		if page.Next == "" {
-			return false, nil
+		_, version, err := s.GetPolicy(ctx, p.PolicyRef)
+		if err != nil || usesTags(version.Document) {
+			return true, err
 		}
-		from.Name = page.Next
 	}
+	return false, nil
 }

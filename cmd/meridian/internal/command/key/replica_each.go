@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -15,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // maxConcurrentKeys is how many keys a command with --all works on at a time.
@@ -35,18 +35,18 @@ func keyOrAll(all *bool) cobra.PositionalArgs {
 
 // selectKeys returns the key in args or, if there is none, the replicated keys that match. Those have only their id,
 // state and regions.
-func selectKeys(ctx context.Context, s *cli.Session, args []string, match func(cli.Key) bool) ([]cli.Key, error) {
+func selectKeys(ctx context.Context, s *cli.Session, args []string, match func(kms.Key) bool) ([]kms.Key, error) {
 	if len(args) > 0 {
 		_, k, err := s.Find(ctx, args[0])
-		return []cli.Key{k}, err
+		return []kms.Key{k}, err
 	}
 	all, info, err := s.ReplicatedKeys(ctx, false)
 	if s.Explain {
-		return []cli.Key{{ID: cli.Placeholder("KeyId", protocol.ActionListReplicatedKeys)}}, err
+		return []kms.Key{{ID: kms.Placeholder("KeyId", protocol.ActionListReplicatedKeys)}}, err
 	}
-	var keys []cli.Key
+	var keys []kms.Key
 	for _, r := range all {
-		k := cli.Key{ID: r.KeyId, State: r.KeyState, MultiRegion: r.MultiRegion.View(), ResponseInfo: info}
+		k := kms.Key{ID: r.KeyId, State: r.KeyState, MultiRegion: r.MultiRegion, ResponseInfo: info}
 		if match(k) {
 			keys = append(keys, k)
 		}
@@ -58,7 +58,7 @@ func selectKeys(ctx context.Context, s *cli.Session, args []string, match func(c
 // keys. A key may have both a result and an error. The error of a single key is returned as it is. With more keys, each
 // error is printed when it occurs, and the returned error counts them.
 func forEachKey[T any](
-	ctx context.Context, s *cli.Session, keys []cli.Key, do func(cli.Key) (*T, error),
+	ctx context.Context, s *cli.Session, keys []kms.Key, do func(kms.Key) (*T, error),
 ) ([]*T, error) {
 	results := make([]*T, len(keys))
 	var mu sync.Mutex // guards failures and stderr
@@ -138,12 +138,12 @@ func (r *regionSessions) close() {
 // follow makes the copy of a key in another region follow the region that described the key. It returns that copy as it
 // was, or nil if the region lacks the key. Such a region needs no change, because it accepts the key from any linked
 // region.
-func (r *regionSessions) follow(ctx context.Context, region string, k cli.Key, dryRun bool) (*cli.Key, error) {
+func (r *regionSessions) follow(ctx context.Context, region string, k kms.Key, dryRun bool) (*kms.Key, error) {
 	s, err := r.get(ctx, region)
 	if err != nil {
 		return nil, err
 	}
-	before := &cli.Key{ID: k.ID}
+	before := &kms.Key{ID: k.ID}
 	if !s.Explain {
 		switch *before, err = s.Probe().Describe(ctx, k.ID); {
 		case isKeyNotFound(err):
@@ -154,20 +154,18 @@ func (r *regionSessions) follow(ctx context.Context, region string, k cli.Key, d
 			return before, nil
 		}
 	}
-	params := map[string]string{"KeyId": k.ID, "Region": describingRegion(k), "DryRun": strconv.FormatBool(dryRun)}
-	_, err = s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, params, nil)
-	return before, cli.IgnorePassedDryRun(err)
+	return before, s.UpdatePrimaryRegion(ctx, kms.ReplicaChange{KeyID: k.ID, Region: describingRegion(k), DryRun: dryRun})
 }
 
 // follows reports whether a copy of a key accepts a region as its primary region.
-func follows(k *cli.Key, primary string) bool {
+func follows(k *kms.Key, primary string) bool {
 	return k.MultiRegion != nil && k.MultiRegion.Primary == primary
 }
 
 // describingRegion returns the region that described a key, or a placeholder under --explain-api.
-func describingRegion(k cli.Key) string {
+func describingRegion(k kms.Key) string {
 	if k.Region == "" {
-		return cli.Placeholder("region", "the first response")
+		return kms.Placeholder("region", "the first response")
 	}
 	return k.Region
 }

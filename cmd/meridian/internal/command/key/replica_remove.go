@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // removedReplica is the result of `meridian key replica remove`.
@@ -19,7 +18,7 @@ type removedReplica struct {
 	Removed string `json:"removed_region"`
 	Told    bool   `json:"told"` // the removed region knows of its removal
 	DryRun  bool   `json:"dry_run"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newReplicaRemoveCommand(v *cli.APICommand) *cobra.Command {
@@ -58,15 +57,13 @@ func removeReplica(ctx context.Context, s *cli.Session, key, region string, dryR
 	if err != nil {
 		return err
 	}
-	var body struct{ Told bool }
-	params := map[string]string{"KeyId": k.ID, "Region": region, "DryRun": strconv.FormatBool(dryRun)}
-	resp, err := s.CallMeridian(ctx, protocol.ActionRemoveKeyReplica, params, &body)
-	if err := cli.IgnorePassedDryRun(err); err != nil || s.Explain {
+	told, info, err := s.RemoveKeyReplica(ctx, kms.ReplicaChange{KeyID: k.ID, Region: region, DryRun: dryRun})
+	if err != nil || s.Explain {
 		return err
 	}
-	result := removedReplica{Key: k.ID, Removed: region, Told: body.Told, DryRun: dryRun, ResponseInfo: k.ResponseInfo}
+	result := removedReplica{Key: k.ID, Removed: region, Told: told, DryRun: dryRun, ResponseInfo: k.ResponseInfo}
 	if !dryRun {
-		result.ResponseInfo = cli.NewResponseInfo(resp)
+		result.ResponseInfo = info
 	}
 	return s.Value(result, func(w io.Writer) {
 		if s.Quiet {
@@ -77,7 +74,7 @@ func removeReplica(ctx context.Context, s *cli.Session, key, region string, dryR
 	})
 }
 
-func checkRemoval(ctx context.Context, s *cli.Session, k cli.Key, region string) error {
+func checkRemoval(ctx context.Context, s *cli.Session, k kms.Key, region string) error {
 	if k.MultiRegion == nil {
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("key %s has no replicas", k.ID))
 	}
@@ -95,7 +92,7 @@ func checkRemoval(ctx context.Context, s *cli.Session, k cli.Key, region string)
 }
 
 // write prints the result. k is the key before the removal.
-func (r removedReplica) write(w io.Writer, k cli.Key) {
+func (r removedReplica) write(w io.Writer, k kms.Key) {
 	switch {
 	case !k.MultiRegion.Has(r.Removed):
 		fmt.Fprintf(w, "%s is already not a region of key %s\n", r.Removed, r.Key)

@@ -1,11 +1,11 @@
 package key
 
-import "meridian/cmd/meridian/internal/cli"
+import "meridian/cmd/meridian/internal/kms"
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
-		"key create, key describe":      cli.Key{},
+		"key create, key describe":      kms.Key{},
 		"key list":                      keyList{},
 		"key versions":                  versionList{},
 		"key deleted":                   deletedKeyList{},
@@ -16,11 +16,11 @@ func Results() map[string]any {
 		"key tag KEY":                   tagList{},
 		"key policy get":                policyView{},
 		"key import --parameters-only":  importParametersView{},
-		"key export-public, public-key": publicKeyView{},
+		"key export-public, public-key": kms.PublicKey{},
 		"key enable, disable, delete, undelete, rotate, protect, update, tag, policy put, import, delete-material; " +
 			"alias create, retarget, delete; every --dry-run": changeResult{},
 		"alias list":                           aliasList{},
-		"encrypt, decrypt, datakey, reencrypt": cryptoResult{},
+		"encrypt, decrypt, datakey, reencrypt": kms.CryptoResult{},
 		"sign":                                 signatureView{},
 		"verify":                               verifyView{},
 	}

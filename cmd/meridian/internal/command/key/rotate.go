@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -138,24 +139,12 @@ func finishPendingRotation(ctx context.Context, s *cli.Session, ref string) erro
 
 // createVersion calls CreateKeyVersion.
 func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) (changeResult, error) {
-	params := map[string]string{"KeyId": ref}
-	if force {
-		params["Force"] = "true"
-	}
-	var body struct {
-		KeyVersion struct{ KeyId, KeyVersionId string }
-	}
-	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, params, &body)
+	id, version, info, err := s.CreateKeyVersion(ctx, ref, force)
 	if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
 			"region that is lost: meridian key replica remove %s REGION", ref)
 	}
-	return changeResult{
-		Done:         "rotated",
-		Key:          body.KeyVersion.KeyId,
-		Version:      body.KeyVersion.KeyVersionId,
-		ResponseInfo: cli.NewResponseInfo(resp),
-	}, err
+	return changeResult{Done: "rotated", Key: id, Version: version, ResponseInfo: info}, err
 }
 
 // warnIfKeyPair says that the rotation of a key pair does not reach clients of the AWS API. It says nothing if the key
@@ -174,11 +163,8 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 	if err != nil {
 		return err
 	}
-	params := map[string]string{"KeyId": id, "EnableAutomaticRotation": "false"}
 	outcome := "no longer rotated"
 	if f.every != "" {
-		params["EnableAutomaticRotation"] = "true"
-		params["RotationInterval"] = f.every
 		outcome = "rotated every " + f.every
 	}
 	if f.dryRun && !s.Explain {
@@ -194,13 +180,13 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 		return printDryRunOutcome(s, outcome, k.ID)
 	}
 	result := changeResult{Done: outcome, Key: id}
-	message := fmt.Sprintf("key %s is %s", id, outcome)
-	return applyChange(ctx, s, protocol.ActionUpdateRotationPolicy, params, result, message)
+	result.ResponseInfo, err = s.UpdateRotationPolicy(ctx, id, f.every)
+	return printOutcome(s, err, result, fmt.Sprintf("key %s is %s", id, outcome))
 }
 
 // describeRotatableKey describes a key for a dry run, and fails if the key's state, origin or region rules out a new
 // version.
-func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
+func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (kms.Key, error) {
 	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
 		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // scopeHelp ends the help of the commands that have scopeFlags.
@@ -44,7 +45,7 @@ func (f scopeFlags) flag() string {
 }
 
 // check returns an error if the flags do not suit the key. operation is the name of the subcommand.
-func (f scopeFlags) check(k cli.Key, operation string) error {
+func (f scopeFlags) check(k kms.Key, operation string) error {
 	r := k.MultiRegion
 	switch {
 	case r == nil:
@@ -64,12 +65,12 @@ func (f scopeFlags) check(k cli.Key, operation string) error {
 	return nil
 }
 
-func isBlockedByOrder(r *cli.KeyRegions) bool {
+func isBlockedByOrder(r *kms.KeyRegions) bool {
 	return r != nil && (r.LastOrder == "disable" || r.LastOrder == "delete")
 }
 
 // liftOrderCommand returns the command that undoes the order which blocks a key.
-func liftOrderCommand(id string, r *cli.KeyRegions) string {
+func liftOrderCommand(id string, r *kms.KeyRegions) string {
 	if r.LastOrder == "delete" {
 		return "meridian key undelete " + id + " --everywhere"
 	}
@@ -78,7 +79,7 @@ func liftOrderCommand(id string, r *cli.KeyRegions) string {
 
 // rejectStates is like cli.RejectStates, but allows an order that repeats the last one, because that may not have
 // reached every region. An order also does not depend on whether this region has the key's imported material.
-func (f scopeFlags) rejectStates(k cli.Key, operation string, states ...string) error {
+func (f scopeFlags) rejectStates(k kms.Key, operation string, states ...string) error {
 	if r := k.MultiRegion; f.everywhere && r != nil {
 		switch {
 		case operation == "delete":
@@ -100,7 +101,7 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 	if err != nil {
 		return "", err
 	}
-	isRequired := cli.IsAliasRef(ref)
+	isRequired := kms.IsAliasRef(ref)
 	if !isRequired {
 		s = s.Probe()
 	}
@@ -121,12 +122,12 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
-func warnMaterialIsRegional(s *cli.Session, k cli.Key) {
+func warnMaterialIsRegional(s *cli.Session, k kms.Key) {
 	warnRegional(s, k, "Imported material and its expiry are regional")
 }
 
 // warnRegional warns that a command does not reach the other regions of a replicated key, for the given reason.
-func warnRegional(s *cli.Session, k cli.Key, reason string) {
+func warnRegional(s *cli.Session, k kms.Key, reason string) {
 	if k.IsShared() {
 		s.WarnAlways("%s: this command affects only %s. Repeat it in the key's other regions (%s).",
 			reason, k.Region, k.MultiRegion)
@@ -142,13 +143,13 @@ func warnIfReplicated(ctx context.Context, s *cli.Session, id, reason string) er
 
 // describeIfVisible describes a key for the sake of a warning. It returns only the id under --explain-api, and if the
 // key is missing or the caller may not describe it: the change itself needs no such permission.
-func describeIfVisible(ctx context.Context, s *cli.Session, id string) (cli.Key, error) {
+func describeIfVisible(ctx context.Context, s *cli.Session, id string) (kms.Key, error) {
 	if s.Explain {
-		return cli.Key{ID: id}, nil
+		return kms.Key{ID: id}, nil
 	}
 	k, err := s.Probe().Describe(ctx, id)
 	if cli.IsPermissionDenied(err) || isKeyNotFound(err) {
-		return cli.Key{ID: id}, nil
+		return kms.Key{ID: id}, nil
 	}
 	return k, err
 }
@@ -166,7 +167,7 @@ func (f scopeFlags) dryRun(ctx context.Context, s *cli.Session, id, operation st
 }
 
 // subject names a key in the result of a dry run.
-func (f scopeFlags) subject(k cli.Key) string {
+func (f scopeFlags) subject(k kms.Key) string {
 	switch {
 	case f.everywhere && k.IsShared():
 		return "key " + k.ID + " in " + strings.Join(k.MultiRegion.Regions, ", ")
@@ -176,23 +177,15 @@ func (f scopeFlags) subject(k cli.Key) string {
 	return "key " + k.ID
 }
 
-// apply is like applyChange. Under --everywhere, it prints the result of each region, and fails unless all are done.
-func (f scopeFlags) apply(
-	ctx context.Context, s *cli.Session, action string, params map[string]string, result changeResult, message string,
-) error {
+// print is like printChange for a change of state. Under --everywhere, it prints the result of each region, and fails
+// unless all are done.
+func (f scopeFlags) print(s *cli.Session, change kms.StateChange, result changeResult, message string) error {
 	if f.here {
 		message += " in this region"
 	}
-	if !f.everywhere {
-		return applyChange(ctx, s, action, params, result, message)
-	}
-	regions, resp, err := s.CallEverywhere(ctx, action, params)
-	if err != nil {
-		return err
-	}
-	result.ResponseInfo = cli.NewResponseInfo(resp)
-	result.Regions = regions
-	if len(result.Regions) == 0 { // the service has no multi-region keys
+	result.ResponseInfo = change.ResponseInfo
+	result.Regions = change.Regions
+	if len(result.Regions) == 0 {
 		return printChange(s, result, message)
 	}
 	result.State = result.Regions[0].State
@@ -200,7 +193,7 @@ func (f scopeFlags) apply(
 	if incomplete != nil {
 		message += " in some of its regions"
 	}
-	err = s.Value(result, func(w io.Writer) {
+	err := s.Value(result, func(w io.Writer) {
 		if s.Quiet {
 			fmt.Fprintln(w, result.Key)
 			return

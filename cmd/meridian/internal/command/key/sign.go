@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // signatureView is the result of `meridian sign`.
@@ -20,7 +20,7 @@ type signatureView struct {
 	Algorithm string `json:"algorithm"`
 	Digest    string `json:"digest"`    // hex
 	Signature string `json:"signature"` // Base64
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // NewSignCommand returns `meridian sign`.
@@ -64,22 +64,13 @@ keys:
 		if err != nil {
 			return err
 		}
-		params := map[string]string{
-			"KeyId":        key,
-			"KeyVersionId": id,
-			"Algorithm":    scheme,
-			"Digest":       digestParam(digests[0]),
-		}
-		if dryRun {
-			if err := sendDryRun(ctx, s, protocol.ActionAsymmetricSign, params); err != nil {
-				return err
-			}
-			return printCryptoDryRun(s, "sign")
-		}
-		var body struct{ KeyId, KeyVersionId, Value string }
-		resp, err := s.Call(ctx, protocol.ActionAsymmetricSign, params, &body)
+		use := kms.KeyPairUse{KeyID: key, KeyVersionID: id, Algorithm: scheme, DryRun: dryRun}
+		body, info, err := s.AsymmetricSign(ctx, use, digestParam(digests[0]))
 		if err != nil {
 			return err
+		}
+		if dryRun {
+			return printCryptoDryRun(s, "sign")
 		}
 		signature, err := base64.StdEncoding.DecodeString(body.Value)
 		if err != nil {
@@ -89,12 +80,12 @@ keys:
 			return out.write(s, signature)
 		}
 		result := signatureView{
-			KeyID:        body.KeyId,
-			Version:      body.KeyVersionId,
+			KeyID:        body.KeyID,
+			Version:      body.KeyVersionID,
 			Algorithm:    scheme,
 			Digest:       hex.EncodeToString(digests[0]),
 			Signature:    body.Value,
-			ResponseInfo: cli.NewResponseInfo(resp),
+			ResponseInfo: info,
 		}
 		return out.writeResult(s, result, func(w io.Writer) { fmt.Fprintln(w, body.Value) })
 	})

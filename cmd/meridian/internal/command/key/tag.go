@@ -9,11 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/keyinfo"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // maxTags is the API's limit on the tags of a key (see TagResource in the API reference).
@@ -21,14 +20,14 @@ const maxTags = 20
 
 // tagList is the result of `meridian key tag KEY`.
 type tagList struct {
-	KeyID string        `json:"key_id"`
-	Tags  []keyinfo.Tag `json:"tags"`
-	Total int           `json:"total"`
+	KeyID string    `json:"key_id"`
+	Tags  []kms.Tag `json:"tags"`
+	Total int       `json:"total"`
 }
 
 // parseTags parses NAME=VALUE pairs and rejects duplicate names. Further validation is left to the server.
-func parseTags(pairs []string) ([]keyinfo.Tag, error) {
-	var tags []keyinfo.Tag
+func parseTags(pairs []string) ([]kms.Tag, error) {
+	var tags []kms.Tag
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
@@ -36,22 +35,12 @@ func parseTags(pairs []string) ([]keyinfo.Tag, error) {
 			return nil, clierr.UsageError("tag %q: expected NAME=VALUE", pair)
 		case !utf8.ValidString(pair):
 			return nil, clierr.UsageError("tag %q is not valid UTF-8", pair)
-		case slices.ContainsFunc(tags, func(t keyinfo.Tag) bool { return t.Name == name }):
+		case slices.ContainsFunc(tags, func(t kms.Tag) bool { return t.Name == name }):
 			return nil, clierr.UsageError("tag %q is given twice", name)
 		}
-		tags = append(tags, keyinfo.Tag{Name: name, Value: value})
+		tags = append(tags, kms.Tag{Name: name, Value: value})
 	}
 	return tags, nil
-}
-
-// tagsParam encodes tags as the API's Tags parameter.
-func tagsParam(tags []keyinfo.Tag) string {
-	type tag struct{ TagKey, TagValue string }
-	var all []tag
-	for _, t := range tags {
-		all = append(all, tag{t.Name, t.Value})
-	}
-	return jsonParam(all)
 }
 
 // newKeyTagCommand returns `meridian key tag`, which sets and removes tags, or lists them if it is given only a key.
@@ -100,21 +89,21 @@ a tag. A key can have up to 20 tags.`,
 
 // listTags prints the tags of a key.
 func listTags(ctx context.Context, s *cli.Session, id string) error {
-	tags, err := keyinfo.FetchTags(ctx, s, id)
+	tags, err := s.ListTags(ctx, id)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
-	return cliout.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t keyinfo.Tag) []string {
+	return cliout.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t kms.Tag) []string {
 		return []string{cliout.Printable(t.Name), cliout.Printable(t.Value)}
 	})
 }
 
 // tagCompletions returns the tag names of a key for shell completion.
 func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Completion, error) {
-	tags, err := keyinfo.FetchTags(ctx, s, id)
+	tags, err := s.ListTags(ctx, id)
 	var found []cobra.Completion
 	for _, t := range tags {
 		found = append(found, cobra.CompletionWithDesc(t.Name, t.Value))
@@ -123,13 +112,13 @@ func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Com
 }
 
 // dryRunTags prints the dry-run result of a tag change. It fails if the key would have more than maxTags tags.
-func dryRunTags(ctx context.Context, s *cli.Session, id string, set []keyinfo.Tag, remove []string) error {
-	current, err := keyinfo.FetchTags(ctx, s, id)
+func dryRunTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, remove []string) error {
+	current, err := s.ListTags(ctx, id)
 	if err != nil {
 		return err
 	}
-	kept := slices.DeleteFunc(current, func(t keyinfo.Tag) bool {
-		isReplaced := slices.ContainsFunc(set, func(n keyinfo.Tag) bool { return n.Name == t.Name })
+	kept := slices.DeleteFunc(current, func(t kms.Tag) bool {
+		isReplaced := slices.ContainsFunc(set, func(n kms.Tag) bool { return n.Name == t.Name })
 		return slices.Contains(remove, t.Name) || isReplaced
 	})
 	if n := len(kept) + len(set); n > maxTags {
@@ -141,29 +130,16 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []keyinfo.Ta
 
 // changeTags removes and sets tags in up to two calls, and prints the result. It removes first, so that the new tags
 // fit within the limit. A failure to set tags does not undo the removal.
-func changeTags(ctx context.Context, s *cli.Session, id string, set []keyinfo.Tag, remove []string) error {
+func changeTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, remove []string) (err error) {
 	result := changeResult{Done: "tagged", Key: id}
 	if len(remove) > 0 {
-		params := map[string]string{"KeyId": id, "TagKeys": jsonParam(remove)}
-		resp, err := s.Send(ctx, protocol.ActionUntagResource, params, nil)
-		if err != nil {
-			return err
-		}
-		result.ResponseInfo = cli.NewResponseInfo(resp)
+		result.ResponseInfo, err = s.UntagResource(ctx, id, remove)
 	}
-	if len(set) > 0 {
-		params := map[string]string{"KeyId": id, "Tags": tagsParam(set)}
-		resp, err := s.Send(ctx, protocol.ActionTagResource, params, nil)
-		switch {
-		case err != nil && len(remove) > 0:
+	if err == nil && len(set) > 0 {
+		result.ResponseInfo, err = s.TagResource(ctx, id, set)
+		if err != nil && len(remove) > 0 {
 			return clierr.Wrap(err, "removed %s, but could not set any tags: ", strings.Join(remove, ", "))
-		case err != nil:
-			return err
 		}
-		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
-	if s.Explain {
-		return cli.ErrExplained
-	}
-	return printChange(s, result, fmt.Sprintf("updated the tags of key %s", id))
+	return printOutcome(s, err, result, fmt.Sprintf("updated the tags of key %s", id))
 }

@@ -9,22 +9,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // deletedKeyList is the result of `meridian key deleted`: the soft-deleted keys that can still be restored.
 type deletedKeyList struct {
-	Keys []deletedKey `json:"keys"`
-}
-
-type deletedKey struct {
-	ID          string `json:"key_id"`
-	Description string `json:"description"`
-	Deleted     string `json:"deleted"`
-	Until       string `json:"until"`
+	Keys []kms.DeletedKey `json:"keys"`
 }
 
 // newKeyDeletedCommand returns `meridian key deleted`, which lists the soft-deleted keys that can still be restored.
@@ -36,44 +29,19 @@ func newKeyDeletedCommand(v *cli.APICommand) *cobra.Command {
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		all := []deletedKey{}
-		from := ""
-		for {
-			keys, next, err := fetchDeletedKeys(ctx, s, from)
-			if err != nil {
-				return err
-			}
-			all = append(all, keys...)
-			if next == "" {
-				break
-			}
-			from = next
+		all, err := kms.Collect(s.ListDeletedKeys(ctx, ""))
+		if err != nil {
+			return err
 		}
 		if s.Explain {
-			return cli.ErrExplained
+			return kms.ErrExplained
 		}
 		header := []string{"KEY", "DELETED", "KEPT UNTIL", "DESCRIPTION"}
-		return cliout.Rows(s.Printer, deletedKeyList{all}, all, header, func(k deletedKey) []string {
+		return cliout.Rows(s.Printer, deletedKeyList{all}, all, header, func(k kms.DeletedKey) []string {
 			return []string{k.ID, cliout.FormatDate(k.Deleted), k.Until, cliout.Printable(truncate(k.Description, 40))}
 		})
 	})
 	return c
-}
-
-// fetchDeletedKeys returns one page of soft-deleted keys, starting at the key id from. next is the start of the
-// following page, or "" after the last page.
-func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []deletedKey, next string, err error) {
-	var body struct {
-		Keys struct {
-			Key []struct{ KeyId, Description, DeleteDate, DestroyDate string }
-		}
-		Next string
-	}
-	_, err = s.CallMeridian(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &body)
-	for _, k := range body.Keys.Key {
-		keys = append(keys, deletedKey{k.KeyId, k.Description, k.DeleteDate, k.DestroyDate})
-	}
-	return keys, body.Next, err
 }
 
 // undeleteFlags are the flags of `meridian key undelete`.
@@ -134,21 +102,19 @@ func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id s
 	if f.dryRun && !s.Explain {
 		return f.previewCancellation(ctx, s, id)
 	}
-	action := protocol.ActionCancelKeyDeletion
+	cancel := s.CancelKeyDeletion
 	if f.disabled {
-		action = protocol.ActionKeepKeyDisabled
+		cancel = s.KeepKeyDisabled
 	}
-	params := map[string]string{"KeyId": id}
-	result := changeResult{Done: "kept", Key: id}
-	message := "no longer scheduled for deletion"
-	if f.scope.everywhere { // the result has the state in each region
-		return explainMissingAction(f.scope.apply(ctx, s, action, params, result, "key "+id+" is "+message))
-	}
-	resp, err := s.Call(ctx, action, params, nil)
-	if err != nil {
+	change, err := cancel(ctx, id, f.scope.everywhere)
+	if err != nil || s.Explain {
 		return explainMissingAction(err)
 	}
-	result.ResponseInfo = cli.NewResponseInfo(resp)
+	result := changeResult{Done: "kept", Key: id, ResponseInfo: change.ResponseInfo}
+	message := "no longer scheduled for deletion"
+	if f.scope.everywhere { // the result has the state in each region
+		return f.scope.print(s, change, result, "key "+id+" is "+message)
+	}
 	if f.scope.here {
 		message += " in this region"
 	}
@@ -198,22 +164,22 @@ func explainMissingAction(err error) error {
 // returns notFound if the key is not among the soft-deleted keys or the service does not keep any.
 func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun bool, notFound error) error {
 	id := path.Base(ref)
-	keys, _, err := fetchDeletedKeys(ctx, s, id)
+	var first kms.DeletedKey
+	var err error
+	for first, err = range s.ListDeletedKeys(ctx, id) {
+		break // the list starts at the key, if it has the key
+	}
 	apiErr, ok := errors.AsType[*client.Error](err)
 	unsupported := ok && (apiErr.Status == 400 || apiErr.Status == 404)
 	switch {
 	case err != nil && !unsupported:
 		return err
-	case len(keys) == 0 || keys[0].ID != id:
+	case first.ID != id:
 		return notFound
 	case dryRun:
 		return printDryRun(s, "undelete", "key "+id+" and leave it disabled", "")
 	}
-	var body struct{ KeyState string }
-	resp, err := s.CallMeridian(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &body)
-	if err != nil {
-		return err
-	}
-	result := changeResult{Done: "undeleted", Key: id, State: body.KeyState, ResponseInfo: cli.NewResponseInfo(resp)}
-	return printChange(s, result, fmt.Sprintf("key %s is restored: it is %s and has no aliases", id, body.KeyState))
+	result := changeResult{Done: "undeleted", Key: id}
+	result.State, result.ResponseInfo, err = s.UndeleteKey(ctx, ref)
+	return printOutcome(s, err, result, fmt.Sprintf("key %s is restored: it is %s and has no aliases", id, result.State))
 }

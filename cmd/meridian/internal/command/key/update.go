@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -36,10 +35,9 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 			}
 			return printDryRunOutcome(s, "updated", k.ID)
 		}
-		params := map[string]string{"KeyId": id, "Description": description}
 		result := changeResult{Done: "updated", Key: id}
-		message := fmt.Sprintf("key %s is updated", id)
-		return applyChange(ctx, s, protocol.ActionUpdateKeyDescription, params, result, message)
+		result.ResponseInfo, err = s.UpdateKeyDescription(ctx, id, description)
+		return printOutcome(s, err, result, fmt.Sprintf("key %s is updated", id))
 	})
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that describes the key's purpose; an empty value "+
 		"removes the description")

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -23,7 +23,7 @@ type verifyView struct {
 	Version   string `json:"key_version_id,omitempty"` // the version that made the signature
 	Algorithm string `json:"algorithm"`
 	Tried     int    `json:"versions_tried"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // NewVerifyCommand returns `meridian verify`.
@@ -135,33 +135,21 @@ type verifyRequest struct {
 func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error {
 	result := verifyView{KeyID: v.key, Algorithm: v.scheme}
 	for i, version := range v.versions {
-		var body struct {
-			KeyId string
-			Value bool
-		}
-		resp, err := s.Send(ctx, protocol.ActionAsymmetricVerify, map[string]string{
-			"KeyId":        v.key,
-			"KeyVersionId": version,
-			"Algorithm":    v.scheme,
-			"Digest":       digestParam(v.digests[i]),
-			"Value":        v.signature,
-		}, &body)
+		use := kms.KeyPairUse{KeyID: v.key, KeyVersionID: version, Algorithm: v.scheme}
+		body, info, err := s.AsymmetricVerify(ctx, use, digestParam(v.digests[i]), v.signature)
 		if err != nil {
 			return err
 		}
 		result.Tried++
-		result.ResponseInfo = cli.NewResponseInfo(resp)
-		if body.KeyId != "" {
-			result.KeyID = body.KeyId
+		result.ResponseInfo = info
+		if body.KeyID != "" {
+			result.KeyID = body.KeyID
 		}
-		if body.Value {
+		if body.Valid {
 			result.Valid = true
 			result.Version = version
 			break
 		}
-	}
-	if s.Explain {
-		return cli.ErrExplained
 	}
 	err := s.Value(result, func(w io.Writer) {
 		if result.Valid && s.Quiet {

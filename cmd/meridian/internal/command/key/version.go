@@ -10,12 +10,13 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // versionList is the result of `meridian key versions`.
 type versionList struct {
 	KeyID    string           `json:"key_id"`
-	Versions []cli.KeyVersion `json:"versions"`
+	Versions []kms.KeyVersion `json:"versions"`
 	Total    int              `json:"total"`
 }
 
@@ -35,14 +36,14 @@ func newKeyVersionsCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		if s.Explain {
-			return cli.ErrExplained
+			return kms.ErrExplained
 		}
 		for i := range versions {
 			versions[i].Primary = versions[i].ID == k.PrimaryVersion
 		}
 		result := versionList{k.ID, versions, len(versions)}
 		header := []string{"VERSION", "CREATED", ""}
-		return cliout.Rows(s.Printer, result, versions, header, func(v cli.KeyVersion) []string {
+		return cliout.Rows(s.Printer, result, versions, header, func(v kms.KeyVersion) []string {
 			if v.Primary {
 				return []string{v.ID, v.Created, "primary"}
 			}
@@ -63,7 +64,7 @@ func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) 
 	case err != nil:
 		return "", suggestFlagIfDenied(err, "the key's version")
 	case s.Explain:
-		return cli.Placeholder("KeyVersionId", protocol.ActionListKeyVersions), nil
+		return kms.Placeholder("KeyVersionId", protocol.ActionListKeyVersions), nil
 	case len(newest) == 0:
 		return "", clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"key %s has no version yet; import its material: meridian key import %s", key, key,
@@ -80,7 +81,7 @@ func versionsToTry(ctx context.Context, s *cli.Session, key, flagValue string) (
 	}
 	versions, err := s.Versions(ctx, key)
 	if s.Explain {
-		return []string{cli.Placeholder("KeyVersionId", protocol.ActionListKeyVersions)}, err
+		return []string{kms.Placeholder("KeyVersionId", protocol.ActionListKeyVersions)}, err
 	}
 	for _, v := range versions {
 		ids = append(ids, v.ID)

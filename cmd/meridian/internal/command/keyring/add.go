@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/custody"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto/seal"
 )
 
@@ -21,7 +22,7 @@ type addView struct {
 	KeyID  string              `json:"key_id"`
 	Added  bool                `json:"added"` // false if the region had the holder already
 	DryRun bool                `json:"dry_run,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // addition is one run of `meridian seal add`.
@@ -69,7 +70,7 @@ func (a *addition) run(ctx context.Context, s *cli.Session, args []string) (err 
 		return clierr.UsageError("FILE and --holder cannot both be read from stdin: name a file for one of them")
 	}
 	if s.Explain {
-		return explainRequest(ctx, s, protocol.ActionAddKeyHolder, a.dryRun)
+		return explainRequest(ctx, s, a.dryRun, s.AddKeyHolder)
 	}
 	a.key, err = readKey(s, "FILE", file)
 	if err != nil {
@@ -87,7 +88,7 @@ func (a *addition) run(ctx context.Context, s *cli.Session, args []string) (err 
 	if a.shared {
 		a.view.Kind = protocol.HolderShared
 	}
-	if err := withKeyring(ctx, s, func(r *cli.KeyringReport) error { return a.send(ctx, s, r) }); err != nil {
+	if err := withKeyring(ctx, s, func(r *kms.KeyringReport) error { return a.send(ctx, s, r) }); err != nil {
 		return err
 	}
 	if !a.dryRun {
@@ -100,7 +101,7 @@ func (a *addition) run(ctx context.Context, s *cli.Session, args []string) (err 
 }
 
 // send asks the region to add the key, or to record that it was proved.
-func (a *addition) send(ctx context.Context, s *cli.Session, r *cli.KeyringReport) error {
+func (a *addition) send(ctx context.Context, s *cli.Session, r *kms.KeyringReport) error {
 	existing := findByKey(r.Keyring.Holders, a.view.KeyID)
 	a.view.Added = existing == nil
 	if err := seal.CheckNewHolder(a.key.Provider); err != nil && a.view.Added {
@@ -119,12 +120,14 @@ func (a *addition) send(ctx context.Context, s *cli.Session, r *cli.KeyringRepor
 	if err != nil {
 		return err
 	}
-	a.view.ResponseInfo, err = change(ctx, s, protocol.ActionAddKeyHolder, requestParams(request), a.dryRun, nil)
+	a.view.ResponseInfo, err = change(s, func(c *kms.Client) (kms.ResponseInfo, error) {
+		return c.AddKeyHolder(ctx, holderRequest(request), a.dryRun)
+	})
 	return err
 }
 
 // authorizer returns the current holder that authorizes the request. A key that is a holder already vouches for itself.
-func (a *addition) authorizer(ctx context.Context, r *cli.KeyringReport) (seal.Holder, error) {
+func (a *addition) authorizer(ctx context.Context, r *kms.KeyringReport) (seal.Holder, error) {
 	switch {
 	case a.holder != nil:
 		if _, err := requireHolder(r, a.holder.source, a.holder.holder.KeyID); err != nil {

@@ -8,51 +8,52 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/custody"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // changeTimeout is the least time that a change of the keyring gets. The region first tests every member's provider.
 const changeTimeout = 30 * time.Second
 
-// change calls an action that changes the keyring, and decodes the response into out. A dry run that would have
-// succeeded returns no error. Under --explain-api, change returns cli.ErrExplained.
-func change(
-	ctx context.Context, s *cli.Session, action string, params map[string]string, dryRun bool, out any,
-) (cli.ResponseInfo, error) {
+// change gives send enough time for a call that changes the keyring. A dry run that would have succeeded returns no
+// error.
+func change(s *cli.Session, send func(*kms.Client) (kms.ResponseInfo, error)) (kms.ResponseInfo, error) {
 	target := *s.Target
 	target.Timeout = max(target.Timeout, changeTimeout)
 	s, err := s.WithTarget(&target)
 	if err != nil {
-		return cli.ResponseInfo{}, err
+		return kms.ResponseInfo{}, err
 	}
 	defer s.Client.Close()
-	info, err := s.CallChange(ctx, action, params, dryRun, out)
-	if errors.Is(err, cli.ErrDryRunOK) {
+	info, err := send(&s.Client)
+	if errors.Is(err, kms.ErrDryRunOK) {
 		return info, nil
 	}
 	return info, err
 }
 
-// requestParams returns the parameters of AddKeyHolder and RemoveKeyHolder.
-func requestParams(r custody.Request) map[string]string {
-	return map[string]string{"KeyId": r.KeyID, "Request": base64.StdEncoding.EncodeToString(r.Sealed)}
+// holderRequest converts a request for AddKeyHolder or RemoveKeyHolder.
+func holderRequest(r custody.Request) kms.HolderRequest {
+	return kms.HolderRequest{KeyID: r.KeyID, Request: base64.StdEncoding.EncodeToString(r.Sealed)}
 }
 
 // explainRequest prints the calls of a command that adds or removes a holder, for --explain-api.
-func explainRequest(ctx context.Context, s *cli.Session, action string, dryRun bool) error {
-	if _, err := s.DescribeKeyring(ctx, ""); !errors.Is(err, cli.ErrExplained) {
+func explainRequest(
+	ctx context.Context, s *cli.Session, dryRun bool,
+	send func(context.Context, kms.HolderRequest, bool) (kms.ResponseInfo, error),
+) error {
+	if _, err := s.DescribeKeyring(ctx, ""); !errors.Is(err, kms.ErrExplained) {
 		return err
 	}
-	params := map[string]string{
-		"KeyId":   cli.Placeholder("id", "a holder's key"),
-		"Request": cli.Placeholder("encryption", "the change"),
+	request := kms.HolderRequest{
+		KeyID:   kms.Placeholder("id", "a holder's key"),
+		Request: kms.Placeholder("encryption", "the change"),
 	}
-	_, err := change(ctx, s, action, params, dryRun, nil)
+	_, err := send(ctx, request, dryRun)
 	return err
 }
 
@@ -61,7 +62,7 @@ const maxAttempts = 8
 
 // withKeyring calls do with the current keyring. If do fails and the keyring has changed meanwhile, it calls do again,
 // because a rotation replaces node keys and asks for backups at any moment. do must be idempotent.
-func withKeyring(ctx context.Context, s *cli.Session, do func(*cli.KeyringReport) error) error {
+func withKeyring(ctx context.Context, s *cli.Session, do func(*kms.KeyringReport) error) error {
 	report, err := s.DescribeKeyring(ctx, "")
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func withKeyring(ctx context.Context, s *cli.Session, do func(*cli.KeyringReport
 
 // proveOpens checks that a key opens the region's current keyring, which it takes from the start of a backup.
 func proveOpens(ctx context.Context, s *cli.Session, key *givenKey) error {
-	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
+	stream, err := s.SaveBackup(ctx, false)
 	if err != nil {
 		return err
 	}
@@ -101,7 +102,7 @@ func proveOpens(ctx context.Context, s *cli.Session, key *givenKey) error {
 
 // checkBackup checks that a key opens a new backup of the region, and every secret in it.
 func checkBackup(ctx context.Context, s *cli.Session, key *givenKey) error {
-	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
+	stream, err := s.SaveBackup(ctx, false)
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func streamError(err error) error {
 
 // withAllEndpoints returns a session that fails over to the other members. The caller closes its client.
 func withAllEndpoints(ctx context.Context, s *cli.Session) (*cli.Session, error) {
-	members := new(cli.Members)
+	members := new(kms.Members)
 	if !s.Explain {
 		var err error
 		members, err = s.Members(ctx)

@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto/seal"
 	"meridian/store/textfile"
 )
@@ -97,7 +98,7 @@ func findByKey(holders []protocol.KeyHolder, keyID string) *protocol.KeyHolder {
 }
 
 // requireHolder returns the current holder that has a key, or an error that says why there is none.
-func requireHolder(r *cli.KeyringReport, source, keyID string) (*protocol.KeyHolder, error) {
+func requireHolder(r *kms.KeyringReport, source, keyID string) (*protocol.KeyHolder, error) {
 	if h := findByKey(r.Keyring.Holders, keyID); h != nil {
 		return h, nil
 	}
@@ -108,7 +109,7 @@ func requireHolder(r *cli.KeyringReport, source, keyID string) (*protocol.KeyHol
 }
 
 // hostHolder returns a key of this host's node that is a current holder: the one at seal.path, or else the node key.
-func hostHolder(ctx context.Context, r *cli.KeyringReport) (seal.Holder, error) {
+func hostHolder(ctx context.Context, r *kms.KeyringReport) (seal.Holder, error) {
 	const remedy = "pass --holder FILE with a shared or recovery key of "
 	cfg, _, err := cli.LoadHostConfig()
 	switch {
@@ -135,7 +136,7 @@ func hostHolder(ctx context.Context, r *cli.KeyringReport) (seal.Holder, error) 
 		strings.ReplaceAll(reasons, "\n", "; "), remedy+r.Region)
 }
 
-func pathHolder(cfg *config.Config, r *cli.KeyringReport) (seal.Holder, error) {
+func pathHolder(cfg *config.Config, r *kms.KeyringReport) (seal.Holder, error) {
 	key, err := readKeyFile(cfg.Seal.Path)
 	if err != nil {
 		return seal.Holder{}, err
@@ -145,7 +146,7 @@ func pathHolder(cfg *config.Config, r *cli.KeyringReport) (seal.Holder, error) {
 	return key.holder, err
 }
 
-func nodeHolder(ctx context.Context, cfg *config.Config, r *cli.KeyringReport) (seal.Holder, error) {
+func nodeHolder(ctx context.Context, cfg *config.Config, r *kms.KeyringReport) (seal.Holder, error) {
 	key := cfg.Seal.NewNodeKey()
 	defer key.Close()
 	loadErr := key.Load(ctx)

@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // removeView is the result of `meridian seal remove`.
@@ -25,7 +26,7 @@ type removeView struct {
 	Remaining []string `json:"remaining"` // the names of the other shared and recovery keys
 	DryRun    bool     `json:"dry_run,omitempty"`
 	rotationResult
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // removal is one run of `meridian seal remove`.
@@ -73,7 +74,7 @@ func (r *removal) run(ctx context.Context, s *cli.Session, args []string) (err e
 		return err
 	}
 	if s.Explain {
-		return explainRequest(ctx, s, protocol.ActionRemoveKeyHolder, r.confirm.DryRun)
+		return explainRequest(ctx, s, r.confirm.DryRun, s.RemoveKeyHolder)
 	}
 	r.kept, err = readKey(s, "--keep", r.keepFile)
 	if err != nil {
@@ -166,7 +167,7 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 	if err != nil {
 		return err
 	}
-	return withKeyring(ctx, s, func(*cli.KeyringReport) error { return r.send(ctx, s, request) })
+	return withKeyring(ctx, s, func(*kms.KeyringReport) error { return r.send(ctx, s, request) })
 }
 
 // warnIfOnHost warns if the kept key is at this host's seal.path. It prints nothing if that file cannot be read,
@@ -189,7 +190,7 @@ func warnIfOnHost(s *cli.Session, kept *protocol.KeyHolder) {
 
 // findHolders returns the holder to remove, which may be a former one, and the holder that is kept. The region checks
 // the same rules, but only after the confirmation and the wait for a backup.
-func (r *removal) findHolders(report *cli.KeyringReport, name string) (holder, kept *protocol.KeyHolder, err error) {
+func (r *removal) findHolders(report *kms.KeyringReport, name string) (holder, kept *protocol.KeyHolder, err error) {
 	holder = cmp.Or(findByName(report.Keyring.Holders, name), findByName(report.Keyring.FormerHolders, name))
 	if holder == nil {
 		return nil, nil, clierr.Fail(clierr.ExitNotFound,
@@ -233,7 +234,8 @@ func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Requ
 			return err
 		}
 	}
-	params := r.confirm.Params(requestParams(request))
-	r.view.ResponseInfo, err = change(ctx, s, protocol.ActionRemoveKeyHolder, params, r.view.DryRun, nil)
+	r.view.ResponseInfo, err = change(s, func(c *kms.Client) (kms.ResponseInfo, error) {
+		return c.WithReason(r.confirm.Reason).RemoveKeyHolder(ctx, holderRequest(request), r.view.DryRun)
+	})
 	return err
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // rotateView is the result of `meridian seal rotate`.
@@ -17,7 +16,7 @@ type rotateView struct {
 	Started bool `json:"started"` // false if a rotation was running already, and in a dry run
 	DryRun  bool `json:"dry_run,omitempty"`
 	rotationResult
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newRotateCommand() *cobra.Command {
@@ -47,13 +46,14 @@ becomes the shared holder "root".`,
 			return err
 		}
 		defer s.Client.Close()
-		var body struct{ Started bool }
-		params := map[string]string{"GiveUpDamaged": strconv.FormatBool(giveUpDamaged)}
-		info, err := change(ctx, s, protocol.ActionRotateKeyring, params, dryRun, &body)
+		view := rotateView{DryRun: dryRun}
+		view.ResponseInfo, err = change(s, func(c *kms.Client) (info kms.ResponseInfo, err error) {
+			view.Started, info, err = c.RotateKeyring(ctx, giveUpDamaged, dryRun)
+			return info, err
+		})
 		if err != nil {
 			return err
 		}
-		view := rotateView{Started: body.Started, DryRun: dryRun, ResponseInfo: info}
 		if dryRun {
 			return s.Value(view, func(w io.Writer) {
 				fmt.Fprintln(w, "The keyring would be rotated; nothing was changed")

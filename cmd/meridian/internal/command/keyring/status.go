@@ -14,12 +14,13 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
 // statusView is the result of `meridian seal status`.
 type statusView struct {
-	cli.KeyringReport
+	kms.KeyringReport
 	NextSteps []string `json:"next_steps,omitempty"` // with --key: the steps after which no key opens its material
 	// RegionsToCheck is set with --key, for a key that is destroyed or has been replicated. It lists the known regions
 	// that the key does not list. The region keeps no record of whether they have or had a copy.
@@ -115,9 +116,9 @@ func rotationText(k *protocol.Keyring) string {
 	switch r := k.Rotation; {
 	case r != nil && r.Total > 0:
 		return fmt.Sprintf("running since %s, %s; %s of about %s secrets are done", cliout.FormatTime(r.Started),
-			cli.RotationText(r), cliout.FormatNumber(r.Done), cliout.FormatNumber(max(r.Done, r.Total)))
+			kms.RotationText(r), cliout.FormatNumber(r.Done), cliout.FormatNumber(max(r.Done, r.Total)))
 	case r != nil:
-		return fmt.Sprintf("running since %s, %s", cliout.FormatTime(r.Started), cli.RotationText(r))
+		return fmt.Sprintf("running since %s, %s", cliout.FormatTime(r.Started), kms.RotationText(r))
 	case k.Rotated.IsZero():
 		return "none so far"
 	}

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // The delay between two reads of the keyring grows from minPoll to maxPoll, because each read has an audit record.
@@ -150,9 +151,9 @@ func rotationProgress(k *protocol.Keyring) progress {
 	}
 	if r.Damaged > 0 && !r.GiveUpDamaged {
 		return progress{err: fmt.Errorf("%s. Those secrets are unusable already. Restore a backup in which they work, "+
-			"or give them up: meridian seal rotate --give-up-damaged", cli.RotationText(r))}
+			"or give them up: meridian seal rotate --give-up-damaged", kms.RotationText(r))}
 	}
-	p := progress{text: cli.RotationText(r), stage: fmt.Sprint(k.Generation, r.Done), done: r.Done, total: r.Total}
+	p := progress{text: kms.RotationText(r), stage: fmt.Sprint(k.Generation, r.Done), done: r.Done, total: r.Total}
 	for _, node := range k.Nodes {
 		if problem := nodeProblem(node); problem != "" && slices.Contains(r.WaitingFor, node.NodeID) {
 			p.text += "; " + node.NodeID + ": " + problem

@@ -41,7 +41,7 @@ survives a reboot.`,
 				return err
 			}
 			cfg.Key = key
-			cfg.Region = s.Client
+			cfg.Region = s.Conn
 			cfg.Log = slog.New(slog.NewJSONHandler(s.Err, nil))
 			plugin, err := k8splugin.Start(ctx, cfg)
 			if err != nil {

@@ -14,7 +14,6 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
-	"meridian/crypto"
 )
 
 // dirFlags select the files of a directory that each hold one data key.
@@ -100,16 +99,9 @@ func (f *dirFlags) checkDir() error {
 // config returns the directory's configuration for a run with the given output and journal.
 func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
 	cfg := rowdir.Config{Dir: f.dir, Glob: f.glob, Out: out, Journal: journalPath, Input: f.dir, To: f.key}
-	params := map[string]string{}
-	if err := cli.AddContext(params, "context", f.context); err != nil {
-		return cfg, err
-	}
 	var err error
-	cfg.Context, err = crypto.ParseContext([]byte(params["context"]))
-	if err != nil {
-		return cfg, clierr.UsageError("--context: %w", err)
-	}
-	return cfg, nil
+	cfg.Context, err = cli.ParseContext(f.context)
+	return cfg, err
 }
 
 // options returns the journal header's options for the directory.

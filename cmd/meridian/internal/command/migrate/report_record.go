@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
@@ -70,7 +71,7 @@ func (f *recordFlags) record(
 // send calls RecordReport in the region.
 func (f *recordFlags) send(
 	ctx context.Context, c *cobra.Command, region, digest string,
-) (resp client.Response, err error) {
+) (resp kms.ResponseInfo, err error) {
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
@@ -86,5 +87,5 @@ func (f *recordFlags) send(
 		return resp, err
 	}
 	defer s.Client.Close()
-	return s.CallMeridian(ctx, protocol.ActionRecordReport, map[string]string{"Digest": digest}, nil)
+	return s.RecordReport(ctx, digest)
 }

@@ -12,11 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
@@ -39,10 +38,10 @@ type retirement struct {
 	DeleteAt  string        `json:"delete_at,omitempty"`
 	Reason    string        `json:"reason,omitempty"`
 	DryRun    bool          `json:"dry_run,omitempty"`
-	Use       *cli.KeyUsage `json:"use,omitempty"` // of the key
+	Use       *kms.KeyUsage `json:"use,omitempty"` // of the key
 	// Regions has the result of the deletion in each region of a key with replicas.
-	Regions []cli.RegionResult `json:"regions,omitempty"`
-	cli.ResponseInfo
+	Regions []kms.RegionResult `json:"regions,omitempty"`
+	kms.ResponseInfo
 	onlyVersion bool     // the key has no other version, so retiring this one deletes the key
 	everywhere  bool     // the key has replicas, so it is deleted in all its regions
 	incomplete  error    // set if a region has not confirmed the deletion
@@ -166,7 +165,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 }
 
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
-func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
+func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retirement, error) {
 	if crypto.AlgorithmOf(k.Spec).Kind() != crypto.KindCipher {
 		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s has spec %s: its ciphertexts do not identify the key pair, so a census cannot count them",
@@ -281,7 +280,7 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 
 // deleteRetired asks for confirmation, schedules the deletion of a key whose only version is being retired, and prints
 // the statement. With --dry-run it schedules nothing.
-func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
+func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k kms.Key, r *retirement) error {
 	prompt := "delete it"
 	if r.everywhere {
 		prompt += " in all its regions"
@@ -310,27 +309,17 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
-	params := f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)})
-	if err := r.scheduleDeletion(ctx, s, params); err != nil {
+	change, err := s.WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, r.everywhere)
+	if err != nil || s.Explain {
 		return err
 	}
+	r.ResponseInfo = change.ResponseInfo
+	r.Regions = change.Regions
+	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+" --everywhere")
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason
 	return cmp.Or(s.Value(r, r.statement), r.incomplete)
-}
-
-// scheduleDeletion schedules the deletion of the key, by an order if it has replicas, and records the response in r.
-func (r *retirement) scheduleDeletion(ctx context.Context, s *cli.Session, params map[string]string) (err error) {
-	var resp client.Response
-	if r.everywhere {
-		r.Regions, resp, err = s.CallEverywhere(ctx, protocol.ActionScheduleKeyDeletion, params)
-	} else {
-		resp, err = s.Call(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
-	}
-	r.ResponseInfo = cli.NewResponseInfo(resp)
-	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+" --everywhere")
-	return err
 }
 
 // checkStillOnlyVersion returns an error if the key was rotated during the census, which did not count the new version.

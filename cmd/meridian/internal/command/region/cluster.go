@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewClusterCommand returns `meridian cluster` with its subcommands.
@@ -40,10 +40,10 @@ func NewClusterCommand() *cobra.Command {
 	return c
 }
 
-// printOutcome finishes a command, given the error from CallChange. On success it prints view, or the text that
+// printOutcome finishes a command, given the error of its change. On success it prints view, or the text that
 // table writes. After a successful dry run dryRunText replaces that text. Any other error is returned.
 func printOutcome(s *cli.Session, err error, view any, dryRunText string, table func(io.Writer)) error {
-	if errors.Is(err, cli.ErrDryRunOK) {
+	if errors.Is(err, kms.ErrDryRunOK) {
 		err = nil
 		table = func(w io.Writer) { fmt.Fprintln(w, dryRunText+"; nothing was changed") }
 	}
@@ -51,15 +51,6 @@ func printOutcome(s *cli.Session, err error, view any, dryRunText string, table 
 		return err
 	}
 	return s.Value(view, table)
-}
-
-// featureLevelView is the result of `meridian cluster upgrade`.
-type featureLevelView struct {
-	FeatureLevel     int      `json:"feature_level"` // the region's current level
-	KnownLevel       int      `json:"known_level"`   // the highest that all reachable nodes support
-	OlderNodes       []string `json:"older_nodes"`   // need an upgrade before the newest level
-	UnreachableNodes []string `json:"silent_nodes"`  // did not respond
-	cli.ResponseInfo
 }
 
 // newClusterUpgradeCommand returns `meridian cluster upgrade`, which raises the region's feature level. It installs no
@@ -82,33 +73,21 @@ runs an older build. An unreachable node must be upgraded before it can rejoin.`
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		action := protocol.ActionRaiseFeatureLevel
+		call := s.RaiseFeatureLevel
 		if dryRun {
-			action = protocol.ActionDescribeFeatureLevel
+			call = s.DescribeFeatureLevel
 		}
-		type nodes struct{ NodeId []string }
-		var body struct {
-			FeatureLevel, KnownLevel int
-			OlderNodes, SilentNodes  nodes
-		}
-		resp, err := s.CallMeridian(ctx, action, nil, &body)
+		view, err := call(ctx)
 		if err != nil || s.Explain {
 			return err
 		}
-		view := featureLevelView{
-			FeatureLevel:     body.FeatureLevel,
-			KnownLevel:       body.KnownLevel,
-			OlderNodes:       body.OlderNodes.NodeId,
-			UnreachableNodes: body.SilentNodes.NodeId,
-			ResponseInfo:     cli.NewResponseInfo(resp),
-		}
-		return s.Value(view, func(w io.Writer) { view.write(w, dryRun) })
+		return s.Value(view, func(w io.Writer) { writeLevels(w, view, dryRun) })
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-func (view *featureLevelView) write(w io.Writer, dryRun bool) {
+func writeLevels(w io.Writer, view kms.FeatureLevels, dryRun bool) {
 	if dryRun && view.KnownLevel > view.FeatureLevel {
 		fmt.Fprintf(w,
 			"feature level %d would be raised to %d; nothing was changed\n", view.FeatureLevel, view.KnownLevel)

@@ -6,54 +6,24 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
-// certificatesView is the result of `meridian cluster renew` and `cluster authority import`: when each member's
-// certificates now expire.
-type certificatesView struct {
-	Nodes  []nodeCertificates `json:"nodes,omitempty"`
-	DryRun bool               `json:"dry_run,omitempty"`
-	cli.ResponseInfo
-}
-
-type nodeCertificates struct {
-	NodeID            string `json:"id"`
-	CertificateEnd    string `json:"certificate_end,omitempty"`
-	APICertificateEnd string `json:"api_certificate_end,omitempty"`
-	CertificateError  string `json:"certificate_error,omitempty"`
-}
-
-// reissue calls an action that gives the members new certificates, and prints their expiry dates. If any member did not
-// get its certificates, it returns an error that ends with failureHint. If view.DryRun is set, it only checks the call
-// and prints dryRunText.
-func (view *certificatesView) reissue(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	dryRunText, failureHint string,
-) (err error) {
-	var body struct {
-		Nodes struct {
-			Node []struct{ NodeID, CertificateEnd, APICertificateEnd, CertificateError string }
-		}
-	}
-	view.ResponseInfo, err = s.CallChange(ctx, action, params, view.DryRun, &body)
+// printReissued prints the expiry dates of new certificates, given the error of the call that issued them. If a member
+// did not get its certificates, it returns an error that ends with failureHint. After a dry run it prints dryRunText.
+func printReissued(s *cli.Session, err error, view kms.Reissued, dryRunText, failureHint string) error {
 	var rows [][]string
 	var failed []string
-	for _, n := range body.Nodes.Node {
-		view.Nodes = append(view.Nodes, nodeCertificates(n))
+	for _, n := range view.Nodes {
 		rows = append(rows, []string{
 			n.NodeID, cmp.Or(cliout.FormatDate(n.CertificateEnd), "–"), cmp.Or(cliout.FormatDate(n.APICertificateEnd), "–"),
 		})
@@ -72,7 +42,7 @@ func (view *certificatesView) reissue(
 
 // newRenewCommand returns `meridian cluster renew`, which renews the certificates of one node or all nodes.
 func newRenewCommand(v *cli.APICommand) *cobra.Command {
-	var view certificatesView
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "renew [NODE]",
 		Short: "Renew the certificates of one node or all nodes now",
@@ -84,17 +54,16 @@ expire, or at startup if it was down at that time.`,
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		params := map[string]string{"NodeId": strings.Join(args, "")}
-		return view.reissue(ctx, s, protocol.ActionRenewCertificates, params,
-			"certificates would be renewed", "fix the cause and run this command again")
+		view, err := s.RenewCertificates(ctx, strings.Join(args, ""), dryRun)
+		return printReissued(s, err, view, "certificates would be renewed", "fix the cause and run this command again")
 	})
-	cli.AddDryRun(c, &view.DryRun)
+	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
 // newCACommand returns `meridian cluster authority` with its only subcommand, import.
 func newCACommand(v *cli.APICommand) *cobra.Command {
-	var view certificatesView
+	var dryRun bool
 	var cert, key, use string
 	var trusted bool
 	c := &cobra.Command{
@@ -112,16 +81,17 @@ keep working. If it cannot, the import fails unless you pass --clients-trust-it.
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		params, err := readCAParams(cert, key)
+		ca, err := readCA(cert, key)
 		if err != nil {
 			return clierr.UsageError("%w", err)
 		}
-		params["For"] = use
-		params["ClientsTrustIt"] = strconv.FormatBool(trusted)
+		ca.For = use
+		ca.ClientsTrustIt = trusted
 		if s.Explain {
-			params["PrivateKey"] = "{content of " + key + "}"
+			ca.PrivateKey = "{content of " + key + "}"
 		}
-		return view.reissue(ctx, s, protocol.ActionImportAuthority, params,
+		view, err := s.ImportAuthority(ctx, ca, dryRun)
+		return printReissued(s, err, view,
 			"the CA would be imported",
 			"the CA was imported, and each node gets its certificates once the cause is fixed",
 		)
@@ -132,7 +102,7 @@ keep working. If it cannot, the import fails unless you pass --clients-trust-it.
 	c.Flags().StringVar(&use, "for", "both", "`WHAT` the CA issues certificates for: nodes, api or both")
 	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "confirm that all clients already trust the new CA's root")
 	cli.CompleteFlag(c, "for", []string{"both", "nodes", "api"})
-	cli.AddDryRun(c, &view.DryRun)
+	cli.AddDryRun(c, &dryRun)
 	group := &cobra.Command{
 		Use:     "authority",
 		Short:   "Manage the CAs that issue node and API certificates",
@@ -142,16 +112,16 @@ keep working. If it cannot, the import fails unless you pass --clients-trust-it.
 	return group
 }
 
-// readCAParams loads a CA's certificate chain and private key, and returns them as request parameters. It encodes them
-// again, so that nothing else in the files is sent.
-func readCAParams(certFile, keyFile string) (map[string]string, error) {
+// readCA loads a CA's certificate chain and private key. It encodes them again, so that nothing else in the files is
+// sent.
+func readCA(certFile, keyFile string) (kms.CA, error) {
 	if certFile == "" || keyFile == "" {
-		return nil, errors.New("no CA was specified: pass --cert FILE and --key FILE")
+		return kms.CA{}, errors.New("no CA was specified: pass --cert FILE and --key FILE")
 	}
 	pair, err := transport.LoadPair(certFile, keyFile)
 	if err != nil {
-		return nil, err
+		return kms.CA{}, err
 	}
 	chain, key, err := authority.EncodePair(pair)
-	return map[string]string{"Certificates": string(chain), "PrivateKey": string(key)}, err
+	return kms.CA{Certificates: string(chain), PrivateKey: string(key)}, err
 }

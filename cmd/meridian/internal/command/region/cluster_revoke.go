@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -44,16 +43,18 @@ The revoked node exits. To add its host again with a new key and a new id, run
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		view := roleView{ID: args[0], Role: "removed", DryRun: flags.DryRun}
-		params := flags.Params(map[string]string{"NodeId": view.ID, "NeverJoined": strconv.FormatBool(neverJoined)})
+		revoke := func(s *cli.Session, dryRun bool) (kms.ResponseInfo, error) {
+			return s.WithReason(flags.Reason).RevokeNode(ctx, view.ID, neverJoined, dryRun)
+		}
 		if !flags.DryRun && !s.Explain {
 			ask := !flags.Yes && cliout.IsTerminal(s.In)
-			s, err = prepareRemoval(ctx, s, protocol.ActionRevokeNode, params, ask)
+			s, err = prepareRemoval(ctx, s, view.ID, ask, revoke)
 			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionRevokeNode, params, flags.DryRun, nil)
+		view.ResponseInfo, err = revoke(s, flags.DryRun)
 		if err == nil {
 			view.OtherRegions = warnAboutOtherRegions(ctx, s, view.Region, view.ID)
 			view.Keyring, err = awaitKeyRemoval(ctx, s, view.ID)

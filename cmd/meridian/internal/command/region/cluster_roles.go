@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // roleChangeTimeout bounds the wait for the leader to apply a committed role change.
@@ -29,7 +29,7 @@ type roleView struct {
 	Keyring *keyRemoval `json:"keyring,omitempty"` // after a removal; nil if unknown
 	// OtherRegions is set by revoke: the regions whose access keys the node's host may have.
 	OtherRegions []regionAccess `json:"other_regions,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newPromoteCommand(v *cli.APICommand) *cobra.Command {
@@ -76,16 +76,18 @@ func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) 
 	c.Example = "  meridian cluster " + c.Name() + " hz-3"
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
-		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
+		setRole := func(s *cli.Session, dryRun bool) (kms.ResponseInfo, error) {
+			return s.WithReason(flags.Reason).SetNodeRole(ctx, view.ID, role, dryRun)
+		}
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			s, err = prepareRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cliout.IsTerminal(s.In))
+			s, err = prepareRemoval(ctx, s, view.ID, !flags.Yes && cliout.IsTerminal(s.In), setRole)
 			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
-		var members *cli.Members
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
+		var members *kms.Members
+		view.ResponseInfo, err = setRole(s, flags.DryRun)
 		if err == nil {
 			members, err = awaitRole(ctx, s, view.ID, role)
 		}
@@ -110,20 +112,16 @@ func addRemovalFlags(c *cobra.Command, flags *cli.ConfirmFlags) {
 }
 
 // prepareRemoval returns a session that also knows the HTTPS endpoints of the other members, so that it keeps working
-// after the node in params has stopped. If ask is set, it first checks the removal with a dry run and has the user type
-// the node's id. The caller closes the returned session's client.
+// after node id has stopped. If ask is set, it first checks the removal with a dry run of remove, and has the user
+// type the node's id. The caller closes the returned session's client.
 func prepareRemoval(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	ask bool,
+	ctx context.Context, s *cli.Session, id string, ask bool,
+	remove func(s *cli.Session, dryRun bool) (kms.ResponseInfo, error),
 ) (*cli.Session, error) {
-	id := params["NodeId"]
 	members, err := s.Members(ctx)
 	if err == nil && ask {
-		_, err = s.CallChange(ctx, action, params, true, nil)
-		if errors.Is(err, cli.ErrDryRunOK) {
+		_, err = remove(s, true)
+		if errors.Is(err, kms.ErrDryRunOK) {
 			fmt.Fprintf(s.Err, "Currently %s. %s can rejoin only under a new id.\n", quorumSummary(members), id)
 			err = s.ConfirmByTyping(id, "remove it")
 		}
@@ -136,7 +134,7 @@ func prepareRemoval(
 
 // awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter. A
 // node that is not listed counts as removed. awaitRole retries failed requests, and gives up after roleChangeTimeout.
-func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Members, error) {
+func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*kms.Members, error) {
 	deadline := time.Now().Add(roleChangeTimeout)
 	for {
 		members, err := s.Members(ctx)
@@ -167,10 +165,7 @@ func newTransferCommand(v *cli.APICommand) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
-		body := struct{ NodeId string }{strings.Join(args, "")}
-		params := map[string]string{"NodeId": body.NodeId}
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionTransferLeadership, params, view.DryRun, &body)
-		view.ID = body.NodeId
+		view.ID, view.ResponseInfo, err = s.TransferLeadership(ctx, strings.Join(args, ""), view.DryRun)
 		dryRunText := cmp.Or(view.ID, "another voter") + " would become the leader"
 		return printOutcome(s, err, view, dryRunText, func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })
 	})

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/joinsecret"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/outfile"
 )
 
@@ -23,7 +23,7 @@ type secretView struct {
 	ID      string `json:"join_secret_id,omitempty"` // not set by revoke
 	Created bool   `json:"created,omitempty"`        // generate has written the file
 	DryRun  bool   `json:"dry_run,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // newSecretCommand returns `meridian cluster secret` with its subcommands.
@@ -122,8 +122,7 @@ on every host, or the revoked host can join again.`,
 			return clierr.UsageError("%w", err)
 		}
 		view.ID = secret.Verifier().ID()
-		params := map[string]string{"Verifier": secret.Verifier().Hex()}
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionSetJoinSecret, params, view.DryRun, nil)
+		view.ResponseInfo, err = s.SetJoinSecret(ctx, secret.Verifier().Hex(), view.DryRun)
 		return printOutcome(s, err, view, "the region would accept the join secret "+view.ID, func(w io.Writer) {
 			fmt.Fprintf(w, "hosts may join with the join secret %s, through members that have it too\n", view.ID)
 		})
@@ -143,8 +142,7 @@ func newRevokeSecretCommand(v *cli.APICommand) *cobra.Command {
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
-		params := map[string]string{}
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionRevokeJoinSecret, params, view.DryRun, nil)
+		view.ResponseInfo, err = s.RevokeJoinSecret(ctx, view.DryRun)
 		return printOutcome(s, err, view, "the join secret would be revoked", func(w io.Writer) {
 			fmt.Fprintln(w, "the region accepts no join secret")
 		})

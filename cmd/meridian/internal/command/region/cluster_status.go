@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -30,7 +31,7 @@ serving requests, and if not why, use "meridian status".`,
 			return err
 		}
 		header := []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}
-		err = cliout.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
+		err = cliout.Rows(s.Printer, members, members.Nodes, header, func(m kms.Member) []string {
 			state := strings.TrimSuffix(cmp.Or(m.Problem, "up to date")+"; "+m.Pending, "; ")
 			return []string{m.ID, m.Role, cliout.Printable(m.Address), certificateExpiryText(m), state}
 		})
@@ -44,7 +45,7 @@ serving requests, and if not why, use "meridian status".`,
 
 // certificateExpiryText says when the first of a member's certificates expires, and whether the operator has to renew
 // it by hand. It returns a dash if the member reports no expiry for its node certificate.
-func certificateExpiryText(m cli.Member) string {
+func certificateExpiryText(m kms.Member) string {
 	expiry := cliout.FormatDate(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
 	switch {
 	case expiry == "":
@@ -57,12 +58,12 @@ func certificateExpiryText(m cli.Member) string {
 
 // writeAdvice prints the quorum summary and what to do about unreachable members and failed renewals. Without a quorum
 // it gives no advice on single members, because membership cannot change then.
-func writeAdvice(w io.Writer, members *cli.Members) {
+func writeAdvice(w io.Writer, members *kms.Members) {
 	fmt.Fprintf(w, "\n%s\n", quorumSummary(members))
 	if members.JoinSecretID != "" {
 		fmt.Fprintf(w, "Hosts may join with the join secret %s.\n", cliout.Printable(members.JoinSecretID))
 	}
-	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Reachable })
+	voters, reachable := countVoters(members, func(m kms.Member) bool { return m.Reachable })
 	if reachable <= voters/2 {
 		fmt.Fprintf(w,
 			"! no quorum: this node can reach %d of %d voters, and membership changes need %d. "+
@@ -85,13 +86,13 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 }
 
 // quorumSummary says how many voters are healthy and how many more may fail.
-func quorumSummary(members *cli.Members) string {
-	voters, up := countVoters(members, func(m cli.Member) bool { return m.Problem == "" })
+func quorumSummary(members *kms.Members) string {
+	voters, up := countVoters(members, func(m kms.Member) bool { return m.Problem == "" })
 	return fmt.Sprintf("voters: %d of %d up, %d may fail", up, voters, max(0, up-voters/2-1))
 }
 
 // countVoters returns the number of voters, and how many of them satisfy match.
-func countVoters(members *cli.Members, match func(cli.Member) bool) (voters, matching int) {
+func countVoters(members *kms.Members, match func(kms.Member) bool) (voters, matching int) {
 	for _, m := range members.Nodes {
 		if m.Role == "non-voter" {
 			continue

@@ -4,26 +4,16 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// tokenView is the result of `meridian cluster token`.
-type tokenView struct {
-	Token   string `json:"token,omitempty"`
-	Expires string `json:"ends,omitempty"`
-	Uses    int    `json:"uses"`
-	DryRun  bool   `json:"dry_run,omitempty"`
-	cli.ResponseInfo
-}
-
 // newTokenCommand returns `meridian cluster token`, which creates a token with which hosts join the region.
 func newTokenCommand(v *cli.APICommand) *cobra.Command {
-	var view tokenView
+	var uses int
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "token",
 		Short: "Create a token for joining a host to the region",
@@ -34,12 +24,8 @@ key and root's access key, so protect it like a password.`,
   meridian cluster token --quiet | ssh root@10.0.1.14 meridian join - --address 10.0.1.14`,
 		Args: cli.NoArgs,
 	}
-	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
-		var body struct{ Token, ExpireTime string }
-		params := map[string]string{"Uses": strconv.Itoa(view.Uses)}
-		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
-		view.Token = body.Token
-		view.Expires = body.ExpireTime
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		view, err := s.CreateJoinToken(ctx, uses, dryRun)
 		return printOutcome(s, err, view, "a token would be created", func(w io.Writer) {
 			s.Hint("Run this on the new host within 15 minutes, adding --address HOST:")
 			if !s.Quiet {
@@ -48,7 +34,7 @@ key and root's access key, so protect it like a password.`,
 			fmt.Fprintln(w, view.Token)
 		})
 	})
-	c.Flags().IntVar(&view.Uses, "uses", 1, "`NUMBER` of hosts that may join with it, at most 8")
-	cli.AddDryRun(c, &view.DryRun)
+	c.Flags().IntVar(&uses, "uses", 1, "`NUMBER` of hosts that may join with it, at most 8")
+	cli.AddDryRun(c, &dryRun)
 	return c
 }

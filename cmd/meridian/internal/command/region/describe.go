@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // descriptionView is the result of `meridian region describe`. It has the form of a regions file with one region.
 type descriptionView struct {
-	Regions []cli.RegionDescriptor `json:"regions"`
+	Regions []kms.RegionDescriptor `json:"regions"`
 }
 
 // newRegionDescribeCommand returns `meridian region describe`, which prints what another region needs in order to trust
@@ -39,7 +40,7 @@ uses.`,
 		if s.IsHuman() {
 			s.Format = "yaml"
 		}
-		return s.Value(descriptionView{[]cli.RegionDescriptor{*d}}, nil)
+		return s.Value(descriptionView{[]kms.RegionDescriptor{*d}}, nil)
 	})
 	c.Flags().BoolVar(&withKey, "with-access-key", false, "include the access key and its secret")
 	return c

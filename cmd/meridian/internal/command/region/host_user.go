@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store"
 )
 
@@ -63,7 +63,7 @@ func hostUserName(region, host string) string {
 
 // hostUserActions returns the permissions of a host of region home in a region with this trust. They include neither
 // decryption nor the permission to create, disable or delete a key.
-func hostUserActions(home string, remote *cli.Trust) []string {
+func hostUserActions(home string, remote *kms.Trust) []string {
 	actions := []string{ // for migrate, into that region
 		"kms:DescribeKey", "kms:Encrypt", "kms:GetTransportKey", "kms:ListAliasesByKeyId", "kms:ListTrustedRegions",
 		"kms:RecordReport", "meridian:DescribeCluster",
@@ -80,18 +80,10 @@ func hostUserActions(home string, remote *cli.Trust) []string {
 
 // comments returns the comments that distinguish the user from an unrelated user with the same name.
 func (u *hostUser) comments() string {
-	return ramclient.HostUserComments + u.home + "."
+	return kms.HostUserComments + u.home + "."
 }
 
-func (u *hostUser) policy() ramclient.PolicyRef {
-	return ramclient.PolicyRef{Name: ramclient.OwnPolicyName(u.name), Type: ramclient.PolicyTypeCustom}
-}
-
-// call calls a RAM action on the user.
-func (u *hostUser) call(ctx context.Context, action string, params map[string]string, out any) error {
-	_, err := u.remote.CallRAM(ctx, action, ramclient.UserParams(u.name, params), out)
-	return err
-}
+func (u *hostUser) policy() kms.PolicyRef { return kms.CustomPolicy(kms.OwnPolicyName(u.name)) }
 
 // hostUserState says which parts of a hostUser exist.
 type hostUserState struct {
@@ -101,34 +93,33 @@ type hostUserState struct {
 
 // check returns what exists of the user, or an error if provision would fail or change an unrelated user or policy.
 func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
-	var levels struct{ FeatureLevel int }
-	if _, err := u.remote.CallMeridian(ctx, protocol.ActionDescribeFeatureLevel, nil, &levels); err != nil {
+	levels, err := u.remote.DescribeFeatureLevel(ctx)
+	if err != nil {
 		return state, err
 	}
 	if levels.FeatureLevel < store.AccessLevel && !u.remote.Explain {
 		return state, fmt.Errorf("users need feature level %d, but the region is at level %d: update all its nodes, "+
 			"then run meridian cluster upgrade there", store.AccessLevel, levels.FeatureLevel)
 	}
-	var existing struct{ User ramclient.UserResponse }
 	probe := u.remote.Probe()
-	switch _, err := probe.CallRAM(ctx, protocol.ActionGetUser, ramclient.UserParams(u.name, nil), &existing); {
+	switch existing, err := probe.GetUser(ctx, u.name); {
 	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
 	case err != nil:
 		return state, err
-	case existing.User.Comments != u.comments():
+	case existing.Comments != u.comments():
 		return state, fmt.Errorf("user %s exists, but this command has not created it. If it is not in use, delete it "+
 			"on a host of that region: meridian user delete %[1]s", u.name)
-	case existing.User.Status != "Active":
+	case existing.Status != "Active":
 		return state, fmt.Errorf("user %s is disabled. If this host is safe, delete that user on a host of that "+
 			"region, and run this command again: meridian user delete %[1]s", u.name)
 	default:
 		state.hasUser = true
 	}
-	switch policy, version, err := ramclient.GetPolicy(ctx, probe, u.policy()); {
+	switch policy, version, err := probe.GetPolicy(ctx, u.policy()); {
 	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
 	case err != nil:
 		return state, err
-	case policy.Description != ramclient.OwnPolicyDescription(u.name):
+	case policy.Description != kms.OwnPolicyDescription(u.name):
 		return state, fmt.Errorf("policy %s exists, but does not belong to user %s. If it is not in use, delete it on "+
 			"a host of that region: meridian policy delete %[1]s", policy.Name, u.name)
 	default:
@@ -142,7 +133,7 @@ func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
 func (u *hostUser) provision(ctx context.Context) (cli.StoredAccessKey, error) {
 	state, err := u.check(ctx)
 	if err == nil && !state.hasUser {
-		err = u.call(ctx, protocol.ActionCreateUser, map[string]string{"Comments": u.comments()}, nil)
+		_, err = u.remote.CreateUser(ctx, u.name, u.comments())
 	}
 	if err == nil {
 		err = u.putPolicy(ctx, state.document)
@@ -168,48 +159,38 @@ func (u *hostUser) putPolicy(ctx context.Context, current string) error {
 		return err
 	}
 	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":` + string(actions) + `,"Resource":"*"}]}`
-	params := map[string]string{"PolicyName": u.policy().Name, "PolicyDocument": document}
 	switch current {
 	case document:
 	case "":
-		params["Description"] = ramclient.OwnPolicyDescription(u.name)
-		_, err = u.remote.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil)
+		_, err = u.remote.CreatePolicy(ctx, u.policy().Name, document, kms.OwnPolicyDescription(u.name))
 	default:
-		params["SetAsDefault"] = "true"
-		params["RotateStrategy"] = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
-		_, err = u.remote.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, nil)
+		_, _, err = u.remote.CreatePolicyVersion(ctx, u.policy().Name, document)
 	}
 	return err
 }
 
 func (u *hostUser) attachPolicy(ctx context.Context) error {
-	var attached struct {
-		Policies struct{ Policy []ramclient.PolicyResponse }
+	attached, err := u.remote.AttachedPolicies(ctx, u.name)
+	if err == nil && !slices.Contains(attached, u.policy()) {
+		_, err = u.remote.AttachPolicy(ctx, u.policy(), u.name)
 	}
-	err := u.call(ctx, protocol.ActionListPoliciesForUser, nil, &attached)
-	isOwn := func(p ramclient.PolicyResponse) bool { return p.View().PolicyRef == u.policy() }
-	if err != nil || slices.ContainsFunc(attached.Policies.Policy, isOwn) {
-		return err
-	}
-	return u.call(ctx, protocol.ActionAttachPolicyToUser, u.policy().Params(), nil)
+	return err
 }
 
 func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, error) {
-	var old struct {
-		AccessKeys struct{ AccessKey []ramclient.AccessKeyResponse }
-	}
-	if err := u.call(ctx, protocol.ActionListAccessKeys, nil, &old); err != nil {
+	old, err := u.remote.AccessKeys(ctx, u.name)
+	if err != nil {
 		return cli.StoredAccessKey{}, err
 	}
-	for _, k := range old.AccessKeys.AccessKey {
-		if err := u.call(ctx, protocol.ActionDeleteAccessKey, k.View(u.name).Params(), nil); err != nil {
+	if u.remote.Explain {
+		old = nil // a new user has none
+	}
+	for _, k := range old {
+		if _, err := u.remote.DeleteAccessKey(ctx, &k); err != nil {
 			return cli.StoredAccessKey{}, err
 		}
 	}
-	var created struct {
-		AccessKey struct{ AccessKeyId, AccessKeySecret string }
-	}
-	err := u.call(ctx, protocol.ActionCreateAccessKey, nil, &created)
-	key := cli.AccessKey{AccessKeyID: created.AccessKey.AccessKeyId, AccessKeySecret: created.AccessKey.AccessKeySecret}
-	return cli.StoredAccessKey{AccessKey: key, User: u.name}, err
+	created, _, err := u.remote.CreateAccessKey(ctx, kms.AccessKeyRequest{UserName: u.name})
+	key := kms.Credentials{AccessKeyID: created.AccessKeyID, AccessKeySecret: created.AccessKeySecret}
+	return cli.StoredAccessKey{Credentials: key, User: u.name}, err
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -48,7 +47,7 @@ election in progress, but not for a node that hangs.`,
 	}
 	runWithSession := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if s.Explain {
-			_, err := s.Call(ctx, protocol.ActionDescribeRegions, nil, nil)
+			_, _, err := s.RegionIDs(ctx)
 			return err
 		}
 		return printStatus(ctx, s.Printer, statusTargets(ctx, s, v), check)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // transportKeyView is the result of `meridian region transport-key`.
@@ -16,7 +16,7 @@ type transportKeyView struct {
 	Version     int    `json:"version"`
 	Fingerprint string `json:"fingerprint"`
 	Created     string `json:"created"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 // newRegionTransportKeyCommand returns `meridian region transport-key`, which shows the transport key and, with
@@ -40,22 +40,18 @@ they start a new migration.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if rotate && !dryRun {
-			if _, err := s.CallMeridian(ctx, protocol.ActionRotateTransportKey, nil, nil); err != nil {
+			if _, err := s.RotateTransportKey(ctx); err != nil {
 				return err
 			}
 		}
-		var k struct {
-			TransportKeyVersion       int
-			Fingerprint, CreationDate string
-		}
-		resp, err := s.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &k)
+		k, info, err := s.GetTransportKey(ctx)
 		if err != nil || s.Explain {
 			return err
 		}
 		if rotate && dryRun {
 			s.WarnAlways("--dry-run: nothing was rotated. This is the current transport key.")
 		}
-		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.NewResponseInfo(resp)}
+		view := transportKeyView{int(k.TransportKeyVersion), k.Fingerprint, k.CreationDate, info}
 		return s.Value(view, func(w io.Writer) {
 			fmt.Fprintf(w, "version %d, created %s\n%s\n", view.Version, view.Created, view.Fingerprint)
 		})

@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -30,7 +31,7 @@ type trustView struct {
 // trustPin says that Region trusts another region, with the transport key, endpoints and CA in Trusts.
 type trustPin struct {
 	Region  string               `json:"region"`
-	Trusts  cli.RegionDescriptor `json:"trusts"` // without the access key
+	Trusts  kms.RegionDescriptor `json:"trusts"` // without the access key
 	session *cli.Session         // calls Region
 }
 
@@ -123,7 +124,9 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 
 // verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
 // in claimed. A field that is empty in claimed matches any value.
-func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.RegionDescriptor) (*cli.RegionDescriptor, error) {
+func verifyDescription(
+	ctx context.Context, remote *cli.Session, claimed *kms.RegionDescriptor,
+) (*kms.RegionDescriptor, error) {
 	d, err := remote.RegionDescriptor(ctx)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
@@ -135,8 +138,8 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	case err != nil:
 		return nil, clierr.Wrap(err, "the other region: ")
 	case remote.Explain:
-		d.ID = cli.Placeholder("RegionId", protocol.ActionGetTransportKey)
-		d.TransportKey = cli.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
+		d.ID = kms.Placeholder("RegionId", protocol.ActionGetTransportKey)
+		d.TransportKey = kms.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
 	case cmp.Or(claimed.ID, d.ID) != d.ID:
 		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"the endpoints of %s respond as region %s: run meridian region describe there again", claimed.ID, d.ID,

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store"
 )
 
@@ -15,8 +15,8 @@ import (
 func prepareLink(ctx context.Context, pins []trustPin) ([]trustPin, error) {
 	var prepared []trustPin
 	for _, p := range pins {
-		var levels struct{ FeatureLevel int }
-		if _, err := p.session.CallMeridian(ctx, protocol.ActionDescribeFeatureLevel, nil, &levels); err != nil {
+		levels, err := p.session.DescribeFeatureLevel(ctx)
+		if err != nil {
 			return nil, clierr.Wrap(err, "region %s: ", p.Region)
 		}
 		if levels.FeatureLevel < store.ReplicaLevel && !p.session.Explain {
@@ -39,7 +39,7 @@ func prepareLink(ctx context.Context, pins []trustPin) ([]trustPin, error) {
 
 // linkPins links the regions of two pins that have been set.
 func linkPins(ctx context.Context, pins []trustPin) error {
-	if err := cli.LinkRegions(ctx, pins[0].session, pins[1].session); err != nil {
+	if err := kms.LinkRegions(ctx, &pins[0].session.Client, &pins[1].session.Client); err != nil {
 		return clierr.Wrap(err, "the regions trust each other, but linking failed (run the same command again); ")
 	}
 	return nil

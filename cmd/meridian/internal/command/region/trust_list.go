@@ -9,12 +9,13 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // regionsView is the result of `meridian region list`.
 type regionsView struct {
 	Regions []knownRegion `json:"regions"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 type knownRegion struct {

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // otherRegionFlags are the --other-* flags of `region trust`. They supply or override details of the other region that
@@ -30,7 +31,7 @@ func (f *otherRegionFlags) addTo(c *cobra.Command) {
 
 // readDescription returns the description of the other region from source and the flags. It rejects endpoints without
 // TLS. localID is the id of this region, and in is stdin.
-func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.RegionDescriptor, error) {
+func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*kms.RegionDescriptor, error) {
 	if (f.accessKeyID == "") != (f.secretFile == "") {
 		return nil, clierr.UsageError("--other-access-key-id and --other-secret-file must be used together")
 	}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 
@@ -24,7 +24,7 @@ type untrustView struct {
 	Unlinked      bool              `json:"unlinked,omitempty"`        // a link was deleted
 	SharedKeys    []string          `json:"shared_keys,omitempty"`     // the keys that are also in that region
 	DryRun        bool              `json:"dry_run"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 }
 
 func newRegionUntrustCommand(v *cli.APICommand) *cobra.Command {
@@ -76,11 +76,10 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	}
 	// Call even if the region is not listed: an earlier attempt that got no response may not have reached every node.
 	if !dryRun {
-		resp, err := s.CallMeridian(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
+		view.ResponseInfo, err = s.UntrustRegion(ctx, id)
 		if err != nil {
 			return err
 		}
-		view.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	if !dryRun && !s.Explain {
 		if err := cli.ForgetTrustedRegion(trust.Region, id); err != nil {
@@ -111,7 +110,7 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 
 // remainingExportRule describes the configuration setting that still allows data keys to be exported to region id, or
 // returns "" if there is none.
-func remainingExportRule(trust *cli.Trust, id string) string {
+func remainingExportRule(trust *kms.Trust, id string) string {
 	switch {
 	case trust.ExportToAny:
 		return "export.allow is set to any: set it to pinned-peers on every node, and reload"

@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto"
 	"meridian/crypto/seal"
@@ -256,21 +257,17 @@ func createFirstKey(ctx context.Context, s *cli.Session) error {
 	if clierr.ExitCode(err) != clierr.ExitNotFound {
 		return err
 	}
-	var created struct{ KeyMetadata struct{ KeyId string } }
-	params := map[string]string{"Description": protocol.FirstKeyDescription}
-	_, err = s.Send(ctx, protocol.ActionCreateKey, params, &created)
+	k, err := s.CreateKey(ctx, kms.CreateKeyRequest{Description: protocol.FirstKeyDescription})
 	if err == nil {
-		params = map[string]string{"KeyId": created.KeyMetadata.KeyId, "AliasName": protocol.FirstAlias}
-		_, err = s.Send(ctx, protocol.ActionCreateAlias, params, nil)
+		_, err = s.CreateAlias(ctx, protocol.FirstAlias, k.ID)
 	}
 	return err
 }
 
 // createJoinToken returns a token with which two hosts can join.
 func createJoinToken(ctx context.Context, s *cli.Session) (string, error) {
-	var response struct{ Token string }
-	_, err := s.CallMeridian(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &response)
-	return response.Token, err
+	token, err := s.CreateJoinToken(ctx, 2, false)
+	return token.Token, err
 }
 
 // finish creates the first key and a join token, and adds them to view. When a completed init is repeated, it creates

@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
@@ -275,7 +276,7 @@ func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role st
 
 // cannotReach reports whether member m says that node id is unreachable. It returns false if m cannot be asked, since
 // m's API need not be open to this host.
-func cannotReach(ctx context.Context, s *cli.Session, m cli.Member, id string) bool {
+func cannotReach(ctx context.Context, s *cli.Session, m kms.Member, id string) bool {
 	remote, err := s.WithEndpoints(m.Endpoint)
 	if err != nil {
 		return false

@@ -12,7 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // warnOtherRegions tells the user to repeat command in each of the regions. It ignores --quiet, because a leaked secret
@@ -25,20 +25,6 @@ func warnOtherRegions(s *cli.Session, regions []string, command string) {
 				" --region "+region,
 		))
 	}
-}
-
-// listAccessKeys returns the access keys of a user, or of the caller if user is empty, without their last use (see
-// addLastUse). Under --explain-api it returns one placeholder key.
-func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]ramclient.AccessKey, error) {
-	var body struct {
-		AccessKeys struct{ AccessKey []ramclient.AccessKeyResponse }
-	}
-	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, ramclient.UserParams(user, nil), &body)
-	if s.Explain {
-		return []ramclient.AccessKey{{ID: cli.Placeholder("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
-	}
-	view := func(k ramclient.AccessKeyResponse) ramclient.AccessKey { return k.View(user) }
-	return mapSlice(body.AccessKeys.AccessKey, view), err
 }
 
 // maxConcurrentCalls bounds the goroutines of forEachConcurrently.
@@ -57,50 +43,50 @@ func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context,
 
 // listAllAccessKeys returns every access key that the caller may see. A caller who may not list users gets only its own
 // keys. Users that are deleted meanwhile, or whose keys the caller may not list, are skipped.
-func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]ramclient.AccessKey, error) {
-	all, err := listUsers(ctx, s.Probe())
+func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]kms.AccessKey, error) {
+	all, err := s.Probe().Users(ctx)
 	switch {
 	case cli.IsPermissionDenied(err):
-		return listAccessKeys(ctx, s, "")
+		return s.AccessKeys(ctx, "")
 	case err != nil:
 		return nil, err
 	case s.Explain:
-		return listAccessKeys(ctx, s, cli.Placeholder("UserName", protocol.ActionListUsers))
+		return s.AccessKeys(ctx, kms.Placeholder("UserName", protocol.ActionListUsers))
 	}
-	lists := make([][]ramclient.AccessKey, len(all))
+	lists := make([][]kms.AccessKey, len(all))
 	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		lists[i], err = listAccessKeys(ctx, s.Probe(), all[i].Name)
+		lists[i], err = s.Probe().AccessKeys(ctx, all[i].Name)
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}
 		return ignoreNotFound(err)
 	})
-	return append([]ramclient.AccessKey{}, slices.Concat(lists...)...), err
+	return append([]kms.AccessKey{}, slices.Concat(lists...)...), err
 }
 
 // listVisibleAccessKeys returns the access keys of a user, or all that the caller may see if user is empty.
-func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]ramclient.AccessKey, error) {
+func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]kms.AccessKey, error) {
 	if user == "" {
 		return listAllAccessKeys(ctx, s)
 	}
-	return listAccessKeys(ctx, s, user)
+	return s.AccessKeys(ctx, user)
 }
 
 // findAccessKey searches listVisibleAccessKeys for an id, because RAM has no action that maps an id to its user. Under
 // --explain-api it finds any id.
-func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (ramclient.AccessKey, error) {
+func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (kms.AccessKey, error) {
 	all, err := listVisibleAccessKeys(ctx, s, user)
 	if err != nil {
-		return ramclient.AccessKey{}, err
+		return kms.AccessKey{}, err
 	}
 	if s.Explain {
-		return ramclient.AccessKey{ID: id, User: all[0].User}, nil
+		return kms.AccessKey{ID: id, User: all[0].User}, nil
 	}
-	if i := slices.IndexFunc(all, func(k ramclient.AccessKey) bool { return k.ID == id }); i >= 0 {
+	if i := slices.IndexFunc(all, func(k kms.AccessKey) bool { return k.ID == id }); i >= 0 {
 		return all[i], nil
 	}
 	// The error does not quote id, because the user may have typed the secret by mistake.
-	return ramclient.AccessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+	return kms.AccessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 		"no access key with that id belongs to %s; to list access keys: meridian ak list. The root access key is in "+
 			"the configuration",
 		cmp.Or(user, "a user whose access keys you may list")))
@@ -108,20 +94,12 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (ramcli
 
 // addLastUse fills in when each access key was last used. It leaves the fields empty if the caller lacks the permission
 // to ask, or if the key no longer exists.
-func addLastUse(ctx context.Context, s *cli.Session, keys []ramclient.AccessKey) error {
+func addLastUse(ctx context.Context, s *cli.Session, keys []kms.AccessKey) error {
 	return forEachConcurrently(ctx, len(keys), func(ctx context.Context, i int) error {
-		var body struct {
-			AccessKeyLastUsed struct{ LastUsedDate, KnownSince string }
-			SilentNodes       struct{ NodeId []string }
-		}
-		k := &keys[i]
-		_, err := s.Probe().CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.Params(), &body)
+		err := s.Probe().LoadLastUse(ctx, &keys[i])
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}
-		k.LastUsed = body.AccessKeyLastUsed.LastUsedDate
-		k.KnownSince = body.AccessKeyLastUsed.KnownSince
-		k.UnreachableNodes = body.SilentNodes.NodeId
 		return ignoreNotFound(err)
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewAccessKeyCommand returns `meridian ak` with its subcommands.
@@ -39,14 +39,12 @@ longer used, then disable and delete the first key.`,
 		newAccessKeyRevokeCommand(v, accessKeyRevocation{
 			subcommand:    "disable",
 			short:         "Disable an access key",
-			action:        protocol.ActionUpdateAccessKey,
 			newStatus:     statusInactive,
 			previewSuffix: "; to undo: meridian ak enable",
 		}),
 		newAccessKeyRevokeCommand(v, accessKeyRevocation{
 			subcommand:    "delete",
 			short:         "Delete an access key",
-			action:        protocol.ActionDeleteAccessKey,
 			previewSuffix: ", permanently",
 		}),
 	)
@@ -113,8 +111,7 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err = k.write(s); err == nil || s.Explain {
 		return err
 	}
-	params := ramclient.AccessKey{ID: k.ID, User: user}.Params()
-	_, deleteErr := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, params, nil)
+	_, deleteErr := s.DeleteAccessKey(context.WithoutCancel(ctx), &kms.AccessKey{ID: k.ID, User: user})
 	if deleteErr != nil {
 		return fmt.Errorf(
 			"could not write the secret (%w) or delete the new access key (%v); run meridian ak delete %s",
@@ -127,7 +124,7 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 // dryRunCreate prints the dry-run result of `ak create`, or fails if the user is at the limit. Permanent and expiring
 // access keys have separate limits.
 func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user string) error {
-	keys, err := listAccessKeys(ctx, s, user)
+	keys, err := s.AccessKeys(ctx, user)
 	if err != nil {
 		return err
 	}
@@ -136,7 +133,7 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 		limit = protocol.MaxExpiringAccessKeys
 	}
 	wantsPermanent := f.lifetime == ""
-	sameKind := slices.DeleteFunc(keys, func(k ramclient.AccessKey) bool { return (k.Expires == "") != wantsPermanent })
+	sameKind := slices.DeleteFunc(keys, func(k kms.AccessKey) bool { return (k.Expires == "") != wantsPermanent })
 	if len(sameKind) >= limit {
 		return fmt.Errorf("the limit of %d access keys per user is reached; delete one with meridian ak delete", limit)
 	}
@@ -145,8 +142,8 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 
 // accessKeyList is the result of `meridian ak list`.
 type accessKeyList struct {
-	AccessKeys []ramclient.AccessKey `json:"access_keys"`
-	Total      int                   `json:"total"`
+	AccessKeys []kms.AccessKey `json:"access_keys"`
+	Total      int             `json:"total"`
 }
 
 func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
@@ -169,7 +166,7 @@ The command queries every node and reports any node that does not respond.`,
 			return err
 		}
 		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "EXPIRES", "ALSO IN", "LAST USED"}
-		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k ramclient.AccessKey) []string {
+		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k kms.AccessKey) []string {
 			return []string{
 				k.ID, cmp.Or(k.User, "(you)"), k.Status, cliout.FormatDate(k.Created),
 				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.OtherRegions(), ", "), "–"), k.LastUseText(),
@@ -184,11 +181,12 @@ func withAccessKeyArg(
 	v *cli.APICommand,
 	c *cobra.Command,
 	check func(*cli.Session) error,
-	do func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error,
+	do func(ctx context.Context, s *cli.Session, k kms.AccessKey) error,
 ) *cobra.Command {
 	user := c.Flags().String("user", "", "`USER` that owns the access key, to avoid searching all users")
 	_ = c.RegisterFlagCompletionFunc("user", completeUsers(v)) // fails only for an unknown flag
-	complete := completeNames(v, listAllAccessKeys, func(k ramclient.AccessKey) string { return k.ID })
+	list := func(s *cli.Session, ctx context.Context) ([]kms.AccessKey, error) { return listAllAccessKeys(ctx, s) }
+	complete := completeNames(v, list, func(k kms.AccessKey) string { return k.ID })
 	return withOneArg(v, c, complete, func(ctx context.Context, s *cli.Session, id string) error {
 		if err := check(s); err != nil {
 			return err
@@ -210,11 +208,11 @@ func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	}
 	cli.AddDryRun(c, &dryRun)
 	noCheck := func(*cli.Session) error { return nil }
-	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error {
-		params := k.Params()
-		params["Status"] = statusActive
+	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k kms.AccessKey) error {
 		result := changeResult{Done: "enabled", User: k.User, AccessKey: k.ID}
-		return result.apply(ctx, s, protocol.ActionUpdateAccessKey, params, "access key "+k.ID, dryRun)
+		return result.apply(s, "access key "+k.ID, dryRun, func() (kms.ResponseInfo, error) {
+			return s.UpdateAccessKey(ctx, &k, statusActive)
+		})
 	})
 }
 
@@ -222,8 +220,7 @@ func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 type accessKeyRevocation struct {
 	subcommand    string
 	short         string // the one-line help
-	action        string // the API action
-	newStatus     string // the Status parameter; empty if the action has none
+	newStatus     string // empty if the access key is deleted
 	previewSuffix string // says in the preview whether the change can be undone
 }
 
@@ -238,7 +235,7 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 		Example: "  meridian ak " + w.subcommand + " MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason \"rotated\"",
 	}
 	f.AddTo(c)
-	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error {
+	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k kms.AccessKey) error {
 		return w.run(ctx, s, k, &f)
 	})
 }
@@ -246,11 +243,11 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 // run asks for confirmation, revokes the access key unless this is a dry run, and warns about other regions that may
 // hold a copy of it.
 func (w accessKeyRevocation) run(
-	ctx context.Context, s *cli.Session, k ramclient.AccessKey, f *cli.ConfirmFlags,
+	ctx context.Context, s *cli.Session, k kms.AccessKey, f *cli.ConfirmFlags,
 ) error {
 	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
 	if !f.Yes || f.DryRun {
-		keys := []ramclient.AccessKey{k}
+		keys := []kms.AccessKey{k}
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
@@ -270,19 +267,16 @@ func (w accessKeyRevocation) run(
 	}
 	result := changeResult{Done: w.subcommand + "d", User: k.User, AccessKey: k.ID, Reason: f.Reason}
 	if !skipsWrite(s, f.DryRun) {
-		params := f.Params(k.Params())
-		if w.newStatus != "" {
-			params["Status"] = w.newStatus
+		// Both calls update the regions in k, because the key may have been exported while the prompt was open.
+		var err error
+		if w.newStatus == "" {
+			result.ResponseInfo, err = s.WithReason(f.Reason).DeleteAccessKey(ctx, &k)
+		} else {
+			result.ResponseInfo, err = s.WithReason(f.Reason).UpdateAccessKey(ctx, &k, w.newStatus)
 		}
-		// Take the regions from the response, because the key may have been exported while the prompt was open.
-		var regions ramclient.KeyRegionsResponse
-		resp, err := s.CallRAM(ctx, w.action, params, &regions)
 		if err != nil {
 			return err
 		}
-		k.ExportedTo = regions.ExportedTo.RegionId
-		k.ImportedFrom = regions.ImportedFrom
-		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	result.OtherRegions = k.OtherRegions()
 	defer warnOtherRegions(s, result.OtherRegions, "ak "+w.subcommand+" "+k.ID)

@@ -18,7 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const envFileHelp = `The secret is shown only once. The output also contains the region's endpoints
@@ -42,7 +42,7 @@ func (f *accessKeyFlags) addTo(c *cobra.Command) {
 
 // check validates the flags before anything is created. With --aws, it warns if the region does not serve that API.
 func (f *accessKeyFlags) check(ctx context.Context, s *cli.Session) error {
-	if _, err := f.params(); err != nil || !f.aws {
+	if _, err := f.request(""); err != nil || !f.aws {
 		return err
 	}
 	if f.minSignature == "v3" {
@@ -59,14 +59,14 @@ func (f *accessKeyFlags) check(ctx context.Context, s *cli.Session) error {
 	return nil
 }
 
-// params validates the flags and returns the parameters of CreateAccessKey, without the user name.
-func (f *accessKeyFlags) params() (map[string]string, error) {
+// request validates the flags and returns the request for an access key of a user.
+func (f *accessKeyFlags) request(user string) (kms.AccessKeyRequest, error) {
+	r := kms.AccessKeyRequest{UserName: user, MinSignature: f.minSignature}
 	if f.minSignature != "v1" && f.minSignature != "v3" {
-		return nil, clierr.UsageError("--min-signature %q: expected v1 or v3", f.minSignature)
+		return r, clierr.UsageError("--min-signature %q: expected v1 or v3", f.minSignature)
 	}
-	params := map[string]string{"MinSignature": f.minSignature}
 	if f.lifetime == "" {
-		return params, nil
+		return r, nil
 	}
 	const day = 24 * time.Hour
 	lifetime, err := time.ParseDuration(f.lifetime)
@@ -76,13 +76,13 @@ func (f *accessKeyFlags) params() (map[string]string, error) {
 		lifetime = time.Duration(n) * day
 	}
 	if err != nil || lifetime < time.Second || lifetime > protocol.MaxAccessKeyDays*day {
-		return nil, clierr.UsageError(
+		return r, clierr.UsageError(
 			"--for %q: expected a duration from 1s to %dd, such as 15m, 1h or 30d",
 			f.lifetime, protocol.MaxAccessKeyDays,
 		)
 	}
-	params["DurationSeconds"] = strconv.FormatInt(int64(lifetime/time.Second), 10)
-	return params, nil
+	r.DurationSeconds = int64(lifetime / time.Second)
+	return r, nil
 }
 
 // issuedAccessKey is a new access key with its secret: the result of `meridian user create` and `ak create`.
@@ -95,7 +95,7 @@ type issuedAccessKey struct {
 	CA        string   `json:"ca,omitempty"` // PEM
 	// AWSEnviron holds the variables of --aws by name.
 	AWSEnviron map[string]string `json:"aws_environment,omitempty"`
-	cli.ResponseInfo
+	kms.ResponseInfo
 
 	region cli.ReadyRegion // with the new access key
 }
@@ -108,26 +108,22 @@ func (f *accessKeyFlags) issue(
 	user string,
 	region *cli.ReadyRegion,
 ) (*issuedAccessKey, error) {
-	params, err := f.params()
+	request, err := f.request(user)
 	if err != nil {
 		return nil, err
 	}
-	var body struct {
-		AccessKey struct{ AccessKeyId, AccessKeySecret, ExpireDate string }
-	}
-	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, ramclient.UserParams(user, params), &body)
-	k := body.AccessKey
+	k, info, err := s.CreateAccessKey(ctx, request)
 	issued := &issuedAccessKey{
 		User:         user,
-		ID:           k.AccessKeyId,
+		ID:           k.AccessKeyID,
 		Secret:       k.AccessKeySecret,
 		Expires:      k.ExpireDate,
 		Endpoints:    region.Endpoints,
 		CA:           region.CA,
-		ResponseInfo: cli.NewResponseInfo(resp),
+		ResponseInfo: info,
 		region:       *region,
 	}
-	issued.region.AccessKeyID = k.AccessKeyId
+	issued.region.AccessKeyID = k.AccessKeyID
 	issued.region.AccessKeySecret = k.AccessKeySecret
 	if f.aws {
 		issued.AWSEnviron = map[string]string{}

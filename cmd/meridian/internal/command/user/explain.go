@@ -9,7 +9,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewExplainCommand returns `meridian explain`, which shows why an earlier request was denied. It is unrelated to
@@ -29,7 +29,7 @@ their parameters, until it stops. The command queries all nodes of the region.`,
 	}
 	v.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, id string) error {
-		e, err := ramclient.FetchExplanation(ctx, s, id)
+		e, err := s.ExplainRefusal(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ their parameters, until it stops. The command queries all nodes of the region.`,
 }
 
 // writeExplanation prints the rejected request, the cause, and the statement that decided, if there is one.
-func writeExplanation(w io.Writer, e ramclient.Explanation) {
+func writeExplanation(w io.Writer, e kms.Explanation) {
 	cliout.Fields(w, e.Fields()...)
 	if e.Permission != nil && e.Permission.Statement != "" {
 		fmt.Fprintln(w)

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/policy"
 )
@@ -163,7 +164,7 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		return "", clierr.UsageError(
 			"--key needs --allow with one or more of %s", strings.Join(actionGroupNames(), ", "))
 	}
-	if err := cli.AddContext(map[string]string{}, "", g.context); err != nil {
+	if _, err := cli.ContextJSON(g.context); err != nil {
 		return "", err
 	}
 	var allowed []actionGroup
@@ -174,7 +175,7 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		}
 		allowed = append(allowed, group)
 	}
-	var keys []cli.Key
+	var keys []kms.Key
 	for _, text := range g.keys {
 		_, k, err := s.Find(ctx, text)
 		if err != nil {
@@ -183,7 +184,7 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		keys = append(keys, k)
 	}
 	if s.Explain {
-		return cli.Placeholder("PolicyDocument", "the keys' ARNs"), nil
+		return kms.Placeholder("PolicyDocument", "the keys' ARNs"), nil
 	}
 	return composePolicy(allowed, keys, g.context)
 }
@@ -199,7 +200,7 @@ type allowStatement struct {
 // context would have no effect, if an asymmetric key comes with a context, or if the document is too long. Permissions
 // that are not tied to a key are allowed on every resource. Only actions that take an encryption context get the
 // context condition, because no other request could satisfy it.
-func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (string, error) {
+func composePolicy(allowed []actionGroup, keys []kms.Key, context []string) (string, error) {
 	withContext := allowStatement{Condition: contextCondition(context)}
 	var symmetric, asymmetric, region allowStatement
 	for _, k := range keys {
@@ -208,7 +209,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 		}
 	}
 	for _, group := range allowed {
-		if !slices.ContainsFunc(keys, func(k cli.Key) bool { return group.actionsFor(k) != nil }) {
+		if !slices.ContainsFunc(keys, func(k kms.Key) bool { return group.actionsFor(k) != nil }) {
 			return "", clierr.UsageError(
 				"--allow %s: none of the keys supports this operation; meridian key list shows their specs", group.name,
 			)
@@ -250,7 +251,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 
 // checkKeyMatchesGrant rejects a key to which none of the allowed groups applies. It also rejects an asymmetric key
 // together with --context, because the user could then use that key without the condition.
-func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) error {
+func checkKeyMatchesGrant(k kms.Key, allowed []actionGroup, context []string) error {
 	switch {
 	case isAsymmetric(k) && context != nil:
 		return clierr.UsageError("key %s is %s, and --context cannot be used with an asymmetric key", k.ID, k.Spec)
@@ -262,13 +263,13 @@ func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) er
 }
 
 // isAsymmetric reports whether k's spec has key pairs or is unknown to this build.
-func isAsymmetric(k cli.Key) bool {
+func isAsymmetric(k kms.Key) bool {
 	kind := crypto.AlgorithmOf(k.Spec).Kind()
 	return kind == crypto.KindKeyPair || kind == 0
 }
 
 // actionsFor returns the group's permissions for k's kind of key, or nil if the group does not apply to k.
-func (group actionGroup) actionsFor(k cli.Key) []string {
+func (group actionGroup) actionsFor(k kms.Key) []string {
 	switch {
 	case isAsymmetric(k) && group.asymmetric != "":
 		return strings.Fields(group.asymmetric)

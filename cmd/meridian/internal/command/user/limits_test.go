@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func TestEveryWordNamesKnownActions(t *testing.T) {
@@ -23,13 +23,13 @@ func TestEveryWordNamesKnownActions(t *testing.T) {
 }
 
 func TestLifeOfAnAccessKey(t *testing.T) {
-	for lasts, want := range map[string]string{
-		"1s": "1", "1h": "3600", "90d": "7776000", "2160h": "7776000",
-		"999ms": "", "0d": "", "-1h": "", "2160h1s": "", "91d": "", "213504d": "", "1": "", "d": "",
+	for lasts, want := range map[string]int64{
+		"1s": 1, "1h": 3600, "90d": 7776000, "2160h": 7776000,
+		"999ms": 0, "0d": 0, "-1h": 0, "2160h1s": 0, "91d": 0, "213504d": 0, "1": 0, "d": 0,
 	} {
-		params, err := (&accessKeyFlags{lifetime: lasts, minSignature: "v1"}).params()
-		if got := params["DurationSeconds"]; got != want || (err != nil) != (want == "") {
-			t.Errorf("--for %s: %q seconds, %v; want %q", lasts, got, err, want)
+		request, err := (&accessKeyFlags{lifetime: lasts, minSignature: "v1"}).request("")
+		if got := request.DurationSeconds; got != want || (err != nil) != (want == 0) {
+			t.Errorf("--for %s: %d seconds, %v; want %d", lasts, got, err, want)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestEnvFileHasOnlyPlainValues(t *testing.T) {
 }
 
 func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
-	k := ramclient.AccessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
+	k := kms.AccessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
 	var said strings.Builder
 	warnOtherRegions(&cli.Session{Printer: &cliout.Printer{Err: &said}}, k.OtherRegions(), "ak disable ID")
 	for _, region := range []string{"a", "b"} {

@@ -2,10 +2,12 @@ package user
 
 import (
 	"context"
+	"io"
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // checkReasonIfConfirmed validates the confirmation flags only if --yes is given. It is for commands that learn only
@@ -17,17 +19,16 @@ func checkReasonIfConfirmed(s *cli.Session, f *cli.ConfirmFlags) error {
 	return nil
 }
 
-// confirmPermissionLoss previews a change with CheckPolicy, and modifies change in doing so. If a user may lose a
-// permission, the operator must confirm by typing name; without a terminal, that is an error. If the effects are
-// unknown, it asks on a terminal and only warns elsewhere. It never asks under --yes or --dry-run. It returns the
-// permission diff, or nil if no preview was needed.
+// confirmPermissionLoss previews a change with CheckPolicy. If a user may lose a permission, the operator must confirm
+// by typing name; without a terminal, that is an error. If the effects are unknown, it asks on a terminal and only
+// warns elsewhere. It never asks under --yes or --dry-run. It returns the diff, or nil if no preview was needed.
 func confirmPermissionLoss(
 	ctx context.Context,
 	s *cli.Session,
 	f *cli.ConfirmFlags,
-	change map[string]string,
+	change kms.PolicyChange,
 	name, prompt string,
-) (*cli.PermissionDiff, error) {
+) (*kms.PermissionDiff, error) {
 	if f.Yes && !f.NeedsPreview(s) {
 		return nil, nil
 	}
@@ -42,12 +43,12 @@ func confirmPermissionLoss(
 	case diff.Unknown == "" && !diff.MayReduceAccess():
 		return diff, nil
 	case !cliout.IsTerminal(s.In):
-		diff.Preview(s.Err)
+		cli.PreviewDiff(s.Err, diff)
 		return nil, clierr.UsageError(
 			"this change removes permissions and needs confirmation: " +
 				"run the command in a terminal with nothing piped " +
 				"in, or pass --yes --reason TEXT",
 		)
 	}
-	return diff, f.Prompt(s, name, prompt, diff.Preview)
+	return diff, f.Prompt(s, name, prompt, func(w io.Writer) { cli.PreviewDiff(w, diff) })
 }

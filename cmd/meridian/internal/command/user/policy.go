@@ -8,11 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewPolicyCommand returns `meridian policy` with its subcommands.
@@ -43,25 +42,25 @@ language. For the policy of a single key, see "meridian key policy".`,
 
 // resolvePolicy finds the type of a policy by its name. A name that no system policy has counts as custom, whether or
 // not that policy exists. A custom policy wins over a system policy that a later release added under the same name.
-func resolvePolicy(ctx context.Context, s *cli.Session, name string) (ramclient.PolicyRef, error) {
+func resolvePolicy(ctx context.Context, s *cli.Session, name string) (kms.PolicyRef, error) {
 	switch {
 	case policycatalog.SystemPolicy(name) == nil:
-		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}, nil
+		return kms.CustomPolicy(name), nil
 	case policycatalog.IsReservedPolicyName(name), s.Explain:
-		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
+		return kms.PolicyRef{Name: name, Type: kms.PolicyTypeSystem}, nil
 	}
-	_, _, err := ramclient.GetPolicy(ctx, s.Probe(), ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
+	_, _, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
 	if clierr.ExitCode(err) == clierr.ExitNotFound {
-		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
+		return kms.PolicyRef{Name: name, Type: kms.PolicyTypeSystem}, nil
 	}
-	return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}, err
+	return kms.CustomPolicy(name), err
 }
 
 // withPolicyArg sets up c to take one policy name, and to run do with the resolved policy.
 func withPolicyArg(
 	v *cli.APICommand,
 	c *cobra.Command,
-	do func(context.Context, *cli.Session, ramclient.PolicyRef) error,
+	do func(context.Context, *cli.Session, kms.PolicyRef) error,
 ) *cobra.Command {
 	return withOneArg(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
 		p, err := resolvePolicy(ctx, s, name)
@@ -72,35 +71,8 @@ func withPolicyArg(
 	})
 }
 
-// getPolicyVersion returns the version of a policy with the given id, or the default version if id is empty.
-func getPolicyVersion(
-	ctx context.Context, s *cli.Session, p ramclient.PolicyRef, id string,
-) (ramclient.PolicyVersion, error) {
-	if id == "" {
-		_, v, err := ramclient.GetPolicy(ctx, s, p)
-		return v, err
-	}
-	var body struct{ PolicyVersion ramclient.VersionResponse }
-	params := p.Params()
-	params["VersionId"] = id
-	_, err := s.CallRAM(ctx, protocol.ActionGetPolicyVersion, params, &body)
-	return body.PolicyVersion.View(), err
-}
-
-func listPolicies(ctx context.Context, s *cli.Session) ([]ramclient.PolicySummary, error) {
-	type response struct {
-		Policies struct{ Policy []ramclient.PolicyResponse }
-		pagination
-	}
-	all := []ramclient.PolicySummary{}
-	err := eachPage(ctx, s, protocol.ActionListPolicies, func(a response) {
-		all = append(all, mapSlice(a.Policies.Policy, ramclient.PolicyResponse.View)...)
-	})
-	return all, err
-}
-
 func completePolicies(v *cli.APICommand) cobra.CompletionFunc {
-	return completeNames(v, listPolicies, func(p ramclient.PolicySummary) string { return p.Name })
+	return completeNames(v, (*cli.Session).Policies, func(p kms.PolicySummary) string { return p.Name })
 }
 
 func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
@@ -113,22 +85,22 @@ func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 	id := c.Flags().String("version", "", "policy `VERSION`, such as v1 (default: the current version)")
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
-		version, err := getPolicyVersion(ctx, s, p, *id)
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
+		version, err := s.GetPolicyVersion(ctx, p, *id)
 		if err != nil {
 			return err
 		}
 		if err := printResult(s, version, func(w io.Writer) { writeDocument(w, version.Document) }); err != nil {
 			return err
 		}
-		return lint.Check(ctx, s, cli.PolicyDocument{Name: p.Name, Text: version.Document})
+		return lint.Check(ctx, s, kms.PolicyDocument{Name: p.Name, Text: version.Document})
 	})
 }
 
 // policyList is the result of `meridian policy list`.
 type policyList struct {
-	Policies []ramclient.PolicySummary `json:"policies"`
-	Total    int                       `json:"total"`
+	Policies []kms.PolicySummary `json:"policies"`
+	Total    int                 `json:"total"`
 }
 
 func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
@@ -138,12 +110,12 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 		Example: `  meridian policy list`,
 		Args:    cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-			all, err := listPolicies(ctx, s)
+			all, err := s.Policies(ctx)
 			if err != nil {
 				return err
 			}
 			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
-			return printRows(s, policyList{all, len(all)}, all, header, func(p ramclient.PolicySummary) []string {
+			return printRows(s, policyList{all, len(all)}, all, header, func(p kms.PolicySummary) []string {
 				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cliout.FormatDate(p.Updated), p.Description}
 			})
 		}),
@@ -152,7 +124,7 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 
 // versionList is the result of `meridian policy versions`.
 type versionList struct {
-	Versions []ramclient.PolicyVersion `json:"versions"`
+	Versions []kms.PolicyVersion `json:"versions"`
 }
 
 func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
@@ -163,16 +135,13 @@ func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 	}
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
-		var body struct {
-			PolicyVersions struct{ PolicyVersion []ramclient.VersionResponse }
-		}
-		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.Params(), &body); err != nil {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
+		all, err := s.ListPolicyVersions(ctx, p)
+		if err != nil {
 			return err
 		}
-		all := mapSlice(body.PolicyVersions.PolicyVersion, ramclient.VersionResponse.View)
 		header := []string{"VERSION", "CREATED", ""}
-		err := printRows(s, versionList{all}, all, header, func(v ramclient.PolicyVersion) []string {
+		err = printRows(s, versionList{all}, all, header, func(v kms.PolicyVersion) []string {
 			if v.Default {
 				return []string{v.Version, v.Created, "default"}
 			}
@@ -181,8 +150,8 @@ func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		documents := mapSlice(all, func(v ramclient.PolicyVersion) cli.PolicyDocument {
-			return cli.PolicyDocument{Name: p.Name + " " + v.Version, Text: v.Document}
+		documents := mapSlice(all, func(v kms.PolicyVersion) kms.PolicyDocument {
+			return kms.PolicyDocument{Name: p.Name + " " + v.Version, Text: v.Document}
 		})
 		return lint.Check(ctx, s, documents...)
 	})

@@ -8,53 +8,27 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
-
-// listAttachedPolicies returns the policies that are attached to a user. Under --explain-api it returns one placeholder
-// policy.
-func listAttachedPolicies(ctx context.Context, s *cli.Session, user string) ([]ramclient.PolicyRef, error) {
-	var body struct {
-		Policies struct{ Policy []ramclient.PolicyResponse }
-	}
-	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, ramclient.UserParams(user, nil), &body)
-	if s.Explain {
-		name := cli.Placeholder("PolicyName", protocol.ActionListPoliciesForUser)
-		return []ramclient.PolicyRef{{Name: name, Type: ramclient.PolicyTypeCustom}}, err
-	}
-	ref := func(p ramclient.PolicyResponse) ramclient.PolicyRef { return p.View().PolicyRef }
-	return mapSlice(body.Policies.Policy, ref), err
-}
-
-// listPolicyUsers returns the names of the users to whom a custom policy is attached.
-func listPolicyUsers(ctx context.Context, s *cli.Session, policy string) ([]string, error) {
-	var body struct {
-		Users struct{ User []ramclient.UserResponse }
-	}
-	params := ramclient.PolicyRef{Name: policy, Type: ramclient.PolicyTypeCustom}.Params()
-	_, err := s.CallRAM(ctx, protocol.ActionListEntitiesForPolicy, params, &body)
-	return mapSlice(body.Users.User, func(u ramclient.UserResponse) string { return u.UserName }), err
-}
 
 // withPolicyAndUserArgs sets up c to take the arguments POLICY and USER. The command runs do with the resolved policy,
 // the user, and whether the policy is attached to that user now.
 func withPolicyAndUserArgs(
 	v *cli.APICommand,
 	c *cobra.Command,
-	do func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool) error,
+	do func(ctx context.Context, s *cli.Session, p kms.PolicyRef, user string, isAttached bool) error,
 ) *cobra.Command {
 	c.Args = cobra.ExactArgs(2)
 	c.ValidArgsFunction = completeByPosition(completePolicies(v), completeUsers(v))
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		attached, err := listAttachedPolicies(ctx, s, args[1])
+		attached, err := s.AttachedPolicies(ctx, args[1])
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(attached, func(a ramclient.PolicyRef) bool { return a.Name == args[0] }); i >= 0 {
+		if i := slices.IndexFunc(attached, func(a kms.PolicyRef) bool { return a.Name == args[0] }); i >= 0 {
 			return do(ctx, s, attached[i], args[1], true)
 		}
 		p, err := resolvePolicy(ctx, s, args[0])
@@ -66,12 +40,9 @@ func withPolicyAndUserArgs(
 	return c
 }
 
-// checkPolicyParams returns the parameters with which CheckPolicy previews a change to policy p for user. change is
-// "Attach", "Detach" or "PolicyVersion".
-func checkPolicyParams(change string, p ramclient.PolicyRef, user string) map[string]string {
-	params := ramclient.UserParams(user, p.Params())
-	params["Change"] = change
-	return params
+// policyChange describes a change to policy p for user. change is "Attach", "Detach" or "PolicyVersion".
+func policyChange(change string, p kms.PolicyRef, user string) kms.PolicyChange {
+	return kms.PolicyChange{Change: change, UserName: user, PolicyName: p.Name, PolicyType: p.Type}
 }
 
 func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
@@ -87,7 +58,7 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	return withPolicyAndUserArgs(v, c, func(
-		ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool,
+		ctx context.Context, s *cli.Session, p kms.PolicyRef, user string, isAttached bool,
 	) error {
 		if err := checkReasonIfConfirmed(s, &f); err != nil {
 			return err
@@ -103,18 +74,19 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			return result.report(s, subject, false)
 		}
 		if skipsWrite(s, f.DryRun) {
-			if _, _, err := ramclient.GetPolicy(ctx, s, p); err != nil {
+			if _, _, err := s.GetPolicy(ctx, p); err != nil {
 				return err
 			}
 		}
 		var err error
-		check := checkPolicyParams("Attach", p, user)
+		check := policyChange("Attach", p, user)
 		result.Rights, err = confirmPermissionLoss(ctx, s, &f, check, policy, "attach it")
 		if err != nil {
 			return err
 		}
-		params := f.Params(ramclient.UserParams(user, p.Params()))
-		return result.apply(ctx, s, protocol.ActionAttachPolicyToUser, params, subject, f.DryRun)
+		return result.apply(s, subject, f.DryRun, func() (kms.ResponseInfo, error) {
+			return s.WithReason(f.Reason).AttachPolicy(ctx, p, user)
+		})
 	})
 }
 
@@ -127,7 +99,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 	}
 	f.AddTo(c)
 	return withPolicyAndUserArgs(v, c, func(
-		ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool,
+		ctx context.Context, s *cli.Session, p kms.PolicyRef, user string, isAttached bool,
 	) error {
 		policy := p.Name
 		if err := f.Check(s); err != nil {
@@ -141,7 +113,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error
 		if f.NeedsPreview(s) {
-			result.Rights, err = f.CheckPermissionDiff(ctx, s, checkPolicyParams("Detach", p, user))
+			result.Rights, err = f.CheckPermissionDiff(ctx, s, policyChange("Detach", p, user))
 			if err != nil {
 				return err
 			}
@@ -153,13 +125,13 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 				"takes effect", takesEffect+"; to undo: meridian policy attach",
 			)
 			fmt.Fprintln(w)
-			result.Rights.Preview(w)
+			cli.PreviewDiff(w, result.Rights)
 		})
 		if err != nil {
 			return err
 		}
-		params := f.Params(ramclient.UserParams(user, p.Params()))
-		subject := "policy " + policy + " of user " + user
-		return result.apply(ctx, s, protocol.ActionDetachPolicyFromUser, params, subject, f.DryRun)
+		return result.apply(s, "policy "+policy+" of user "+user, f.DryRun, func() (kms.ResponseInfo, error) {
+			return s.WithReason(f.Reason).DetachPolicy(ctx, p, user)
+		})
 	})
 }

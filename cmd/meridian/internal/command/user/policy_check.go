@@ -14,22 +14,13 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // checkResult is the result of `meridian policy check` for a change.
 type checkResult struct {
-	cli.PermissionDiff
-	PendingKeys []pendingKeyPolicy `json:"keys_to_judge,omitempty"`
-	Activated   bool               `json:"judged"` // false if nothing was changed
-}
-
-// pendingKeyPolicy is a key policy that was stored before the region had users. It grants nothing until it is
-// activated, which the command line (--judge) and the API (JudgeKeyPolicy) call judging.
-type pendingKeyPolicy struct {
-	KeyID        string   `json:"key_id"`
-	UnknownUsers []string `json:"unknown_users,omitempty"` // named by the policy but do not exist
-	digest       string   // of the previewed policy; JudgeKeyPolicy requires it
+	kms.PolicyCheck
+	Activated bool `json:"judged"` // false if nothing was changed
 }
 
 type checkFlags struct {
@@ -88,23 +79,24 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 	if !hasOperand && !f.activate && !f.all && !f.confirm.Yes {
 		return lintRegion(ctx, s, &f.lint)
 	}
-	params, err := f.changeParams(ctx, s, name)
+	change, err := f.change(ctx, s, name)
 	if err != nil {
 		return err
 	}
-	result, err := checkPolicy(ctx, s, params)
+	check, err := s.CheckPolicy(ctx, change)
+	result := &checkResult{PolicyCheck: check}
 	switch {
 	case err != nil:
 		return err
-	case len(result.PendingKeys) > 0 || s.Explain && params["Change"] == "Judge":
+	case len(result.PendingKeys) > 0 || s.Explain && change.Change == "Judge":
 		return result.activateKeyPolicies(ctx, s, &f.confirm)
-	case params["Change"] == "Judge" && result.Truncated:
+	case change.Change == "Judge" && result.Truncated:
 		return fmt.Errorf(
 			"the next key's policy causes more than %d differences, too many to show; review it with meridian key "+
 				"policy get, then activate it with meridian key policy put",
 			protocol.MaxPolicyDifferences,
 		)
-	case params["Change"] == "Judge":
+	case change.Change == "Judge":
 		return printResult(s, result, func(w io.Writer) {
 			fmt.Fprintln(w, "no key policies that name users are waiting to be activated")
 		})
@@ -112,14 +104,10 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 	return printResult(s, result, result.write)
 }
 
-// changeParams returns the CheckPolicy parameters for the change that the flags and the argument describe, and fails
-// unless they describe exactly one. It also reads and lints a policy that would be stored or attached. It turns an
-// activation that cannot be confirmed into a dry run.
-func (f *checkFlags) changeParams(
-	ctx context.Context,
-	s *cli.Session,
-	name string,
-) (params map[string]string, err error) {
+// change returns the change that the flags and the argument describe, and fails unless they describe exactly one. It
+// also reads and lints a policy that would be stored or attached. It turns an activation that cannot be confirmed into
+// a dry run.
+func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (change kms.PolicyChange, err error) {
 	activates := f.activate || f.all
 	user := f.attach + f.detach
 	// --judge takes either a key as the argument or --all, and no flag of another change.
@@ -129,91 +117,69 @@ func (f *checkFlags) changeParams(
 	switch {
 	case validActivation:
 		if f.user != "" {
-			return nil, clierr.UsageError(
+			return change, clierr.UsageError(
 				"--judge shows the permissions that every user gains and cannot be used with --user")
 		}
-		params = map[string]string{"Change": "Judge"}
+		change.Change = "Judge"
 		if !f.all {
-			params["KeyId"], err = s.KeyRef(ctx, name)
+			change.KeyID, err = s.KeyRef(ctx, name)
 		}
-		return params, cmp.Or(err, dryRunIfUnconfirmable(s, &f.confirm))
+		return change, cmp.Or(err, dryRunIfUnconfirmable(s, &f.confirm))
 	case activates, !hasOneTarget, attachmentHasExtraFlags, f.attach != "" && f.detach != "":
-		return nil, clierr.UsageError(
+		return change, clierr.UsageError(
 			"specify one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, --key KEY [--in " +
 				"FILE], --judge KEY, or --judge --all",
 		)
 	case f.confirm.Yes:
-		return nil, clierr.UsageError(
+		return change, clierr.UsageError(
 			"--yes applies only to --judge; to apply other changes, use policy put, attach, detach or key policy put",
 		)
 	case f.key != "":
-		return f.keyPolicyChangeParams(ctx, s)
+		return f.keyPolicyChange(ctx, s)
 	}
 	p, err := resolvePolicy(ctx, s, name)
 	switch {
 	case err != nil:
-		return nil, err
+		return change, err
 	case f.attach != "":
-		return checkPolicyParams("Attach", p, f.attach), lintStored(ctx, s, &f.lint, p)
+		return policyChange("Attach", p, f.attach), lintStored(ctx, s, &f.lint, p)
 	case f.detach != "":
-		return checkPolicyParams("Detach", p, f.detach), nil
+		return policyChange("Detach", p, f.detach), nil
 	}
 	if err := checkCustomPolicyName(p); err != nil {
-		return nil, err
+		return change, err
 	}
 	document, err := readDocument(s, *f.in)
 	if err != nil {
-		return nil, err
+		return change, err
 	}
-	params = checkPolicyParams("PolicyVersion", p, f.user)
-	params["PolicyDocument"] = document
-	return params, f.lint.Check(ctx, s, cli.PolicyDocument{Name: name, Text: document})
+	change = policyChange("PolicyVersion", p, f.user)
+	change.PolicyDocument = document
+	return change, f.lint.Check(ctx, s, kms.PolicyDocument{Name: name, Text: document})
 }
 
-// keyPolicyChangeParams reads and lints a new policy for the key of --key, and returns the CheckPolicy parameters that
-// preview it.
-func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) (map[string]string, error) {
+// keyPolicyChange reads and lints a new policy for the key of --key, and returns that change.
+func (f *checkFlags) keyPolicyChange(ctx context.Context, s *cli.Session) (change kms.PolicyChange, _ error) {
 	text, err := readPolicyFile(s, *f.in)
 	if err == nil {
 		_, err = policycatalog.ParseKeyPolicy(string(text))
 	}
 	if err != nil {
-		return nil, clierr.UsageError("the policy: %w", err)
+		return change, clierr.UsageError("the policy: %w", err)
 	}
 	key, err := s.KeyRef(ctx, f.key)
 	if err != nil {
-		return nil, err
+		return change, err
 	}
-	document := cli.PolicyDocument{Text: strings.TrimSpace(string(text))}
+	document := kms.PolicyDocument{Text: strings.TrimSpace(string(text))}
 	if !s.Explain {
 		document.KeyID, err = s.Probe().KeyID(ctx, key)
 	}
 	if err != nil && !cli.IsPermissionDenied(err) { // CheckPolicy works without permission to describe the key
-		return nil, err
+		return change, err
 	}
-	params := ramclient.UserParams(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
-	return params, f.lint.Check(ctx, s, document)
-}
-
-// checkPolicy calls CheckPolicy, which changes nothing. It sets WithUses in params, so that the result includes the
-// recent uses of the affected keys.
-func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checkResult, error) {
-	type ramKey struct {
-		KeyId, Digest string
-		UnknownUsers  struct{ UserName []string }
-	}
-	var body struct {
-		cli.CheckPolicyResponse
-		KeysToJudge struct{ Key []ramKey }
-	}
-	params["WithUses"] = "true"
-	_, err := s.CallMeridian(ctx, protocol.ActionCheckPolicy, params, &body)
-	return &checkResult{
-		PermissionDiff: body.Diff(),
-		PendingKeys: mapSlice(body.KeysToJudge.Key, func(k ramKey) pendingKeyPolicy {
-			return pendingKeyPolicy{k.KeyId, k.UnknownUsers.UserName, k.Digest}
-		}),
-	}, err
+	change = kms.PolicyChange{Change: "KeyPolicy", UserName: f.user, KeyID: key, Policy: document.Text}
+	return change, f.lint.Check(ctx, s, document)
 }
 
 // activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A failure leaves
@@ -221,10 +187,10 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
 	policies := cliout.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {
-		c.PendingKeys = []pendingKeyPolicy{
+		c.PendingKeys = []kms.PendingKeyPolicy{
 			{
-				KeyID:  cli.Placeholder("KeyId", protocol.ActionCheckPolicy),
-				digest: cli.Placeholder("Digest", protocol.ActionCheckPolicy),
+				KeyID:  kms.Placeholder("KeyId", protocol.ActionCheckPolicy),
+				Digest: kms.Placeholder("Digest", protocol.ActionCheckPolicy),
 			},
 		}
 	} else if f.DryRun {
@@ -238,8 +204,7 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 		}
 	}
 	for i, k := range c.PendingKeys {
-		params := f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest})
-		if _, err := s.CallMeridian(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
+		if _, err := s.WithReason(f.Reason).JudgeKeyPolicy(ctx, k); err != nil {
 			c.write(s.Err) // a rerun will not show what the policies activated so far grant
 			return clierr.Wrap(err,
 				"%d of %s activated; run the same command again to resume; key %s: ", i, policies, k.KeyID)
@@ -255,7 +220,7 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 // write prints the permission differences, the unknown users that pending key policies name, and a notice if the result
 // was truncated.
 func (c *checkResult) write(w io.Writer) {
-	c.PermissionDiff.Write(w)
+	cli.WriteDiff(w, &c.PermissionDiff)
 	for _, k := range c.PendingKeys {
 		if len(k.UnknownUsers) > 0 {
 			fmt.Fprintln(w, cliout.Printable(

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // policyDiff is the result of `meridian policy diff`.
@@ -54,7 +54,7 @@ current version. Whitespace and the order of JSON fields are ignored.`,
 		if err := printResult(s, d, d.write); err != nil {
 			return err
 		}
-		return lint.Check(ctx, s, cli.PolicyDocument{Name: d.Policy, Text: d.after})
+		return lint.Check(ctx, s, kms.PolicyDocument{Name: d.Policy, Text: d.after})
 	})
 	return c
 }
@@ -68,16 +68,16 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 		return d, err
 	}
 	fromFile := from == "" || in != ""
-	after := ramclient.PolicyVersion{Version: cmp.Or(in, "stdin")}
+	after := kms.PolicyVersion{Version: cmp.Or(in, "stdin")}
 	if fromFile {
 		after.Document, err = readDocument(s, in)
 	} else {
-		after, err = getPolicyVersion(ctx, s, p, to)
+		after, err = s.GetPolicyVersion(ctx, p, to)
 	}
 	if err != nil {
 		return d, err
 	}
-	before, err := getPolicyVersion(ctx, s.Probe(), p, from)
+	before, err := s.Probe().GetPolicyVersion(ctx, p, from)
 	if from == "" {
 		err = ignoreNotFound(err) // `policy put` would create the policy
 	}

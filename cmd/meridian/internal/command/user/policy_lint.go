@@ -8,12 +8,12 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // lintStored lints the default versions of the custom policies among policies, except under --explain-api. Without
 // --strict, a missing permission to read a policy ends the fetching with a warning, not an error.
-func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...ramclient.PolicyRef) error {
+func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...kms.PolicyRef) error {
 	if s.Explain {
 		return nil
 	}
@@ -32,17 +32,17 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 func fetchCustomDocuments(
 	ctx context.Context,
 	s *cli.Session,
-	policies []ramclient.PolicyRef,
-) (all []cli.PolicyDocument, _ error) {
+	policies []kms.PolicyRef,
+) (all []kms.PolicyDocument, _ error) {
 	for _, p := range policies {
-		if p.Type != ramclient.PolicyTypeCustom {
+		if p.Type != kms.PolicyTypeCustom {
 			continue
 		}
-		_, version, err := ramclient.GetPolicy(ctx, s, p)
+		_, version, err := s.GetPolicy(ctx, p)
 		if err != nil {
 			return all, err
 		}
-		all = append(all, cli.PolicyDocument{Name: p.Name, Text: version.Document})
+		all = append(all, kms.PolicyDocument{Name: p.Name, Text: version.Document})
 	}
 	return all, nil
 }
@@ -57,11 +57,11 @@ type regionFindings struct {
 // lintRegion lints every custom policy and every key's policy, and prints the findings. They are an error only with
 // --strict.
 func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error {
-	policies, err := listPolicies(ctx, s)
+	policies, err := s.Policies(ctx)
 	if err != nil {
 		return err
 	}
-	refs := mapSlice(policies, func(p ramclient.PolicySummary) ramclient.PolicyRef { return p.PolicyRef })
+	refs := mapSlice(policies, func(p kms.PolicySummary) kms.PolicyRef { return p.PolicyRef })
 	documents, err := fetchCustomDocuments(ctx, s, refs)
 	if err != nil {
 		return err
@@ -79,22 +79,18 @@ func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error 
 }
 
 // fetchKeyPolicies returns the policy of every key in the region.
-func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocument, _ error) {
-	var ids []string
-	err := s.EachKey(ctx, func(id, _ string) bool {
-		ids = append(ids, id)
-		return true
-	})
+func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []kms.PolicyDocument, _ error) {
+	keys, err := kms.Collect(s.ListKeys(ctx))
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range ids {
-		document, _, err := s.KeyPolicy(ctx, id)
+	for _, k := range keys {
+		document, _, err := s.KeyPolicy(ctx, k.ID)
 		if clierr.ExitCode(err) == clierr.ExitNotFound { // destroyed since it was listed
 			continue
 		}
 		if err != nil {
-			return nil, clierr.Wrap(err, "key %s: ", id)
+			return nil, clierr.Wrap(err, "key %s: ", k.ID)
 		}
 		all = append(all, document)
 	}

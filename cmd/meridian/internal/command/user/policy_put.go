@@ -10,22 +10,21 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 var policyNamePattern = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
 
 // checkCustomPolicyName rejects a malformed policy name and the name of a system policy.
-func checkCustomPolicyName(p ramclient.PolicyRef) error {
+func checkCustomPolicyName(p kms.PolicyRef) error {
 	name := p.Name
 	switch {
 	case !policyNamePattern.MatchString(name):
 		return clierr.UsageError("%q is not a valid policy name: use 1 to 128 letters, digits and -", name)
-	case p.Type == ramclient.PolicyTypeSystem:
+	case p.Type == kms.PolicyTypeSystem:
 		return clierr.UsageError(
 			"%s is a system policy and cannot be changed. To create an editable copy: meridian policy get %[1]s | "+
 				"meridian policy put NAME",
@@ -54,7 +53,7 @@ they were last used, and asks for confirmation.`,
 	f.AddTo(c)
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
 		if err := cmp.Or(checkCustomPolicyName(p), checkReasonIfConfirmed(s, &f)); err != nil {
 			return err
 		}
@@ -62,7 +61,7 @@ they were last used, and asks for confirmation.`,
 		if err != nil {
 			return err
 		}
-		if err := lint.Check(ctx, s, cli.PolicyDocument{Name: p.Name, Text: document}); err != nil {
+		if err := lint.Check(ctx, s, kms.PolicyDocument{Name: p.Name, Text: document}); err != nil {
 			return err
 		}
 		return putPolicy(ctx, s, p.Name, document, &f)
@@ -74,14 +73,14 @@ they were last used, and asks for confirmation.`,
 // and asks for confirmation if a user would lose a permission.
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
-	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
-	ref := ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}
-	_, stored, err := ramclient.GetPolicy(ctx, s.Probe(), ref)
+	_, stored, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
 	switch {
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
 		result.Version = "v1"
-		return result.apply(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
+		return result.apply(s, "policy "+name, f.DryRun, func() (kms.ResponseInfo, error) {
+			return s.WithReason(f.Reason).CreatePolicy(ctx, name, document, "")
+		})
 	case err != nil:
 		return err
 	case canonicalJSON(stored.Document) == canonicalJSON(document):
@@ -89,7 +88,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 		result.Version = stored.Version
 		return result.report(s, "policy "+name, false)
 	}
-	check := map[string]string{"Change": "PolicyVersion", "PolicyName": name, "PolicyDocument": document}
+	check := kms.PolicyChange{Change: "PolicyVersion", PolicyName: name, PolicyDocument: document}
 	result.Rights, err = confirmPermissionLoss(ctx, s, f, check, name, "replace it")
 	if err != nil {
 		return err
@@ -98,23 +97,13 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	if skipsWrite(s, f.DryRun) {
 		return result.report(s, "policy "+name, true)
 	}
-	params["SetAsDefault"] = "true"
-	params["RotateStrategy"] = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
-	var body struct{ PolicyVersion ramclient.VersionResponse }
-	resp, err := s.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, &body)
+	result.Version, result.ResponseInfo, err = s.WithReason(f.Reason).CreatePolicyVersion(ctx, name, document)
 	if err != nil {
 		return err
 	}
-	result.Version = body.PolicyVersion.VersionId
-	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printResult(s, result, func(w io.Writer) {
 		fmt.Fprintf(w, "policy %s is replaced: the current version is %s\n", name, cliout.Printable(result.Version))
 	})
-}
-
-// deletePolicyParams returns the parameters of DeletePolicy for a policy with all its versions.
-func deletePolicyParams(name string) map[string]string {
-	return map[string]string{"PolicyName": name, "CascadingDelete": "true"}
 }
 
 func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
@@ -126,12 +115,12 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
   meridian policy delete payments-app --yes --reason "no longer used"`,
 	}
 	f.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
 		name := p.Name
 		if err := cmp.Or(checkCustomPolicyName(p), f.Check(s)); err != nil {
 			return err
 		}
-		users, err := listPolicyUsers(ctx, s, name)
+		users, err := s.PolicyUsers(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -148,7 +137,8 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		result := changeResult{Done: "deleted", Policy: name, Reason: f.Reason}
-		params := f.Params(deletePolicyParams(name))
-		return result.apply(ctx, s, protocol.ActionDeletePolicy, params, "policy "+name, f.DryRun)
+		return result.apply(s, "policy "+name, f.DryRun, func() (kms.ResponseInfo, error) {
+			return s.WithReason(f.Reason).DeletePolicy(ctx, name)
+		})
 	})
 }

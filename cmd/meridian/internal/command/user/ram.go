@@ -15,39 +15,6 @@ const (
 	statusInactive = "Inactive"
 )
 
-// pagination holds the paging fields of RAM's list responses.
-type pagination struct {
-	IsTruncated bool
-	Marker      string
-}
-
-// next returns the marker of the next page, and whether there is one.
-func (p pagination) next() (marker string, more bool) {
-	return p.Marker, p.IsTruncated && p.Marker != ""
-}
-
-// eachPage calls a RAM list action repeatedly and passes each response to handle, until the last page.
-func eachPage[P interface{ next() (string, bool) }](
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	handle func(P),
-) error {
-	params := map[string]string{"MaxItems": "1000"}
-	for {
-		var body P
-		if _, err := s.CallRAM(ctx, action, params, &body); err != nil {
-			return err
-		}
-		handle(body)
-		marker, more := body.next()
-		if !more {
-			return nil
-		}
-		params["Marker"] = marker
-	}
-}
-
 // ignoreNotFound returns nil for a not-found error, and any other error unchanged.
 func ignoreNotFound(err error) error {
 	if clierr.ExitCode(err) == clierr.ExitNotFound {
@@ -69,11 +36,11 @@ func completeByPosition(completers ...cobra.CompletionFunc) cobra.CompletionFunc
 // completeNames returns a shell completion that offers the name of each item that list returns.
 func completeNames[T any](
 	v *cli.APICommand,
-	list func(context.Context, *cli.Session) ([]T, error),
+	list func(*cli.Session, context.Context) ([]T, error),
 	name func(T) string,
 ) cobra.CompletionFunc {
 	return v.Complete(func(ctx context.Context, s *cli.Session) ([]cobra.Completion, error) {
-		all, err := list(ctx, s)
+		all, err := list(s, ctx)
 		return mapSlice(all, name), err
 	})
 }

@@ -1,13 +1,12 @@
 package user
 
 import (
-	"context"
 	"fmt"
 	"io"
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
@@ -22,10 +21,10 @@ func Results() map[string]any {
 		"policy check without arguments": regionFindings{},
 		"ak list":                        accessKeyList{},
 		"policy list":                    policyList{},
-		"policy get":                     ramclient.PolicyVersion{},
+		"policy get":                     kms.PolicyVersion{},
 		"policy versions":                versionList{},
 		"policy diff":                    policyDiff{},
-		"explain":                        ramclient.Explanation{},
+		"explain":                        kms.Explanation{},
 		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; " +
 			"their --dry-run, and that of user create, user export and ak create": changeResult{},
 	}
@@ -41,15 +40,15 @@ type changeResult struct {
 	Document     string              `json:"document,omitempty"`      // the policy that `user create` would store
 	OtherRegions []string            `json:"other_regions,omitempty"` // may hold the same access keys, unchanged
 	Reason       string              `json:"reason,omitempty"`
-	Rights       *cli.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost, from a preview
-	cli.ResponseInfo
+	Rights       *kms.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost, from a preview
+	kms.ResponseInfo
 }
 
 // printResult prints a command's result: v in a structured output format, and otherwise the text that table writes.
 // Under --explain-api there is no result, and it ends the command.
 func printResult(s *cli.Session, v any, table func(io.Writer)) error {
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
 	return s.Value(v, table)
 }
@@ -58,7 +57,7 @@ func printResult(s *cli.Session, v any, table func(io.Writer)) error {
 // Terminal control characters in the cells are escaped.
 func printRows[T any](s *cli.Session, all any, items []T, header []string, row func(T) []string) error {
 	if s.Explain {
-		return cli.ErrExplained
+		return kms.ErrExplained
 	}
 	return cliout.Rows(s.Printer, all, items, header, func(item T) []string {
 		cells := row(item)
@@ -87,21 +86,15 @@ func (c changeResult) report(s *cli.Session, subject string, dryRun bool) error 
 // the write is only printed.
 func skipsWrite(s *cli.Session, dryRun bool) bool { return dryRun && !s.Explain }
 
-// apply calls a RAM action, unless this is a dry run, and reports c as the result.
+// apply calls write, unless this is a dry run, and reports c as the result.
 func (c changeResult) apply(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	subject string,
-	dryRun bool,
-) error {
+	s *cli.Session, subject string, dryRun bool, write func() (kms.ResponseInfo, error),
+) (err error) {
 	if !skipsWrite(s, dryRun) {
-		resp, err := s.CallRAM(ctx, action, params, nil)
+		c.ResponseInfo, err = write()
 		if err != nil {
 			return err
 		}
-		c.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	return c.report(s, subject, dryRun)
 }

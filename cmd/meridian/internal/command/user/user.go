@@ -10,10 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // NewCommand returns `meridian user` with its subcommands.
@@ -38,32 +37,14 @@ from its policies ("meridian policy").`,
 	return c
 }
 
-func getUser(ctx context.Context, s *cli.Session, name string) (ramclient.User, error) {
-	var body struct{ User ramclient.UserResponse }
-	_, err := s.CallRAM(ctx, protocol.ActionGetUser, ramclient.UserParams(name, nil), &body)
-	return body.User.View(), err
-}
-
-func listUsers(ctx context.Context, s *cli.Session) ([]ramclient.User, error) {
-	type response struct {
-		Users struct{ User []ramclient.UserResponse }
-		pagination
-	}
-	all := []ramclient.User{}
-	err := eachPage(ctx, s, protocol.ActionListUsers, func(a response) {
-		all = append(all, mapSlice(a.Users.User, ramclient.UserResponse.View)...)
-	})
-	return all, err
-}
-
 func completeUsers(v *cli.APICommand) cobra.CompletionFunc {
-	return completeNames(v, listUsers, func(u ramclient.User) string { return u.Name })
+	return completeNames(v, (*cli.Session).Users, func(u kms.User) string { return u.Name })
 }
 
 // userList is the result of `meridian user list`.
 type userList struct {
-	Users []ramclient.User `json:"users"`
-	Total int              `json:"total"`
+	Users []kms.User `json:"users"`
+	Total int        `json:"total"`
 }
 
 func newUserListCommand(v *cli.APICommand) *cobra.Command {
@@ -73,12 +54,12 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 		Example: `  meridian user list`,
 		Args:    cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-			all, err := listUsers(ctx, s)
+			all, err := s.Users(ctx)
 			if err != nil {
 				return err
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
-			return printRows(s, userList{all, len(all)}, all, header, func(u ramclient.User) []string {
+			return printRows(s, userList{all, len(all)}, all, header, func(u kms.User) []string {
 				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.LimitsText(), u.Comments}
 			})
 		}),
@@ -87,22 +68,22 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 
 // userDetails is the result of `meridian user describe`.
 type userDetails struct {
-	ramclient.User
-	Policies   []ramclient.PolicyRef `json:"policies"`
-	AccessKeys []ramclient.AccessKey `json:"access_keys"`
+	kms.User
+	Policies   []kms.PolicyRef `json:"policies"`
+	AccessKeys []kms.AccessKey `json:"access_keys"`
 }
 
 // describeUser fetches a user, its policies, and its access keys with their last use.
 func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
-	d.User, err = getUser(ctx, s, name)
+	d.User, err = s.GetUser(ctx, name)
 	if err != nil {
 		return d, err
 	}
-	d.Policies, err = listAttachedPolicies(ctx, s, name)
+	d.Policies, err = s.AttachedPolicies(ctx, name)
 	if err != nil {
 		return d, err
 	}
-	d.AccessKeys, err = listAccessKeys(ctx, s, name)
+	d.AccessKeys, err = s.AccessKeys(ctx, name)
 	if err != nil {
 		return d, err
 	}
@@ -111,7 +92,7 @@ func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetai
 
 // write prints the user's details, followed by the label and value pairs in more.
 func (d userDetails) write(w io.Writer, more ...string) {
-	policies := strings.Join(mapSlice(d.Policies, func(a ramclient.PolicyRef) string { return a.Name }), ", ")
+	policies := strings.Join(mapSlice(d.Policies, func(a kms.PolicyRef) string { return a.Name }), ", ")
 	pairs := []string{
 		"user", d.Name,
 		"id", d.ID,
@@ -131,7 +112,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 
 // otherRegions returns the sorted regions that may hold a copy of one of the user's access keys.
 func (d userDetails) otherRegions() []string {
-	regions := slices.Concat(mapSlice(d.AccessKeys, ramclient.AccessKey.OtherRegions)...)
+	regions := slices.Concat(mapSlice(d.AccessKeys, kms.AccessKey.OtherRegions)...)
 	return slices.Compact(slices.Sorted(slices.Values(regions)))
 }
 

@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 var userNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
@@ -26,8 +26,8 @@ type userCreation struct {
 	dryRun         bool
 	lint           cli.LintFlags
 
-	document string                // the user's own policy; empty if it gets none
-	attached []ramclient.PolicyRef // the resolved form of policies
+	document string          // the user's own policy; empty if it gets none
+	attached []kms.PolicyRef // the resolved form of policies
 }
 
 // newUserCreateCommand returns `meridian user create`, which also creates the user's own policy, if the flags ask for
@@ -78,8 +78,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	params := ramclient.UserParams(uc.name, map[string]string{"Comments": uc.comments})
-	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
+	if _, err := s.CreateUser(ctx, uc.name, uc.comments); err != nil {
 		if isOutcomeUnknown(err) {
 			return clierr.Wrap(err,
 				"user %s may have been created without an access key or policy (if so, run meridian user delete %s): ",
@@ -104,7 +103,7 @@ func (uc *userCreation) ownPolicyName() string {
 	if uc.document == "" {
 		return ""
 	}
-	return ramclient.OwnPolicyName(uc.name)
+	return kms.OwnPolicyName(uc.name)
 }
 
 // prepare checks everything that can be checked before the first write, and sets uc.document and uc.attached.
@@ -119,7 +118,7 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	if err != nil {
 		return err
 	}
-	if _, err := getUser(ctx, s.Probe(), uc.name); err == nil && !s.Explain {
+	if _, err := s.Probe().GetUser(ctx, uc.name); err == nil && !s.Explain {
 		return fmt.Errorf(
 			"user %s already exists; nothing was changed. To add an access key: meridian ak create %[1]s. To start "+
 				"over: meridian user delete %[1]s",
@@ -145,7 +144,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	for _, name := range uc.policies {
 		p, err := resolvePolicy(ctx, s, name)
 		if err == nil {
-			_, _, err = ramclient.GetPolicy(ctx, s, p)
+			_, _, err = s.GetPolicy(ctx, p)
 		}
 		if err != nil {
 			return err
@@ -160,7 +159,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	}
 	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
 	if err == nil {
-		_, _, err = ramclient.GetPolicy(ctx, s.Probe(), ownPolicy)
+		_, _, err = s.Probe().GetPolicy(ctx, ownPolicy)
 	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf(
@@ -176,19 +175,13 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *cli.ReadyRegion) error {
 	policies := uc.attached
 	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
-		params := map[string]string{
-			"PolicyName":     ownPolicy,
-			"Description":    ramclient.OwnPolicyDescription(uc.name),
-			"PolicyDocument": uc.document,
-		}
-		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {
+		if _, err := s.CreatePolicy(ctx, ownPolicy, uc.document, kms.OwnPolicyDescription(uc.name)); err != nil {
 			return err
 		}
-		policies = append([]ramclient.PolicyRef{{Name: ownPolicy, Type: ramclient.PolicyTypeCustom}}, policies...)
+		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)
 	}
 	for _, p := range policies {
-		params := ramclient.UserParams(uc.name, p.Params())
-		if _, err := s.CallRAM(ctx, protocol.ActionAttachPolicyToUser, params, nil); err != nil {
+		if _, err := s.AttachPolicy(ctx, p, uc.name); err != nil {
 			return err
 		}
 	}
@@ -213,11 +206,11 @@ func (uc *userCreation) rollBack(ctx context.Context, s *cli.Session, cause erro
 // deleteCreated deletes the new user with its access keys, attachments and own policy. It asks the server which of
 // these exist, because a call that got no response may still have taken effect.
 func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error {
-	keys, err := listAccessKeys(ctx, s, uc.name)
+	keys, err := s.AccessKeys(ctx, uc.name)
 	if err != nil {
 		return err
 	}
-	policies, err := listAttachedPolicies(ctx, s, uc.name)
+	policies, err := s.AttachedPolicies(ctx, uc.name)
 	if err != nil {
 		return err
 	}
@@ -228,7 +221,7 @@ func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error
 			return err
 		}
 	}
-	_, err = removeUser(ctx, s, uc.name, keys, policies, ownPolicy, new(cli.ConfirmFlags))
+	_, err = removeUser(ctx, &s.Client, uc.name, keys, policies, ownPolicy)
 	return err
 }
 

@@ -7,10 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
@@ -51,7 +50,7 @@ granted to the deleted user.`,
 			return err
 		}
 		if !skipsWrite(s, f.DryRun) {
-			result.ResponseInfo, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
+			result.ResponseInfo, err = removeUser(ctx, s.WithReason(f.Reason), name, d.AccessKeys, d.Policies, result.Policy)
 			if err != nil {
 				return clierr.Wrap(err,
 					"user %s may have lost access keys or policies; run the same command again to resume: ", name,
@@ -66,13 +65,12 @@ granted to the deleted user.`,
 // findOwnPolicy returns the name of the policy that `user create` made for a user. It returns "" if there is no such
 // policy, or if another user has it attached.
 func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
-	ownPolicy := ramclient.OwnPolicyName(name)
-	ref := ramclient.PolicyRef{Name: ownPolicy, Type: ramclient.PolicyTypeCustom}
-	p, _, err := ramclient.GetPolicy(ctx, s.Probe(), ref)
-	if err != nil || p.Description != ramclient.OwnPolicyDescription(name) {
+	ownPolicy := kms.OwnPolicyName(name)
+	p, _, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(ownPolicy))
+	if err != nil || p.Description != kms.OwnPolicyDescription(name) {
 		return "", ignoreNotFound(err)
 	}
-	users, err := listPolicyUsers(ctx, s, ownPolicy)
+	users, err := s.PolicyUsers(ctx, ownPolicy)
 	if err != nil || slices.ContainsFunc(users, func(other string) bool { return other != name }) {
 		return "", err
 	}
@@ -80,36 +78,24 @@ func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, er
 }
 
 // removeUser deletes the access keys, detaches the policies, deletes ownPolicy unless it is empty, and then deletes the
-// user. The user goes last so that the command can be run again after a failure. f supplies only the reason: removeUser
-// neither asks for confirmation nor honors --dry-run.
+// user. The user goes last so that the command can be run again after a failure.
 func removeUser(
-	ctx context.Context,
-	s *cli.Session,
-	name string,
-	keys []ramclient.AccessKey,
-	policies []ramclient.PolicyRef,
-	ownPolicy string,
-	f *cli.ConfirmFlags,
-) (cli.ResponseInfo, error) {
-	type call struct {
-		action string
-		params map[string]string
-	}
-	var calls []call
+	ctx context.Context, c *kms.Client, name string, keys []kms.AccessKey, policies []kms.PolicyRef, ownPolicy string,
+) (kms.ResponseInfo, error) {
 	for _, k := range keys {
-		calls = append(calls, call{protocol.ActionDeleteAccessKey, k.Params()})
-	}
-	for _, a := range policies {
-		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, ramclient.UserParams(name, a.Params())})
-	}
-	if ownPolicy != "" {
-		calls = append(calls, call{protocol.ActionDeletePolicy, deletePolicyParams(ownPolicy)})
-	}
-	for _, c := range calls {
-		if _, err := s.CallRAM(ctx, c.action, f.Params(c.params), nil); ignoreNotFound(err) != nil {
-			return cli.ResponseInfo{}, err
+		if _, err := c.DeleteAccessKey(ctx, &k); ignoreNotFound(err) != nil {
+			return kms.ResponseInfo{}, err
 		}
 	}
-	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(ramclient.UserParams(name, nil)), nil)
-	return cli.NewResponseInfo(resp), err
+	for _, p := range policies {
+		if _, err := c.DetachPolicy(ctx, p, name); ignoreNotFound(err) != nil {
+			return kms.ResponseInfo{}, err
+		}
+	}
+	if ownPolicy != "" {
+		if _, err := c.DeletePolicy(ctx, ownPolicy); ignoreNotFound(err) != nil {
+			return kms.ResponseInfo{}, err
+		}
+	}
+	return c.DeleteUser(ctx, name)
 }

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // exportFormat identifies the format of an exportFile. A changed format gets a new number, and this one must stay
@@ -95,7 +95,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if f.to == "" {
 		return clierr.UsageError("--to REGION is required; to list regions: meridian region list")
 	}
-	key, err := fetchTransportKey(ctx, v, s, f.to)
+	request, err := f.request(ctx, v, s)
 	if err != nil {
 		return clierr.Wrap(err, "region %s: ", f.to)
 	}
@@ -103,7 +103,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if err != nil {
 		return err
 	}
-	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
+	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: request.TransportKeyVersion}
 	if err := file.fetchDeleted(ctx, s); err != nil {
 		return err
 	}
@@ -115,18 +115,13 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		return result.report(s, cliout.FormatCount(uint64(len(names)), "user", "users"), true)
 	}
 	for _, name := range names {
-		var body struct{ Parcel []byte }
-		resp, err := s.CallMeridian(ctx, protocol.ActionExportUser, ramclient.UserParams(name, map[string]string{
-			"To":                  f.to,
-			"TransportKey":        key.PublicKey,
-			"TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion),
-			"WithAccessKeys":      strconv.FormatBool(!f.withoutKeys),
-		}), &body)
+		request.UserName = name
+		encrypted, resp, err := s.ExportUser(ctx, request)
 		if err != nil {
 			return clierr.Wrap(err, "user %s: ", name)
 		}
 		file.From = resp.Region
-		file.Users = append(file.Users, userBundle{name, body.Parcel})
+		file.Users = append(file.Users, userBundle{name, encrypted})
 	}
 	if s.Explain {
 		return nil
@@ -136,38 +131,27 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 
 // fetchDeleted sets Deleted and From, unless the region runs an earlier release.
 func (file *exportFile) fetchDeleted(ctx context.Context, s *cli.Session) error {
-	deleted := []string{}
-	params := map[string]string{"To": file.To, "MaxItems": "1000"}
-	for more := true; more; {
-		var page struct {
-			Items struct{ Item []struct{ Id string } }
-			pagination
-		}
-		resp, err := s.CallMeridian(ctx, protocol.ActionListDeletedTransfers, params, &page)
-		if cli.IsUnknownAction(err) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		file.From = resp.Region
-		for _, item := range page.Items.Item {
-			deleted = append(deleted, item.Id)
-		}
-		params["Marker"], more = page.next()
+	deleted, err := s.DeletedTransfers(ctx, file.To)
+	if cli.IsUnknownAction(err) {
+		return nil
 	}
-	file.Deleted = deleted
-	return nil
+	file.Deleted = []string{}
+	for _, item := range deleted {
+		file.Deleted = append(file.Deleted, item.ID)
+		file.From = item.Region
+	}
+	return err
 }
 
-// write adds SourceUsers and Returning, writes the file to stdout, and prints its SHA-256 to stderr unless --quiet is set. It ignores
-// --output, because import reads only JSON.
+// write adds SourceUsers and Returning, writes the file to stdout, and prints its SHA-256 to stderr unless --quiet is
+// set. It ignores --output, because import reads only JSON.
 func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
-	all, err := listUsers(ctx, s)
+	all, err := s.Users(ctx)
 	if err != nil {
 		return err
 	}
-	file.SourceUsers = mapSlice(all, func(u ramclient.User) string { return u.OriginalID })
-	file.Returning = slices.ContainsFunc(all, func(u ramclient.User) bool { return slices.Contains(u.ImportedFrom, file.To) })
+	file.SourceUsers = mapSlice(all, kms.User.OriginalID)
+	file.Returning = slices.ContainsFunc(all, func(u kms.User) bool { return slices.Contains(u.ImportedFrom, file.To) })
 	text, err := json.Marshal(file)
 	if err != nil {
 		return err
@@ -185,36 +169,34 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 // in one region only, so that deleting its user there revokes it.
 func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
 	for _, name := range names {
-		if _, err := getUser(ctx, s, name); err != nil {
+		if _, err := s.GetUser(ctx, name); err != nil {
 			return nil, err
 		}
 	}
 	if len(names) > 0 {
 		return names, nil
 	}
-	all, err := listUsers(ctx, s)
-	all = slices.DeleteFunc(all, func(u ramclient.User) bool {
-		return strings.HasPrefix(u.Comments, ramclient.HostUserComments)
-	})
-	return mapSlice(all, func(u ramclient.User) string { return u.Name }), err
+	all, err := s.Users(ctx)
+	all = slices.DeleteFunc(all, func(u kms.User) bool { return strings.HasPrefix(u.Comments, kms.HostUserComments) })
+	return mapSlice(all, func(u kms.User) string { return u.Name }), err
 }
 
-type transportKey struct {
-	TransportKeyVersion int
-	PublicKey           string
-}
-
-// fetchTransportKey asks the destination region for its transport key. It does not verify the key: the exporting region
-// later checks it against the pinned fingerprint. Under --explain-api it returns a placeholder and prints no request.
-func fetchTransportKey(ctx context.Context, v *cli.APICommand, s *cli.Session, region string) (key transportKey, _ error) {
+// request asks the destination region for its transport key, and returns the request for any user. It does not verify
+// the key: the exporting region later checks it against the pinned fingerprint. Under --explain-api the key is a
+// placeholder, and no request is printed.
+func (f *exportFlags) request(ctx context.Context, v *cli.APICommand, s *cli.Session) (kms.ExportUserRequest, error) {
+	r := kms.ExportUserRequest{To: f.to, WithAccessKeys: !f.withoutKeys}
 	if s.Explain {
-		return transportKey{PublicKey: cli.Placeholder("PublicKey", protocol.ActionGetTransportKey)}, nil
+		r.TransportKey = kms.Placeholder("PublicKey", protocol.ActionGetTransportKey)
+		return r, nil
 	}
-	destination, err := v.OtherRegion(ctx, s, region)
+	destination, err := v.OtherRegion(ctx, s, f.to)
 	if err != nil {
-		return key, err
+		return r, err
 	}
 	defer destination.Client.Close()
-	_, err = destination.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &key)
-	return key, err
+	key, _, err := destination.GetTransportKey(ctx)
+	r.TransportKey = base64.StdEncoding.EncodeToString(key.PublicKey)
+	r.TransportKeyVersion = int(key.TransportKeyVersion)
+	return r, err
 }

@@ -9,17 +9,16 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/textfile"
 )
 
@@ -28,26 +27,14 @@ const maxExport = 128 << 20
 
 // importResult is the result of `meridian user import`, and also its plan before confirmation.
 type importResult struct {
-	From  string         `json:"from"`
-	To    string         `json:"to"`
-	Users []importedUser `json:"users"`
-	Done  bool           `json:"done"` // false if nothing was changed
+	From  string             `json:"from"`
+	To    string             `json:"to"`
+	Users []kms.ImportedUser `json:"users"`
+	Done  bool               `json:"done"` // false if nothing was changed
 
 	SHA256 string `json:"sha256"` // of the file
 	// DeletedAtSource names the enabled users that the source has deleted. They keep working here.
 	DeletedAtSource []string `json:"deleted_at_source,omitempty"`
-}
-
-// importedUser lists what an import changes, or would change, for one user.
-type importedUser struct {
-	User     string   `json:"user"`
-	Exported string   `json:"exported,omitempty"`
-	Changes  []string `json:"changes"`
-	Skipped  []string `json:"left_out"`
-	// NotRevoked repeats the skipped items that the source may have revoked, and that still work here.
-	NotRevoked []string `json:"not_revoked,omitempty"`
-	Findings   []string `json:"findings,omitempty"` // from linting the user's policies
-	Conflict   string   `json:"refused,omitempty"`  // why the user cannot be imported
 }
 
 // userImport is one run of `meridian user import`.
@@ -162,7 +149,7 @@ func (im *userImport) readExport(s *cli.Session, path string, only []string) err
 // the region, nothing is imported.
 func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	f := &im.confirm
-	plan, err := im.sendBundles(ctx, s, map[string]string{})
+	plan, err := im.sendBundles(ctx, &s.Client, false)
 	if err != nil {
 		return err
 	}
@@ -176,7 +163,7 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	if err := im.printWarnings(s, plan); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(plan.Users, func(u importedUser) bool { return u.Conflict != "" }) {
+	if slices.ContainsFunc(plan.Users, func(u kms.ImportedUser) bool { return u.Conflict != "" }) {
 		return errors.Join(printResult(s, plan, plan.write),
 			errors.New("nothing was changed: fix the conflicts of the rejected users, or list only the other users "+
 				"after the file name"))
@@ -192,7 +179,7 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 			return err
 		}
 	}
-	done, err := im.sendBundles(ctx, s, f.Params(map[string]string{"Apply": "true"}))
+	done, err := im.sendBundles(ctx, s.WithReason(f.Reason), true)
 	if err != nil {
 		return clierr.Wrap(err, "the import may be partly applied; run the same command again to resume: ")
 	}
@@ -216,9 +203,9 @@ func (im *userImport) checkRegion(ctx context.Context, s *cli.Session) error {
 	if len(im.file.Users) > 0 {
 		return nil
 	}
-	_, region, err := s.Account(ctx)
-	if err == nil && region != im.file.To && !s.Explain {
-		return im.errWrongRegion(region)
+	_, resp, err := s.CallerIdentity(ctx)
+	if err == nil && resp.Region != im.file.To && !s.Explain {
+		return im.errWrongRegion(resp.Region)
 	}
 	return err
 }
@@ -259,44 +246,25 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 	return im.lint.ApplyStrict(s, findings, nil)
 }
 
-// sendBundles calls ImportUser for each user in the file. It adds parameters to params, which must not be nil. Without
-// the parameter Apply the calls only plan, and a user that conflicts with the region is recorded in the result. Any
-// other error ends the calls, even when planning, and so does a region or a user name that does not match the file.
-// Users that were already imported stay.
-func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params map[string]string) (importResult, error) {
+// sendBundles calls ImportUser for each user in the file. Without apply the calls only plan, and a user that conflicts
+// with the region is recorded in the result. Any other error ends the calls, even when planning, and so does a region
+// or a user name that does not match the file. Users that were already imported stay.
+func (im *userImport) sendBundles(ctx context.Context, c *kms.Client, apply bool) (importResult, error) {
 	file := &im.file
-	result := importResult{Users: []importedUser{}, From: file.From, To: file.To, SHA256: im.digest}
-	if im.recreate {
-		params["Recreate"] = "true"
+	result := importResult{Users: []kms.ImportedUser{}, From: file.From, To: file.To, SHA256: im.digest}
+	request := kms.ImportUserRequest{
+		From: file.From, TransportKeyVersion: file.TransportKeyVersion, Apply: apply, Recreate: im.recreate,
 	}
-	params["From"] = file.From
-	params["TransportKeyVersion"] = strconv.Itoa(file.TransportKeyVersion)
 	for _, p := range file.Users {
-		body := struct {
-			UserName, ExportDate string
-			Changes              struct{ Change []string }
-			LeftOut              struct{ Item []string }
-			NotRevoked           *struct{ Item []string }
-			Findings             struct{ Finding []string }
-		}{UserName: p.User}
-		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Encrypted), &body)
-		u := importedUser{
-			User:     body.UserName,
-			Exported: body.ExportDate,
-			Changes:  append([]string{}, body.Changes.Change...),
-			Skipped:  append([]string{}, body.LeftOut.Item...),
-			Findings: body.Findings.Finding,
-		}
-		if body.NotRevoked != nil {
-			u.NotRevoked = body.NotRevoked.Item
-		} else if err == nil {
+		u, resp, err := c.ImportUser(ctx, request, p.User, p.Encrypted)
+		if err == nil && u.NotRevoked == nil {
 			im.isEarlierRelease = true
 		}
 		apiErr, isAPIError := errors.AsType[*client.Error](err)
 		switch {
 		case resp.Region != "" && resp.Region != file.To:
 			return result, im.errWrongRegion(resp.Region)
-		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
+		case isAPIError && !apply && apiErr.Status == http.StatusConflict:
 			u.Conflict = apiErr.Message
 		case err != nil:
 			return result, clierr.Wrap(err, "user %q: ", p.User)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // This file finds the revocations of the source region that an import does not apply. The file's lists of ids are not
@@ -24,10 +25,10 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 			"deleted in %s.", file.From)
 	}
 	listsUsers := file.SourceUsers != nil || file.Deleted != nil
-	here, err := listUsers(ctx, s)
+	here, err := s.Users(ctx)
 	for _, u := range here {
-		isGone := listsUsers && slices.Contains(u.ImportedFrom, file.From) && !slices.Contains(file.SourceUsers, u.OriginalID)
-		if u.Status != statusInactive && (isGone || slices.Contains(file.Deleted, u.OriginalID)) {
+		isGone := listsUsers && slices.Contains(u.ImportedFrom, file.From) && !slices.Contains(file.SourceUsers, u.OriginalID())
+		if u.Status != statusInactive && (isGone || slices.Contains(file.Deleted, u.OriginalID())) {
 			names = append(names, u.Name)
 		}
 	}
@@ -35,13 +36,13 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 }
 
 // findDeletedAccessKeys adds to each imported user the access keys that the source has deleted and that still work.
-func (im *userImport) findDeletedAccessKeys(ctx context.Context, s *cli.Session, users []importedUser) error {
+func (im *userImport) findDeletedAccessKeys(ctx context.Context, s *cli.Session, users []kms.ImportedUser) error {
 	if len(im.file.Deleted) == 0 {
 		return nil
 	}
 	for i := range users {
 		u := &users[i]
-		keys, err := listAccessKeys(ctx, s.Probe(), u.User)
+		keys, err := s.Probe().AccessKeys(ctx, u.User)
 		if err := ignoreNotFound(err); err != nil { // the user may stay deleted here
 			return err
 		}

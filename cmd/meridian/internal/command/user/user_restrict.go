@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // takesEffect is the text with which previews say when a change takes effect.
@@ -20,19 +18,13 @@ const takesEffect = "on every node when this command returns"
 // restrictUser calls RestrictUser, which sets a user's status or rate limits, and returns the updated user. A dry run
 // only checks that the user exists.
 func restrictUser(
-	ctx context.Context,
-	s *cli.Session,
-	name string,
-	params map[string]string,
-	dryRun bool,
-) (u ramclient.User, origin cli.ResponseInfo, err error) {
-	if skipsWrite(s, dryRun) {
-		u, err = getUser(ctx, s, name)
-		return u, origin, err
+	ctx context.Context, c *kms.Client, r kms.Restriction, dryRun bool,
+) (kms.User, kms.ResponseInfo, error) {
+	if dryRun && !c.Explain {
+		u, err := c.WithReason("").GetUser(ctx, r.UserName)
+		return u, kms.ResponseInfo{}, err
 	}
-	var body struct{ User ramclient.UserResponse }
-	resp, err := s.CallMeridian(ctx, protocol.ActionRestrictUser, ramclient.UserParams(name, params), &body)
-	return body.User.View(), cli.NewResponseInfo(resp), err
+	return c.RestrictUser(ctx, r)
 }
 
 func newUserEnableCommand(v *cli.APICommand) *cobra.Command {
@@ -44,7 +36,7 @@ func newUserEnableCommand(v *cli.APICommand) *cobra.Command {
 	}
 	cli.AddDryRun(c, &dryRun)
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
-		_, origin, err := restrictUser(ctx, s, name, map[string]string{"Status": statusActive}, dryRun)
+		_, origin, err := restrictUser(ctx, &s.Client, kms.Restriction{UserName: name, Status: statusActive}, dryRun)
 		if err != nil {
 			return err
 		}
@@ -75,8 +67,8 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		result := changeResult{Done: "disabled", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
-		params := f.Params(map[string]string{"Status": statusInactive})
-		_, result.ResponseInfo, err = restrictUser(ctx, s, name, params, f.DryRun)
+		disable := kms.Restriction{UserName: name, Status: statusInactive}
+		_, result.ResponseInfo, err = restrictUser(ctx, s.WithReason(f.Reason), disable, f.DryRun)
 		if err != nil {
 			return err
 		}
@@ -88,12 +80,12 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 // maxRate is the highest rate limit that RestrictUser accepts.
 const maxRate = 1_000_000
 
-// rateFlags lists the flags of `user limit`, each with its API parameter and the calls that it limits.
-var rateFlags = []struct{ flag, param, calls string }{
-	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and similar requests"},
-	{"asymmetric", "AsymmetricRate", "requests that use a key pair, including migration batches"},
-	{"key-making", "KeyMakingRate", "requests that create a key, a key version or import parameters"},
-	{"writes", "WriteRate", "all writes, including rejected ones"},
+// rateFlags lists the flags of `user limit`, each with the calls that it limits.
+var rateFlags = []struct{ flag, calls string }{
+	{"symmetric", "Encrypt, Decrypt and similar requests"},
+	{"asymmetric", "requests that use a key pair, including migration batches"},
+	{"key-making", "requests that create a key, a key version or import parameters"},
+	{"writes", "all writes, including rejected ones"},
 }
 
 // newUserLimitCommand returns `meridian user limit`, which sets a user's request rate limits.
@@ -114,23 +106,29 @@ A value of 0 removes a limit. Limits that you do not specify stay unchanged.`,
 		c.Flags().IntVar(&rates[i], r.flag, 0, "allow at most `N` per second on each node: "+r.calls)
 	}
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
-		params := map[string]string{}
+		given := map[string]*int{}
 		for i, r := range rateFlags {
 			if rates[i] < 0 || rates[i] > maxRate {
 				return clierr.UsageError(
 					"--%s is %d, but must be between 1 and %d, or 0 for no limit", r.flag, rates[i], maxRate)
 			} else if c.Flags().Changed(r.flag) {
-				params[r.param] = strconv.Itoa(rates[i])
+				given[r.flag] = &rates[i]
 			}
 		}
-		if len(params) == 0 {
+		if len(given) == 0 {
 			return clierr.UsageError(
 				"pass --symmetric, --asymmetric, --key-making or --writes; to show the current limits: "+
 					"meridian user describe %s",
 				name,
 			)
 		}
-		u, origin, err := restrictUser(ctx, s, name, params, dryRun)
+		u, origin, err := restrictUser(ctx, &s.Client, kms.Restriction{
+			UserName:       name,
+			SymmetricRate:  given["symmetric"],
+			AsymmetricRate: given["asymmetric"],
+			KeyMakingRate:  given["key-making"],
+			WriteRate:      given["writes"],
+		}, dryRun)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package auditclient
+package kms
 
 import (
 	"cmp"
@@ -10,13 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// Record is one line of the audit log. The fields are those of a request record; they serve the table and the JSON
+// AuditRecord is one line of the audit log. The fields are those of a request record; they serve the table and the JSON
 // schema. JSON output is the original line, with all fields that it has.
-type Record struct {
+type AuditRecord struct {
 	Line          string            `json:"line"`
 	Time          string            `json:"time"`
 	Node          string            `json:"node"`
@@ -53,11 +52,11 @@ type batchKeyUse struct {
 }
 
 // MarshalJSON returns the record exactly as the server sent it.
-func (l Record) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
+func (l AuditRecord) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
 
-// ParseRecord decodes a line for display. It checks only that the line is JSON of the right form.
-func ParseRecord(text string) (Record, error) {
-	l := Record{raw: text}
+// ParseAuditRecord decodes a line for display. It checks only that the line is JSON of the right form.
+func ParseAuditRecord(text string) (AuditRecord, error) {
+	l := AuditRecord{raw: text}
 	if err := json.Unmarshal([]byte(text), &l); err != nil {
 		return l, fmt.Errorf("cannot parse the response: %w", err)
 	}
@@ -66,7 +65,7 @@ func ParseRecord(text string) (Record, error) {
 
 // Row returns the record's table cells: time, caller, source, action, key, outcome, request id and details. An event of
 // the log itself shows its node as the caller and its name as the action.
-func (l *Record) Row() []string {
+func (l *AuditRecord) Row() []string {
 	when := strings.Replace(l.Time[:min(len(l.Time), len(time.DateTime))], "T", " ", 1)
 	if l.Request == "" { // an event of the log itself, such as a checkpoint
 		return []string{when, l.Node, "-", "(" + l.Event + ")", "-", "-", "-", l.Line}
@@ -86,15 +85,15 @@ func (l *Record) Row() []string {
 
 // CallerText returns the caller's name in the form that --user accepts. For an unauthenticated request it returns the
 // access key id that the request claimed, with a question mark.
-func (l *Record) CallerText() string {
+func (l *AuditRecord) CallerText() string {
 	if l.Who == "" {
 		return "(" + cmp.Or(l.AccessKey, "unknown") + "?)"
 	}
-	return cli.CallerName(l.Who)
+	return CallerName(l.Who)
 }
 
 // keyIDs returns the distinct keys of a migration's batch, or else the request's key, if it has one.
-func (l *Record) keyIDs() (ids []string) {
+func (l *AuditRecord) keyIDs() (ids []string) {
 	for _, use := range l.Keys {
 		ids = append(ids, use.Key)
 	}
@@ -105,7 +104,7 @@ func (l *Record) keyIDs() (ids []string) {
 }
 
 // OnlyKey returns the id of the request's key, or "" if it used none or several.
-func (l *Record) OnlyKey() string {
+func (l *AuditRecord) OnlyKey() string {
 	if ids := l.keyIDs(); len(ids) == 1 {
 		return ids[0]
 	}
@@ -113,7 +112,7 @@ func (l *Record) OnlyKey() string {
 }
 
 // KeyText returns the alias or id of the request's key, or the number of keys if it used several.
-func (l *Record) KeyText() string {
+func (l *AuditRecord) KeyText() string {
 	if count := len(l.keyIDs()); count > 1 {
 		return cliout.FormatCount(uint64(count), "key", "keys")
 	}
@@ -122,7 +121,7 @@ func (l *Record) KeyText() string {
 
 // DetailsText returns the DETAILS column: item and row counts, parameters, the created resource, the names in the
 // encryption context, and the reason.
-func (l *Record) DetailsText() string {
+func (l *AuditRecord) DetailsText() string {
 	var parts []string
 	if l.Items > 0 {
 		parts = append(parts, fmt.Sprintf("items=%d", l.Items))
@@ -151,9 +150,9 @@ func (l *Record) DetailsText() string {
 }
 
 // HasRejectedRows reports whether the record is of a migration's batch in which some rows were rejected.
-func (l *Record) HasRejectedRows() bool {
+func (l *AuditRecord) HasRejectedRows() bool {
 	return slices.ContainsFunc(l.Keys, func(use batchKeyUse) bool { return use.RejectedRows > 0 })
 }
 
 // Text returns the record as it is in the log.
-func (l *Record) Text() string { return l.raw }
+func (l *AuditRecord) Text() string { return l.raw }

@@ -1,4 +1,4 @@
-package auditclient
+package kms
 
 import (
 	"encoding/json"
@@ -12,7 +12,6 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 const (
@@ -39,7 +38,7 @@ func servePage(w http.ResponseWriter, r *http.Request) error {
 	}
 	first := int(cursor.Positions[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}])
 	end := min(first+recordsPerPage, len(events))
-	page := Page{
+	page := AuditPage{
 		Cursor:     fmt.Sprintf("%s::%d", chain, first),
 		NextCursor: fmt.Sprintf("%s::%d", chain, end),
 		More:       end < len(events),
@@ -62,31 +61,32 @@ func TestReadRowsContinuesWhereALimitStoppedIt(t *testing.T) {
 	}))
 	defer node.Close()
 	cfg := client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}
-	s, err := new(cli.Session).WithTarget(&cli.Target{Config: cfg})
+	conn, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Client.Close()
+	region := &Client{Conn: conn}
+	defer region.Close()
 	for _, c := range []struct {
-		limits Limits
+		limits AuditLimits
 		want   []string // for each call: the requests with their events and seconds, and the number of omitted records
 	}{
-		{Limits{Rows: 4, Requests: 3}, []string{"read request 1, write ended 2, denied request 5, last request 7, 2"}},
-		{Limits{Rows: 3, Requests: 3}, []string{"read request 1, write ended 2, denied request 5, 2", "last request 7, 0"}},
-		{Limits{Rows: 9, Requests: 2}, []string{"read request 1, write ended 2, denied request 5, 2", "last request 7, 0"}},
+		{AuditLimits{Rows: 4, Requests: 3}, []string{"read request 1, write ended 2, denied request 5, last request 7, 2"}},
+		{AuditLimits{Rows: 3, Requests: 3}, []string{"read request 1, write ended 2, denied request 5, 2", "last request 7, 0"}},
+		{AuditLimits{Rows: 9, Requests: 2}, []string{"read request 1, write ended 2, denied request 5, 2", "last request 7, 0"}},
 		{
-			Limits{Rows: 1, Requests: 3}, // Each call ends inside a page.
+			AuditLimits{Rows: 1, Requests: 3}, // Each call ends inside a page.
 			[]string{"read request 1, 0", "write ended 2, 1", "denied request 5, 1", "last request 7, 0"},
 		},
 		{
-			Limits{Rows: 2, Requests: 1}, // A write that spans two calls is in both.
+			AuditLimits{Rows: 2, Requests: 1}, // A write that spans two calls is in both.
 			[]string{"read request 1, write begun 2, 1", "write ended 4, denied request 5, 1", "last request 7, 0"},
 		},
 	} {
 		var got []string
 		for cursor := ""; len(got) == 0 || cursor != "" && len(got) < len(events); {
-			pager := NewPager(s, map[string]string{"Cursor": cursor})
-			rows, err := pager.ReadRows(t.Context(), c.limits, func(r *Record) bool { return r.Request == "own" })
+			search := region.SearchAudit(AuditQuery{Cursor: &cursor}, t.Errorf)
+			rows, err := search.ReadRows(t.Context(), c.limits, func(r *AuditRecord) bool { return r.Request == "own" })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,4 +1,4 @@
-package auditclient
+package kms
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 	"meridian/cluster/audit/auditsearch"
 )
 
-// Limits bounds the work of [Pager.ReadRows].
-type Limits struct {
+// AuditLimits bounds the work of [AuditSearch.ReadRows].
+type AuditLimits struct {
 	Rows     int
 	Requests int
 }
 
-// Rows is a part of a search, in which the records of one write are merged into one row.
-type Rows struct {
-	Records     []Record
+// AuditRows is a part of a search, in which the records of one write are merged into one row.
+type AuditRows struct {
+	Records     []AuditRecord
 	Next        string   // the cursor after the last record; empty if the search is complete
 	Omitted     int      // how many records the caller's filter left out
 	Unreachable []string // nodes whose records are missing
@@ -28,19 +28,20 @@ type Rows struct {
 }
 
 // ReadRows fetches pages until the search ends or a limit is reached. It leaves out the records for which omit returns
-// true. To continue, make a new pager with the result's Next as its Cursor.
-func (pager *Pager) ReadRows(ctx context.Context, limits Limits, omit func(*Record) bool) (Rows, error) {
-	rows := Rows{pendingWrites: map[string]int{}}
-	for range limits.Requests {
-		page, err := pager.Next(ctx)
+// true. To continue, start a new search with the result's Next as its Cursor.
+func (search *AuditSearch) ReadRows(ctx context.Context, limits AuditLimits, omit func(*AuditRecord) bool) (AuditRows, error) {
+	rows := AuditRows{pendingWrites: map[string]int{}}
+	requests := 0
+	for page, err := range search.Pages(ctx) {
 		if err != nil {
-			return Rows{}, err
+			return AuditRows{}, err
 		}
 		rows.addNotes(page)
 		if err := rows.addPage(page, limits.Rows, omit); err != nil {
-			return Rows{}, fmt.Errorf("cannot parse the response: %w", err)
+			return AuditRows{}, fmt.Errorf("cannot parse the response: %w", err)
 		}
-		if rows.Next == "" || len(rows.Records) == limits.Rows {
+		requests++
+		if rows.Next == "" || len(rows.Records) == limits.Rows || requests == limits.Requests {
 			break
 		}
 	}
@@ -49,7 +50,7 @@ func (pager *Pager) ReadRows(ctx context.Context, limits Limits, omit func(*Reco
 
 // addPage adds a page's records up to the limit, and sets Next. The API has no limit on the number of records in a
 // page, so a cursor inside the page is derived from the records that were taken.
-func (rows *Rows) addPage(page *Page, limit int, omit func(*Record) bool) error {
+func (rows *AuditRows) addPage(page *AuditPage, limit int, omit func(*AuditRecord) bool) error {
 	cursor, err := auditsearch.ParseCursor(page.Cursor)
 	if err != nil {
 		return err
@@ -59,7 +60,7 @@ func (rows *Rows) addPage(page *Page, limit int, omit func(*Record) bool) error 
 		if err != nil {
 			return err
 		}
-		record, err := ParseRecord(text)
+		record, err := ParseAuditRecord(text)
 		if err != nil {
 			return err
 		}
@@ -89,7 +90,7 @@ func (rows *Rows) addPage(page *Page, limit int, omit func(*Record) bool) error 
 }
 
 // addNotes keeps the page's reasons why a request may be missing.
-func (rows *Rows) addNotes(page *Page) {
+func (rows *AuditRows) addNotes(page *AuditPage) {
 	rows.Unreachable = page.SilentNodes.NodeId // a node that was unreachable earlier has caught up since
 	isFirst := rows.Next == ""
 	var notes []string

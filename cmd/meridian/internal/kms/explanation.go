@@ -1,4 +1,4 @@
-package ramclient
+package kms
 
 import (
 	"context"
@@ -7,14 +7,13 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
 )
 
 // Explanation is the result of `meridian explain`.
 type Explanation struct {
-	Request     string `json:"request"`
-	ErrorCode   string `json:"refused_with"`
-	Node        string `json:"node"`
+	Request     string `json:"request" api:"-"`
+	ErrorCode   string `json:"refused_with" api:"RefusedWith"`
+	Node        string `json:"node" api:"NodeId"`
 	Time        string `json:"time"`                  // by that node's clock
 	CallerTime  string `json:"caller_time,omitempty"` // the request's own timestamp
 	ClockAhead  int64  `json:"clock_ahead_seconds"`   // the caller's clock; negative if behind
@@ -32,43 +31,21 @@ type MissingPermission struct {
 	Resource string `json:"resource"`
 	// Decision is Denied (by Statement), NotAllowed (Statement is the nearest match) or RootOnly.
 	Decision   string   `json:"decision"`
-	Policy     string   `json:"policy,omitempty"` // empty means the key's policy
-	Number     int      `json:"statement_number"` // counts from 1; 0 if there is no statement
+	Policy     string   `json:"policy,omitempty" api:"PolicyName"`      // empty means the key's policy
+	Number     int      `json:"statement_number" api:"StatementNumber"` // counts from 1; 0 if there is no statement
 	Statement  string   `json:"statement,omitempty"`
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
-// FetchExplanation asks the region why it rejected the request with the given id, and computes the caller's clock skew
+// ExplainRefusal asks the region why it rejected the request with the given id, and computes the caller's clock skew
 // from the response.
-func FetchExplanation(ctx context.Context, s *cli.Session, id string) (Explanation, error) {
-	var body struct {
-		NodeId, Time, CallerTime, AccessKeyId, Principal, Source, Action, RefusedWith string
-		Permission                                                                    *struct {
-			Action, Resource, Decision, PolicyName, Statement string
-			StatementNumber                                   int
-			Mismatches                                        struct{ Mismatch []string }
-		}
-	}
-	_, err := s.CallMeridian(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &body)
-	e := Explanation{
-		Request: id, ErrorCode: body.RefusedWith, Node: body.NodeId, Time: body.Time, CallerTime: body.CallerTime,
-		AccessKeyID: body.AccessKeyId, Principal: body.Principal, Source: body.Source, Action: body.Action,
-	}
-	arrived, errArrived := time.Parse(time.RFC3339, body.Time)
-	dated, errDated := time.Parse(time.RFC3339, body.CallerTime)
+func (c *Client) ExplainRefusal(ctx context.Context, id string) (Explanation, error) {
+	e, err := get[Explanation](ctx, c, protocol.ActionExplainRefusal, params{"Request": id})
+	e.Request = id
+	arrived, errArrived := time.Parse(time.RFC3339, e.Time)
+	dated, errDated := time.Parse(time.RFC3339, e.CallerTime)
 	if errArrived == nil && errDated == nil {
 		e.ClockAhead = dated.Unix() - arrived.Unix()
-	}
-	if p := body.Permission; p != nil {
-		e.Permission = &MissingPermission{
-			Action:     p.Action,
-			Resource:   p.Resource,
-			Decision:   p.Decision,
-			Policy:     p.PolicyName,
-			Number:     p.StatementNumber,
-			Statement:  p.Statement,
-			Mismatches: p.Mismatches.Mismatch,
-		}
 	}
 	return e, err
 }
@@ -105,7 +82,7 @@ var authenticationCauses = map[string]string{
 // can explain such a call if it knows the call's access key.
 func IsDenial(code string) bool {
 	_, failedAuthentication := authenticationCauses[code]
-	return failedAuthentication || cli.IsPermissionCode(code)
+	return failedAuthentication || IsPermissionCode(code)
 }
 
 // clockSkewText describes how far the caller's clock was from the node's.
@@ -152,4 +129,11 @@ func mismatchText(mismatch string) string {
 		return "it applies to other resources"
 	}
 	return "its condition " + mismatch + " is not met"
+}
+
+// IsPermissionCode reports whether an error code is that for a missing permission in KMS, in a KMS dry run, or in RAM.
+func IsPermissionCode(code string) bool {
+	return code == protocol.CodeForbiddenNoPermission ||
+		code == protocol.CodeAccessDeniedError ||
+		code == protocol.CodeNoPermission
 }

@@ -1,4 +1,4 @@
-package cli
+package kms
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ func TestThrottledCallsWait(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
-			resp, err := retryThrottled(t.Context(), func() (client.Response, error) {
+			resp, err := (&Client{Retry: true}).retryThrottled(t.Context(), func() (client.Response, error) {
 				calls++
 				return client.Response{Node: "n"}, c.answers[min(calls, len(c.answers))-1]
 			})

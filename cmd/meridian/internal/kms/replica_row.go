@@ -1,4 +1,4 @@
-package keyinfo
+package kms
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
@@ -22,14 +21,14 @@ type ReplicaRow struct {
 }
 
 // ReplicaRows returns a row for each region of a key, starting with the region here, which has described it.
-func ReplicaRows(k cli.ReplicatedKey, here string) []ReplicaRow {
+func ReplicaRows(k ReplicatedKey, here string) []ReplicaRow {
 	own := ReplicaRow{Key: k.KeyId, Region: here, Role: replicaRole(k, here), State: k.KeyState, Versions: k.Versions}
 	if isUnusableAlone(k) {
 		own.Problem = string(protocol.ReplicaUnusable)
 		own.Reason = protocol.ExplainRegionalState(k.KeyId, here, k.KeyState)
 	}
 	rows := []ReplicaRow{own}
-	for _, r := range k.Replicas.Replica {
+	for _, r := range k.Replicas {
 		role := replicaRole(k, r.RegionId)
 		rows = append(rows, ReplicaRow{k.KeyId, r.RegionId, role, r.KeyState, r.Versions, string(r.Problem), r.Reason})
 	}
@@ -38,20 +37,20 @@ func ReplicaRows(k cli.ReplicatedKey, here string) []ReplicaRow {
 
 // isUnusableAlone reports whether the copy in the region that described a key is pending deletion or lacks its imported
 // material, while another region still uses the key.
-func isUnusableAlone(k cli.ReplicatedKey) bool {
+func isUnusableAlone(k ReplicatedKey) bool {
 	isUnusable := k.KeyState == "PendingDeletion" || k.KeyState == "PendingImport"
-	isInUse := func(r cli.Replica) bool { return r.KeyState == "Enabled" || r.KeyState == "Disabled" }
-	return isUnusable && slices.ContainsFunc(k.Replicas.Replica, isInUse) && k.MultiRegion.Order != "delete"
+	isInUse := func(r Replica) bool { return r.KeyState == "Enabled" || r.KeyState == "Disabled" }
+	return isUnusable && slices.ContainsFunc(k.Replicas, isInUse) && k.MultiRegion.LastOrder != "delete"
 }
 
 // replicaRole returns the role of a region according to the region that described the key. If that region has been
 // restored and knows no primary region, the other regions' own claims count.
-func replicaRole(k cli.ReplicatedKey, region string) string {
+func replicaRole(k ReplicatedKey, region string) string {
 	if k.MultiRegion == nil {
 		return "primary"
 	}
-	primary := k.MultiRegion.PrimaryRegion
-	for _, r := range k.Replicas.Replica {
+	primary := k.MultiRegion.Primary
+	for _, r := range k.Replicas {
 		if primary == "" && r.PrimaryRegion == r.RegionId {
 			primary = r.RegionId
 		}
@@ -61,7 +60,7 @@ func replicaRole(k cli.ReplicatedKey, region string) string {
 		return "primary"
 	case !k.MultiRegion.Has(region):
 		return "removed"
-	case k.MultiRegion.PrimaryRegion == "":
+	case k.MultiRegion.Primary == "":
 		return "unknown"
 	}
 	return "replica"

@@ -1,0 +1,112 @@
+package kms
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+)
+
+// AccessKey is an access key as the command line shows it.
+type AccessKey struct {
+	ID               string   `json:"access_key_id" api:"AccessKeyId"`
+	User             string   `json:"user,omitempty" api:"-"` // empty means the caller
+	Status           string   `json:"status"`                 // Active, Inactive
+	Created          string   `json:"created" api:"CreateDate"`
+	Expires          string   `json:"ends,omitempty" api:"ExpireDate"`
+	MinSignature     string   `json:"min_signature"`
+	ExportedTo       []string `json:"exported_to,omitempty"`
+	ImportedFrom     string   `json:"imported_from,omitempty"`
+	LastUsed         string   `json:"last_used,omitempty" api:"LastUsedDate"`
+	KnownSince       string   `json:"known_since,omitempty"`  // uses before this time may be missing
+	UnreachableNodes []string `json:"silent_nodes,omitempty"` // may know of a later use
+}
+
+// params returns the request parameters that identify the access key.
+func (k AccessKey) params() params { return userParams(k.User).set("UserAccessKeyId", k.ID) }
+
+// OtherRegions returns the regions that may hold a copy of the access key: its source and its export destinations.
+func (k AccessKey) OtherRegions() []string {
+	if k.ImportedFrom == "" || slices.Contains(k.ExportedTo, k.ImportedFrom) {
+		return k.ExportedTo
+	}
+	return append([]string{k.ImportedFrom}, k.ExportedTo...)
+}
+
+// LastUseText describes when the access key was last used, and names the nodes that could not be asked.
+func (k AccessKey) LastUseText() string {
+	text := k.LastUsed
+	switch {
+	case text != "":
+	case k.KnownSince == "":
+		return "unknown"
+	case k.KnownSince > k.Created:
+		text = "not since " + k.KnownSince
+	case len(k.UnreachableNodes) > 0:
+		text = "no known use"
+	default:
+		text = "never"
+	}
+	if len(k.UnreachableNodes) > 0 {
+		text += " (no response from " + strings.Join(k.UnreachableNodes, ", ") + ")"
+	}
+	return text
+}
+
+// AccessKeys returns the access keys of a user, or of the caller if user is empty, without their last use. Under
+// --explain-api, it returns one placeholder.
+func (c *Client) AccessKeys(ctx context.Context, user string) ([]AccessKey, error) {
+	keys, err := getList[AccessKey](ctx, c, protocol.ActionListAccessKeys, userParams(user))
+	if c.Explain {
+		return []AccessKey{{ID: Placeholder("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
+	}
+	for i := range keys {
+		keys[i].User = user
+	}
+	return keys, err
+}
+
+// LoadLastUse fetches into k when the access key was last used.
+func (c *Client) LoadLastUse(ctx context.Context, k *AccessKey) error {
+	body, err := get[struct {
+		AccessKeyLastUsed AccessKey
+		SilentNodes       []string
+	}](ctx, c, protocol.ActionGetAccessKeyLastUsed, k.params())
+	k.LastUsed = body.AccessKeyLastUsed.LastUsed
+	k.KnownSince = body.AccessKeyLastUsed.KnownSince
+	k.UnreachableNodes = body.SilentNodes
+	return err
+}
+
+// AccessKeyRequest is the input of CreateAccessKey. Without a user, the access key is the caller's.
+type AccessKeyRequest struct {
+	UserName, MinSignature string `param:"optional"`
+	DurationSeconds        int64  `param:"optional"`
+}
+
+// NewAccessKey is an access key with its secret, which cannot be fetched again.
+type NewAccessKey struct{ AccessKeyID, AccessKeySecret, ExpireDate string }
+
+// CreateAccessKey creates an access key.
+func (c *Client) CreateAccessKey(ctx context.Context, r AccessKeyRequest) (NewAccessKey, ResponseInfo, error) {
+	body, info, err := call[struct{ AccessKey NewAccessKey }](ctx, c, protocol.ActionCreateAccessKey, encode(r))
+	return body.AccessKey, info, err
+}
+
+// UpdateAccessKey sets the status of an access key, and updates the regions in k that may hold a copy.
+func (c *Client) UpdateAccessKey(ctx context.Context, k *AccessKey, status string) (ResponseInfo, error) {
+	return c.changeAccessKey(ctx, protocol.ActionUpdateAccessKey, k, k.params().set("Status", status))
+}
+
+// DeleteAccessKey deletes an access key, and updates the regions in k that may hold a copy.
+func (c *Client) DeleteAccessKey(ctx context.Context, k *AccessKey) (ResponseInfo, error) {
+	return c.changeAccessKey(ctx, protocol.ActionDeleteAccessKey, k, k.params())
+}
+
+func (c *Client) changeAccessKey(ctx context.Context, action string, k *AccessKey, p params) (ResponseInfo, error) {
+	body, info, err := call[AccessKey](ctx, c, action, p)
+	k.ExportedTo = body.ExportedTo
+	k.ImportedFrom = body.ImportedFrom
+	return info, err
+}

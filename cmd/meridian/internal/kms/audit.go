@@ -1,0 +1,183 @@
+package kms
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
+)
+
+// AuditPage is one response of SearchAuditTrail.
+type AuditPage struct {
+	Lines              struct{ Line []string }
+	More               bool
+	Cursor, NextCursor string
+	KeyId              string
+	SilentNodes        struct{ NodeId []string }
+	Gaps               struct{ Gap []AuditGap }
+	SampledCallers     struct{ Who []string }
+	UnknownCallers     *struct{ Who []string } // nil if the node runs an earlier release
+	RestoreDate        string
+	Warning            string // set if the node could not check the two fields above
+
+	Origin ResponseInfo
+}
+
+// Caveats returns the reasons, other than gaps and sampling, why the search that began with this page may have missed a
+// request. isEmpty says that it found nothing.
+func (p *AuditPage) Caveats(isEmpty bool) (texts []string) {
+	if p.Warning != "" {
+		texts = append(texts, p.Warning)
+	}
+	if p.RestoreDate != "" {
+		texts = append(texts, "The region was restored or recovered at "+p.RestoreDate+
+			". Earlier records are found only on hosts that kept their disks.")
+	}
+	if isEmpty && p.UnknownCallers != nil && len(p.UnknownCallers.Who) > 0 {
+		texts = append(texts, "The region has no user or access key "+strings.Join(p.UnknownCallers.Who, ", ")+
+			" now. Names are case-sensitive.")
+	}
+	return texts
+}
+
+// AuditQuery selects audit records. A record must match every field that is set.
+type AuditQuery struct {
+	Who, ActionName                       string  `param:"optional"` // lists, separated by commas
+	KeyID, Request, Outcome, NodeID, File string  `param:"optional"`
+	EncryptionContext, ReportDigest       string  `param:"optional"`
+	Since, Until                          string  `param:"optional"` // in auditlog.TimeLayout
+	Last                                  int     `param:"optional"` // start this many records before the end
+	OnlyRequests                          *bool   `param:"optional"`
+	BestEffort                            bool    `param:"optional"`
+	Cursor                                *string `param:"optional"` // an empty cursor is the beginning of the log
+}
+
+// AuditSearch is a search of the audit log and its position.
+type AuditSearch struct {
+	c     *Client
+	query AuditQuery
+	warn  func(format string, args ...any)
+}
+
+// SearchAudit starts a search, which passes its warnings to warn. It sends no request yet.
+func (c *Client) SearchAudit(query AuditQuery, warn func(format string, args ...any)) *AuditSearch {
+	return &AuditSearch{c, query, warn}
+}
+
+// Pages lists the pages up to the end of the log. The search keeps its cursor, so a later call resumes after an error,
+// or returns the records that have been added since. Under --explain-api, the error is ErrExplained.
+func (search *AuditSearch) Pages(ctx context.Context) iter.Seq2[*AuditPage, error] {
+	return func(yield func(*AuditPage, error) bool) {
+		for {
+			page, err := search.next(ctx)
+			if !yield(page, err) || err != nil || !page.More {
+				return
+			}
+		}
+	}
+}
+
+// next fetches the next page. It fails if the search lists several users or actions and the node is too old for that.
+func (search *AuditSearch) next(ctx context.Context) (*AuditPage, error) {
+	q := &search.query
+	page, err := get[AuditPage](ctx, search.c, protocol.ActionSearchAuditTrail, encode(*q))
+	if err := search.c.orExplained(err); err != nil {
+		return nil, err
+	}
+	if page.UnknownCallers == nil && strings.Contains(q.Who+q.ActionName, ",") {
+		return nil, errors.New("node " + page.Origin.Node + " runs an earlier release that does not support lists: search for " +
+			"one user and one action at a time")
+	}
+	if q.Cursor == nil && page.KeyId == "" && q.KeyID != "" {
+		search.warn("%s does not currently refer to a key, so only records that contain this name are found. Decrypt "+
+			"records contain only the key id.", q.KeyID)
+	}
+	q.Cursor = new(page.NextCursor)
+	return &page, nil
+}
+
+// AuditCheckpoints is the response of GetAuditCheckpoints.
+type AuditCheckpoints struct{ Checkpoints, SilentNodes []string }
+
+// GetAuditCheckpoints has each node sign its audit log, and returns the signed notes.
+func (c *Client) GetAuditCheckpoints(ctx context.Context) (AuditCheckpoints, ResponseInfo, error) {
+	return call[AuditCheckpoints](ctx, c, protocol.ActionGetAuditCheckpoints, nil)
+}
+
+// RecordReport stores the SHA-256 of a migration report, in hex, in the audit log.
+func (c *Client) RecordReport(ctx context.Context, digest string) (ResponseInfo, error) {
+	return c.send(ctx, protocol.ActionRecordReport, params{"Digest": digest})
+}
+
+// ReportQuery returns the query for the records of the successful RecordReport calls with a digest.
+func ReportQuery(digest string) AuditQuery {
+	return AuditQuery{
+		ActionName:   protocol.ActionRecordReport,
+		ReportDigest: digest,
+		Outcome:      auditsearch.OutcomeOK,
+		File:         string(auditlog.Changes),
+		BestEffort:   true,
+	}
+}
+
+// AuditGap is a range of records that is missing from a stream of the audit log.
+type AuditGap struct {
+	Stream string `json:"stream"`
+	From   uint64 `json:"from"`
+	To     uint64 `json:"to,omitempty"` // 0 if the end is unknown
+	Why    string `json:"why"`
+	Before string `json:"before,omitempty"` // the time of the next record
+}
+
+func (g AuditGap) String() string {
+	lines := fmt.Sprintf("%s, records %d to %d", g.Stream, g.From, g.To)
+	switch g.To {
+	case 0:
+		lines = fmt.Sprintf("%s, any records from %d on", g.Stream, g.From)
+	case g.From:
+		lines = fmt.Sprintf("%s, record %d", g.Stream, g.From)
+	}
+	if g.Before != "" {
+		lines += " (before " + g.Before + ")"
+	}
+	switch g.Why {
+	case auditsearch.GapRemoved:
+		return lines + ": no longer retained."
+	case auditsearch.GapGone:
+		return lines + ": unavailable, because no member has this chain. Node " +
+			auditlog.NodeOf(path.Dir(g.Stream)) + " was removed or has lost these files."
+	case auditsearch.GapRolledBack:
+		return lines + ": the node's disk was rolled back, and these numbers are being reused for other records."
+	}
+	return lines + ": corrupt or missing. For details, run meridian audit verify on a copy of the node's directory."
+}
+
+// UnreachableText names the nodes that did not respond, for use in a sentence.
+func UnreachableText(nodes []string) string {
+	return "no response from " + strings.Join(nodes, ", ") + " (down, or without an audit log)"
+}
+
+// ParseAuditTime parses a duration before now (90m, 30d) or an absolute time. A time without a zone is in UTC, like the
+// audit records. ok is false if text is malformed or outside the years 1970 to 9999.
+func ParseAuditTime(text string, now time.Time) (t time.Time, ok bool) {
+	days, daysErr := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16)
+	if daysErr == nil && strings.HasSuffix(text, "d") {
+		t = now.UTC().AddDate(0, 0, -int(days))
+	} else if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		t = now.Add(-ago)
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			t = at
+		}
+	}
+	return t, t.Unix() >= 0 && t.UTC().Year() <= 9999
+}

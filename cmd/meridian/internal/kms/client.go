@@ -1,0 +1,196 @@
+package kms
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+)
+
+// Client calls the actions of one region. It is safe for concurrent use, except under --explain-api.
+type Client struct {
+	Conn *client.Client
+	// Explain is --explain-api: a method prints its request to Requests instead of sending it. It then returns an
+	// empty result and no error, unless its comment says otherwise.
+	Explain  bool
+	Requests *RequestPrinter
+	// Retry makes the client repeat a call that the region throttles.
+	Retry bool
+	// ConvertError, unless nil, converts the error of each call. node names the node that responded.
+	ConvertError func(err error, node string) error
+
+	probes bool   // see Probe
+	reason string // see WithReason
+}
+
+// ErrExplained ends a command whose requests were printed instead of sent. It counts as success.
+var ErrExplained = errors.New("explained")
+
+// Probe returns a client for lookups that the command can do without, because the subject may be missing or hidden
+// from the caller. They fail with the usual errors, but the audit log does not record them as Forbidden.
+func (c Client) Probe() *Client {
+	c.probes = true
+	return &c
+}
+
+// WithReason returns a client that adds a reason, unless it is empty, to its requests. The reason is signed and goes
+// into the audit log.
+func (c Client) WithReason(reason string) *Client {
+	c.reason = reason
+	return &c
+}
+
+// Direct returns a client that neither retries nor converts errors.
+func (c Client) Direct() *Client {
+	c.Retry = false
+	c.ConvertError = nil
+	return &c
+}
+
+// Close closes idle connections, which copies of the client share.
+func (c *Client) Close() { c.Conn.Close() }
+
+// CallRaw calls an action by name and, unless out is nil, decodes the response into out as a [decoder] does. It is
+// exported only for the benchmark, whose user chooses the actions.
+func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string, out any) (ResponseInfo, error) {
+	all := params{}
+	maps.Copy(all, p)
+	if c.probes && protocol.AcceptsProbe(action) {
+		all[protocol.ParamProbe] = "true"
+	}
+	all.with("Reason", c.reason)
+	version := protocol.KMSVersion
+	if i := slices.IndexFunc(protocol.Actions(), func(a protocol.Action) bool { return a.Name == action }); i >= 0 {
+		version = protocol.Actions()[i].Version
+	}
+	if c.Explain {
+		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(version, action, all))
+	}
+	return c.exchange(ctx, out, func(out any) (client.Response, error) {
+		return c.Conn.CallVersion(ctx, version, action, all, out)
+	})
+}
+
+// call calls an action and decodes its response as a Result.
+func call[Result any](ctx context.Context, c *Client, action string, p params) (r Result, info ResponseInfo, err error) {
+	info, err = c.CallRaw(ctx, action, p, &r)
+	return r, info, err
+}
+
+// get is like call for a result that embeds its ResponseInfo or needs none.
+func get[Result any](ctx context.Context, c *Client, action string, p params) (r Result, err error) {
+	_, err = c.CallRaw(ctx, action, p, &r)
+	return r, err
+}
+
+// send calls an action whose response has no fields of interest.
+func (c *Client) send(ctx context.Context, action string, p params) (ResponseInfo, error) {
+	return c.CallRaw(ctx, action, p, nil)
+}
+
+// sendRows is like CallRaw for an action whose request body is batch rows.
+func (c *Client) sendRows(ctx context.Context, action string, p params, rows []byte, out any) (ResponseInfo, error) {
+	p.with("Reason", c.reason)
+	if c.Explain {
+		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainRows(action, p))
+	}
+	return c.exchange(ctx, out, func(out any) (client.Response, error) { return c.Conn.SendRows(ctx, action, p, rows, out) })
+}
+
+// exchange makes the attempts of one call, wipes the response body, and converts the error.
+func (c *Client) exchange(
+	ctx context.Context, out any, attempt func(out any) (client.Response, error),
+) (ResponseInfo, error) {
+	d := &decoder{result: out}
+	if out != nil {
+		out = d
+	}
+	resp, err := c.retryThrottled(ctx, func() (client.Response, error) { return attempt(out) })
+	clear(resp.Body) // it may contain a plaintext or an access key secret
+	info := ResponseInfo{RequestID: resp.RequestID, Region: resp.Region, Node: resp.Node, Index: resp.Index}
+	for _, inResult := range d.infos {
+		*inResult = info
+	}
+	if c.ConvertError != nil {
+		err = c.ConvertError(err, resp.Node)
+	}
+	return info, err
+}
+
+// orExplained returns err or, if the request was only printed, ErrExplained.
+func (c *Client) orExplained(err error) error {
+	if err == nil && c.Explain {
+		return ErrExplained
+	}
+	return err
+}
+
+// isPassedDryRun reports whether err is the response to a dry run whose real call would succeed.
+func isPassedDryRun(err error) bool {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && apiErr.Code == protocol.CodeDryRunOperationError
+}
+
+// ignorePassedDryRun returns nil if err is the response to a dry run that has passed, and otherwise err.
+func ignorePassedDryRun(err error) error {
+	if isPassedDryRun(err) {
+		return nil
+	}
+	return err
+}
+
+// RequestPrinter prints the requests of --explain-api, with a blank line between them.
+type RequestPrinter struct {
+	Out       io.Writer
+	separator string
+}
+
+func (p *RequestPrinter) print(request string, err error) error {
+	if err == nil {
+		_, err = io.WriteString(p.Out, p.separator+request)
+		p.separator = "\n"
+	}
+	return err
+}
+
+// maxThrottledAttempts limits the attempts of a throttled call. They are one second apart, as nodes normally request.
+const maxThrottledAttempts = 10
+
+// retryThrottled repeats a call while it fails with status 429, for at most maxThrottledAttempts attempts. That is safe
+// even for a write, because a throttled request has no effect.
+func (c *Client) retryThrottled(ctx context.Context, call func() (client.Response, error)) (client.Response, error) {
+	if !c.Retry {
+		return call()
+	}
+	return backoff.Retry(ctx, func() (client.Response, error) {
+		resp, err := call()
+		var apiErr *client.Error
+		if err != nil && (!errors.As(err, &apiErr) || apiErr.Status != http.StatusTooManyRequests) {
+			err = backoff.Permanent(err)
+		}
+		return resp, err
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(time.Second)), backoff.WithMaxTries(maxThrottledAttempts))
+}
+
+// Placeholder returns the text that --explain-api prints in place of a value from an earlier response, such as "{KeyId
+// of CreateKey}". Nothing is sent, so the real value does not exist.
+func Placeholder(field, source string) string { return "{" + field + " of " + source + "}" }
+
+// ResponseInfo identifies the response that a printed result came from. Results embed it.
+type ResponseInfo struct {
+	RequestID string `json:"request_id"`
+	Region    string `json:"region,omitempty"`
+	Node      string `json:"node,omitempty"`
+	Index     uint64 `json:"index,omitempty"` // for --min-index
+}
+
+// Info returns i, for code that takes any result that embeds it.
+func (i ResponseInfo) Info() ResponseInfo { return i }

@@ -1,0 +1,136 @@
+package kms
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+)
+
+// clientOf returns a client for a fake node, whose respond returns the body for a request. An empty body is a denial.
+func clientOf(t *testing.T, respond func(*http.Request) string) *Client {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Meridian-Region", "east")
+		body := respond(r)
+		if body == "" {
+			w.WriteHeader(http.StatusForbidden)
+			body = `{"Code":"NoPermission","Message":"no"}`
+		}
+		fmt.Fprint(w, body)
+	}))
+	t.Cleanup(node.Close)
+	conn, err := client.New(client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	return &Client{Conn: conn}
+}
+
+func TestEncodeLeavesOutOnlyOptionalZeroValues(t *testing.T) {
+	for _, test := range []struct {
+		request any
+		want    params
+	}{
+		{ReplicaChange{KeyID: "k"}, params{"KeyId": "k", "Region": "", "DryRun": "false"}},
+		{EncryptRequest{Plaintext: client.Plaintext("AA==")}, params{"KeyId": "", "Plaintext": "AA=="}},
+		{Restriction{WriteRate: new(0)}, params{"WriteRate": "0"}},
+		{ExportRequest{DecryptRequest{DryRun: true}, WrappingKey{}}, params{"CiphertextBlob": "", "DryRun": "true"}},
+		{CreateKeyRequest{Tags: Tags{{"a", "b"}}}, params{"Description": "", "Tags": `[{"TagKey":"a","TagValue":"b"}]`}},
+	} {
+		if got := encode(test.request); !maps.Equal(got, test.want) {
+			t.Errorf("%+v: got %v, want %v", test.request, got, test.want)
+		}
+	}
+}
+
+type decoded struct {
+	Name    string   `json:"name" api:"UserName"`
+	KeyID   string   `json:"key_id"`
+	Skipped string   `api:"-"`
+	Missing []string `api:",always"`
+	Regions []string
+	Tags    []Tag
+	Inner   *decoded
+	Bytes   []byte
+	LastUse
+}
+
+const decodedBody = `{"UserName":"u","name":"no","KeyId":"k","Skipped":"no","Regions":"a,b","Bytes":"AQ==","NeverUsed":true,
+	"Tags":{"Tag":[{"TagKey":"t"}]},"Inner":{"Regions":{"RegionId":[]},"Tags":{},"Inner":null}}`
+
+func TestDecoderFollowsTheAPITags(t *testing.T) {
+	want := decoded{
+		Name: "u", KeyID: "k", Missing: []string{}, Regions: []string{"a", "b"}, Tags: []Tag{{Name: "t"}},
+		Inner: &decoded{Missing: []string{}, Regions: []string{}}, Bytes: []byte{1}, LastUse: LastUse{Never: true},
+	}
+	var got decoded
+	if err := json.Unmarshal([]byte(decodedBody), &decoder{result: &got}); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+	for _, body := range []string{`[]`, `{"KeyId":1}`, `{"Tags":1}`, `{"Tags":{"Tag":[1]}}`, `{"Inner":"text"}`} {
+		if err := json.Unmarshal([]byte(body), &decoder{result: new(decoded)}); err == nil {
+			t.Errorf("%s was accepted, want an error", body)
+		}
+	}
+}
+
+// FuzzDecoder checks that no response makes the decoder panic, or change the body.
+func FuzzDecoder(f *testing.F) {
+	f.Add(decodedBody)
+	f.Fuzz(func(t *testing.T, text string) {
+		body := []byte(text)
+		_ = json.Unmarshal(body, &decoder{result: new(decoded)}) // most inputs are malformed
+		if string(body) != text {
+			t.Errorf("the body became %q, want %q", body, text)
+		}
+	})
+}
+
+func TestNumberedPagesEndAtTheTotal(t *testing.T) {
+	for total, wantPages := range map[int][]string{0: {"1"}, MaxPageSize: {"1"}, MaxPageSize + 1: {"1", "2"}} {
+		var pages []string
+		c := clientOf(t, func(r *http.Request) string {
+			count := min(total-len(pages)*MaxPageSize, MaxPageSize)
+			pages = append(pages, r.FormValue("PageNumber"))
+			items := strings.Join(slices.Repeat([]string{`{"KeyMetadata":{"KeyId":"k"}}`}, count), ",")
+			return fmt.Sprintf(`{"Keys":{"Key":[%s]},"TotalCount":%d}`, items, total)
+		})
+		keys, err := Collect(c.DescribeKeys(t.Context()))
+		if err != nil || len(keys) != total || !slices.Equal(pages, wantPages) {
+			t.Errorf("got %d keys from the pages %v, %v; want %d from %v", len(keys), pages, err, total, wantPages)
+		}
+		if slices.ContainsFunc(keys, func(k DescribedKey) bool { return k.Region != "east" }) {
+			t.Errorf("got %+v, want the region east in each key", keys)
+		}
+	}
+}
+
+func TestMarkedPagesStopAtABreakOrAnError(t *testing.T) {
+	requests := 0
+	c := clientOf(t, func(r *http.Request) string {
+		requests++
+		return map[string]string{
+			"":  `{"Keys":{"Key":[{"KeyId":"1"}]},"Marker":"a"}`,
+			"a": `{"Keys":{"Key":[]},"Marker":"b"}`,
+			"b": `{"Keys":{"Key":[{"KeyId":"2"}]},"Marker":"denied"}`,
+		}[r.FormValue("Marker")]
+	})
+	list := c.ListRemainingCopies(t.Context(), "west")
+	for range list {
+		break
+	}
+	if requests != 1 {
+		t.Errorf("the first item took %d requests, want 1", requests)
+	}
+	if copies, err := Collect(list); len(copies) != 2 || err == nil {
+		t.Errorf("got %+v, %v; want two copies and the last page's error", copies, err)
+	}
+}

@@ -1,0 +1,146 @@
+package kms
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+)
+
+// ReplicatedKey is the response of DescribeKeyReplicas, and an entry in that of ListReplicatedKeys.
+type ReplicatedKey struct {
+	KeyId, KeyState string
+	Versions        int
+	MultiRegion     *KeyRegions // nil if the key has never been replicated
+	Replicas        []Replica
+}
+
+// Replica is the condition of a key in another region.
+type Replica struct {
+	RegionId, KeyState, PrimaryRegion, Reason string
+	Problem                                   protocol.ReplicaProblem
+	Versions                                  int
+	AliasConflicts                            []string
+}
+
+// DescribeReplicas makes the client's region ask the other regions of a key for its condition there.
+func (c *Client) DescribeReplicas(ctx context.Context, ref string) (ReplicatedKey, ResponseInfo, error) {
+	return call[ReplicatedKey](ctx, c, protocol.ActionDescribeKeyReplicas, params{"KeyId": ref})
+}
+
+// ReplicatedKeys returns the region's keys that have ever been replicated. If live is set, the region also asks each
+// key's other regions.
+func (c *Client) ReplicatedKeys(ctx context.Context, live bool) (keys []ReplicatedKey, last ResponseInfo, _ error) {
+	position := map[string]int{} // a key that changes during the listing appears twice
+	for k, err := range pages("", func(marker string) ([]ReplicatedKey, string, error) {
+		p := params{"Live": strconv.FormatBool(live)}.with("Marker", marker)
+		body, info, err := call[listBody[ReplicatedKey]](ctx, c, protocol.ActionListReplicatedKeys, p)
+		last = info
+		return body.Keys, body.Marker, err
+	}) {
+		if err != nil {
+			return nil, ResponseInfo{}, err
+		}
+		if i, seen := position[k.KeyId]; seen {
+			keys[i] = k
+			continue
+		}
+		position[k.KeyId] = len(keys)
+		keys = append(keys, k)
+	}
+	return keys, last, nil
+}
+
+// RemainingCopy is another region's copy of a key that the client's region has deleted.
+type RemainingCopy struct {
+	KeyID, KeyState, PrimaryRegion string
+	ResponseInfo                   // its Region has deleted the key
+}
+
+// ListRemainingCopies lists the copies that a region still holds.
+func (c *Client) ListRemainingCopies(ctx context.Context, region string) iter.Seq2[RemainingCopy, error] {
+	return markedPages[RemainingCopy](ctx, c, protocol.ActionListRemainingCopies, params{"Region": region})
+}
+
+// ReplicaChange is the input of the methods that change a key's regions. A dry run that passes returns no error.
+type ReplicaChange struct {
+	KeyID, Region string
+	DryRun        bool
+}
+
+// NewReplica is the response of ReplicateKey.
+type NewReplica struct {
+	KeyState       string
+	Versions       int
+	AliasConflicts []string
+	Returned       *bool // the region had the key before; nil from an earlier release, which revokes nothing
+}
+
+// ReplicateKey adds a region to a key. With keepAliases, an alias that names another key there is not an error.
+func (c *Client) ReplicateKey(ctx context.Context, r ReplicaChange, keepAliases bool) (NewReplica, ResponseInfo, error) {
+	p := encode(r).set("KeepAliasConflicts", strconv.FormatBool(keepAliases))
+	replica, info, err := call[NewReplica](ctx, c, protocol.ActionReplicateKey, p)
+	return replica, info, ignorePassedDryRun(err)
+}
+
+// RemoveKeyReplica removes a region from a key, and reports whether that region knows of its removal.
+func (c *Client) RemoveKeyReplica(ctx context.Context, r ReplicaChange) (bool, ResponseInfo, error) {
+	body, info, err := call[struct{ Told bool }](ctx, c, protocol.ActionRemoveKeyReplica, encode(r))
+	return body.Told, info, ignorePassedDryRun(err)
+}
+
+// UpdatePrimaryRegion makes the client's copy of a key follow a region, and removes the lost regions from the key.
+func (c *Client) UpdatePrimaryRegion(ctx context.Context, r ReplicaChange, lost ...string) error {
+	_, err := c.send(ctx, protocol.ActionUpdatePrimaryRegion, encode(r).with("Lost", strings.Join(lost, ",")))
+	return ignorePassedDryRun(err)
+}
+
+// KeyRegions describes the regions of a key that has ever been replicated.
+type KeyRegions struct {
+	Primary        string   `json:"primary_region" api:"PrimaryRegion"` // empty after that region has been restored
+	Regions        []string `json:"regions" api:",always"`
+	LastOrder      string   `json:"last_order,omitempty" api:"Order"` // with --everywhere: enable, disable or delete
+	PendingVersion string   `json:"pending_version,omitempty" api:"PendingKeyVersion"`
+}
+
+// Has reports whether a region is one of the key's regions. r may be nil.
+func (r *KeyRegions) Has(region string) bool { return r != nil && slices.Contains(r.Regions, region) }
+
+// String lists the regions, and marks the primary one. It returns "" if r is nil.
+func (r *KeyRegions) String() string {
+	if r == nil {
+		return ""
+	}
+	var names []string
+	for _, region := range r.Regions {
+		if region == r.Primary {
+			region += " (primary)"
+		}
+		names = append(names, region)
+	}
+	return strings.Join(names, ", ")
+}
+
+// IsShared reports whether the key is in the region that described it, and in at least one more. That is not so for the
+// copy that a removed region keeps.
+func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.MultiRegion.Regions) > 1 }
+
+// CheckPrimary returns an error unless the region that described the key is its primary region. That includes a key
+// that has never been replicated. operation names the thing that needs the primary region.
+func (k Key) CheckPrimary(operation string) error {
+	switch r := k.MultiRegion; {
+	case r == nil || r.Primary == k.Region:
+		return nil
+	case r.Primary == "":
+		return fmt.Errorf("%s needs the primary region of key %s, which has had none since %s was restored: run "+
+			"meridian key promote %s in the region that should be primary or, if another region has been promoted, "+
+			"meridian key replica add %[4]s --to %[3]s --take-over there", operation, k.ID, k.Region, k.ID)
+	default:
+		return fmt.Errorf("%s needs the primary region of key %s: pass --region %s or, if that region is lost, first "+
+			"run meridian key promote %s --lost %s", operation, k.ID, r.Primary, k.ID, r.Primary)
+	}
+}
