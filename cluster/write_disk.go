@@ -122,7 +122,7 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return b.GiveOrder.GetKind() != storepb.Order_ENABLE || b.GiveOrder.GetCancelDeletion()
 	case *storepb.Command_RemoveReplica, *storepb.Command_SetKeyring:
 		return true
-	case *storepb.Command_SyncReplicas: // it may carry an order
+	case *storepb.Command_SyncReplicas: // it may carry a global change
 		return len(b.SyncReplicas.GetVersions()) == 0
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()

@@ -137,7 +137,7 @@ func (a *applier) setPrimaryRegion(c *storepb.SetPrimaryRegion) (*storepb.Result
 	})
 }
 
-// giveOrder changes the state of a key in all its regions. An order to enable also lifts this region's own disable.
+// giveOrder changes the state of a key in all its regions. A global enable also lifts this region's own disable.
 func (a *applier) giveOrder(c *storepb.GiveOrder) (*storepb.Result, error) {
 	isDeletion := c.Kind == storepb.Order_DELETE
 	if c.Kind < storepb.Order_ENABLE || c.Kind > storepb.Order_DELETE || isDeletion != (c.Days != 0) ||
@@ -162,8 +162,8 @@ func (a *applier) giveOrder(c *storepb.GiveOrder) (*storepb.Result, error) {
 	})
 }
 
-// checkOrderAllowed applies the state rules of the regional commands to an order, except that an order may be repeated.
-// The caller may not know whether the first one has reached every region.
+// checkOrderAllowed applies the state rules of the regional commands to a global change, except that a global change
+// may be repeated. The caller may not know whether the first one has reached every region.
 func checkOrderAllowed(c *storepb.GiveOrder, k *storepb.KeyRecord) error {
 	isPending := k.State == storepb.KeyState_PENDING_DELETION
 	switch last := k.Replication.Order.GetKind(); {
@@ -178,7 +178,7 @@ func checkOrderAllowed(c *storepb.GiveOrder, k *storepb.KeyRecord) error {
 	return nil
 }
 
-// applyOrderRegionally applies an order to a key that has never been replicated.
+// applyOrderRegionally applies a global change to a key that has never been replicated.
 func (a *applier) applyOrderRegionally(c *storepb.GiveOrder) (*storepb.Result, error) {
 	switch {
 	case c.Kind == storepb.Order_DELETE:

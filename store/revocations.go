@@ -172,8 +172,8 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 		}
 		return
 	}
-	// A revocation does not say whether an order caused it, so it disables the key in this region. The exception is a
-	// state that has not changed since: the next order must still be able to enable such a key.
+	// A revocation does not say whether a global change caused it, so it disables the key in this region. The exception
+	// is a state that has not changed since: the next global change must still be able to enable such a key.
 	state := old.State
 	if r.Since.UnixMilli() == old.StateChangedMs {
 		state = replica.State(old)

@@ -322,7 +322,7 @@ func TestOnlyThePrimaryRegionCanSyncAKey(t *testing.T) {
 
 		forger := b.asLink(t, c)
 		if got := rejectionIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Rejection_OTHER_PRIMARY {
-			t.Errorf("a replica's order is answered with %v", got)
+			t.Errorf("a replica's global change is answered with %v", got)
 		}
 		forger.accessKey = protocol.LinkKeyPrefix + regionA
 		forger.fails(t, protocol.CodeSignatureDoesNotMatch, "SyncKeys", p)

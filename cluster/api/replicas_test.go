@@ -470,7 +470,7 @@ func TestBothRegionsAuditTransfers(t *testing.T) {
 		return strings.Contains(r.Params["Orders"], key+":DisableKey") && strings.Contains(r.Who, regionA)
 	}
 	if !slices.ContainsFunc(received, isOrder) {
-		t.Errorf("the receiver has no record of the order: %+v", received)
+		t.Errorf("the receiver has no record of the global change: %+v", received)
 	}
 }
 

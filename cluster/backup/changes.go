@@ -100,7 +100,7 @@ func (c *Changes) addSoftDeleted(id crypto.KeyID, due time.Time) {
 func (c *Changes) addRevocationEffect(k *store.Key, later *Revocations) {
 	w := later.keys[k.ID]
 	state := k.State
-	// If the state of a key has changed since an order disabled it, the restore also disables it in this region.
+	// If the state of a key has changed since a global change disabled it, the restore also disables it in this region.
 	if state == store.Disabled && replica.IsBlocked(k.Replication) && !w.Since.Equal(k.StateChanged) {
 		state = store.Enabled
 	}

@@ -141,7 +141,7 @@ func (o *Outcome) errCannotBeAdded() error {
 
 // planRevocation reports whether adding a region must revoke its copy, given the outcome of the dry run. A copy that
 // lacks its imported material is revoked too, because an import would enable it. planRevocation returns an error if the
-// copy would serve a key that is out of use here, and no order can prevent it.
+// copy would serve a key that is out of use here, and no global change can prevent it.
 func (s *Service) planRevocation(ctx context.Context, k *snapshot, o *Outcome, returned bool) (bool, error) {
 	state := k.StateAt(s.cfg.Now())
 	// If the region has not been away from the key, a regional state is meant for this region alone.
@@ -192,7 +192,7 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	switch {
 	case replica.IsBlocked(k.Replication) && added.Report.State == storepb.KeyState_ENABLED:
 		return nil, &IncompleteError{fmt.Sprintf("the key is %s in %s, but its copy in %s still serves, because it "+
-			"obeys a later order", k.State, s.cfg.RegionID, r.Region)}
+			"obeys a later global change", k.State, s.cfg.RegionID, r.Region)}
 	case added.Report.Versions == 0 && k.State == store.Enabled:
 		return nil, &IncompleteError{r.Region + " is listed, but lacks the key's imported material: import it again in " +
 			"that region"}

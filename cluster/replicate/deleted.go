@@ -22,8 +22,8 @@ type RemainingCopy struct {
 // RemainingCopies asks a linked region about one page of the keys that this region has deleted or destroyed, starting
 // at the id from. It returns the copies that the region has, and the start of the next page, or nil after the last.
 //
-// A deleted key has no record from which an order could be sent, so a region that missed the deletion can only be asked.
-// A copy that no longer lists this region is left out: the deletion here concerned only this region's copy.
+// A deleted key has no record from which a global change could be sent, so a region that missed the deletion can only
+// be asked. A copy that no longer lists this region is left out: the deletion here concerned only this region's copy.
 func (s *Service) RemainingCopies(
 	ctx context.Context, peer string, from crypto.KeyID,
 ) (copies []RemainingCopy, next *crypto.KeyID, err error) {

@@ -207,7 +207,7 @@ func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
 			_, err := a.rotate(k)
 			w.incomplete(err, "forged or malformed")
 			results := must(a.order(k, disable))
-			w.require(results == "b unknown", "%s: the results of the order are %q", name, results)
+			w.require(results == "b unknown", "%s: the results of the global change are %q", name, results)
 		}
 	})
 }

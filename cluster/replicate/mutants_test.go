@@ -26,7 +26,7 @@ var mutants = []struct {
 		mutant.Edit{Path: "store/replica", Old: " && r.Revision == revision", New: ""},
 	},
 	{
-		"an older order is applied", "TestMessagesAreReplayedAndReordered", disabledServes, true,
+		"an older global change is applied", "TestMessagesAreReplayedAndReordered", disabledServes, true,
 		mutant.Edit{Path: "store/replica", Old: "!IsLater(order, r.Order)",
 			New: "order == nil || proto.Equal(order, r.Order)"},
 	},
@@ -60,7 +60,7 @@ var mutants = []struct {
 		acknowledgeFromPreview,
 	},
 	{
-		"a retried order is acknowledged without a command", "TestAcknowledgementOfOrderWaitsForSlowNode",
+		"a retried global change is acknowledged without a command", "TestAcknowledgementOfOrderWaitsForSlowNode",
 		disabledServes, false,
 		acknowledgeFromPreview,
 	},

@@ -52,12 +52,12 @@ func (o *Outcome) knowsRevision() bool {
 	return o.Report != nil && (!o.hasKey() || o.Report.Final && o.Report.Revision >= o.key.share.Revision)
 }
 
-// hasOrder reports whether the share's order is in force on every node of the region.
+// hasOrder reports whether the share's global change is in force on every node of the region.
 func (o *Outcome) hasOrder() bool {
 	return o.Report.GetFinal() && o.Report.OrderRevision == o.key.share.Order.GetRevision()
 }
 
-// acknowledgesDeletion reports whether the region has the share's deletion order, or has already deleted the key.
+// acknowledgesDeletion reports whether the region has the share's global deletion, or has already deleted the key.
 func (o *Outcome) acknowledgesDeletion() bool {
 	return o.hasOrder() || o.Report.GetRejection() == storepb.Rejection_KEY_DELETED
 }
@@ -146,7 +146,7 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	isDeleted := order.GetKind() == storepb.Order_DELETE
 	// Otherwise the region may simply have received a later share.
 	isCurrent := !replica.IsQuery(o.key.share) && r.GetRevision() <= o.key.share.Revision
-	// A state that an order has set, or that both regions have, is intended.
+	// A state that a global change has set, or that both regions have, is intended.
 	hasSameOrder := r.GetOrderRevision() == order.GetRevision()
 	hasOwnState := !isDeleted && hasSameOrder && store.KeyState(r.GetState()) != o.key.State
 	switch {
@@ -162,8 +162,8 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions",
 			o.Region, len(r.MissingVersions))
 	case isCurrent && r.OrderRevision > o.key.share.Order.GetRevision():
-		return protocol.ReplicaRefused, o.Region + " obeys a later order from a former primary region: disable or " +
-			"enable the key everywhere again"
+		return protocol.ReplicaRefused, o.Region + " obeys a later global change from a former primary " +
+			"region: disable or enable the key everywhere again"
 	case isCurrent && r.ExtraVersions > 0:
 		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: "+
 			"promote it once, so that it sends them", o.Region, r.ExtraVersions)
@@ -201,7 +201,7 @@ func (o *Outcome) reason() string {
 	return o.Region + " has seen a later change of the key"
 }
 
-// OrderResult says whether the key's last order is in force in that region, with the reason if it is not.
+// OrderResult says whether the key's last global change is in force in that region, with the reason if it is not.
 func (o *Outcome) OrderResult() (protocol.OrderResult, string) {
 	isDeletion := o.key.share.Order.GetKind() == storepb.Order_DELETE
 	switch {

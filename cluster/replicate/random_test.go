@@ -18,7 +18,7 @@ import (
 
 var seeds = flag.Uint64("replicate.seeds", 4, "the number of random schedules of each mix")
 
-// mix says what a random schedule may do besides adding and removing regions, rotating, and giving orders.
+// mix says what a random schedule may do besides adding and removing regions, rotating, and making global changes.
 type mix struct {
 	name                 string
 	promotions, restores bool
@@ -236,7 +236,7 @@ func (run *randomRun) merge(k *trackedKey) *region {
 	for _, r := range primary.peers() {
 		run.ok(primary.add(k, r))
 	}
-	_, err := primary.order(k, destroy) // this supersedes the orders of all former primary regions
+	_, err := primary.order(k, destroy) // this supersedes the global changes of all former primary regions
 	run.ok(err)
 	_, err = primary.order(k, undelete)
 	run.ok(err)

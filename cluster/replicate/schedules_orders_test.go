@@ -49,9 +49,9 @@ func TestDeletionReachesRegionThatReturns(t *testing.T) {
 		s.reconnect()
 		time.Sleep(retryTime)
 		s.requireState(s.c, store.PendingDeletion)
-		s.require(!s.c.destroyDue(s.k), "the waiting period of c has not started with the order's arrival")
+		s.require(!s.c.destroyDue(s.k), "the waiting period of c has not started with the global change's arrival")
 		s.require(s.b.key(s.k) == nil, "the key has returned to b")
-		s.require(s.a.destroyDue(s.k), "a keeps the key although all regions have the order")
+		s.require(s.a.destroyDue(s.k), "a keeps the key although all regions have the global change")
 	})
 }
 

@@ -154,7 +154,7 @@ func TestOrderOfReturningRegionIsAheadOfTheClock(t *testing.T) {
 	})
 }
 
-// An order would disable c too, which the operator has left in use.
+// A global change would disable c too, which the operator has left in use.
 func TestReturnFailsIfKeyIsDisabledInOneOfSeveralRegions(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.loseA(s.b, s.c)

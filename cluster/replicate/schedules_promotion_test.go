@@ -65,7 +65,7 @@ func TestOldPrimaryReturnsAfterPromotion(t *testing.T) {
 		s.requireUse(true, v2, s.a)
 		s.requireUse(false, stray, s.a)
 		time.Sleep(time.Second)
-		s.requireProblem(s.b, "a", protocol.ReplicaRefused, "later order")
+		s.requireProblem(s.b, "a", protocol.ReplicaRefused, "later global change")
 		s.mustOrder(s.b, enable, "a done, c done")
 		time.Sleep(time.Second)
 		s.requireProblem(s.b, "a", protocol.ReplicaExtraVersion, "promote it")

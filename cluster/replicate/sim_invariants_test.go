@@ -211,7 +211,7 @@ func (w *world) checkProgress(r *region, before nodeState) {
 
 func (k *keyState) String() string {
 	r := k.Replication
-	return fmt.Sprintf("%s, follows %q, regions %v, revision %d by %s, order {%v}, "+
+	return fmt.Sprintf("%s, follows %q, regions %v, revision %d by %s, global change {%v}, "+
 		"in use %.8s, pending %.8s, %d versions",
 		k.State, r.GetPrimaryRegion(), r.GetRegions(), r.GetRevision(), r.GetAuthor(), r.GetOrder(), k.inUse(),
 		k.NextVersion, len(k.material))
@@ -310,7 +310,7 @@ func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
 	order := state.Replication.GetOrder()
 	isLifted := order.GetKind() == storepb.Order_ENABLE && order.Revision > k.disabledAt[region]
 	if k.disabledAt[region] != 0 && state.State == store.Enabled && !isLifted {
-		w.violate(disabledServes, "%s in %s, which has acknowledged the order at %d",
+		w.violate(disabledServes, "%s in %s, which has acknowledged the global change at %d",
 			k.name, region, k.disabledAt[region])
 	}
 	if removal := k.removals[region]; removal != nil {

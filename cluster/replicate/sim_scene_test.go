@@ -65,7 +65,7 @@ func (s *scene) mustOrder(r *region, order *storepb.GiveOrder, want string) {
 	s.t.Helper()
 	got, err := r.order(s.k, order)
 	s.ok(err)
-	s.require(got == want, "the results of the order are %q, want %q", got, want)
+	s.require(got == want, "the results of the global change are %q, want %q", got, want)
 }
 
 func (s *scene) holds(r *region, version crypto.VersionID) bool {

@@ -342,7 +342,7 @@ func (r *region) rotate(k *trackedKey) (version crypto.VersionID, err error) {
 	return version, done(r.FinishRotation(r.ctx, k.id, version, r.Propose))
 }
 
-// The orders that the command line can give.
+// The global changes that the command line can make.
 var (
 	enable   = &storepb.GiveOrder{Kind: storepb.Order_ENABLE}
 	disable  = &storepb.GiveOrder{Kind: storepb.Order_DISABLE}
@@ -352,7 +352,7 @@ var (
 
 // order changes a key's state everywhere, and returns the results in the other regions, as in "b done, c unknown".
 func (r *region) order(k *trackedKey, like *storepb.GiveOrder) (string, error) {
-	done := r.record(k, "order %v", like)
+	done := r.record(k, "global change %v", like)
 	before := r.w.all()
 	order := &storepb.GiveOrder{KeyId: k.id[:], Kind: like.Kind, Days: like.Days, CancelDeletion: like.CancelDeletion}
 	key, outcomes, err := r.Order(r.ctx, order, r.Propose)

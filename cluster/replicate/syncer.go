@@ -111,7 +111,7 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 }
 
 // watchLinks makes a comparison due when a region has been linked. That region may have been restored, and then serves
-// its keys without the latest versions and orders.
+// its keys without the latest versions and global changes.
 func (y *Syncer) watchLinks(ctx context.Context) error {
 	var trusted []*storepb.TrustedRegion
 	err := y.service.cfg.Region.Read(ctx, func(v *store.View) (err error) {

@@ -13,7 +13,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// MaxDeletionDays is the longest waiting period of a deletion order.
+// MaxDeletionDays is the longest waiting period of a global deletion.
 const MaxDeletionDays = 366
 
 // Bounds on the values of a share. They are those of the API, or ensure that sums of times cannot overflow.
@@ -65,9 +65,9 @@ func checkOrder(s *storepb.KeyShare) error {
 	switch order := s.Order; {
 	case order == nil:
 	case order.Kind < storepb.Order_ENABLE || order.Kind > storepb.Order_DELETE:
-		return errors.New("an order is of an unknown kind")
+		return errors.New("a global change is of an unknown kind")
 	case order.Revision <= 0 || order.Revision > s.Revision:
-		return errors.New("an order's revision is out of range")
+		return errors.New("a global change's revision is out of range")
 	case order.Kind == storepb.Order_DELETE && (order.Days < minDeletionDays || order.Days > MaxDeletionDays):
 		return errors.New("the waiting period of a deletion is out of range")
 	}

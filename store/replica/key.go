@@ -51,14 +51,14 @@ func CheckPrimary(r *storepb.Replication, region string) storepb.Rejection {
 	return storepb.Rejection_OTHER_PRIMARY
 }
 
-// IsBlocked reports whether the last order forbids the use of the key.
+// IsBlocked reports whether the last global change forbids the use of the key.
 func IsBlocked(r *storepb.Replication) bool {
 	kind := r.GetOrder().GetKind()
 	return kind == storepb.Order_DISABLE || kind == storepb.Order_DELETE
 }
 
-// State returns the state that callers see. A key is enabled only if both its regional state and the last order allow
-// that. So no regional command lifts an order, and no order lifts a regional disable.
+// State returns the state that callers see. A key is enabled only if both its regional state and the last global change
+// allow that. So no regional command lifts a global change, and no global change lifts a regional disable.
 func State(k *storepb.KeyRecord) storepb.KeyState {
 	if k.GetState() == storepb.KeyState_ENABLED && IsBlocked(k.Replication) {
 		return storepb.KeyState_DISABLED
@@ -89,7 +89,7 @@ func CanSwitch(r *storepb.Replication, region string, revision int64) bool {
 }
 
 // CanDestroy reports whether a key that is pending deletion may be deleted once its waiting period is over. The primary
-// region must wait until all replicas have the order, because no other region would deliver it.
+// region must wait until all replicas have the global change, because no other region would deliver it.
 func CanDestroy(r *storepb.Replication, region string) bool {
 	return !IsPrimary(r, region) || !IsShared(r, region) || r.DeletionDelivered
 }
@@ -147,16 +147,16 @@ func Add(k *storepb.KeyRecord, region string, env Env) storepb.Rejection {
 	return storepb.Rejection_NOT_REJECTED
 }
 
-// CanRevokeCopy reports whether an order may revoke the copy in a region that returns to a key that is out of use. That
-// is not so if the key was disabled in this region alone while it has replicas, because the order would disable those
-// too. Nor can an order delete imported material.
+// CanRevokeCopy reports whether a global change may revoke the copy in a region that returns to a key that is out of
+// use. That is not so if the key was disabled in this region alone while it has replicas, because the global change
+// would disable those too. Nor can a global change delete imported material.
 func CanRevokeCopy(r *storepb.Replication, state storepb.KeyState, region string) bool {
 	return state != storepb.KeyState_PENDING_IMPORT && (IsBlocked(r) || !IsShared(r, region))
 }
 
-// RevokeCopy gives an order that has the effect of the key's state, before [Add] lists a region that already has a
-// copy. A key without replicas is disabled and deleted by regional commands, which that copy would never hear of. An
-// order that is in force is given again, because the copy may obey a later one from its time as a primary region.
+// RevokeCopy makes a global change that has the effect of the key's state, before [Add] lists a region that already has
+// a copy. A key without replicas is disabled and deleted by regional commands, which that copy would never hear of. A
+// global change that is in force is repeated, because the copy may obey a later one from its time as a primary region.
 // RevokeCopy does nothing if the key is in use. The key must have been replicated before.
 func RevokeCopy(k *storepb.KeyRecord, env Env) {
 	r := k.Replication
@@ -215,8 +215,8 @@ func Promote(k *storepb.KeyRecord, lost []string, env Env) {
 }
 
 // Orphan leaves a key of a restored region without a primary region, if that was this region and the key has replicas.
-// The restore may have lost versions and orders, so the region must not act as primary until it is promoted. regions
-// are those that a newer state listed, if any.
+// The restore may have lost versions and global changes, so the region must not act as primary until it is promoted.
+// regions are those that a newer state listed, if any.
 func Orphan(k *storepb.KeyRecord, regions []string, region string) {
 	if !IsPrimary(k.Replication, region) {
 		return
@@ -230,7 +230,7 @@ func Orphan(k *storepb.KeyRecord, regions []string, region string) {
 	}
 }
 
-// Give records a new order in the key's primary region, and applies it there.
+// Give records a new global change in the key's primary region, and applies it there.
 func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
 	r := k.Replication
 	r.Revision = nextRevision(r, env)
@@ -238,15 +238,17 @@ func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
 	applyOrder(k, &storepb.Order{Kind: kind, Revision: r.Revision, Days: days}, env)
 }
 
-// IsLater reports whether an order replaces the last one. Two regions that both act as primary can give different
-// orders at the same revision. Then the stricter order wins, so that an acknowledged disable holds.
+// IsLater reports whether a global change replaces the last one. Two regions that both act as primary can make
+// different global changes at the same revision. Then the stricter global change wins, so that an acknowledged disable
+// holds.
 func IsLater(order, last *storepb.Order) bool {
 	return cmp.Or(cmp.Compare(order.GetRevision(), last.GetRevision()), cmp.Compare(order.GetKind(), last.GetKind())) > 0
 }
 
-// applyOrder applies an order once, and only if it is newer than the last one. A deletion order starts this region's
-// waiting period unless the key has deletion protection here, and disables the key in any case. Any other order cancels
-// a deletion that an order has started, because this region may have missed the order that did so.
+// applyOrder applies a global change once, and only if it is newer than the last one. A global deletion starts this
+// region's waiting period unless the key has deletion protection here, and disables the key in any case. Any other
+// global change cancels a deletion that a global change has started, because this region may have missed the global
+// change that did so.
 func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 	r := k.Replication
 	if !IsLater(order, r.Order) {

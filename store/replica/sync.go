@@ -182,7 +182,8 @@ func newRecord(m Message, awaited *storepb.AwaitedKey, env Env) *storepb.KeyReco
 	return k
 }
 
-// update plans the changes to an existing replica. An order is applied even if the region has no room for the rest.
+// update plans the changes to an existing replica. A global change is applied even if the region has no room for the
+// rest.
 func (p *Plan) update(local *Local, m Message, env Env) {
 	p.Accepted = true
 	p.Key = proto.CloneOf(local.Key)
@@ -198,7 +199,7 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	}
 	// A share of the same revision is applied again, because versions or room may have arrived since. The first share of
 	// a new primary region is applied at any revision, because the former one may have gone on alone. If that share is a
-	// replay, the properties go back until the current one arrives. Orders and versions never do.
+	// replay, the properties go back until the current one arrives. Global changes and versions never do.
 	if m.Revision < r.Revision && r.Author == m.From {
 		return
 	}

@@ -3490,7 +3490,7 @@ type AddReplica struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	KeyId  []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// The region already has a copy. If the key is out of use, the command gives an order that revokes that copy.
+	// The region already has a copy. If the key is out of use, the command makes a global change that revokes that copy.
 	RevokeCopy    bool `protobuf:"varint,3,opt,name=revoke_copy,json=revokeCopy,proto3" json:"revoke_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3739,7 +3739,7 @@ func (x *GiveOrder) GetCancelDeletion() bool {
 	return false
 }
 
-// ConfirmDeletion records that all replicas have acknowledged a deletion order, so that the primary may be deleted.
+// ConfirmDeletion records that all replicas have acknowledged a global deletion, so that the primary may be deleted.
 type ConfirmDeletion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`

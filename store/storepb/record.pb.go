@@ -459,13 +459,13 @@ type Replication struct {
 	Regions       []string `protobuf:"bytes,2,rep,name=regions,proto3" json:"regions,omitempty"`    // sorted: the regions that hold the key, including the primary region
 	Revision      int64    `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // of the shared properties
 	Author        string   `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`      // the region that made the revision
-	Order         *Order   `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`        // the last order
+	Order         *Order   `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`        // the last global change
 	// The remaining fields are regional.
 	Changed uint64 `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"` // log index of the last change to the key or its aliases
 	// The versions of an asymmetric key that only decrypt and verify, because some region may lack them.
 	UnusedVersions    [][]byte `protobuf:"bytes,7,rep,name=unused_versions,json=unusedVersions,proto3" json:"unused_versions,omitempty"`
-	StateBeforeOrder  KeyState `protobuf:"varint,8,opt,name=state_before_order,json=stateBeforeOrder,proto3,enum=meridian.store.KeyState" json:"state_before_order,omitempty"` // set while the key is pending deletion because of an order
-	DeletionDelivered bool     `protobuf:"varint,9,opt,name=deletion_delivered,json=deletionDelivered,proto3" json:"deletion_delivered,omitempty"`                             // in the primary region: every replica has acknowledged the deletion order
+	StateBeforeOrder  KeyState `protobuf:"varint,8,opt,name=state_before_order,json=stateBeforeOrder,proto3,enum=meridian.store.KeyState" json:"state_before_order,omitempty"` // set while the key is pending deletion because of a global change
+	DeletionDelivered bool     `protobuf:"varint,9,opt,name=deletion_delivered,json=deletionDelivered,proto3" json:"deletion_delivered,omitempty"`                             // in the primary region: every replica has acknowledged the global deletion
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -563,11 +563,11 @@ func (x *Replication) GetDeletionDelivered() bool {
 	return false
 }
 
-// Order is a change of a key's state in all its regions.
+// Order is a global change: it sets a key's state in all its regions.
 type Order struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          Order_Kind             `protobuf:"varint,1,opt,name=kind,proto3,enum=meridian.store.Order_Kind" json:"kind,omitempty"`
-	Revision      int64                  `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision at which the order was given
+	Revision      int64                  `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision at which the global change was made
 	Days          uint32                 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`         // with DELETE: the waiting period
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

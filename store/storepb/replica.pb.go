@@ -32,8 +32,8 @@ const (
 	Rejection_NO_PRIMARY       Rejection = 2 // the key has had no primary region since a restore
 	Rejection_NOT_LINKED       Rejection = 3
 	Rejection_TOO_MANY_REGIONS Rejection = 4
-	Rejection_HAS_REPLICAS     Rejection = 5 // the key can be deleted only by an order
-	Rejection_ORDER_IN_FORCE   Rejection = 6 // an order keeps the key disabled
+	Rejection_HAS_REPLICAS     Rejection = 5 // the key can be deleted only by a global change
+	Rejection_ORDER_IN_FORCE   Rejection = 6 // a global change keeps the key disabled
 	Rejection_FEWER_REGIONS    Rejection = 7 // the alias would move to a key that some region lacks
 	Rejection_LINK_IN_USE      Rejection = 8 // the trusted region's transport key would no longer be that of its link
 	Rejection_KEY_DELETED      Rejection = 9

@@ -5,11 +5,11 @@ import "fmt"
 // OrderResult is the result of a change with Scope=all in one region.
 type OrderResult string
 
-// The results of an order.
+// The results of a global change.
 const (
 	OrderDone    OrderResult = "done"    // it is in force on every node of that region
 	OrderRefused OrderResult = "refused" // the region responded, and has not done all of it
-	OrderUnknown OrderResult = "unknown" // the region did not respond in time; the leader keeps sending the order
+	OrderUnknown OrderResult = "unknown" // the region did not respond in time; the leader keeps sending
 )
 
 // ReplicaProblem is a way in which a region differs from another region of the same key.

@@ -11,7 +11,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// An order is a change of a key's state in all its regions.
+// A global change sets a key's state in all its regions. The API and the stored records call it Order.
 
 var scopeParam = actions.ParamSpec{
 	Name: "Scope", Enum: []string{"region", "all"}, Default: "region",
@@ -34,7 +34,7 @@ var orderFields = []actions.ResponseField{
 
 func isOrder(c *actions.Call) bool { return c.Param(scopeParam.Name) == "all" }
 
-// giveOrder authorizes an order for the key that KeyId names, gives it, and writes the result in each region.
+// giveOrder authorizes a global change for the key that KeyId names, makes it, and writes the result in each region.
 func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) error {
 	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 )
 
 // proposeAndRecord proposes a command of SyncKeys. It adds the command's keys and versions to the request's audit
-// record, and writes a further record for each kind of order that the command has applied.
+// record, and writes a further record for each kind of global change that the command has applied.
 func proposeAndRecord(
 	ctx context.Context, c *actions.Call, command *storepb.Command, propose replicate.ProposeFunc,
 ) (*storepb.Result, error) {
@@ -34,7 +34,7 @@ func proposeAndRecord(
 	if err != nil {
 		return nil, err
 	}
-	// The request's record names the orders too, because the outcome of the command may stay unknown.
+	// The request's record names the global changes too, because the outcome of the command may stay unknown.
 	var named []string
 	for i, action := range orders {
 		if action != "" {
@@ -82,7 +82,8 @@ func readNewOrders(ctx context.Context, c *actions.Call, shares []*storepb.KeySh
 	return orders, err
 }
 
-// orderAction returns the API action that has the effect of an order after the last one, or "" if the order is not new.
+// orderAction returns the API action that has the effect of a global change after the last one, or "" if the global
+// change is not new.
 func orderAction(order, last *storepb.Order) string {
 	switch {
 	case !replica.IsLater(order, last):

@@ -1,6 +1,6 @@
 // Package replicas has the actions for multi-region keys: linking regions, adding and removing replicas, promotion, and
-// the action with which regions synchronize keys. Package replicate does their work. The orders (Scope=all) and the
-// rotation of such keys belong to the ordinary actions in package key.
+// the action with which regions synchronize keys. Package replicate does their work. The global changes (Scope=all) and
+// the rotation of such keys belong to the ordinary actions in package key.
 package replicas
 
 import "meridian/cluster/api/actions"

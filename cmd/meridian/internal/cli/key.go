@@ -148,7 +148,7 @@ func regionFields(k kms.Key) []string {
 		"regions", r.String(),
 		"primary region", primary,
 		"this copy", removed,
-		"last order", order,
+		"last global change", order,
 		"pending version", pending,
 	}
 }

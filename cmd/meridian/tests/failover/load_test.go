@@ -23,8 +23,8 @@ type key struct {
 	id            string
 	first         ciphertext  // made before the key was replicated
 	confirmed     atomic.Bool // ReplicateKey has succeeded
-	mayBeDisabled atomic.Bool // an order to disable or delete has been sent
-	disabledIn    sync.Map    // each *site that was reported done, until an order to enable is sent
+	mayBeDisabled atomic.Bool // a global disable or delete has been sent
+	disabledIn    sync.Map    // each *site that was reported done, until a global enable is sent
 	lastOrder     *order      // the load does not use this field
 }
 

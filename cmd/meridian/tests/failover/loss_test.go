@@ -84,7 +84,7 @@ func TestLossPromotionAndReturn(t *testing.T) {
 }
 
 // The replica's region is lost and restored from an old backup. Once it is linked again, it gets the keys, versions and
-// orders that it lacks without another command.
+// global changes that it lacks without another command.
 func TestRestoreOfTheReplica(t *testing.T) {
 	withEachSize(t, func(t *testing.T, nodes int) {
 		backups := t.TempDir()
@@ -107,7 +107,7 @@ func TestRestoreOfTheReplica(t *testing.T) {
 		p.b.behind.Store(true)
 		p.Kill(p.b.Nodes...)
 		if err := p.disable(a, disabledAfterLoss); err == nil {
-			t.Fatal("an order is reported done in a lost region")
+			t.Fatal("a global change is reported done in a lost region")
 		}
 		p.restore(p.b, backup, list)
 		p.wantOrderInForce(p.b, disabledBeforeLoss)
@@ -130,8 +130,8 @@ func TestRestoreOfTheReplica(t *testing.T) {
 	})
 }
 
-// enableAfterRevocation enables a key that b's restore has disabled because of the revocation list. An order does not
-// undo that: the key must also be enabled in b.
+// enableAfterRevocation enables a key that b's restore has disabled because of the revocation list. A global change
+// does not undo that: the key must also be enabled in b.
 func (p *pair) enableAfterRevocation(k *key) {
 	p.T.Helper()
 	k.disabledIn.Delete(p.a)
@@ -143,7 +143,7 @@ func (p *pair) enableAfterRevocation(k *key) {
 		}
 		return err
 	})
-	p.wantOrderInForce(p.b, k) // lastOrder is still the order to disable
+	p.wantOrderInForce(p.b, k) // lastOrder is still the global disable
 	k.disabledIn.Delete(p.b)
 	p.retry("enabling in the restored region", func() error {
 		_, err := p.b.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id}, nil)

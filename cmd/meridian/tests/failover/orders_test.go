@@ -13,7 +13,7 @@ import (
 // order is a change of a key's state in all its regions.
 type order struct {
 	action    string
-	rejection string // the error code of Decrypt while the order is in force, or "" if Decrypt succeeds
+	rejection string // the error code of Decrypt while the global change is in force, or "" if Decrypt succeeds
 	undo      *order // makes the key usable again
 }
 
@@ -24,8 +24,8 @@ var (
 	deleteOrder   = &order{"ScheduleKeyDeletion", protocol.CodeRejectedPendingDeletion, undeleteOrder}
 )
 
-// give gives an order, and checks each region that is reported done at once. It returns an error unless all listed
-// regions are done.
+// give makes a global change, and checks each region that is reported done at once. It returns an error unless all
+// listed regions are done.
 func (p *pair) give(c *client.Client, o *order, k *key) error {
 	k.lastOrder = o
 	if o.rejection == "" {
@@ -70,7 +70,7 @@ func (p *pair) addDisabledKey() *key {
 	return k
 }
 
-// wantOrderInForce checks that every node of a region obeys a key's last order. Nodes may be down.
+// wantOrderInForce checks that every node of a region obeys a key's last global change. Nodes may be down.
 func (p *pair) wantOrderInForce(s *site, k *key) {
 	p.T.Helper()
 	for _, c := range s.clients {
@@ -82,7 +82,7 @@ func (p *pair) wantOrderInForce(s *site, k *key) {
 	}
 }
 
-// waitForOrder waits until every running node of a region obeys a key's last order.
+// waitForOrder waits until every running node of a region obeys a key's last global change.
 func (p *pair) waitForOrder(s *site, k *key) {
 	p.T.Helper()
 	for _, c := range s.clients[:len(s.Nodes)] {
@@ -95,7 +95,7 @@ func (p *pair) waitForOrder(s *site, k *key) {
 	}
 }
 
-// explains reports whether err is the result that Decrypt has while the order is in force.
+// explains reports whether err is the result that Decrypt has while the global change is in force.
 func (o *order) explains(err error) bool {
 	if o.rejection == "" {
 		return err == nil

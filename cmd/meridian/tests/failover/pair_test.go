@@ -24,7 +24,8 @@ type params = map[string]string
 type site struct {
 	*devregion.Region
 	clients []*client.Client
-	// behind is set while the region may lack keys, versions and orders, because it is lost or has just been restored.
+	// behind is set while the region may lack keys, versions and global changes, because it is lost or has just been
+	// restored.
 	behind atomic.Bool
 }
 
@@ -210,7 +211,7 @@ func (p *pair) waitForVersion(s *site, k *key, version string) {
 	}
 }
 
-// finish stops the load, checks and undoes the orders, and opens every ciphertext in both regions.
+// finish stops the load, checks and undoes the global changes, and opens every ciphertext in both regions.
 func (p *pair) finish(primary *site) {
 	p.T.Helper()
 	p.load.waitForProgress()

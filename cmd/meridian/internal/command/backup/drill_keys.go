@@ -94,7 +94,8 @@ func exerciseKey(
 	rand.Read(payload)
 	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
 	everywhere := false
-	if r := k.Replication; replica.IsBlocked(r) { // only another order lifts an order, and only a primary gives one
+	// Only another global change lifts a global disable, and only the primary region can make one.
+	if r := k.Replication; replica.IsBlocked(r) {
 		promotion := kms.ReplicaChange{KeyID: k.ID.String(), Region: region}
 		t.err = s.UpdatePrimaryRegion(ctx, promotion, replica.Others(r, region)...)
 		everywhere = true

@@ -130,7 +130,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	})
 }
 
-// regionsCell describes a key's regions in a table, with its last order and whether a version is pending.
+// regionsCell describes a key's regions in a table, with its last global change and whether a version is pending.
 func regionsCell(r *kms.KeyRegions) string {
 	if r == nil {
 		return ""
@@ -140,7 +140,7 @@ func regionsCell(r *kms.KeyRegions) string {
 		text += "; no primary"
 	}
 	if r.LastOrder != "" {
-		text += "; last order: " + r.LastOrder
+		text += "; last global change: " + r.LastOrder
 	}
 	if r.PendingVersion != "" {
 		text += "; a version is pending"

@@ -69,7 +69,7 @@ func isBlockedByOrder(r *kms.KeyRegions) bool {
 	return r != nil && (r.LastOrder == "disable" || r.LastOrder == "delete")
 }
 
-// liftOrderCommand returns the command that undoes the order which blocks a key.
+// liftOrderCommand returns the command that undoes the global change which blocks a key.
 func liftOrderCommand(id string, r *kms.KeyRegions) string {
 	if r.LastOrder == "delete" {
 		return "meridian key undelete " + id + " --everywhere"
@@ -77,8 +77,9 @@ func liftOrderCommand(id string, r *kms.KeyRegions) string {
 	return "meridian key enable " + id + " --everywhere"
 }
 
-// rejectStates is like cli.RejectStates, but allows an order that repeats the last one, because that may not have
-// reached every region. An order also does not depend on whether this region has the key's imported material.
+// rejectStates is like cli.RejectStates, but allows a global change that repeats the last one, because that may not
+// have reached every region. A global change also does not depend on whether this region has the key's imported
+// material.
 func (f scopeFlags) rejectStates(k kms.Key, operation string, states ...string) error {
 	if r := k.MultiRegion; f.everywhere && r != nil {
 		switch {

@@ -118,8 +118,8 @@ func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id s
 	if f.scope.here {
 		message += " in this region"
 	}
-	// The response has no state, and a key without material or under an order is not enabled. The change is done, so a
-	// failed lookup only makes the message less precise.
+	// The response has no state, and a key without material or under a global change is not enabled. The change is
+	// done, so a failed lookup only makes the message less precise.
 	k, err := s.Probe().Describe(ctx, id)
 	if err != nil {
 		return printChange(s, result, fmt.Sprintf(
