@@ -1,21 +1,24 @@
 # shellcheck shell=bash
-# A host is systemd in namespaces of its own: processes, mounts, users' files, hostname, and a network with the address that the
-# pages give it. What it writes is in memory. So the unit runs as it does anywhere, with its user, limits and mounts. There is no
-# sshd: ssh and scp of bin are stand-ins that enter a host.
+# These functions create and remove hosts. A host is systemd in its own pid, mount, IPC, UTS, cgroup and network
+# namespaces, with the address that the docs give it. Its root file system is an overlay of this machine's, and its
+# writes stay in memory. Meridian's unit therefore runs as on a real host, with its user, limits and mounts.
+# A host has no sshd: the scripts ssh and scp in bin replace those programs, and enter the host's namespaces.
 declare ci folder cgroups
-declare -A address=() # of each host that runs
+declare -A address=() # This maps the name of each running host to its IP address.
 
+# make_network creates the bridge that connects the hosts, and puts the replacements of ssh and scp into PATH.
 make_network() {
   mkdir -p /run/netns "$folder/pids"
   mount -t tmpfs tmpfs /run/netns
   ip link set lo up
-  ip link add switch address 02:00:00:00:00:01 type bridge # else it takes that of a port, and ports come and go
+  ip link add switch address 02:00:00:00:00:01 type bridge # Otherwise its address changes as hosts come and go.
   ip address add 10.0.0.1/16 dev switch
   ip link set switch up
   export PIDS=$folder/pids PATH=$ci/hosts.d/bin:$PATH
 }
 
-# host NAME DISK goes from the first process of the namespaces to systemd.
+# host NAME DISK is the first process of a host's namespaces. It builds the root file system in the directory DISK, and
+# then replaces itself with systemd.
 host() {
   local name=$1 disk=$2
   mount -t tmpfs tmpfs "$disk"
@@ -38,11 +41,11 @@ host() {
     touch "dev/$device"
     mount --bind "/dev/$device" "dev/$device"
   done
-  # Of this machine's own services and disks a fresh host has none.
+  # A new host must not inherit this machine's local programs, services or disks.
   mount -t tmpfs -o mode=755 tmpfs usr/local/bin
   mount -t tmpfs -o mode=755 tmpfs etc/systemd/system
   rm -f etc/fstab etc/machine-id
-  tr -d - </proc/sys/kernel/random/uuid >etc/machine-id # without one systemd enables every unit that it has
+  tr -d - </proc/sys/kernel/random/uuid >etc/machine-id # Without a machine id, systemd enables every unit.
   mkdir -p old
   for unit in dev-hugepages.mount dev-mqueue.mount sys-kernel-debug.mount sys-kernel-tracing.mount sys-fs-fuse-connections.mount; do
     ln -s /dev/null "etc/systemd/system/$unit"
@@ -56,7 +59,8 @@ host() {
     /usr/lib/systemd/systemd --system --unit=host.target --log-target=journal --show-status=false
 }
 
-# start_hosts NAME...: hz-N is 10.0.1.1N, sh-N is 10.0.2.1N.
+# start_hosts NAME... starts hosts and waits until they have booted. Host hz-N gets the address 10.0.1.1N, and host sh-N
+# gets 10.0.2.1N.
 start_hosts() {
   local name
   local -A net=([hz]=1 [sh]=2)
@@ -83,15 +87,16 @@ start_hosts() {
   done
 }
 
-# lose_host NAME: its cable goes first, so that nobody is told; its disk goes with its processes.
+# lose_host NAME destroys a host. It removes the network link first, so that no peer sees a connection close. The host's
+# disk is in memory, and disappears with its processes.
 lose_host() {
   ip link delete "$1"
-  kill -KILL "$(ps -o ppid:1= "$(<"$PIDS/${address[$1]}")")" # unshare, with which systemd dies
+  kill -KILL "$(ps -o ppid:1= "$(<"$PIDS/${address[$1]}")")" # This kills unshare, and systemd ends with it.
   eventually grep -qx 'populated 0' "$cgroups/$1/cgroup.events"
   unset "address[$1]"
 }
 
-# move_host NAME ADDRESS
+# move_host NAME ADDRESS changes the IP address of a running host.
 move_host() {
   ip -n "$1" address delete "${address[$1]}/16" dev eth0
   ip -n "$1" address add "$2/16" dev eth0
@@ -99,10 +104,10 @@ move_host() {
   address[$1]=$2
 }
 
-# on HOST COMMAND runs a command there, as $login or root.
+# on HOST COMMAND runs a command on a host, as the user $login or else as root.
 on() { timeout --foreground 3m ssh -n "${login:-root}@${address[$1]}" "$2"; }
 
-# eventually COMMAND... tries a command until it succeeds, for a minute.
+# eventually COMMAND... retries a command until it succeeds, and fails after one minute.
 eventually() {
   local end=$((SECONDS + 60))
   until "$@" >"$folder/tried" 2>&1; do

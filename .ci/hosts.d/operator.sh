@@ -1,10 +1,11 @@
 # shellcheck shell=bash
-# What the stories share: following a page, the load, and checks.
+# The stories share these functions, which run the commands of a page, generate load, and check the results.
 declare ci root folder built
 declare -A address
 loads=0
 
-# make_operator makes the trusted machine: a checkout in the home folder, and a name for all nodes.
+# make_operator prepares the operator's trusted machine. It gets a checkout in its home directory, and an entry in
+# /etc/hosts for the DNS name that all nodes share.
 make_operator() {
   GOMODCACHE=$(go env GOMODCACHE) GOCACHE=$(go env GOCACHE) GOFLAGS=$(go env GOFLAGS)
   export GOMODCACHE GOCACHE GOFLAGS GOPROXY=off HOME=$folder/home PATH=$PATH:$built
@@ -13,7 +14,7 @@ make_operator() {
   { cat /etc/hosts && echo "10.0.1.12 kms.example.internal"; } >"$folder/etc-hosts"
   mount --bind "$folder/etc-hosts" /etc/hosts
   cd "$HOME/region" || return
-  cp "$built/meridian" . # so the page's build finds nothing to do
+  cp "$built/meridian" . # The page's go build then finds the binary up to date.
 }
 
 step() { printf -- '-- %3d s  %s\n' "$SECONDS" "$*"; }
@@ -23,7 +24,8 @@ fail() {
   return 1
 }
 
-# follow PAGE NAME runs the blocks of that name on the operator's machine, in a shell that is as the last one was left.
+# follow PAGE NAME runs the page's blocks of that name on the operator's machine. Each call starts a new shell, which
+# inherits the exported variables of the previous call through the file named shell.
 follow() {
   step "$1: $2"
   {
@@ -35,8 +37,8 @@ follow() {
   timeout --foreground 5m bash -euo pipefail "$folder/$2.sh" >"$folder/$2.log" 2>&1 || fail "$(<"$folder/$2.log")"
 }
 
-# typed PAGE NAME [HOST] types each line of a block on the host that its comment names; or only the lines of one host. TOKEN is the
-# last one that was printed.
+# typed PAGE NAME [HOST] runs each line of a block on the host that the line's comment names. With HOST, it runs only
+# the lines of that host. It replaces the word TOKEN with the join token that a command printed most recently.
 typed() {
   local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
@@ -57,7 +59,7 @@ typed() {
   ((count > 0))
 }
 
-# fresh_hosts NAME... have the binary and nothing else.
+# fresh_hosts NAME... starts hosts and copies the binary to them, without configuring a node.
 fresh_hosts() {
   local name
   start_hosts "$@"
@@ -66,7 +68,8 @@ fresh_hosts() {
   done
 }
 
-# form PAGE makes a region of hz-1 to hz-3 by its four lines; the first node is under load from the second line on.
+# form PAGE creates a region on hz-1, hz-2 and hz-3 with the page's block "form", and checks it. The first node is
+# already under load while the other two join.
 form() {
   start_hosts hz-1 hz-2 hz-3
   follow docs/operations/production.md binary
@@ -81,15 +84,15 @@ form() {
   unprivileged meridian hz-1 hz-2 hz-3
 }
 
-# trusting HOST makes a region of one there, which trusts that of hz-1.
+# trusting HOST creates a one-node region on a host, and makes it trust the region of hz-1.
 trusting() {
   on "$1" "meridian init --address ${address[$1]} --region cn-shanghai-self --quiet" >/dev/null
   on hz-1 "meridian region describe --with-access-key" | ssh "root@${address[$1]}" "meridian region trust - --create-user --quiet" >/dev/null
 }
 
-# --- the load, with ca.crt and root.secret as they were copied at the beginning
+# The following functions control the load. It uses the copies of ca.crt and root.secret from the start of the story.
 
-# endpoints HOST... prints a line for each client. HOST,HOST is one that knows both.
+# endpoints HOST... prints one line of URLs for each client. An argument HOST,HOST is one client that knows both hosts.
 endpoints() {
   local names name
   for names; do
@@ -99,7 +102,8 @@ endpoints() {
   done
 }
 
-# load_on HOST... puts the load on these, and then ends the one before, of which no call may have failed.
+# load_on [HOST...] starts load on these hosts, and then stops the previous load. It fails if a call of the previous
+# load has failed. Without arguments it only stops the load.
 load_on() {
   local before=${load:-} nodes begun=$folder/load-$((++loads))
   load=
@@ -115,7 +119,8 @@ load_on() {
   fi
 }
 
-# nothing_lost HOST... ends the load; each host opens every ciphertext and has every key that was acknowledged.
+# nothing_lost HOST... stops the load. It then checks that each host has every acknowledged key, and decrypts every
+# acknowledged ciphertext.
 nothing_lost() {
   local nodes
   load_on
@@ -123,7 +128,7 @@ nothing_lost() {
   load check acknowledged.jsonl "${nodes[@]}"
 }
 
-# outage HOST... pulls their cables in the midst of the load, which ends with that.
+# outage HOST... disconnects these hosts while the load is running, and then kills the load.
 outage() {
   local name
   kill -0 "$load" 2>/dev/null || fail "a call of the load has failed, see above"
@@ -134,7 +139,8 @@ outage() {
   load=
 }
 
-# back_to FILE, a copy of what was acknowledged before a backup, gives up the keys that were made later and their ciphertexts.
+# back_to FILE removes the keys that were created after a backup, and their ciphertexts, from the acknowledged results.
+# FILE is a copy of those results from before the backup.
 back_to() {
   { echo alias/default && grep -oP '"key":"\K[^"]+(?=")' "$1"; } >kept-keys
   grep -Ff kept-keys acknowledged.jsonl >kept.jsonl
@@ -142,32 +148,33 @@ back_to() {
   mv kept.jsonl acknowledged.jsonl
 }
 
-# --- checks
+# The remaining functions are checks.
 
-# says PATTERN COMMAND...: it succeeds, and prints that.
+# says PATTERN COMMAND... requires a command to succeed, and its output to match a pattern.
 says() {
   local said
   said=$("${@:2}") || return
-  # shellcheck disable=SC2053 # it is a pattern
+  # shellcheck disable=SC2053 # $1 is a pattern, so it must not be quoted.
   [[ $said == $1 ]] || fail "${*:2}: want $1, got" "$said"
 }
 
-# refuses PATTERN COMMAND...: it fails, with that one line.
+# refuses PATTERN COMMAND... requires a command to fail, and its standard error to be one line that matches a pattern.
 refuses() {
   local said
   ! said=$(trap - ERR && "${@:2}" 2>&1 >/dev/null) || fail "${*:2}: it succeeds" || return
-  # shellcheck disable=SC2053 # it is a pattern
+  # shellcheck disable=SC2053 # $1 is a pattern, so it must not be quoted.
   [[ $said == $1 && $said != *$'\n'* ]] || fail "${*:2}: want one line $1, got" "$said"
 }
 
-# status HOST PATTERN waits for what its node tells systemd.
+# status HOST PATTERN waits until the status text that the host's node reports to systemd matches a pattern.
 status() { eventually says "$2" on "$1" "systemctl show --property StatusText --value meridian@$1"; }
 
-# voters NODE... waits until these are all the members, vote and are up. The first is asked.
+# voters NODE... waits until the first node reports that exactly these nodes are members, and that all vote and are up.
 voters() {
   eventually says "$* voters: $# of $# up*" members "$1"
 }
 
+# members HOST prints the sorted names of the region's members, followed by the summary line about its voters.
 members() {
   local table
   table=$(on "$1" "meridian cluster status") || return
@@ -175,12 +182,13 @@ members() {
   grep ^voters: <<<"$table"
 }
 
-# foreign HOST prints the nodes that its status reports as those of another region.
+# foreign HOST prints the nodes that belong to another region, according to the status on a host.
 foreign() {
   on "$1" "meridian status" | grep -oP '\S+(?= at \S+ belongs to another region)' | sort -u | paste -sd' '
 }
 
-# data_key_arrives FROM TO: one that the trusting region moves is the same on a host of the first.
+# data_key_arrives FROM TO generates a data key on FROM, a host of the trusting region, and migrates it to the first
+# region. The host TO of the first region must then decrypt it to the same plaintext.
 data_key_arrives() {
   local moved
   printf '{"id":"1","ciphertext":"%s"}\n' "$(on "$1" "meridian datakey alias/default --plaintext-out key")" >one.jsonl
@@ -190,7 +198,8 @@ data_key_arrives() {
   says "$(on "$1" "cksum <key")" on "$2" "echo $moved | meridian decrypt | cksum"
 }
 
-# unprivileged USER HOST...: one node runs on each, as that user, and neither has a capability nor can get one.
+# unprivileged USER HOST... checks that each host runs exactly one meridian process, as that user, and that the process
+# has no capability and cannot gain one.
 unprivileged() {
   local name
   for name in "${@:2}"; do
@@ -199,13 +208,14 @@ unprivileged() {
   done
 }
 
-# served HOST AUTHORITY prints the serial number of the API's certificate, for which that authority has to vouch.
+# served HOST CA prints the serial number of the host's API certificate. It fails unless the certificate chains to CA.
 served() {
   openssl s_client -connect "${address[$1]}:9410" -CAfile "$2" -verify_return_error -verify_quiet -verify_ip "${address[$1]}" </dev/null 2>"$folder/served" |
     openssl x509 -noout -serial 2>/dev/null || fail "$(grep -m 1 error "$folder/served")"
 }
 
-# renewing AUTHORITY COMMAND...: after it hz-1 to hz-3 have other certificates, the API's by that authority, and were not restarted.
+# renewing CA COMMAND... runs a command, and checks that hz-1, hz-2 and hz-3 then have new node and API certificates
+# without a restart. The new API certificates must chain to CA.
 renewing() {
   local name
   local -A api node pid

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# etcd and the API server. They need neither a node nor a container runtime.
+# These functions run etcd and the API server, which need neither a node nor a container runtime.
 declare cluster # the directory for the cluster's files and logs
 host_address=10.10.0.1
 service_network=10.20.0.0/24

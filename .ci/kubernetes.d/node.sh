@@ -1,9 +1,10 @@
 # shellcheck shell=bash
-# One node with real pods, and the controllers, DNS, Service addresses and volumes that pods need.
+# These functions run one node with real pods, and the controllers, DNS, Service addresses and volumes that pods need.
 # The node enforces neither resource limits nor network policies.
 declare ci cluster cgroup_name host_address service_network
 
-# start_node follows start_api_server. Afterwards the story also resolves and reaches Services and pods.
+# start_node starts the node, and must be called after start_api_server. Afterwards the story itself can resolve and
+# reach Services and pods.
 # If static_pods names a directory, the kubelet runs the manifests in it.
 start_node() {
   local group
@@ -56,7 +57,7 @@ run_node() {
   wait -n || fail "a program of the node exited with code $?: see the logs in $cluster"
 }
 
-# The kubelet writes these values to settings of the whole host, unless it reads them there.
+# The kubelet writes these values to kernel settings of the whole host, unless the settings already show these values.
 declare -A kubelet_settings=([vm/overcommit_memory]=1 [kernel/panic]=10 [kernel/panic_on_oops]=1)
 
 # isolate_node makes the host's kernel settings read-only, and hides the directories that the node writes to.

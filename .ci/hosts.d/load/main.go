@@ -1,10 +1,11 @@
-// Load calls a region as the access key root, with ca.crt and root.secret of the current folder. The first call that fails ends it.
+// Load calls a region with the root access key. It reads ca.crt and root.secret from the working directory, and exits
+// at the first call that fails.
 //
-//	load run FILE ENDPOINT...    calls each until SIGTERM, and adds to FILE what was acknowledged; prints a line once all have answered
-//	load datakeys FILE ENDPOINT  adds 10,000 data keys to FILE
-//	load check FILE ENDPOINT...  has each open every ciphertext of FILE, and describe every key
+//	load run FILE ENDPOINT...    calls each endpoint until SIGTERM, and appends the acknowledged results to FILE
+//	load datakeys FILE ENDPOINT  appends 10,000 data keys to FILE
+//	load check FILE ENDPOINT...  decrypts every ciphertext and describes every key of FILE through each endpoint
 //
-// Endpoints with commas between them are those of one client, which goes on to the next when one is away.
+// Endpoints that are joined by commas belong to one client, which tries the next endpoint when one is unreachable.
 package main
 
 import (
@@ -31,8 +32,8 @@ const (
 	firstKey = "alias/default"
 	dataKeys = 10_000
 	pause    = 40 * time.Millisecond // between two rounds of Encrypt and Decrypt
-	rounds   = 10                    // to a connection, and to a key
-	checkers = 8                     // of one node, at once
+	rounds   = 10                    // rounds for each connection, and for each key
+	checkers = 8                     // concurrent checks for each node
 )
 
 // row is a ciphertext, as `meridian migrate` reads and writes it, or a key.
@@ -105,7 +106,7 @@ func (c caller) verify(r row) {
 	}
 }
 
-// use seals and opens over a new connection, so that the certificate of the moment is judged.
+// use encrypts and decrypts over a new connection, so that the client verifies the node's current certificate.
 func (c caller) use(file *os.File) {
 	defer c.Close()
 	for range rounds {
@@ -123,7 +124,7 @@ func (c caller) seal(file *os.File, key string) row {
 	return r
 }
 
-// write makes a key, and seals with it.
+// write creates a key, and encrypts with it.
 func (c caller) write(file *os.File) {
 	key := c.call("CreateKey", nil).KeyMetadata.KeyId
 	add(file, row{Key: key})
@@ -148,7 +149,8 @@ func run(file *os.File, callers []caller) {
 	}
 	for _, c := range callers {
 		repeat(c.use)
-		// Apart from the uses, which go on while a write waits for a leader. A write to a node that stops may be left without an answer.
+		// Writes have their own loop, so that use continues while a write waits for a leader. A client with several
+		// endpoints does not write, because a write to a node that stops may get no response.
 		if len(c.endpoints) == 1 {
 			repeat(newCaller(c.endpoints).write)
 		}
@@ -191,7 +193,7 @@ func check(file *os.File, callers []caller) {
 	for _, c := range callers {
 		for some := range slices.Chunk(rows, len(rows)/checkers+1) {
 			wg.Go(func() {
-				own := newCaller(c.endpoints) // a shared one dials spare connections, which a node closes when no request comes
+				own := newCaller(c.endpoints) // A shared caller dials spare connections, which a node closes as idle.
 				for _, r := range some {
 					own.verify(r)
 				}
