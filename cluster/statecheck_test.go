@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
 )
 
 // Of two nodes that differ nobody knows which is right.
@@ -74,10 +75,7 @@ func TestStatesAreComparedUnderLoad(t *testing.T) {
 			return n
 		}
 		agreed, unsettled := compared("agreed"), compared("unsettled")
-		want := 60.0
-		if testing.Short() {
-			want = 15
-		}
+		want := float64(tier.Size(15, 60))
 		var writers sync.WaitGroup
 		for w := range 8 {
 			n := r.Node(w % r.Len())

@@ -16,6 +16,8 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
 )
 
 // TestDamageIsNeverAnAnswer flips bits of a state file and reads everything
@@ -25,7 +27,7 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	const keys = 40
-	const rounds = 800
+	rounds := tier.Size(200, 800)
 	r := newRegion(t)
 	for n := range keys {
 		c := createKey(n)
@@ -48,7 +50,7 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 	good := compacted(t, r)
 	noticed, unharmed := 0, 0
 	random := rand.New(rand.NewPCG(1, 2))
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	path := ""
 	// Where records lie in the file differs from run to run, so the least number
 	// of hits is waited for rather than hoped for.
@@ -132,7 +134,7 @@ func compacted(t *testing.T, r *testRegion) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(t.TempDir(), "compact.db")
+	path := filepath.Join(memdir.New(t), "compact.db")
 	dst, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -370,7 +372,7 @@ func TestTruncatedFileIsDamaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	for _, n := range []int{0, 1, 100, 4095, 4096, 8191, 8192, 12288, 40960, int(used(t, r)) - 1} {
 		path := filepath.Join(folder, fmt.Sprint(n)) // a mapping that bbolt leaves behind keeps the lock on its file
 		if err := os.WriteFile(path, data[:n], 0o600); err != nil {
@@ -393,7 +395,7 @@ func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 		r.mustApply(createKey(n))
 	}
 	good := compacted(t, r)
-	path, damages := filepath.Join(t.TempDir(), "state.db"), 0
+	path, damages := filepath.Join(memdir.New(t), "state.db"), 0
 	for page := 2; page < len(good)/4096; page++ {
 		for _, more := range []byte{0, 3} { // byte of the number of pages that follow: one, or 16 million
 			if err := os.WriteFile(path, good, 0o600); err != nil {

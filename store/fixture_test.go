@@ -11,6 +11,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 // baseTimestamp is the time at which test regions start: 2026-11-24T00:00:00Z.
@@ -37,7 +38,7 @@ func emptyStore(t testing.TB) *testRegion {
 // openedStore opens a state file with the given content, or a new one if file is nil.
 func openedStore(t testing.TB, file []byte) *testRegion {
 	t.Helper()
-	r := &testRegion{t: t, path: filepath.Join(t.TempDir(), "state.db"), timestamp: baseTimestamp}
+	r := &testRegion{t: t, path: filepath.Join(memdir.New(t), "state.db"), timestamp: baseTimestamp}
 	if file != nil {
 		if err := os.WriteFile(r.path, file, 0o600); err != nil {
 			t.Fatal(err)

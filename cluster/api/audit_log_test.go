@@ -25,6 +25,7 @@ import (
 	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 // Every server of a harness writes an audit log, and every response that a test reads is checked against that log.
@@ -65,7 +66,7 @@ var auditNodes sync.Map
 func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	tb.Helper()
 	n := &auditNode{
-		region: r, keyring: r.keyring, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]auditRecord{},
+		region: r, keyring: r.keyring, dir: memdir.New(tb), read: map[string]int64{}, lines: map[string][]auditRecord{},
 	}
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)

@@ -1,23 +1,58 @@
 package api
 
 import (
+	"crypto/fips140"
+	"encoding/pem"
+	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 
 	"meridian/crypto"
 )
 
-var rsaPairs sync.Map // by algorithm and number, of func() (*crypto.PrivateKey, error)
+// rsaPairs loads the RSA key pairs that these tests share. Each file is the output of 16 runs of
+// `openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:BITS`.
+var rsaPairs = map[crypto.Algorithm]func() ([]*crypto.PrivateKey, error){
+	crypto.AlgorithmRSA2048: loadPairsOnce(crypto.AlgorithmRSA2048, "testdata/rsa2048.pem"),
+	crypto.AlgorithmRSA3072: loadPairsOnce(crypto.AlgorithmRSA3072, "testdata/rsa3072.pem"),
+}
 
-// fewPairs hands out the same RSA pairs again after some: making them would be most of the time of these tests.
+// loadPairsOnce returns a function that parses a file of private keys on its first call. In FIPS mode it replaces the
+// first key with a generated one, so that the tests of that mode also cover generation.
+func loadPairsOnce(a crypto.Algorithm, path string) func() ([]*crypto.PrivateKey, error) {
+	return sync.OnceValues(func() ([]*crypto.PrivateKey, error) {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		var pairs []*crypto.PrivateKey
+		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			pair, err := crypto.ParsePrivateKey(a, block.Bytes)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			pairs = append(pairs, pair)
+		}
+		if fips140.Enabled() {
+			pairs[0], err = crypto.GenerateKey(a)
+		}
+		return pairs, err
+	})
+}
+
+// fewPairs returns a key generator that cycles through the shared RSA pairs, because generating them would take most of
+// the time of these tests. It generates the keys of other algorithms.
 func fewPairs() func(crypto.Algorithm) (*crypto.PrivateKey, error) {
 	asked := map[crypto.Algorithm]*atomic.Int32{crypto.AlgorithmRSA2048: {}, crypto.AlgorithmRSA3072: {}}
 	return func(a crypto.Algorithm) (*crypto.PrivateKey, error) {
-		generate := func() (*crypto.PrivateKey, error) { return crypto.GenerateKey(a) }
 		if asked[a] == nil {
-			return generate()
+			return crypto.GenerateKey(a)
 		}
-		pair, _ := rsaPairs.LoadOrStore([2]int32{int32(a), asked[a].Add(1) % 16}, sync.OnceValues(generate))
-		return pair.(func() (*crypto.PrivateKey, error))()
+		pairs, err := rsaPairs[a]()
+		if err != nil {
+			return nil, err
+		}
+		return pairs[int(asked[a].Add(1)-1)%len(pairs)], nil
 	}
 }

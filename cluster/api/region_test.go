@@ -19,6 +19,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 const (
@@ -77,7 +78,7 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 
 func newRegionOf(tb testing.TB, now func() time.Time, id, account string) *testRegion {
 	tb.Helper()
-	path := filepath.Join(tb.TempDir(), "state.db")
+	path := filepath.Join(memdir.New(tb), "state.db")
 	s, err := store.Open(store.Config{Path: path})
 	if err != nil {
 		tb.Fatalf("open store: %v", err)

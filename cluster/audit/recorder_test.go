@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/roster"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 // recordedRegion is a region of real nodes, each with an audit log.
@@ -41,7 +42,7 @@ func (o trackedRecorder) Open(n *cluster.Node) error {
 }
 
 func newRecordedRegion(t *testing.T, nodes int, changes ...func(*Config)) *recordedRegion {
-	r, root := &recordedRegion{t: t}, t.TempDir()
+	r, root := &recordedRegion{t: t}, memdir.New(t)
 	t.Cleanup(func() { // after the nodes
 		for _, recorder := range r.recorders.Range {
 			if err := recorder.(*Recorder).Abort(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 // searchRegion is a region of recorders with real audit logs. Its clock advances by 100 ms each time it is read.
@@ -46,7 +47,7 @@ func newSearchRegion(tb testing.TB, ids ...string) *searchRegion {
 	r := &searchRegion{TB: tb, fileBytes: 100 << 10, nodes: map[string]*searchNode{}}
 	r.clock.Store(time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC).UnixNano())
 	for _, id := range ids {
-		r.start(id, tb.TempDir(), 1)
+		r.start(id, memdir.New(tb), 1)
 	}
 	return r
 }

@@ -15,6 +15,7 @@ import (
 	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
@@ -31,7 +32,8 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 		if _, err := r.check(whole[:at], nil); !isInvalidFile(err, "is truncated") {
 			t.Fatalf("cut at %d: %v", at, err)
 		}
-		for bit := range 8 {
+		for i := range tier.Size(1, 8) {
+			bit := (at + i) % 8
 			whole[at] ^= 1 << bit
 			if err := readWithoutKey(t, whole); !isInvalidFile(err, "corrupt") && (at >= len(magicStem) || err != errNotBackup) {
 				t.Fatalf("bit %d of byte %d: %v", bit, at, err)

@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/wait"
 	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 // Account is the account id of every test region.
@@ -143,7 +144,7 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 			o.Log = slog.NewTextHandler(os.Stderr, nil)
 		}
 	}
-	r := &Cluster{tb: tb, options: o, sim: simulationOf(tb), root: tb.TempDir()}
+	r := &Cluster{tb: tb, options: o, sim: simulationOf(tb), root: memdir.New(tb)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	var err error
 	r.ca, err = transport.NewCA(o.Region)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/crypto"
+	"meridian/store/storetest/tier"
 )
 
 // naive judges by decoded JSON and the words of the language, and uses nothing of the package. It only remembers what its regular
@@ -255,10 +256,7 @@ func (d dice) request() (*Request, facts) {
 // A case is a request under two policies of its user and one of the key.
 func TestCompiledFormAgreesWithANaiveEvaluator(t *testing.T) {
 	const requests = 500
-	cases := 1_000_000
-	if testing.Short() {
-		cases /= 20
-	}
+	cases := tier.Size(50_000, 1_000_000)
 	d, n, effects := dice{rand.New(rand.NewPCG(1, 2))}, naive{}, map[string]int{}
 	var asked [2 * requests]*Request
 	var told [len(asked)]facts

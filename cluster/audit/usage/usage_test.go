@@ -21,6 +21,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 const day = 24 * time.Hour
@@ -47,7 +48,7 @@ type node struct {
 }
 
 func newRegion(tb testing.TB, nodes int) *region {
-	s, err := store.Open(store.Config{Path: filepath.Join(tb.TempDir(), "state.db")})
+	s, err := store.Open(store.Config{Path: filepath.Join(memdir.New(tb), "state.db")})
 	must(tb, err)
 	tb.Cleanup(func() { must(tb, s.Close()) })
 	r := &region{tb: tb, store: s, now: began}
@@ -95,7 +96,7 @@ func (r *region) setMemberRole(revision uint64, role storepb.Seat_Role) {
 func (r *region) join() *node {
 	n := new(node)
 	r.start(n, Config{
-		Path: filepath.Join(r.tb.TempDir(), "usage.db"), Process: 1, First: true, State: r, Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
+		Path: filepath.Join(r.memdir.New(tb), "usage.db"), Process: 1, First: true, State: r, Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
 	})
 	r.nodes = append(r.nodes, n)
 	return n

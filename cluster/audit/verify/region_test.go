@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/store/storetest/memdir"
 )
 
 var nodes = []string{"n1", "n2", "n3"}
@@ -150,7 +151,7 @@ func (r *region) verify(rounds ...int) *Result {
 // copy returns a copy of the region that a test may tamper with.
 func (r *region) copy(t testing.TB) *region {
 	c := *r
-	c.dir = t.TempDir()
+	c.dir = memdir.New(t)
 	check(os.CopyFS(c.dir, os.DirFS(r.dir)))
 	return &c
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/store/storetest/tier"
 )
 
 func verifyDirs(o Options, folders ...string) *Result {
@@ -71,9 +72,15 @@ func TestEveryLineIsNamed(t *testing.T) {
 	}
 	t.Parallel()
 	r := writeSampleRegion(t, t.TempDir(), 1, "alice")
+	quickStreams := []string{
+		r.stream("n2", auditlog.Changes), r.stream("n2", auditlog.Uses), r.stream("n3", auditlog.Changes),
+	}
 	grouped := 0
 	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
+		if !tier.Full() && !slices.Contains(quickStreams, stream) {
+			return // The other streams have no further kind of record.
+		}
 		lines := recordsOf(f)
 		defer writeRecords(f, lines...)
 		node := filepath.Dir(f.Path)

@@ -18,6 +18,7 @@ import (
 	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func TestRotationSurvivesACrashAtEachStep(t *testing.T) {
@@ -200,6 +201,9 @@ func TestRejectedRotationReportsTheProviderUntilItWorks(t *testing.T) {
 		"returns garbage":           {returnsGarbage, true},
 		"before the first rotation": {returnsGarbage, false},
 	} {
+		if !tier.Full() && name == "returns garbage" {
+			continue // The other two cases cover both behaviours, and regions with and without node keys.
+		}
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, func(r *region) {
 				leader, n, _ := r.leaderAndFollowers()

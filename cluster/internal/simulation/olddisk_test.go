@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/store/storetest/tier"
 )
 
 // earlierRun returns a node's disk from before a run that all others have noted.
@@ -87,6 +88,9 @@ func TestRestoredGoesOnWithoutTheWitness(t *testing.T) {
 		"cut off": func(r *region, n *node) { r.cut(n, r.nodes...) },
 	} {
 		for _, later := range []int{1, 16} { // writes: fewer than are lost, and more
+			if !tier.Full() && (name == "stopped") != (later == 16) {
+				continue // The other two combinations cover both kinds of loss and both numbers of writes.
+			}
 			t.Run(fmt.Sprint(name, later), func(t *testing.T) {
 				simulate(t, 3, func(r *region) {
 					witness, away, old := r.leaderAndFollowers()
@@ -233,7 +237,7 @@ func TestForgottenTermIsNotUsedAgain(t *testing.T) {
 	})
 }
 
-var seeds = flag.Uint64("simulation.seeds", 2, "how many random schedules are run")
+var seeds = flag.Uint64("simulation.seeds", 1, "how many random schedules are run")
 
 // One disk after another goes back to an earlier run, at some point among restarts, cuts and writes.
 func TestRandomSchedules(t *testing.T) {

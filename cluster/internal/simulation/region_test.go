@@ -30,6 +30,7 @@ import (
 	"meridian/crypto"
 	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 const (
@@ -66,7 +67,7 @@ const byInit = 0
 // simulate bootstraps a region, runs a schedule and checks that no acknowledged write was lost.
 func simulate(t *testing.T, nodes int, schedule func(*region)) {
 	clustertest.Simulate(t, func(t *testing.T) {
-		r := &region{T: t, network: newNetwork(), dir: t.TempDir(), started: time.Now(), leaders: map[string]string{}}
+		r := &region{T: t, network: newNetwork(), dir: memdir.New(t), started: time.Now(), leaders: map[string]string{}}
 		r.prepare(nodes)
 		r.start(r.nodes...)
 		defer r.tearDown()

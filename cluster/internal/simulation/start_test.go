@@ -74,8 +74,8 @@ func TestStartWithOtherNumbersOfHosts(t *testing.T) {
 	})
 }
 
-// A fault strikes after each step; with -simulation.starts, each of them does. The region must then form, if need be
-// after the operator has deleted the data of a region that has never served.
+// Each fault strikes after every sixth step, or with -simulation.starts after every step. The region must then form, if
+// need be after the operator has deleted the data of a region that has never served.
 func TestStartWithAFaultAtEveryStep(t *testing.T) {
 	for i, fault := range []struct {
 		name string
@@ -86,7 +86,7 @@ func TestStartWithAFaultAtEveryStep(t *testing.T) {
 		{"a joiner wiped", func(f *fleet) { f.wipe(f.hosts[1]) }},
 	} {
 		for step := 1; step <= startSteps; step++ {
-			if !*allStarts && step%3 != i {
+			if !*allStarts && step%6 != i {
 				continue
 			}
 			t.Run(fmt.Sprint(fault.name, " after step ", step), func(t *testing.T) {
@@ -299,7 +299,7 @@ func TestStartAfterAllAddressesHaveChangedAndAHostIsLost(t *testing.T) {
 // Hosts are killed, cut off and wiped at random. At most one host is without its data at a time, once the region
 // serves.
 func TestStartWithRandomFaults(t *testing.T) {
-	seeds := 2
+	seeds := 1
 	if *allStarts {
 		seeds = 100
 	}

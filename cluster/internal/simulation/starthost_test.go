@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/roster"
 	"meridian/cluster/wait"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 // fleet is a group of hosts that all run `meridian start`. It fails the test if they ever have two regions.
@@ -58,7 +59,7 @@ type host struct {
 // simulateStart runs a schedule on hosts that have no data and have not been started.
 func simulateStart(t *testing.T, hosts int, schedule func(*fleet)) {
 	clustertest.Simulate(t, func(t *testing.T) {
-		r := &region{T: t, network: newNetwork(), dir: t.TempDir(), started: time.Now(), leaders: map[string]string{}}
+		r := &region{T: t, network: newNetwork(), dir: memdir.New(t), started: time.Now(), leaders: map[string]string{}}
 		r.prepareRootKey()
 		f := &fleet{region: r, secret: r.newSecret()}
 		for i := range hosts {

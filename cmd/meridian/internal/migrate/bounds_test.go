@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/storetest/tier"
 )
 
 // A rate of failures ends a run when it is above the bound, not before so many rows, and not at the bound.
@@ -83,7 +84,7 @@ func (keepAllMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Out
 	return outcomes, nil
 }
 
-// The heap is as big after hundreds of thousands of rows as after the first, good or bad, packed or not.
+// The heap is as big after more than 100,000 rows as after the first, good or bad, packed or not.
 func TestMemoryIsConstant(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
@@ -91,7 +92,7 @@ func TestMemoryIsConstant(t *testing.T) {
 	if migratetest.RaceEnabled {
 		t.Skip("the race detector has memory of its own")
 	}
-	const rows = 300_000
+	rows := tier.Size(120_000, 300_000)
 	blob := strings.Repeat("QUFB", 50)
 	good := func(i int) string {
 		return fmt.Sprintf(`{"id":"%d","ciphertext":"%s","context":{"row":"%d"}}`+"\n", i, blob, i)
@@ -119,13 +120,13 @@ func TestMemoryIsConstant(t *testing.T) {
 			cfg := testConfig(t, dir, nil, keepAllMethod{})
 			unique := (*Unique)(nil)
 			files := NewFiles(input, filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
-				unique = NewUnique(rowfile.NewJSONLines(input, rowfile.DefaultColumns), Shard{}, rows)
+				unique = NewUnique(rowfile.NewJSONLines(input, rowfile.DefaultColumns), Shard{}, int64(rows))
 				return unique, nil
 			})
 			files.Compression = c.compression
 			cfg.Store, cfg.CheckpointInterval = files, 100*time.Millisecond
 			last, err := Run(t.Context(), cfg)
-			if err != nil || last.Rows != rows {
+			if err != nil || last.Rows != int64(rows) {
 				t.Fatalf("%+v, %v", last, err)
 			}
 			if err := unique.Close(); err != nil {

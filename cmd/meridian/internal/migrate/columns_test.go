@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/storetest/memdir"
 )
 
 // drawnTable is a table of a user's: a column of ciphertexts, others in any order and of any text, and what is to come of it.
@@ -121,7 +122,7 @@ func TestColumnsOfUsersComeOutAsTheyWentIn(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 17))
 		separator := []string{",", ";", "\t", "json"}[seed%4]
 		d := drawTable(random, separator)
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		input := d.jsonRows(t)
 		open := jsonLines
 		if separator != "json" {

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto/fuzztest"
+	"meridian/store/storetest/memdir"
 )
 
 // packed packs a text in one piece for each of the sizes, and what is left.
@@ -163,7 +164,7 @@ func TestKilledRunOfPackedFiles(t *testing.T) {
 		data := packed(t, c, input, 1000, 1, 9000)
 		for seed := range uint64(migratetest.Seeds(12)) {
 			random := rand.New(rand.NewPCG(seed, 3))
-			dir := t.TempDir()
+			dir := memdir.New(t)
 			for starts := 0; ; starts++ {
 				killed, limit := errors.New("killed"), 1+random.Int64N(25)
 				cfg := packedConfig(t, dir, data, c, &migratetest.Mirror{Size: 1 + random.IntN(9), Before: func(call int64) error {
@@ -206,7 +207,7 @@ func TestRunOfDamagedInput(t *testing.T) {
 		half := bytes.Index(input, []byte("{\"id\":200,"))
 		data := packed(t, c, input, half)
 		cut := len(packed(t, c, input[:half])) + 5
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		last, err := Run(t.Context(), packedConfig(t, dir, data[:cut], c, &migratetest.Mirror{Size: 7}))
 		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("truncated at byte ", cut)) || last.Rows != 200 {
 			t.Errorf("%s: %+v, %v", c, last, err)
@@ -223,7 +224,7 @@ func TestRunOfDamagedInput(t *testing.T) {
 // The output of no rows is a packed file too.
 func TestPackedOutputOfNoRows(t *testing.T) {
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		if last, err := Run(t.Context(), packedConfig(t, dir, nil, c, &migratetest.Mirror{})); err != nil || !last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}

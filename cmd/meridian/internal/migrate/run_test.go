@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/store/storetest/memdir"
 )
 
 // testInput returns an input with rows of every kind.
@@ -58,7 +59,7 @@ func testConfig(t *testing.T, dir string, input []byte, method Method) Config {
 // referenceRun returns the output and last checkpoint of a run that is never interrupted.
 func referenceRun(t *testing.T, input []byte) (output []byte, last journal.Checkpoint) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7}))
 	if err != nil || !last.Done {
 		t.Fatalf("%+v, %v", last, err)
@@ -99,7 +100,7 @@ func TestKilledRunGoesOn(t *testing.T) {
 	want, _ := referenceRun(t, input)
 	for seed := range uint64(migratetest.Seeds(30)) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		runWithKills(t, random, dir, 12, 25, func(method *migratetest.Mirror) Config {
 			method.Size = 1 + random.IntN(9)
 			cfg := testConfig(t, dir, input, method)
@@ -167,7 +168,7 @@ func tearFiles(t *testing.T, random *rand.Rand, dir string) {
 func TestStoppedRunGoesOn(t *testing.T) {
 	input := testInput(300)
 	want, _ := referenceRun(t, input)
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	method := &migratetest.Mirror{Size: 5, Before: func(call int64) error {
 		if call == 10 {
@@ -239,7 +240,7 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		"a short output":  {func(_ *Config, dir string) { _ = os.Truncate(filepath.Join(dir, "out"), 10) }, ErrOutputChanged, "the journal records"},
 		"without journal": {func(c *Config, _ string) { _ = os.Remove(c.Journal) }, os.ErrExist, ""},
 	} {
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		cfg := begin(dir)
 		cfg.Store = testConfig(t, dir, input, nil).Store
 		c.edit(&cfg, dir)
@@ -272,7 +273,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 		})
 		return cfg
 	}
-	undisturbed := t.TempDir()
+	undisturbed := memdir.New(t)
 	whole := config(undisturbed, input.Bytes(), &migratetest.Mirror{Size: 7})
 	if last, err := Run(t.Context(), whole); err != nil || last.Counts.Moved != 100 {
 		t.Fatalf("%+v, %v", last, err)
@@ -283,7 +284,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 	}
 	for seed := range uint64(migratetest.Seeds(20)) {
 		random := rand.New(rand.NewPCG(seed, 2))
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		for starts := 0; ; starts++ {
 			killed, limit := errors.New("killed"), 1+random.Int64N(10)
 			cfg := config(dir, input.Bytes(), &migratetest.Mirror{Size: 1 + random.IntN(5), Before: func(call int64) error {
@@ -305,7 +306,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 			t.Fatalf("seed %d: %d bytes, not %d, %v", seed, len(got), len(want), err)
 		}
 	}
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	cfg := config(dir, []byte("id,blob\n"), &migratetest.Mirror{Size: 1})
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, rowfile.ErrHeader) {
 		t.Errorf("without a column of ciphertexts: %v", err)
@@ -319,7 +320,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 func TestTooManyFailures(t *testing.T) {
 	input := []byte(strings.Repeat("broken\n", 30))
 	for most, want := range map[int64]error{29: ErrTooManyFailures, 30: nil, 0: nil} {
-		cfg := testConfig(t, t.TempDir(), input, &migratetest.Mirror{Size: 1})
+		cfg := testConfig(t, memdir.New(t), input, &migratetest.Mirror{Size: 1})
 		cfg.MaxFailures = most
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, want) || last.Counts.Failed != 30 {
 			t.Errorf("at most %d: %+v, %v", most, last, err)
@@ -331,7 +332,7 @@ func TestTooManyFailures(t *testing.T) {
 func TestRunToAStream(t *testing.T) {
 	input := testInput(300)
 	want, last := referenceRun(t, input)
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	var out bytes.Buffer
 	failed := int64(0)
 	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 7})
@@ -370,7 +371,7 @@ func (e *endless) Read(p []byte) (int, error) {
 // A run that waits for its input can be stopped; what it had read before is written.
 func TestStoppedRunThatWaits(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 50, Before: func(call int64) error {
 		if call == 2 {
 			cancel()
@@ -385,7 +386,7 @@ func TestStoppedRunThatWaits(t *testing.T) {
 
 // Two runs with one output are kept apart, also before anything is in it.
 func TestOutputIsOneRuns(t *testing.T) {
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	started, release := make(chan struct{}), make(chan struct{})
 	first := testConfig(t, dir, testInput(20), &migratetest.Mirror{Size: 10, Before: func(call int64) error {
 		if call == 1 {

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/storetest/memdir"
 )
 
 // numbered are the columns of a run whose rows need not keep their order.
@@ -84,7 +85,7 @@ func TestUnorderedRun(t *testing.T) {
 	out := false // of order, once at least
 	for seed := range uint64(migratetest.Seeds(40)) {
 		random := rand.New(rand.NewPCG(seed, 2))
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		runWithKills(t, random, dir, 12, 25, func(method *migratetest.Mirror) Config {
 			method.Size = 1 + random.IntN(9)
 			cfg := unorderedConfig(t, dir, input, &pairUp{method, make(chan chan struct{})})
@@ -131,7 +132,7 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 	lost := errors.New("no node answers")
 	for name, want := range map[string]error{"moved late": nil, "not moved": lost} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := memdir.New(t)
 			method := &blockingMethod{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
 			cfg := unorderedConfig(t, dir, input, method)
 			written := int64(0)
@@ -192,7 +193,7 @@ func TestUnorderedRunEndsEarly(t *testing.T) {
 			}
 		},
 	} {
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		cfg := unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 5})
 		ctx, cancel := context.WithCancel(t.Context())
 		edit(&cfg, cancel)
@@ -313,7 +314,7 @@ func TestGatheringRun(t *testing.T) {
 	want, _ := referenceRun(t, input)
 	for seed := range uint64(migratetest.Seeds(20)) {
 		random := rand.New(rand.NewPCG(seed, 3))
-		dir := t.TempDir()
+		dir := memdir.New(t)
 		runWithKills(t, random, dir, 6, 150, func(method *migratetest.Mirror) Config {
 			method.Size = 1
 			cfg := testConfig(t, dir, input, method)
@@ -331,7 +332,7 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 	for _, unordered := range []bool{false, true} {
 		reader, writer := io.Pipe()
 		go func() { _, _ = writer.Write(bytes.Repeat([]byte("broken\n"), 30)) }() // and then nothing; an error is the end of the test
-		cfg := unorderedConfig(t, t.TempDir(), nil, &migratetest.Mirror{Size: 5})
+		cfg := unorderedConfig(t, memdir.New(t), nil, &migratetest.Mirror{Size: 5})
 		cfg.Unordered, cfg.MaxFailures = unordered, 3
 		cfg.Store = NewStream(reader, io.Discard, jsonLines)
 		cfg.Journal = ""
@@ -341,7 +342,7 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 		}
 
 		lost := errors.New("no node answers")
-		cfg = unorderedConfig(t, t.TempDir(), testInput(3000), &migratetest.Mirror{Size: 5, Before: func(int64) error { return lost }})
+		cfg = unorderedConfig(t, memdir.New(t), testInput(3000), &migratetest.Mirror{Size: 5, Before: func(int64) error { return lost }})
 		cfg.Unordered, cfg.Parallel = unordered, 16
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, lost) || strings.Count(err.Error(), lost.Error()) != 1 {
 			t.Errorf("unordered %t: %v", unordered, err)

@@ -63,6 +63,15 @@ func (c *fakeRegion) echo(form map[string]string) string {
 
 const transportID = "aaaaaaaa-bbbb-4ccc-8ddd-eeeeeeeeeeee"
 
+var regionPairs sync.Map // region id -> func() (*rsa.PrivateKey, error)
+
+// regionPair returns the RSA key of the fake regions that have this id. Tests share it, because generating it is slow.
+func regionPair(id string) (*rsa.PrivateKey, error) {
+	generate := func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) }
+	pair, _ := regionPairs.LoadOrStore(id, sync.OnceValues(generate))
+	return pair.(func() (*rsa.PrivateKey, error))()
+}
+
 func newFakeRegion(t *testing.T, id string, nodes int) *fakeRegion {
 	t.Helper()
 	c := &fakeRegion{id: id, key: crypto.NewKeyID(), version: crypto.NewVersionID(), calls: map[string]int{}}
@@ -70,7 +79,7 @@ func newFakeRegion(t *testing.T, id string, nodes int) *fakeRegion {
 	if c.xaes, err = crypto.NewXAES(crypto.NewMaterial(crypto.AlgorithmXAES256GCM)); err != nil {
 		t.Fatal(err)
 	}
-	if c.pair, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
+	if c.pair, err = regionPair(id); err != nil {
 		t.Fatal(err)
 	}
 	for range nodes {

@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 // identified is a region of which is known what it is.
@@ -59,7 +60,7 @@ type movedRow struct {
 // moveAll moves rows, and returns what came of each, and the history.
 func moveAll(t *testing.T, method migrate.Method, lines ...string) ([]movedRow, journal.History) {
 	t.Helper()
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	cfg := testConfig(t, folder, []byte(strings.Join(lines, "\n")+"\n"), method)
 	if _, err := migrate.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 // A region of Meridian says which one it is; another service is taken for what the file of regions calls it.
@@ -81,7 +82,7 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 			to.changeSealed = test.change
-			folder := t.TempDir()
+			folder := memdir.New(t)
 			method := newTestStandard(t, from, to)
 			method.to.isMeridian = test.own
 			method.router.to.isMeridian = test.own
@@ -141,7 +142,7 @@ func TestTransportKeysWithoutEnd(t *testing.T) {
 		to.native.keys[to.native.most] = to.native.keys[to.native.most-1]
 		return 400, "InvalidParameter"
 	}
-	_, err = migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "x", "")+"\n"), method))
+	_, err = migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, "x", "")+"\n"), method))
 	if err == nil || from.native.calls["ExportDataKeys"] != maxRenewals+1 {
 		t.Errorf("%v after %d calls", err, from.native.calls["ExportDataKeys"])
 	}
@@ -152,7 +153,7 @@ func TestLongNamesAreForgotten(t *testing.T) {
 	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	method := newTestStandard(t, from, to)
 	row := strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1)
-	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), method)); err != nil {
+	if _, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(row+"\n"), method)); err != nil {
 		t.Fatal(err)
 	}
 	if n := method.router.cache.count(); n != 0 {

@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 // fakeNative is what a cloud needs to serve the batch actions as package batch describes them.
@@ -255,7 +256,7 @@ func TestNativeWay(t *testing.T) {
 	rows[7] = "broken"
 	rows[9] = `{"id":9,"ciphertext":"AAAA"}`
 	input := strings.Join(rows, "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 	if err != nil || last.Counts.Moved != 1199 || last.Counts.Failed != 2 {
 		t.Fatalf("%+v, %v", last, err)
@@ -316,7 +317,7 @@ func TestNativeWaySplitsLargeRows(t *testing.T) {
 	method := newTestNative(t, from, to)
 	large := strings.Repeat("k", 6144)
 	input := strings.Join(nativeRows(t, from, wire.MaxRows, func(int) string { return large }), "\n") + "\n"
-	last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(input), method))
+	last, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(input), method))
 	if err != nil || last.Counts.Moved != wire.MaxRows {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -337,7 +338,7 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 		to.native.changeBlobs = change
 		method := newTestNative(t, from, to)
 		rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
-		folder := t.TempDir()
+		folder := memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 		if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
@@ -356,7 +357,7 @@ func TestNativeWayComparesTags(t *testing.T) {
 	to.native.wrongTags = true
 	method := newTestNative(t, from, to)
 	rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 	if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 		t.Fatalf("%+v, %v", last, err)
@@ -377,7 +378,7 @@ func TestNativeWayAfterRotation(t *testing.T) {
 	} {
 		change()
 		rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
-		input, folder := strings.Join(rows, "\n")+"\n", t.TempDir()
+		input, folder := strings.Join(rows, "\n")+"\n", memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 		if err != nil || last.Counts.Moved != 3 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
@@ -415,7 +416,7 @@ func TestNativeWayRefused(t *testing.T) {
 			}
 			return 0, ""
 		}
-		_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row), method))
+		_, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(row), method))
 		if err == nil || !strings.Contains(err.Error(), try.code) {
 			t.Errorf("%s of %s: %v", try.code, try.action, err)
 		}

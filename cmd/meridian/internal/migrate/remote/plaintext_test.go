@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 func newTestPlaintext(t *testing.T, from, to *fakeRegion) *Plaintext {
@@ -34,7 +35,7 @@ func TestPlaintextWay(t *testing.T) {
 		from.row(t, "data key 1", `{"app":"pay"}`), from.row(t, long, ""), from.row(t, long+"x", ""), to.row(t, "moved before", ""),
 		newFakeRegion(t, "cn-c", 1).row(t, "x", ""), strings.Replace(from.row(t, "wrong context", `{"a":"b"}`), `"b"`, `"c"`, 1), from.row(t, "\x00\xff", ""),
 	}, "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	method := newTestPlaintext(t, from, to)
 	plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Failing != 1 || plan.Kept != 1 || len(plan.Groups) != 1 || plan.Groups[0].Problem != "" || from.calls["Decrypt"] != 1 || to.calls["Encrypt"] != 1 {
@@ -103,7 +104,7 @@ func TestTexts(t *testing.T) {
 			t.Errorf("%+v", f)
 		}
 	}
-	method, folder := newTestPlaintext(t, from, to), t.TempDir()
+	method, folder := newTestPlaintext(t, from, to), memdir.New(t)
 	if plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil); err != nil || plan.Failing != 0 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}
@@ -153,7 +154,7 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 			}
 			return 0, ""
 		}
-		folder := t.TempDir()
+		folder := memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to)))
 		if (err != nil) != answer.ends || !answer.ends && last.Counts.Failed != 1 {
 			t.Errorf("%v: %+v, %v", answer, last, err)
@@ -182,7 +183,7 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 		}
 		return 0, ""
 	}
-	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to))); err == nil || !strings.Contains(err.Error(), "no plaintext") {
+	if _, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to))); err == nil || !strings.Contains(err.Error(), "no plaintext") {
 		t.Errorf("an answer without a plaintext: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 // rowUnder is a row of the cloud with a blob under another key or version of it, as they were before a rotation.
@@ -43,7 +44,7 @@ func TestBlobsOfTheDestination(t *testing.T) {
 				named(to.rowUnder(t, crypto.NewKeyID(), to.version, "another key")),
 				named(to.rowUnder(t, crypto.NewKeyID(), crypto.NewVersionID(), "another key and version")),
 			}
-			cfg := testConfig(t, t.TempDir(), []byte(strings.Join(rows, "\n")+"\n"), newWay(t, from, to))
+			cfg := testConfig(t, memdir.New(t), []byte(strings.Join(rows, "\n")+"\n"), newWay(t, from, to))
 			last, err := migrate.Run(t.Context(), cfg)
 			if err != nil || last.Counts != (journal.Counts{Kept: 4, Failed: 2}) {
 				t.Fatalf("%+v, %v", last, err)

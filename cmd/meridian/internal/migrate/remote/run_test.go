@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 // Contexts are carried, named by the row or made by a rule; the output names the context in which the new blob opens.
@@ -32,7 +33,7 @@ func TestRowsGetNewContexts(t *testing.T) {
 		to.row(t, "moved before", `{"app":"old"}`),
 		to.row(t, "moved before", `{"moved":"yes"}`),
 	}, "\n") + "\n"
-	cfg := testConfig(t, t.TempDir(), []byte(input), newTestStandard(t, from, to))
+	cfg := testConfig(t, memdir.New(t), []byte(input), newTestStandard(t, from, to))
 	var err error
 	if cfg.Rules.Contexts, err = migrate.ParseContextRules([]string{"app", "moved=yes"}); err != nil {
 		t.Fatal(err)
@@ -90,7 +91,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		migrate.Method
 		Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*Plan, error)
 	}{"native": newTestNative(t, from, to), "standard": newTestStandard(t, from, to), "plaintext": newTestPlaintext(t, from, to)} {
-		cfg := testConfig(t, t.TempDir(), []byte(input), method)
+		cfg := testConfig(t, memdir.New(t), []byte(input), method)
 		cfg.Rules = rules
 		last, err := migrate.Run(t.Context(), cfg)
 		if err != nil || last.Counts != (journal.Counts{Kept: 2, Failed: 2}) {
@@ -119,7 +120,7 @@ func TestSkippedKeys(t *testing.T) {
 	old := legacy.row(t, "old", `{"a":"b"}`)
 	input := from.row(t, "data key", "") + "\n" + old + "\n" + "broken\n"
 	method := newTestStandard(t, from, to)
-	cfg := testConfig(t, t.TempDir(), []byte(input), method)
+	cfg := testConfig(t, memdir.New(t), []byte(input), method)
 	skip, err := method.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
 	if err != nil || len(skip) != 1 {
 		t.Fatal(skip, err)
@@ -175,7 +176,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 	}
 	rows = append(rows, "broken", to.row(t, "moved before", ""), newFakeRegion(t, "cn-c", 1).row(t, "x", ""), "broken too")
 	input := strings.Join(rows, "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	method := newTestStandard(t, from, to)
 	starts, random := 0, rand.New(rand.NewPCG(1, 1))
 	for ; ; starts++ {
@@ -241,7 +242,7 @@ func TestReport(t *testing.T) {
 		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
 	}
 	rows = append(rows, `{"id":"a|b\u001b*","ciphertext":"AAAA"}`, "broken", "broken")
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	method := newTestStandard(t, from, to)
 	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method)
 	cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, "1.2.3"

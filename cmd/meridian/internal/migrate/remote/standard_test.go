@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 func newTestStandard(t *testing.T, from, to *fakeRegion) *Standard {
@@ -41,7 +42,7 @@ func TestMappedKeyName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := testConfig(t, t.TempDir(), []byte(from.row(t, "x", "")+"\n"), NewStandard(from.region(t), to.region(t), transport, mapping))
+		cfg := testConfig(t, memdir.New(t), []byte(from.row(t, "x", "")+"\n"), NewStandard(from.region(t), to.region(t), transport, mapping))
 		if _, err := migrate.Run(t.Context(), cfg); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +65,7 @@ func TestStandardWay(t *testing.T) {
 		strings.Replace(from.row(t, "data key 3", ""), "{", `{"to":"alias/none",`, 1), `{"ciphertext":"AAAA"}`,
 		strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes)+`",`, 1), strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1),
 	}, "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	cfg := testConfig(t, folder, []byte(input), newTestStandard(t, from, to))
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 8}) {
@@ -140,7 +141,7 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
 	}
 	input := strings.Join(rows, "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	cfg := testConfig(t, folder, []byte(input), method)
 	cfg.Parallel = 3
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
@@ -155,7 +156,7 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 		}
 		return 0, ""
 	}
-	cfg = testConfig(t, t.TempDir(), []byte(strings.Repeat(input, 3)), method)
+	cfg = testConfig(t, memdir.New(t), []byte(strings.Repeat(input, 3)), method)
 	last, err := migrate.Run(t.Context(), cfg)
 	if err == nil || !strings.Contains(err.Error(), "Forbidden.ExportNotAllowed") || last.Done || last.Counts.Failed != 0 {
 		t.Errorf("%+v, %v", last, err)
@@ -213,7 +214,7 @@ func TestVerify(t *testing.T) {
 		rows = append(rows, strings.Replace(from.row(t, fmt.Sprint("data key ", i), ""), "{", fmt.Sprintf(`{"id":%d,`, i), 1))
 	}
 	input := strings.Join(append(rows, "broken"), "\n") + "\n"
-	folder := t.TempDir()
+	folder := memdir.New(t)
 	cfg := testConfig(t, folder, []byte(input), method)
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
 		t.Fatalf("%+v, %v", last, err)

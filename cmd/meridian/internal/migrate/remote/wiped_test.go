@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/storetest/memdir"
 )
 
 // blind lets the test serve one action itself, without ever holding a data key. The fake region would leave copies of
@@ -81,7 +82,7 @@ func TestPlaintextIsWiped(t *testing.T) {
 			}
 			method := newTestPlaintext(t, from, to)
 			memory := leftover.HeapAfter(t, func() {
-				last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), method))
+				last, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(row+"\n"), method))
 				want := journal.Counts{Moved: 1}
 				if status != 0 {
 					want = journal.Counts{Failed: 1}
@@ -172,7 +173,7 @@ func TestSignedTextIsLeftOut(t *testing.T) {
 		}
 		return 0, ""
 	}
-	_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "data key", "")+"\n"), newTestPlaintext(t, from, to)))
+	_, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, "data key", "")+"\n"), newTestPlaintext(t, from, to)))
 	var answer *client.Error
 	if !errors.As(err, &answer) || answer.Code != "SignatureDoesNotMatch" || answer.Status != http.StatusForbidden || !strings.Contains(answer.Message, "message is hidden") {
 		t.Fatalf("%v", err)

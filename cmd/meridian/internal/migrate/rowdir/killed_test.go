@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/undo"
+	"meridian/store/storetest/memdir"
 )
 
 // A run over a folder that is killed goes on, whatever of journal and undo file came to the disk, and every file that it
@@ -20,7 +21,7 @@ import (
 func TestKilledRunOverAFolder(t *testing.T) {
 	for seed := range uint64(migratetest.Seeds(25)) {
 		random := rand.New(rand.NewPCG(seed, 6))
-		base := t.TempDir()
+		base := memdir.New(t)
 		files := map[string]string{}
 		for i := range 60 {
 			files[fmt.Sprintf("%d/%d.dek", i%4, i)] = encoded(fmt.Sprint("blob ", i))

@@ -1,0 +1,15 @@
+// The schedules make thousands of TLS handshakes, and none depends on the key exchange. Package cluster runs its tests
+// with the default, post-quantum one.
+//go:debug tlsmlkem=0
+
+package simulation
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // A simulated region has a small heap and allocates quickly.
+	m.Run()
+}
