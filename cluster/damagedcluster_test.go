@@ -139,7 +139,7 @@ func (r *damagedCluster) snapshots(i int) []string {
 	r.t.Helper()
 	names, err := filepath.Glob(r.path(i, "snapshots", "*-*-*"))
 	if err != nil || len(names) == 0 {
-		r.t.Fatalf("snapshots: %v, %v", names, err)
+		r.t.Fatalf("snapshots: %v, %v; want at least one and no error", names, err)
 	}
 	return names
 }

@@ -111,7 +111,7 @@ func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
 				r.WaitReady()
 				for _, key := range keys {
 					if state, err := stateOf(ctx, r, 0, key); err != nil || state != store.Enabled {
-						t.Fatalf("key %s: %v, %v", key, state, err)
+						t.Fatalf("key %s: stateOf() returned %v, %v; want Enabled and no error", key, state, err)
 					}
 				}
 				if err := r.Exited(0); err != nil {
@@ -163,7 +163,7 @@ func TestStateThatEndsItsReadersIsSetAside(t *testing.T) {
 					test.ended, longest.Load(), test.reads, aside, test.aside, err)
 			}
 			if state, err := stateOf(ctx, r, 0, key); err != nil || state != store.Enabled {
-				t.Errorf("after %q: %v, %v", test.ended, state, err)
+				t.Errorf("after %q: stateOf() returned %v, %v; want Enabled and no error", test.ended, state, err)
 			}
 		}
 	})
@@ -342,7 +342,7 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
 		for i := range 3 {
 			if err := r.Start(i); err != nil && !errors.Is(err, cluster.ErrLogCorrupt) {
-				t.Fatalf("node %d: %v", i, err)
+				t.Fatalf("node %d: Start returned %v; want no error or cluster.ErrLogCorrupt", i, err)
 			}
 		}
 		for _, i := range []int{1, 2} {
@@ -359,12 +359,12 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 					break
 				}
 				if ctx.Err() != nil {
-					t.Fatalf("node %d: %v", i, err)
+					t.Fatalf("node %d: Key returned %v; want no error", i, err)
 				}
 				time.Sleep(clustertest.Latency)
 			}
 			if description != "payments-UNIQUE" {
-				t.Errorf("node %d tells %q", i, description)
+				t.Errorf(`node %d tells %q; want "payments-UNIQUE"`, i, description)
 			}
 		}
 	})

@@ -26,6 +26,6 @@ func TestFaultEndsTheProcessOnABrokenDisk(t *testing.T) {
 	}
 	n.fail(ErrStateDiffers)
 	if !errors.Is(ended, ErrStateDiffers) {
-		t.Errorf("ended with %v", ended)
+		t.Errorf("ended with %v; want ErrStateDiffers", ended)
 	}
 }

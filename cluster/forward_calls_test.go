@@ -69,7 +69,7 @@ func TestTheLargestAnswerOfACallArrives(t *testing.T) {
 		must(t, err)
 		for _, outcome := range got {
 			if outcome != "OUTCOME_DECIDED" {
-				t.Fatalf("outcomes %v", got)
+				t.Fatalf(`outcomes %v; want outcome = "OUTCOME_DECIDED"`, got)
 			}
 		}
 	})
@@ -145,7 +145,7 @@ func TestManyWritesThroughAFollower(t *testing.T) {
 					t.Error(err)
 				case i < 50 || i >= 250: // two ask for the same
 				case result.Code != storepb.Code_OK:
-					t.Errorf("%s: %v", name, result.Code)
+					t.Errorf("%s: Propose returned %v; want OK", name, result.Code)
 				}
 			})
 		}

@@ -38,11 +38,12 @@ func toggle(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypt
 				break
 			}
 			if ctx.Err() != nil {
-				t.Errorf("trial %d: %v", trial, err)
+				t.Errorf("trial %d: ResultError returned %v; want no error", trial, err)
 				return
 			}
 			if !errors.Is(err, cluster.ErrStopped) && !errors.Is(err, cluster.ErrOutcomeUnknown) {
-				t.Errorf("trial %d: %v", trial, err)
+				t.Errorf("trial %d: ResultError returned %v; want cluster.ErrStopped or cluster.ErrOutcomeUnknown",
+					trial, err)
 				return
 			}
 			for i := range r.Len() {
@@ -64,7 +65,8 @@ func toggle(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypt
 					t.Errorf("trial %d: node %d shows %v after %v was acknowledged", trial, i, state, want)
 				// One that has just started has no lease yet: it refuses.
 				case err != nil && r.Node(i) != nil && !errors.Is(err, cluster.ErrStopped) && !errors.Is(err, cluster.ErrUnavailable):
-					t.Errorf("trial %d: node %d: %v", trial, i, err)
+					t.Errorf("trial %d: running node %d returned %v; want no error, ErrStopped or ErrUnavailable",
+						trial, i, err)
 				}
 			})
 		}

@@ -59,7 +59,7 @@ func TestFaultInApplyStopsTheMachine(t *testing.T) {
 	m := newTestFSM(t, nil, func(err error) { faults = append(faults, err) })
 	good := noConfiguration(1)
 	if answer := m.ApplyBatch([]*raft.Log{good})[0]; answer != nil {
-		t.Fatalf("configuration: %v", answer)
+		t.Fatalf("configuration: %v; want nil", answer)
 	}
 	if m.applied.Load() != 1 {
 		t.Errorf("applied %d, want 1", m.applied.Load())
@@ -76,7 +76,8 @@ func TestFaultInApplyStopsTheMachine(t *testing.T) {
 		t.Errorf("faults %v, want ErrUnknownCommand once", faults)
 	}
 	if applied, _ := m.store.Applied(); applied != 1 || m.applied.Load() != 1 {
-		t.Errorf("applied %d, published %d after the fault", applied, m.applied.Load())
+		t.Errorf("after the fault, the applied index is %d and the published index is %d; want 1 for both",
+			applied, m.applied.Load())
 	}
 	if _, err := m.Snapshot(); err == nil {
 		t.Error("a snapshot of a state that cannot be trusted")
@@ -104,13 +105,13 @@ func TestSnapshotOfALaterBuildStopsTheMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := behind.Restore(io.NopCloser(bytes.NewReader(later))); !errors.Is(err, store.ErrFeatureLevel) {
-		t.Errorf("restoring answers %v", err)
+		t.Errorf("restoring answers %v; want ErrFeatureLevel", err)
 	}
 	if len(faults) != 1 || !errors.Is(faults[0], store.ErrFeatureLevel) {
 		t.Errorf("faults %v, want ErrFeatureLevel once", faults)
 	}
 	if applied, _ := behind.store.Applied(); applied != 1 {
-		t.Errorf("the state is at %d", applied)
+		t.Errorf("the state is at %d; want 1", applied)
 	}
 }
 
@@ -205,7 +206,7 @@ func TestRestoreTakesALentSnapshotBack(t *testing.T) {
 	close(sink.goOn)
 	await(done)
 	if index, _ := follower.store.Applied(); index != 9 {
-		t.Errorf("applied %d after the restore of 9", index)
+		t.Errorf("applied %d after the restore of 9; want 9", index)
 	}
 	takeSnapshot(follower).Release()
 }

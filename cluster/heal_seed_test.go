@@ -29,12 +29,12 @@ func TestStateComesFromANodeWithoutLeader(t *testing.T) {
 		ctx := within(t, healLimit)
 		for r.complete(ctx, 0) != nil {
 			if ctx.Err() != nil {
-				t.Fatal(r.complete(context.Background(), 0))
+				t.Fatalf("the first node is still incomplete: %v; want it to have every key", r.complete(context.Background(), 0))
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
 		if got := r.metric(0, "meridian_state_rebuilds_total", "peer"); got != 1 {
-			t.Errorf("rebuilt from a peer: %v", got)
+			t.Errorf("rebuilt from a peer: %v; want 1", got)
 		}
 		r.write(3)
 	})
@@ -88,7 +88,7 @@ func TestLoneNodeSaysThatItsStateIsLost(t *testing.T) {
 		r.Kill(0)
 		remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
 		if err := r.Start(0); !errors.Is(err, cluster.ErrLogGap) {
-			t.Fatal(err)
+			t.Fatalf("Start returned %v; want cluster.ErrLogGap", err)
 		}
 	})
 }

@@ -87,13 +87,13 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 					ended = r.run(i)
 				}
 				if !errors.Is(ended, cluster.ErrStateDiffers) {
-					t.Fatalf("ended with %v", ended)
+					t.Fatalf("ended with %v; want cluster.ErrStateDiffers", ended)
 				}
 			} else if ended != nil {
-				t.Error(ended)
+				t.Errorf("run() returned %+v; want nil", ended)
 			}
 			if r.ended != nil {
-				t.Errorf("nodes ended themselves: %v", r.ended)
+				t.Errorf("nodes ended themselves: %v; want nil", r.ended)
 			}
 			for _, source := range []string{"log", "snapshot", "state", "peer"} {
 				want := 0.0
@@ -101,7 +101,7 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 					want = 1
 				}
 				if got := r.metric(i, "meridian_state_rebuilds_total", source); got != want && test.source != "" {
-					t.Errorf("rebuilt from %s: %v", source, got)
+					t.Errorf("the state was rebuilt from %s %v times; want %v", source, got, want)
 				}
 			}
 			if _, err := os.Stat(r.path(i, "snapshots", abandoned)); !errors.Is(err, fs.ErrNotExist) {

@@ -84,7 +84,7 @@ func TestWritesOnAHungDiskEndWithTheirCallers(t *testing.T) {
 			case errors.Is(err, cluster.ErrOutcomeUnknown):
 				doubts++
 			case !errors.Is(err, cluster.ErrUnavailable):
-				t.Errorf("write %d: %v", i, err)
+				t.Errorf("write %d: CreateKey returned %v; want cluster.ErrUnavailable", i, err)
 			case !errors.Is(there, store.ErrKeyNotFound):
 				t.Errorf("write %d: it failed with %v, but took effect: %v", i, err, there)
 			}

@@ -27,7 +27,7 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 		must(t, linearizable(30*time.Second))
 		r.Cut(leader)
 		if err := linearizable(300 * time.Millisecond); !errors.Is(err, cluster.ErrUnavailable) {
-			t.Errorf("a leader without a quorum gave a read index: %v", err)
+			t.Errorf("a leader without a quorum gave a read index: %v; want cluster.ErrUnavailable", err)
 		}
 		if role := n.Status().Role; role != "leader" {
 			t.Errorf("the node became %s during the read, so the test shows nothing", role)

@@ -27,7 +27,8 @@ func TestStoppedLeaderIsNotWaitedFor(t *testing.T) {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took > lease/2 {
-				t.Errorf("a write took %v after the leader had stopped, with leases of %v", took, lease)
+				t.Errorf("a write took %v after the leader had stopped, with leases of %v; want took <= %v",
+					took, lease, lease/2)
 			}
 			if err := r.Start(leader); err != nil {
 				t.Fatal(err)

@@ -48,10 +48,10 @@ func TestImportedMaterialExpires(t *testing.T) {
 				return err == nil && state == store.PendingImport && !r.Node(i).IsReady(key)
 			})
 			if err := openOn(ctx, r.Node(i), key, s); !errors.Is(err, store.ErrVersionNotFound) {
-				t.Errorf("node %d opens under expired material: %v", i, err)
+				t.Errorf("node %d opens under expired material: %v; want ErrVersionNotFound", i, err)
 			}
 			if state, err := stateOf(ctx, r, i, lasting); err != nil || state != store.Enabled {
-				t.Errorf("material without an expiry: %v, %v", state, err)
+				t.Errorf("material without an expiry: %v, %v; want Enabled and no error", state, err)
 			}
 		}
 	})
@@ -72,7 +72,7 @@ func TestDeletedMaterialLeavesMemory(t *testing.T) {
 		must(t, clustertest.ResultError(r.Node(1).Propose(ctx, clustertest.DeleteMaterial(key))))
 		for i := range r.Len() {
 			if err := openOn(ctx, r.Node(i), key, s); !errors.Is(err, store.ErrVersionNotFound) {
-				t.Errorf("node %d opens under deleted material: %v", i, err)
+				t.Errorf("node %d opens under deleted material: %v; want ErrVersionNotFound", i, err)
 			}
 			waitFor(t, func() bool { return !r.Node(i).IsReady(key) })
 		}
@@ -118,13 +118,13 @@ func TestPrivateKeyOnEveryNode(t *testing.T) {
 					return err
 				}
 				if ok, err := private.Public().Verify(crypto.ECDSASHA256, digest, signature); err != nil || !ok {
-					t.Errorf("node %d: %v, %v", i, ok, err)
+					t.Errorf("node %d: Verify returned %v, %v; want true and no error", i, ok, err)
 				}
 				if again, err := n.PrivateKey(v, k, k.PrimaryVersion); err != nil || again != private {
 					t.Errorf("node %d does not keep it: %v", i, err)
 				}
 				if _, err := n.PrivateKey(v, k, crypto.NewVersionID()); !errors.Is(err, store.ErrVersionNotFound) {
-					t.Errorf("unknown version: %v", err)
+					t.Errorf("unknown version: %v; want ErrVersionNotFound", err)
 				}
 				if _, err := n.Cipher(v, k, k.PrimaryVersion); err == nil {
 					t.Error("a key pair is a cipher")
@@ -154,14 +154,14 @@ func TestMaterialBesidesVersions(t *testing.T) {
 		token := place
 		token.Purpose = crypto.PurposeImport
 		if got, err := n.Unwrap(place, wrapped); err != nil || !got.Equal(material) {
-			t.Errorf("unwrapped: %v", err)
+			t.Errorf("unwrapped: %v; want %v and no error", err, material)
 		}
 		if _, err := n.Unwrap(token, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
-			t.Errorf("unwrapped for something else: %v", err)
+			t.Errorf("unwrapped for something else: %v; want crypto.ErrUnwrap", err)
 		}
 		must(t, n.SelfCheck(place, wrapped))
 		if err := n.SelfCheck(token, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
-			t.Errorf("checked for something else: %v", err)
+			t.Errorf("checked for something else: %v; want crypto.ErrUnwrap", err)
 		}
 		fingerprint, err := n.Fingerprint(place, material)
 		must(t, err)

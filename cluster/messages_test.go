@@ -112,7 +112,8 @@ func TestReadsSendNothing(t *testing.T) {
 		readsPerSecond := float64(reads) / span.Seconds()
 		t.Logf("%.0f messages a second without reads, %.0f beside %.0f reads a second", idle, busy, readsPerSecond)
 		if busy > 2*idle || busy > readsPerSecond/10 {
-			t.Errorf("%.0f messages a second beside %.0f reads a second, %.0f without", busy, readsPerSecond, idle)
+			t.Errorf("%.0f messages a second beside %.0f reads a second, %.0f without; "+
+				"want busy <= %.0f and busy <= %.0f", busy, readsPerSecond, idle, 2*idle, readsPerSecond/10)
 		}
 
 		const asked = 200

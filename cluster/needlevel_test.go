@@ -22,7 +22,8 @@ func TestNeedLevel(t *testing.T) {
 			}
 			err := n.NeedLevel(t.Context(), store.FeatureLevel+1)
 			if refused := new(cluster.LevelError); !errors.As(err, &refused) || refused.Levels.Region != store.FeatureLevel || !strings.Contains(err.Error(), "older builds: n1, n2, n3") {
-				t.Errorf("%s answers %v", n.Status().NodeID, err)
+				t.Errorf("%s answers %v; want an error of type %T, refused.Levels.Region = FeatureLevel and an error "+
+					`that contains "older builds: n1, n2, n3"`, n.Status().NodeID, err, refused)
 			}
 		}
 	})
@@ -34,7 +35,7 @@ func TestRegionIsMadeAtTheFirstLevel(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		n := clustertest.New(t, clustertest.Options{Nodes: 1}).Node(0)
 		if level, err := n.MadeWithLevel(); err != nil || level != store.FirstFeatureLevel {
-			t.Errorf("the region is made with level %d, %v", level, err)
+			t.Errorf("the region is made with level %d, %v; want FirstFeatureLevel and no error", level, err)
 		}
 	})
 }

@@ -31,14 +31,14 @@ func TestCutOffLeader(t *testing.T) {
 			}
 			t.Logf("write took %v", time.Since(started).Round(time.Millisecond))
 			if state, err := stateOf(ctx, r, follower, key); err != nil || state != after {
-				t.Fatalf("read while the leader hangs: %v, %v", state, err)
+				t.Fatalf("read while the leader hangs: %v, %v; want %v and no error", state, err, after)
 			}
 			if state, err := stateOf(ctx, r, leader, key); !errors.Is(err, cluster.ErrUnavailable) {
 				t.Fatalf("the cut-off leader answers %v, %v; the truth is %v, before it was %v", state, err, after, before)
 			}
 			r.Reconnect(leader)
 			if state, err := stateOf(ctx, r, leader, key); err != nil || state != after {
-				t.Fatalf("back on the network: %v, %v", state, err)
+				t.Fatalf("back on the network: %v, %v; want %v and no error", state, err, after)
 			}
 			r.WaitReady()
 		}
@@ -59,7 +59,7 @@ func TestUnheardLeader(t *testing.T) {
 		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		usual := r.Node(follower).Timeouts()
 		if late := r.Node(leader).Timeouts(); late != 10*usual {
-			t.Errorf("it campaigns after %v, the others after %v", late, usual)
+			t.Errorf("it campaigns after %v, the others after %v; want late = %v", late, usual, 10*usual)
 		}
 		// Once it can be reached it may lead again, by the usual times.
 		r.Reconnect(leader)

@@ -57,7 +57,9 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 	c = Config{}
 	c.setDefaults()
 	if c.Timing.Heartbeat != 500*time.Millisecond || c.Timing.LeaderLease != 250*time.Millisecond || c.Timing.Commit != 200*time.Millisecond || c.Timing.Hold != 8*time.Second {
-		t.Errorf("defaults %+v", c.Timing)
+		t.Errorf("defaults %+v; want c.Timing.Heartbeat = %v, c.Timing.LeaderLease = %v, c.Timing.Commit = %v and "+
+			"c.Timing.Hold = %v",
+			c.Timing, 500*time.Millisecond, 250*time.Millisecond, 200*time.Millisecond, 8*time.Second)
 	}
 }
 
@@ -67,7 +69,7 @@ func TestCommandIDsAscend(t *testing.T) {
 	for range 1000 {
 		next := NewCommandID()
 		if len(next) != store.CommandIDBytes || bytes.Compare(last, next) >= 0 {
-			t.Fatalf("%x comes after %x", next, last)
+			t.Fatalf("%x comes after %x; want len(next) = CommandIDBytes and bytes.Compare(last, next) < 0", next, last)
 		}
 		last = next
 	}
@@ -92,7 +94,7 @@ func TestCacheSizeThatWouldBeIgnoredIsRejected(t *testing.T) {
 	for size, wantRejected := range map[int]bool{0: false, 10_000: false, 100: true, -1: true} {
 		err := (&Config{Ciphers: size}).Validate()
 		if rejected := strings.Contains(err.Error(), "Config.Ciphers"); rejected != wantRejected {
-			t.Errorf("size %d: %v", size, err)
+			t.Errorf("size %d: Validate returned %v; want rejected = %v", size, err, wantRejected)
 		}
 	}
 }

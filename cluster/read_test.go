@@ -114,10 +114,10 @@ func TestMinIndexWaitsAndThenRefuses(t *testing.T) {
 		n := r.Node(0)
 		started := time.Now()
 		if _, err := look(n, n.Applied()+1000); !errors.Is(err, cluster.ErrBehind) {
-			t.Errorf("an index that is far off: %v", err)
+			t.Errorf("an index that is far off: %v; want cluster.ErrBehind", err)
 		}
 		if took := time.Since(started); took < wait {
-			t.Errorf("refused after %v", took)
+			t.Errorf("refused after %v; want at least %v", took, wait)
 		}
 		// One that is reached meanwhile is waited for.
 		next := n.Applied() + 1
@@ -171,13 +171,13 @@ func TestLinearizableReadsAskTheLeader(t *testing.T) {
 			}
 		}
 		if asked := rounds() - before; asked != 0 {
-			t.Errorf("100 reads asked the leader %v times", asked)
+			t.Errorf("100 reads asked the leader %v times; want 0", asked)
 		}
 		if err := look(cluster.ReadOptions{Linearizable: true}); err != nil {
 			t.Fatal(err)
 		}
 		if asked := rounds() - before; asked != 1 {
-			t.Errorf("a linearizable read asked the leader %v times", asked)
+			t.Errorf("a linearizable read asked the leader %v times; want 1", asked)
 		}
 		for j := range r.Len() {
 			if j != i {
@@ -186,7 +186,7 @@ func TestLinearizableReadsAskTheLeader(t *testing.T) {
 		}
 		ctx = within(t, 500*time.Millisecond)
 		if err := look(cluster.ReadOptions{Linearizable: true}); !errors.Is(err, cluster.ErrUnavailable) {
-			t.Errorf("a linearizable read without a leader: %v", err)
+			t.Errorf("a linearizable read without a leader: %v; want cluster.ErrUnavailable", err)
 		}
 	})
 }
@@ -201,7 +201,7 @@ func TestOvertakenReadEnds(t *testing.T) {
 		tries := 0
 		err := n.ReadOvertaken(ctx, func(*store.View) error { tries++; return nil })
 		if !errors.Is(err, cluster.ErrUnavailable) || tries != cluster.ReadTries {
-			t.Errorf("%v after %d tries", err, tries)
+			t.Errorf("%v after %d tries; want cluster.ErrUnavailable and cluster.ReadTries", err, tries)
 		}
 		tries = 0
 		err = n.ReadOvertaken(ctx, func(*store.View) error {
@@ -211,7 +211,7 @@ func TestOvertakenReadEnds(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, context.Canceled) || tries != 2 {
-			t.Errorf("whose caller has gone: %v after %d tries", err, tries)
+			t.Errorf("whose caller has gone: %v after %d tries; want context.Canceled and 2", err, tries)
 		}
 	})
 }
@@ -252,7 +252,7 @@ func TestNodeWithoutALeaseReadsStaleAndFailsAtOnce(t *testing.T) {
 			t.Errorf("at once: %v, %v", state, err)
 		}
 		if state, err := read(cluster.ReadOptions{Stale: true}); err != nil || state != store.Enabled {
-			t.Errorf("stale: %v, %v", state, err)
+			t.Errorf("stale: %v, %v; want Enabled and no error", state, err)
 		}
 		r.Reconnect(away)
 		readsAtOnce(store.Disabled)

@@ -53,7 +53,8 @@ func TestWritesOnEveryNodeAreReadOnEveryNode(t *testing.T) {
 			for reader := range r.Len() {
 				state, err := stateOf(ctx, r, reader, key)
 				if err != nil || state != store.Enabled {
-					t.Errorf("written on node %d, read on node %d: %v, %v", writer, reader, state, err)
+					t.Errorf("written on node %d, read on node %d: %v, %v; want Enabled and no error",
+						writer, reader, state, err)
 				}
 			}
 		}

@@ -44,7 +44,7 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 		}
 	}
 	if text := l.renewalError.Load(); text == nil || !strings.HasPrefix(*text, "b at b:1 does not respond") {
-		t.Errorf("it says %v", text)
+		t.Errorf(`it says %v; want *text to start with "b at b:1 does not respond"`, text)
 	}
 	if got := strings.Count(lines.String(), "nobody there"); got != 2 {
 		t.Errorf("%d lines, want one a row:\n%s", got, &lines)

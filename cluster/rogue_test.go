@@ -55,7 +55,8 @@ func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 			t.Errorf("obeyed as a leader: %+v", answer)
 		}
 		if after := r.Node(victim).Status(); after.Term >= before.Term+1000 || after.LeaderID == rogue {
-			t.Errorf("term %d of leader %q; before %d", after.Term, after.LeaderID, before.Term)
+			t.Errorf("term %d of leader %q; before %d; want after.Term < %d and after.LeaderID != %q",
+				after.Term, after.LeaderID, before.Term, before.Term+1000, rogue)
 		}
 
 		refusesEveryCall(t, tr, voter, "Enter")
@@ -64,7 +65,8 @@ func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 		defer conn.Close()
 		told, err := clusterpb.NewInternodeClient(conn).Enter(t.Context(), new(clusterpb.EnterRequest))
 		if must(t, err); told.Term != 0 || !strings.HasSuffix(string(told.Book), `"members":null,"removed":["`+rogue+`"]}`) {
-			t.Errorf("its greeting gets %v", told)
+			t.Errorf("its greeting gets %v; want Term = 0 and Book to end with %q",
+				told, `"members":null,"removed":["`+rogue+`"]}`)
 		}
 	})
 }

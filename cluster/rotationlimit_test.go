@@ -48,7 +48,7 @@ func TestRotationStopsAtTheLimitOfVersions(t *testing.T) {
 		clock.offset.Store(int64(week + time.Hour))
 		waitFor(t, func() bool { return gather(t, registry)["meridian_cluster_rotations_held"] == 1 })
 		if done := rotated(); done != 1 { // there was room for one
-			t.Fatalf("%d keys were rotated", done)
+			t.Fatalf("%d keys were rotated; want 1", done)
 		}
 		applied, seen := n.Applied(), looks.Load()
 		waitFor(t, func() bool { return looks.Load() > seen+20 })

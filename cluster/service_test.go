@@ -59,7 +59,7 @@ func TestCipherOpensOnEveryNode(t *testing.T) {
 				return err
 			}
 			if _, err := r.Node(0).Cipher(v, k, crypto.NewVersionID()); !errors.Is(err, store.ErrVersionNotFound) {
-				t.Errorf("unknown version: %v", err)
+				t.Errorf("unknown version: %v; want ErrVersionNotFound", err)
 			}
 			return nil
 		}))
@@ -210,7 +210,7 @@ func TestStatusAndMembers(t *testing.T) {
 		members, err := asker.Members(ctx)
 		must(t, err)
 		if len(members) != 3 {
-			t.Fatalf("%d members", len(members))
+			t.Fatalf("Members: got %d members; want 3", len(members))
 		}
 		leaders := 0
 		for _, m := range members {
@@ -221,7 +221,9 @@ func TestStatusAndMembers(t *testing.T) {
 				continue
 			}
 			if m.Status.NodeID != m.ID || m.Status.Region != regionName || !m.Status.Healthy || m.Status.Sealed || len(m.Status.Peers) != 3 || m.Status.ClusterID == "" {
-				t.Errorf("member %s: %+v", m.ID, m.Status)
+				t.Errorf("member %s: m.Status = %+v; "+
+					"want m.Status.NodeID = %v, m.Status.Region = %v, m.Status.Healthy = true, m.Status.Sealed = "+
+					`false, len(m.Status.Peers) = 3 and m.Status.ClusterID != ""`, m.ID, m.Status, m.ID, regionName)
 			}
 			if m.Status.Role == "leader" {
 				leaders++
@@ -231,11 +233,11 @@ func TestStatusAndMembers(t *testing.T) {
 			t.Error("a dead member shows no error")
 		}
 		if leaders != 1 {
-			t.Errorf("%d leaders", leaders)
+			t.Errorf("got %d leaders; want 1", leaders)
 		}
 		data, err := json.Marshal(members)
 		if err != nil || !strings.Contains(string(data), `"role":"leader"`) {
-			t.Errorf("%s, %v", data, err)
+			t.Errorf("Marshal returned %s, %v; want it to contain %q and no error", data, err, `"role":"leader"`)
 		}
 	})
 }
@@ -258,7 +260,7 @@ func TestOrderlyStopHandsLeadershipOver(t *testing.T) {
 		started := time.Now()
 		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		if took := time.Since(started); took > 2*time.Second {
-			t.Errorf("write after the hand-over took %v", took)
+			t.Errorf("write after the hand-over took %v; want at most %v", took, 2*time.Second)
 		}
 		must(t, <-stopped)
 		if len(snapshotsIn(t, r.Dir(leader))) == 0 {
@@ -314,16 +316,16 @@ func TestStoppedNodeRefuses(t *testing.T) {
 		must(t, r.Stop(0))
 		ctx := context.Background()
 		if err := n.Read(ctx, func(*store.View) error { return nil }); !errors.Is(err, cluster.ErrStopped) {
-			t.Errorf("read: %v", err)
+			t.Errorf("read: %v; want cluster.ErrStopped", err)
 		}
 		if _, err := n.Propose(ctx, clustertest.Disable(crypto.NewKeyID())); !errors.Is(err, cluster.ErrStopped) {
-			t.Errorf("write: %v", err)
+			t.Errorf("write: %v; want cluster.ErrStopped", err)
 		}
 		if err := n.Ready(ctx); !errors.Is(err, cluster.ErrStopped) {
-			t.Errorf("ready: %v", err)
+			t.Errorf("ready: %v; want cluster.ErrStopped", err)
 		}
 		if s := n.Status(); s.Role != "stopped" {
-			t.Errorf("role %q", s.Role)
+			t.Errorf(`role %q; want "stopped"`, s.Role)
 		}
 		must(t, n.Shutdown(ctx)) // once more does nothing
 	})

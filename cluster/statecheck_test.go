@@ -38,7 +38,7 @@ func TestTwoNodesThatDifferAlarmAndKeepTheirState(t *testing.T) {
 				t.Errorf("node %d: %v", i, err)
 			}
 			if aside, _ := filepath.Glob(r.path(i, "*.differing-*")); aside != nil {
-				t.Errorf("node %d set aside %v", i, aside)
+				t.Errorf("node %d set aside %v; want nil", i, aside)
 			}
 		}
 
@@ -93,7 +93,7 @@ func TestStatesAreComparedUnderLoad(t *testing.T) {
 			t.Errorf("%v comparisons agreed, %v found no common index", agreed, unsettled)
 		}
 		if n := compared("outvoted"); n != 0 {
-			t.Errorf("%v outvoted", n)
+			t.Errorf("got %v outvoted; want 0", n)
 		}
 	})
 }

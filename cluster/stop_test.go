@@ -37,7 +37,7 @@ func TestStopAfterACommandThatIsTooLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := r.Node(0).Propose(ctx, clustertest.Describe(key, strings.Repeat("x", 1<<20))); !errors.Is(err, cluster.ErrRejected) {
-			t.Errorf("a command of 1 MiB: %v", err)
+			t.Errorf("a command of 1 MiB: %v; want cluster.ErrRejected", err)
 		}
 		// The node writes on its own account as well, now and then.
 		waitFor(t, func() bool { return r.Node(0).Pending() == 0 })

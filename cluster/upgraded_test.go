@@ -50,7 +50,7 @@ func TestLevelOfAnUpgradedRegion(t *testing.T) {
 			since := asked.Load()
 			waitFor(t, func() bool { return asked.Load() > since+100 })
 			if level() != store.FirstFeatureLevel {
-				t.Fatalf("%s the region has feature level %d", when, level())
+				t.Fatalf("%s the region has feature level %d; want FirstFeatureLevel", when, level())
 			}
 		}
 

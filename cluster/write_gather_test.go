@@ -51,7 +51,7 @@ func TestAWriteAfterABurstDoesNotWait(t *testing.T) {
 		start := time.Now()
 		new(writeQueue).gather(t.Context(), forecast)
 		if waited := time.Since(start); waited != 0 {
-			t.Errorf("waited %v", waited)
+			t.Errorf("waited %v; want 0", waited)
 		}
 	})
 }

@@ -43,7 +43,7 @@ func TestWaitingWritesAreBounded(t *testing.T) {
 	w := newWriter(&Node{raft: new(raftnode.Replica)})
 	for i := range 4096 {
 		if a, ok := w.reserve(); !ok {
-			t.Fatalf("write %d: %v", i+1, a.reason)
+			t.Fatalf("write %d: reserve() returned %v; want ok = true", i+1, a.reason)
 		}
 	}
 	for range 2 {

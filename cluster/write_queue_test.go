@@ -81,17 +81,19 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 		waiting, second := ends(ctx)
 		_, third := ends(t.Context())
 		if a := <-first; a.outcome != outcomeUnknown || !errors.Is(a.reason, context.DeadlineExceeded) {
-			t.Errorf("taken by Raft: %v, %v", a.outcome, a.reason)
+			t.Errorf("taken by Raft: %v, %v; want outcome = %v and a.reason = context.DeadlineExceeded",
+				a.outcome, a.reason, outcomeUnknown)
 		}
 		if a := <-second; a.outcome != outcomeNotLeader || !errors.Is(a.reason, context.DeadlineExceeded) || !waiting.claimed.Load() {
 			t.Errorf("not taken by Raft: %v, %v", a.outcome, a.reason)
 		}
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("waited for %v", took)
+			t.Errorf("waited for %v; want %v", took, time.Second)
 		}
 		stop()
 		if a := <-third; a.outcome != outcomeNotLeader || !errors.Is(a.reason, ErrStopped) {
-			t.Errorf("at a stop: %v, %v", a.outcome, a.reason)
+			t.Errorf("at a stop: %v, %v; want outcome = %v and a.reason = ErrStopped",
+				a.outcome, a.reason, outcomeNotLeader)
 		}
 		close(stuck)
 	})
@@ -126,7 +128,8 @@ func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
 	p.claimed.Store(true)
 	w.queue.waiting = []*proposal{p}
 	if w.dispatch(p.to); w.forwardsInFlight.Load() != 0 || len(w.queue.waiting) != 0 {
-		t.Errorf("%d calls, %d writes wait", w.forwardsInFlight.Load(), len(w.queue.waiting))
+		t.Errorf("%d calls, %d writes wait; want forwardsInFlight = 0 and w.queue.waiting to be empty",
+			w.forwardsInFlight.Load(), len(w.queue.waiting))
 	}
 }
 

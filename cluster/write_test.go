@@ -91,7 +91,7 @@ func (h *history) write(ctx context.Context, t *testing.T, r *clustertest.Cluste
 			return
 		}
 	}
-	t.Errorf("write %d: %v", next, ctx.Err())
+	t.Errorf("write %d was not acknowledged in time: %v", next, ctx.Err())
 }
 
 func (h *history) read(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypto.KeyID, i int) {
@@ -213,7 +213,8 @@ func TestAllNodesKilledAndRestarted(t *testing.T) {
 			for i := range r.Len() {
 				for _, key := range keys {
 					if state, err := stateOf(ctx, r, i, key); err != nil || state != store.Enabled {
-						t.Fatalf("round %d, node %d, key %s: %v, %v", round, i, key, state, err)
+						t.Fatalf("round %d, node %d, key %s: %v, %v; want Enabled and no error",
+							round, i, key, state, err)
 					}
 				}
 			}
@@ -256,7 +257,7 @@ func TestLostQuorum(t *testing.T) {
 			t.Errorf("write without a leader: %v, want ErrUnavailable", err)
 		}
 		if held := time.Since(started); held < hold/2 {
-			t.Errorf("held for %v only", held)
+			t.Errorf("held for %v only; want at least %v", held, hold/2)
 		}
 		if err := n.Ready(ctx); err == nil {
 			t.Error("ready without a quorum")
@@ -280,7 +281,7 @@ func TestLostQuorum(t *testing.T) {
 			t.Errorf("the same command afterwards: %v", err)
 		}
 		if state, err := stateOf(ctx, r, leader, key); err != nil || state != store.Disabled {
-			t.Errorf("state %v, %v", state, err)
+			t.Errorf("state %v, %v; want Disabled and no error", state, err)
 		}
 		if text, err := descriptionOf(ctx, r.Node(leader), key); err != nil || text != "" {
 			t.Errorf("a write that failed as not started took effect: %q, %v", text, err)
@@ -364,7 +365,7 @@ func TestDiskNearlyFullRefusesWritesButNotTheirUndoing(t *testing.T) {
 			t.Errorf("deleting a user: %v", err)
 		}
 		if s := r.Node(0).Status(); !s.Disk.Low || s.Disk.Free != 40<<20 {
-			t.Errorf("status says %+v", s.Disk)
+			t.Errorf("status says %+v; want s.Disk.Low = true and s.Disk.Free = %v", s.Disk, 40<<20)
 		}
 	})
 }
@@ -397,7 +398,7 @@ func TestDiskNearlyFullDestroysNothing(t *testing.T) {
 		there := func() bool {
 			err := r.Node(0).Read(ctx, func(v *store.View) error { _, err := v.Key(key); return err })
 			if err != nil && !errors.Is(err, store.ErrKeyNotFound) {
-				t.Fatal(err)
+				t.Fatalf("Read returned %v; want no error or ErrKeyNotFound", err)
 			}
 			return err == nil
 		}

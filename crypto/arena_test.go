@@ -38,12 +38,12 @@ func TestArenaFull(t *testing.T) {
 		t.Errorf("a secret of all its %d bytes: %v", room, err)
 	}
 	if _, err := a.Copy([]byte{1}); !errors.Is(err, errArenaFull) {
-		t.Errorf("one byte more: %v", err)
+		t.Errorf("one byte more: %v; want the error %v", err, errArenaFull)
 	}
 	a.Close()
 	a.Close()
 	if _, err := a.Copy([]byte{1}); !errors.Is(err, errArenaFull) {
-		t.Errorf("after Close: %v", err)
+		t.Errorf("after Close: %v; want the error %v", err, errArenaFull)
 	}
 	if a.Locked() {
 		t.Error("a closed arena claims to be locked")

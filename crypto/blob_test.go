@@ -55,7 +55,8 @@ func TestBlobRoundTrip(t *testing.T) {
 			c, plaintext := mustContext(t, context), counting(1, size)
 			blob, err := SealBlob([]byte("before"), x, testHeader, c, plaintext)
 			if err != nil || !bytes.HasPrefix(blob, []byte("before")) {
-				t.Fatalf("size %d: sealed to %x, %v", size, blob, err)
+				t.Fatalf("size %d: sealed to %x, %v; want it to start with %q and no error",
+					size, blob, err, []byte("before"))
 			}
 			blob = blob[len("before"):]
 			if len(blob) != BlobBytes(testHeader.Region, size) {
@@ -78,7 +79,7 @@ func TestBlobRoundTrip(t *testing.T) {
 			}
 			got, err = referenceOpen(testKey, rest[:NonceBytes], rest[NonceBytes:], referenceBlobAAD(header, context))
 			if err != nil || !bytes.Equal(got, plaintext) {
-				t.Errorf("size %d: the reference opens it to %x, %v", size, got, err)
+				t.Errorf("size %d: the reference opens it to %x, %v; want %x and no error", size, got, err, plaintext)
 			}
 		}
 	}
@@ -109,13 +110,13 @@ func TestBlobEveryTruncationIsRefused(t *testing.T) {
 		}
 		if n > 0 {
 			if got, err := openBytes(x, blob[n:], c); got != nil || err == nil {
-				t.Errorf("without its first %d bytes: opens to %q, %v", n, got, err)
+				t.Errorf("without its first %d bytes: opens to %q, %v; want nil and an error", n, got, err)
 			}
 		}
 	}
 	for _, tail := range []string{"\x00", "\n", string(blob)} {
 		if got, err := openBytes(x, append(bytes.Clone(blob), tail...), c); got != nil || err == nil {
-			t.Errorf("with %d bytes behind it: opens to %q, %v", len(tail), got, err)
+			t.Errorf("with %d bytes behind it: opens to %q, %v; want nil and an error", len(tail), got, err)
 		}
 	}
 }
@@ -136,10 +137,10 @@ func TestBlobIsTiedToItsHeader(t *testing.T) {
 		foreign := append([]byte(referenceBlobHeader(h.Region, h.KeyID, h.VersionID)), sealed...)
 		b, err := ParseBlob(foreign)
 		if err != nil || b.Header != h {
-			t.Fatalf("%s: parses to %+v, %v", name, b.Header, err)
+			t.Fatalf("%s: parses to %+v, %v; want %+v and no error", name, b.Header, err, h)
 		}
 		if got, err := b.Open(nil, x, c); got != nil || !errors.Is(err, ErrOpen) {
-			t.Errorf("%s exchanged: opens to %q, %v", name, got, err)
+			t.Errorf("%s exchanged: opens to %q, %v; want nil and ErrOpen", name, got, err)
 		}
 	}
 }
@@ -174,7 +175,7 @@ func TestBlobIsTiedToItsContext(t *testing.T) {
 func TestBlobIsTiedToItsKey(t *testing.T) {
 	blob := mustSealBlob(t, testHeader, Context{}, []byte("plaintext"))
 	if got, err := openBytes(mustXAES(t, counting(1, KeyBytes)), blob, Context{}); got != nil || !errors.Is(err, ErrOpen) {
-		t.Errorf("under another key: %q, %v", got, err)
+		t.Errorf("under another key: %q, %v; want nil and ErrOpen", got, err)
 	}
 }
 
@@ -218,16 +219,16 @@ func TestBlobSizeLimits(t *testing.T) {
 	room := MaxBlobBytes - BlobBytes(h.Region, 0)
 	blob, err := SealBlob(nil, x, h, Context{}, make([]byte, room))
 	if err != nil || len(blob) != MaxBlobBytes {
-		t.Fatalf("the largest blob: %d bytes, %v", len(blob), err)
+		t.Fatalf("the largest blob: %d bytes, %v; want MaxBlobBytes and no error", len(blob), err)
 	}
 	if got, err := openBytes(x, blob, Context{}); err != nil || len(got) != room {
-		t.Errorf("the largest blob opens to %d bytes, %v", len(got), err)
+		t.Errorf("the largest blob opens to %d bytes, %v; want %d and no error", len(got), err, room)
 	}
 	if _, err := SealBlob(nil, x, h, Context{}, make([]byte, room+1)); !errors.Is(err, ErrBlobTooLarge) {
-		t.Errorf("one byte more: %v", err)
+		t.Errorf("one byte more: %v; want ErrBlobTooLarge", err)
 	}
 	if room < 6144 {
-		t.Errorf("room for %d bytes of plaintext, a region may be set to take 6144", room)
+		t.Errorf("room for %d bytes of plaintext, a region may be set to take 6144; want at least 6144", room)
 	}
 }
 
@@ -284,13 +285,13 @@ func TestHotPathAllocations(t *testing.T) {
 	// The subkey's AES schedule and its GCM, which only the standard library can make; the region's name when parsing.
 	// The pool may lose its contents to the collector at any time, so allow one more on average.
 	if n := testing.AllocsPerRun(500, func() { _, _ = SealBlob(dst, x, testHeader, c, plaintext) }); n > 3 {
-		t.Errorf("SealBlob allocates %v times", n)
+		t.Errorf("SealBlob allocates %v times; want at most 3", n)
 	}
 	if n := testing.AllocsPerRun(500, func() {
 		b, _ := ParseBlob(blob)
 		_, _ = b.Open(dst, x, c)
 	}); n > 4 {
-		t.Errorf("ParseBlob and Open allocate %v times", n)
+		t.Errorf("ParseBlob and Open allocate %v times; want at most 4", n)
 	}
 }
 
@@ -308,7 +309,8 @@ func FuzzParseBlob(f *testing.F) {
 		}
 		// What was read is all there is: written again it gives the same bytes.
 		if !b.Algorithm.Symmetric() || !ValidRegion(b.Region) {
-			t.Fatalf("%x: parsed to %+v", text, b.Header)
+			t.Fatalf("%x: parsed to %+v; want b.Algorithm.Symmetric() = true and ValidRegion(b.Region) = true",
+				text, b.Header)
 		}
 		header := referenceHeader(b.Header)
 		if again := slices.Concat([]byte(header), b.encrypted); !bytes.Equal(again, text) {

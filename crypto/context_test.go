@@ -141,7 +141,7 @@ func TestContextErrorRepeatsNothing(t *testing.T) {
 	for _, text := range []string{`{"topsecret":"topsecret","topsecret":"topsecret"}`, `{"topsecret":topsecret}`, `topsecret`, `{"topsecret":"topsecret\x"}`} {
 		_, err := ParseContext([]byte(text))
 		if err == nil || strings.Contains(err.Error(), "topsecret") {
-			t.Errorf("%s: error %v", text, err)
+			t.Errorf(`%s: error %v; want the error not to contain "topsecret"`, text, err)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestContextSizeLimit(t *testing.T) {
 	}
 	var refused *ContextError
 	if _, err := ParseContext(text(8193)); !errors.As(err, &refused) || refused.Reason != ReasonTooLong {
-		t.Errorf("8193 bytes: %v", err)
+		t.Errorf("8193 bytes: %v; want an error of type %T and refused.Reason = ReasonTooLong", err, refused)
 	}
 	value := func(size int) []Pair { return []Pair{{"a", strings.Repeat("x", size-len(`{"a":""}`))}} }
 	if _, err := NewContext(value(8192)); err != nil {
@@ -171,7 +171,8 @@ func TestContextOfPairs(t *testing.T) {
 	}
 	fromPairs, err := NewContext([]Pair{{"c", ""}, {"a", "1"}, {"b", "2"}})
 	if err != nil || !fromPairs.Equal(fromText) {
-		t.Errorf("pairs and text of one map differ: %v, %v", fromPairs.Pairs(), err)
+		t.Errorf("pairs and text of one map differ: %v, %v; want fromPairs = %v and no error",
+			fromPairs.Pairs(), err, fromText)
 	}
 	if got := fromPairs.Pairs(); !slices.Equal(got, []Pair{{"a", "1"}, {"b", "2"}, {"c", ""}}) {
 		t.Errorf("Pairs() = %v, want them sorted", got)
@@ -217,7 +218,7 @@ func TestNoContextCostsNoAllocation(t *testing.T) {
 	for _, text := range []string{"", "{}", " { } "} {
 		bytes := []byte(text)
 		if n := testing.AllocsPerRun(100, func() { _, _ = ParseContext(bytes) }); n != 0 {
-			t.Errorf("%q: %v allocations", text, n)
+			t.Errorf("%q: got %v allocations; want 0", text, n)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestParseCanonicalContext(t *testing.T) {
 		}
 		again, err := ParseCanonicalContext(c.Canonical())
 		if err != nil || !again.Equal(c) {
-			t.Errorf("%s comes back as %v, %v", text, again.Pairs(), err)
+			t.Errorf("%s comes back as %v, %v; want again = %v and no error", text, again.Pairs(), err, c)
 		}
 	}
 	// A pair of n bytes counts n + 7.
@@ -41,11 +41,11 @@ func TestParseCanonicalContext(t *testing.T) {
 	whole := canonical("a", "x", "b", "y")
 	for n := 1; n < len(whole); n++ {
 		if _, err := ParseCanonicalContext(whole[:n]); reasonOf(err) != ReasonSyntax {
-			t.Errorf("cut after %d bytes: %v", n, err)
+			t.Errorf("cut after %d bytes: %v; want reason ReasonSyntax", n, err)
 		}
 	}
 	if _, err := ParseCanonicalContext(canonical("b", "x", "a", "y")); reasonOf(err) != ReasonDuplicate {
-		t.Errorf("out of order: %v", err)
+		t.Errorf("out of order: %v; want reason ReasonDuplicate", err)
 	}
 }
 

@@ -100,10 +100,11 @@ func FuzzParseContext(f *testing.F) {
 			return
 		}
 		if again, err := ParseContext(other); err != nil || !again.Equal(c) {
-			t.Fatalf("%q encoded again as %q: %v, equal %v", text, other, err, again.Equal(c))
+			t.Fatalf("%q encoded again as %q: %v, equal %v; want again = %v and no error",
+				text, other, err, again.Equal(c), c)
 		}
 		if again, err := NewContext(c.Pairs()); err != nil || !again.Equal(c) {
-			t.Fatalf("%q from its pairs: %v, equal %v", text, err, again.Equal(c))
+			t.Fatalf("%q from its pairs: %v, equal %v; want again = %v and no error", text, err, again.Equal(c), c)
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestFingerprintIsAsSpecified(t *testing.T) {
 	// It is stored: it must never come out otherwise.
 	const golden = "010000000751ec2a00d815d65cf8e35ad5ef749c528c7d0b27886a1712bbb77886e709f9a9"
 	if hex.EncodeToString(got) != golden {
-		t.Errorf("%x, was %s", got, golden)
+		t.Errorf("got %x; want the golden value %s", got, golden)
 	}
 }
 
@@ -141,10 +141,10 @@ func TestFingerprintsAfterRotation(t *testing.T) {
 	}
 	fresh := mustFingerprint(t, second, testBinding, material)
 	if bytes.Equal(fresh, old) || fresh[4] != 2 {
-		t.Errorf("the new fingerprint is of epoch %x", fresh[1:5])
+		t.Errorf("the new fingerprint is of epoch %x; want fresh != %x and fresh[4] = 2", fresh[1:5], old)
 	}
 	if same, err := first.SameMaterial(testBinding, fresh, material); same || !errors.Is(err, ErrFingerprint) {
-		t.Errorf("the old keyring on a fingerprint of epoch 2: %v, %v", same, err)
+		t.Errorf("the old keyring on a fingerprint of epoch 2: %v, %v; want false and ErrFingerprint", same, err)
 	}
 	// The epoch is bound: a fingerprint of one epoch cannot claim another.
 	claimed := bytes.Clone(old)
@@ -165,7 +165,7 @@ func TestFingerprintsThatAreNone(t *testing.T) {
 		"wrapped bytes": mustWrap(t, k, testBinding, nil),
 	} {
 		if same, err := k.SameMaterial(testBinding, bad, material); same || !errors.Is(err, ErrFingerprint) {
-			t.Errorf("%s: %v, %v", name, same, err)
+			t.Errorf("%s: SameMaterial returned %v, %v; want false and ErrFingerprint", name, same, err)
 		}
 	}
 	for i := fingerprintHeaderBytes; i < FingerprintBytes; i++ {
@@ -175,9 +175,9 @@ func TestFingerprintsThatAreNone(t *testing.T) {
 	}
 	k.Close()
 	if _, err := k.Fingerprint(testBinding, material); !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("Fingerprint of a closed keyring: %v", err)
+		t.Errorf("Fingerprint of a closed keyring: %v; want ErrKeyringClosed", err)
 	}
 	if same, err := k.SameMaterial(testBinding, fingerprint, material); same || !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("SameMaterial of a closed keyring: %v, %v", same, err)
+		t.Errorf("SameMaterial of a closed keyring: %v, %v; want false and ErrKeyringClosed", same, err)
 	}
 }

@@ -92,11 +92,12 @@ func testGoldenBlobs(t *testing.T, name string, a Algorithm, goldenBlobs []golde
 			continue
 		}
 		if b.Algorithm != a || b.Region != g.Region || b.KeyID.String() != g.KeyID || b.VersionID.String() != g.VersionID {
-			t.Errorf("%s: parsed to %+v", g.Name, b.Header)
+			t.Errorf("%s: parsed to %+v; want b.Algorithm = %v, b.Region = %v, b.KeyID = %v and b.VersionID = %v",
+				g.Name, b.Header, a, g.Region, g.KeyID, g.VersionID)
 		}
 		got, err := b.Open(nil, mustCipher(t, a, mustHex(t, g.Material)), c)
 		if err != nil || hex.EncodeToString(got) != g.Plaintext {
-			t.Errorf("%s: opens to %x, %v", g.Name, got, err)
+			t.Errorf("%s: opens to %x, %v; want g.Plaintext = hex.EncodeToString(got) and no error", g.Name, got, err)
 		}
 	}
 }
@@ -107,11 +108,11 @@ func (g goldenBlob) seal(t *testing.T) []byte {
 	id, ok := ParseKeyID(g.KeyID)
 	version, okVersion := ParseVersionID(g.VersionID)
 	if !ok || !okVersion {
-		t.Fatalf("%s: ids %q, %q", g.Name, g.KeyID, g.VersionID)
+		t.Fatalf("%s: ids %q, %q; want ok = true and okVersion = true", g.Name, g.KeyID, g.VersionID)
 	}
 	context, ok := naiveContext([]byte(g.Context))
 	if !ok {
-		t.Fatalf("%s: context %q", g.Name, g.Context)
+		t.Fatalf("%s: context %q; want ok = true", g.Name, g.Context)
 	}
 	h := Header{Algorithm: AlgorithmXAES256GCM, Region: g.Region, KeyID: id, VersionID: version}
 	if g.Algorithm != 0 {
@@ -171,7 +172,7 @@ func TestGoldenKeyring(t *testing.T) {
 	}
 	for _, w := range g.Wrapped {
 		if got := hex.EncodeToString(w.wrap(t)); got != w.Wrapped {
-			t.Errorf("epoch %d: the reference wraps to %s", w.Epoch, got)
+			t.Errorf("epoch %d: the reference wraps to %s; want %s", w.Epoch, got, w.Wrapped)
 		}
 		got, err := k.Unwrap(w.binding(t), mustHex(t, w.Wrapped))
 		if err != nil || hex.EncodeToString(got) != w.Material {
@@ -185,7 +186,7 @@ func (w goldenWrapped) binding(t *testing.T) Binding {
 	id, ok := ParseKeyID(w.KeyID)
 	version, okVersion := ParseVersionID(w.VersionID)
 	if !ok || !okVersion {
-		t.Fatalf("ids %q, %q", w.KeyID, w.VersionID)
+		t.Fatalf("ids %q, %q; want ok = true and okVersion = true", w.KeyID, w.VersionID)
 	}
 	return Binding{w.Region, id, version, Algorithm(w.Algorithm), Purpose(w.Purpose), w.Name}
 }

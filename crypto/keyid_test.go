@@ -16,13 +16,13 @@ func TestKeyIDText(t *testing.T) {
 		t.Errorf("%s parses to %s, %v", text, id, ok)
 	}
 	if upper, ok := ParseKeyID(strings.ToUpper(text)); !ok || upper != id {
-		t.Errorf("in upper case it parses to %s, %v", upper, ok)
+		t.Errorf("in upper case it parses to %s, %v; want ok = true and upper = %s", upper, ok, id)
 	}
 	if got := string(id.AppendTo([]byte("key/"))); got != "key/"+text {
-		t.Errorf("AppendTo = %s", got)
+		t.Errorf("AppendTo = %s; want %q", got, "key/"+text)
 	}
 	if got, err := json.Marshal(id); err != nil || string(got) != `"`+text+`"` {
-		t.Errorf("JSON = %s, %v", got, err)
+		t.Errorf("JSON = %s, %v; want %q and no error", got, err, `"`+text+`"`)
 	}
 	if version, ok := ParseVersionID(text); !ok || version.String() != text || version != VersionID(id) {
 		t.Errorf("as a version it parses to %s, %v", version, ok)
@@ -64,7 +64,7 @@ func FuzzParseKeyID(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		id, ok := ParseKeyID(text)
 		if ok != regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\z`).MatchString(text) {
-			t.Fatalf("%q: taken=%v", text, ok)
+			t.Fatalf("ParseKeyID(%q) accepted = %v; want it to accept exactly the UUIDs", text, ok)
 		}
 		if ok && id.String() != strings.ToLower(text) {
 			t.Fatalf("%q: is written again as %s", text, id)

@@ -41,7 +41,7 @@ func TestScalarsInRange(t *testing.T) {
 			}
 			for name, material := range bad {
 				if k, err := ParsePrivateKey(a, material); k != nil || !errors.Is(err, ErrPrivateKey) {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("%s: ParsePrivateKey returned %v; want k = nil and ErrPrivateKey", name, err)
 				}
 			}
 			for name, material := range map[string][]byte{
@@ -62,7 +62,7 @@ func TestScalarsInRange(t *testing.T) {
 				}
 				if a == AlgorithmSM2 {
 					if got, err := k.Decrypt(SM2PKE, mustEncrypt(t, k.Public(), SM2PKE, []byte("text"))); err != nil || string(got) != "text" {
-						t.Errorf("%s: decrypts to %q, %v", name, []byte(got), err)
+						t.Errorf(`%s: decrypts to %q, %v; want "text" and no error`, name, []byte(got), err)
 					}
 				}
 			}
@@ -142,7 +142,7 @@ func TestParsePrivateKeyRefusesOtherMaterial(t *testing.T) {
 	} {
 		k, err := ParsePrivateKey(test.a, test.material)
 		if k != nil || !errors.Is(err, ErrPrivateKey) {
-			t.Errorf("%v, %s: %v", test.a, test.name, err)
+			t.Errorf("%v, %s: ParsePrivateKey returned %v; want k = nil and ErrPrivateKey", test.a, test.name, err)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func TestErrorsOfPrivateKeysAreFixedTexts(t *testing.T) {
 			texts[err.Error()] = true
 		}
 		if len(texts) > 8 {
-			t.Errorf("%v: %d different errors: %v", a, len(texts), texts)
+			t.Errorf("%v: %d different errors: %v; want len(texts) <= 8", a, len(texts), texts)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func TestMultiPrimeKeysAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if k, err := ParsePrivateKey(AlgorithmRSA2048, pkcs8(t, key)); k != nil || !errors.Is(err, ErrPrivateKey) {
-		t.Errorf("%v", err)
+		t.Errorf("ParsePrivateKey returned %v; want k = nil and ErrPrivateKey", err)
 	}
 }
 
@@ -242,7 +242,8 @@ func TestParsePublicKeyTakesSizes(t *testing.T) {
 		} {
 			p, err := ParsePublicKey(a, rsaInfo(t, test.n, 65537))
 			if (p != nil) != test.ok || err != nil && !errors.Is(err, ErrPublicKey) {
-				t.Errorf("%v, %d bits: %v", a, test.n.BitLen(), err)
+				t.Errorf("%v, %d bits: got the error %v; want accepted = %t, and otherwise ErrPublicKey",
+					a, test.n.BitLen(), err, test.ok)
 			}
 		}
 	}
@@ -370,7 +371,7 @@ func TestRSAPublicKeysOfOtherForms(t *testing.T) {
 		"nothing in the bits": spki(t, oidRSA, asn1.NullBytes, nil),
 	} {
 		if p, err := ParsePublicKey(AlgorithmRSA2048, der); p != nil || !errors.Is(err, ErrPublicKey) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParsePublicKey returned %v; want p = nil and ErrPublicKey", name, err)
 		}
 	}
 	if p, err := ParsePublicKey(AlgorithmRSA2048, spki(t, oidRSA, asn1.NullBytes, plain)); err != nil || p == nil {
@@ -385,7 +386,8 @@ func FuzzParsePublicKey(f *testing.F) {
 		p, err := ParsePublicKey(a, der)
 		if err != nil {
 			if p != nil || !errors.Is(err, ErrPublicKey) && !errors.Is(err, ErrAlgorithm) && !notApproved(err) {
-				t.Fatalf("%v, %x: %v", a, der, err)
+				t.Fatalf("%v, %x: ParsePublicKey returned %v; "+
+					"want no key, and ErrPublicKey, ErrAlgorithm or a FIPS rejection", a, der, err)
 			}
 			return
 		}
@@ -395,13 +397,16 @@ func FuzzParsePublicKey(f *testing.F) {
 		// Whatever was taken can be used.
 		for _, s := range a.SignatureSchemes() {
 			if ok, err := p.Verify(s, make([]byte, DigestBytes), der); ok || err != nil && !notApproved(err) {
-				t.Fatalf("%v, %x, %s: %v, %v", a, der, s, ok, err)
+				t.Fatalf("%v, %x, %s: Verify returned %v, %v; want false and either no error or a FIPS rejection",
+					a, der, s, ok, err)
 			}
 		}
 		for _, s := range a.EncryptionSchemes() {
 			ciphertext, err := p.Encrypt(s, []byte("text"))
 			if err != nil && !notApproved(err) || err == nil && len(ciphertext) != a.CiphertextBytes(s, 4) {
-				t.Fatalf("%v, %x, %s: %d bytes, %v", a, der, s, len(ciphertext), err)
+				t.Fatalf("%v, %x, %s: %d bytes, %v; "+
+					"want either no error or a FIPS rejection and either an error or len(ciphertext) = "+
+					"a.CiphertextBytes(s, 4)", a, der, s, len(ciphertext), err)
 			}
 		}
 	})
@@ -414,7 +419,8 @@ func FuzzParsePrivateKey(f *testing.F) {
 		k, err := ParsePrivateKey(a, material)
 		if err != nil {
 			if k != nil || !errors.Is(err, ErrPrivateKey) && !errors.Is(err, ErrAlgorithm) && !notApproved(err) {
-				t.Fatalf("%v, %x: %v", a, material, err)
+				t.Fatalf("%v, %x: ParsePrivateKey returned %v; "+
+					"want no key, and ErrPrivateKey, ErrAlgorithm or a FIPS rejection", a, material, err)
 			}
 			return
 		}

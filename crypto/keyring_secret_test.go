@@ -22,7 +22,7 @@ func TestRetiredKEKLeavesDerivedValuesUnchanged(t *testing.T) {
 		fingerprint, errFingerprint := k.Fingerprint(b, []byte("material"))
 		same, errSame := k.SameMaterial(b, fingerprint, []byte("material"))
 		if err := errors.Join(errDerived, errFingerprint, errSame); err != nil || !same {
-			t.Fatalf("the fingerprint matches: %v, %v", same, err)
+			t.Fatalf("the fingerprint matches: %v, %v; want true and no error", same, err)
 		}
 		return append(derived, fingerprint...)
 	}
@@ -43,14 +43,14 @@ func TestRetiredKEKLeavesDerivedValuesUnchanged(t *testing.T) {
 		t.Error("a derived key or a fingerprint has changed")
 	}
 	if _, err := retired.Unwrap(b, wrapped); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("unwrapping without the first KEK: %v", err)
+		t.Errorf("unwrapping without the first KEK: %v; want ErrUnwrap", err)
 	}
 	if _, err := keep(retired.Including(first)).Unwrap(b, wrapped); err != nil {
 		t.Errorf("unwrapping with the first KEK included: %v", err)
 	}
 	for size := range len(encoded) {
 		if _, err := ParseKeyring(encoded[:size]); !errors.Is(err, ErrKeyring) {
-			t.Fatalf("parsing the first %d bytes: %v", size, err)
+			t.Fatalf("parsing the first %d bytes: %v; want ErrKeyring", size, err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestKeyringRoundTrip(t *testing.T) {
 		material := counting(1, size)
 		wrapped := mustWrap(t, k, testBinding, material)
 		if len(wrapped) != size+WrapOverhead {
-			t.Errorf("%d bytes are wrapped in %d", size, len(wrapped))
+			t.Errorf("%d bytes are wrapped in %d; want len(wrapped) = %d", size, len(wrapped), size+WrapOverhead)
 		}
 		if size > 1 && bytes.Contains(wrapped, material) {
 			t.Errorf("%d bytes lie open in their wrapping", size)
@@ -58,7 +58,7 @@ func TestWrappedBytesAreTiedToTheirPlace(t *testing.T) {
 	refused := func(name string, k *Keyring, b Binding, wrapped []byte) {
 		t.Helper()
 		if got, err := k.Unwrap(b, wrapped); got != nil || !errors.Is(err, ErrUnwrap) {
-			t.Errorf("%s: unwraps to %d bytes, %v", name, len(got), err)
+			t.Errorf("%s: unwraps to %d bytes, %v; want nil and ErrUnwrap", name, len(got), err)
 		}
 	}
 	alice := Binding{Region: "eu-1", Purpose: PurposeAccessKey, Name: "alice"}
@@ -103,23 +103,24 @@ func TestKeyringRotation(t *testing.T) {
 	}
 	defer second.Close()
 	if first.currentEpoch() != 1 || second.currentEpoch() != 2 {
-		t.Fatalf("epochs %d and %d", first.currentEpoch(), second.currentEpoch())
+		t.Fatalf("epochs %d and %d; want first.currentEpoch() = 1 and second.currentEpoch() = 2",
+			first.currentEpoch(), second.currentEpoch())
 	}
 	wrapped := mustWrap(t, second, testBinding, material)
 	if epoch := binary.BigEndian.Uint32(wrapped[1:]); epoch != 2 {
-		t.Errorf("wrapped under epoch %d", epoch)
+		t.Errorf("wrapped under epoch %d; want 2", epoch)
 	}
 	if got, err := second.Unwrap(testBinding, old); err != nil || !got.Equal(material) {
 		t.Errorf("the new keyring does not unwrap what the old one wrapped: %v", err)
 	}
 	if _, err := first.Unwrap(testBinding, wrapped); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("the old keyring on what the new one wrapped: %v", err)
+		t.Errorf("the old keyring on what the new one wrapped: %v; want ErrUnwrap", err)
 	}
 	// The epoch is bound: bytes of one epoch cannot claim another.
 	claimed := bytes.Clone(old)
 	claimed[4] = 2
 	if _, err := second.Unwrap(testBinding, claimed); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("bytes of epoch 1 as epoch 2: %v", err)
+		t.Errorf("bytes of epoch 1 as epoch 2: %v; want ErrUnwrap", err)
 	}
 	first.Close()
 	if got, err := second.Unwrap(testBinding, old); err != nil || !got.Equal(material) {
@@ -166,7 +167,7 @@ func TestParseKeyringRefused(t *testing.T) {
 		"another version":    "meridian/keyring/2\n\x00\x01" + entry(1),
 	} {
 		if k, err := ParseKeyring([]byte(text)); !errors.Is(err, ErrKeyring) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParseKeyring returned %v; want ErrKeyring", name, err)
 			if k != nil {
 				k.Close()
 			}
@@ -180,13 +181,13 @@ func TestClosedKeyring(t *testing.T) {
 	k.Close()
 	k.Close()
 	if _, err := k.Wrap(testBinding, nil); !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("Wrap: %v", err)
+		t.Errorf("Wrap: %v; want ErrKeyringClosed", err)
 	}
 	if _, err := k.Unwrap(testBinding, wrapped); !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("Unwrap: %v", err)
+		t.Errorf("Unwrap: %v; want ErrKeyringClosed", err)
 	}
 	if _, err := k.Rotate(); !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("Rotate: %v", err)
+		t.Errorf("Rotate: %v; want ErrKeyringClosed", err)
 	}
 	if k.Marshal() != nil || k.currentEpoch() != 0 {
 		t.Error("a closed keyring still shows something")
@@ -287,12 +288,13 @@ func TestDerivedKeysStay(t *testing.T) {
 			PurposeDigest:     "c9c2f2e5c1ccbfedebba310dc2e6ce406499c49fecab5e681af89fd75a0f0193",
 		} {
 			if got, err := k.Derive(purpose); err != nil || hex.EncodeToString(got) != want {
-				t.Errorf("%s: %x, %v", purpose, []byte(got), err)
+				t.Errorf("%s: Derive returned %x, %v; want hex.EncodeToString(got) = %v and no error",
+					purpose, []byte(got), err, want)
 			}
 		}
 		k.Close()
 		if _, err := k.Derive(PurposeDigest); !errors.Is(err, ErrKeyringClosed) {
-			t.Error(err)
+			t.Errorf("Derive returned %v; want ErrKeyringClosed", err)
 		}
 	}
 }

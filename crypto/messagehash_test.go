@@ -49,7 +49,7 @@ func publicFor(t *testing.T, s SignatureScheme) *PublicKey {
 func TestMessageHashOfAnotherScheme(t *testing.T) {
 	for _, s := range []SignatureScheme{SM2DSA, ECDSASHA256, "", "RSA_PSS_SHA_512"} {
 		if _, err := testPair(t, AlgorithmRSA2048).Public().NewHash(s); !errors.Is(err, ErrScheme) {
-			t.Errorf("%q with an RSA key: %v", s, err)
+			t.Errorf("%q with an RSA key: %v; want ErrScheme", s, err)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (o openssl) run(args ...string) ([]byte, bool) {
 func (o openssl) must(args ...string) {
 	o.t.Helper()
 	if out, ok := o.run(args...); !ok {
-		o.t.Fatalf("openssl %q: %s", args, out)
+		o.t.Fatalf("openssl %q: run() returned %s; want ok = true", args, out)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestOpenSSLPublicKeys(t *testing.T) {
 		for _, name := range []string{"again.der", "derived.der"} {
 			p, err := ParsePublicKey(k.Algorithm(), o.read(name))
 			if err != nil || !bytes.Equal(p.DER(), k.Public().DER()) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: ParsePublicKey returned %v; want p.DER() = k.Public().DER() and no error", name, err)
 			}
 		}
 	})

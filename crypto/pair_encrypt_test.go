@@ -53,7 +53,8 @@ func TestPlaintextLengths(t *testing.T) {
 				continue
 			}
 			if got, err := k.Public().Encrypt(test.s, make([]byte, size)); got != nil || !errors.Is(err, ErrPlaintextLength) {
-				t.Errorf("%v, %s: %d bytes give %d, %v", test.a, test.s, size, len(got), err)
+				t.Errorf("%v, %s: %d bytes give %d, %v; want nil and ErrPlaintextLength",
+					test.a, test.s, size, len(got), err)
 			}
 		}
 	}
@@ -68,7 +69,8 @@ func refusedCiphertext(t *testing.T, k *PrivateKey, s EncryptionScheme, what str
 	}
 	got, err = k.DecryptImport(s, ciphertext, 32)
 	if got != nil || !errors.Is(err, ErrDecrypt) || err.Error() != ErrDecrypt.Error() {
-		t.Errorf("%s, %s: imports %d bytes, %v", s, what, len(got), err)
+		t.Errorf("%s, %s: imported %d bytes, %v; want no material, and ErrDecrypt without details",
+			s, what, len(got), err)
 	}
 }
 
@@ -147,12 +149,13 @@ func TestDecryptImport(t *testing.T) {
 				material := counting(7, size)
 				ciphertext := mustEncrypt(t, k.Public(), s, material)
 				if got, err := k.DecryptImport(s, ciphertext, size); err != nil || !got.Equal(material) {
-					t.Errorf("%s: %d bytes: %v", s, size, err)
+					t.Errorf("%s: %d bytes: %v; want %v and no error", s, size, err, material)
 				}
 				for _, other := range []int{size - 1, size + 1, 48 - size, 64} {
 					got, err := k.DecryptImport(s, ciphertext, other)
 					if got != nil || err == nil || other >= minImportBytes && err.Error() != ErrDecrypt.Error() {
-						t.Errorf("%s: %d bytes as %d: %v", s, size, other, err)
+						t.Errorf("%s: importing %d bytes as %d returned %v; want no material and ErrDecrypt",
+							s, size, other, err)
 					}
 				}
 			}
@@ -184,7 +187,7 @@ func TestDecryptImportWithPKCS1(t *testing.T) {
 	}
 	for _, size := range []int{16, 32} {
 		if got, err := k.DecryptImport(RSAESPKCS1v15, encrypt(counting(9, size)), size); err != nil || !got.Equal(counting(9, size)) {
-			t.Errorf("%d bytes: %v", size, err)
+			t.Errorf("%d bytes: DecryptImport returned %v; want counting(9, size) and no error", size, err)
 		}
 	}
 	changed := encrypt(counting(9, 32))
@@ -194,12 +197,12 @@ func TestDecryptImportWithPKCS1(t *testing.T) {
 		"OAEP": mustEncrypt(t, k.Public(), RSAESOAEPSHA256, counting(9, 32)), "a changed byte": changed, "zeros": make([]byte, 256),
 	} {
 		if got, err := k.DecryptImport(RSAESPKCS1v15, bad, 32); got != nil || err == nil || err.Error() != ErrDecrypt.Error() {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+			t.Errorf("%s: got %d bytes, %v; want no material, and ErrDecrypt without details", name, len(got), err)
 		}
 	}
 	for name, bad := range map[string][]byte{"nothing": nil, "a byte less": changed[1:], "a byte more": append([]byte{0}, changed...), "above the modulus": bytes.Repeat([]byte{0xff}, 256)} {
 		if got, err := k.DecryptImport(RSAESPKCS1v15, bad, 32); got != nil || err == nil || err.Error() != ErrDecrypt.Error() {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+			t.Errorf("%s: got %d bytes, %v; want no material, and ErrDecrypt without details", name, len(got), err)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func TestPairThroughItsEncodings(t *testing.T) {
 			}
 			got, err := again.Decrypt(s, mustEncrypt(t, public, s, []byte("text")))
 			if err != nil || string(got) != "text" {
-				t.Errorf("%s: decrypts to %q, %v", s, []byte(got), err)
+				t.Errorf(`%s: decrypts to %q, %v; want "text" and no error`, s, []byte(got), err)
 			}
 		}
 		material.Wipe()
@@ -143,13 +143,13 @@ func TestGenerateKeyMakesNewKeys(t *testing.T) {
 	}
 	for _, a := range []Algorithm{0, AlgorithmXAES256GCM, Algorithm(len(algorithms)), 255} {
 		if k, err := GenerateKey(a); k != nil || !errors.Is(err, ErrAlgorithm) {
-			t.Errorf("%v: a key pair %v, %v", a, k != nil, err)
+			t.Errorf("%v: a key pair %v, %v; want k = nil and ErrAlgorithm", a, k != nil, err)
 		}
 		if k, err := ParsePrivateKey(a, counting(1, 32)); k != nil || !errors.Is(err, ErrAlgorithm) {
-			t.Errorf("%v: parsed %v, %v", a, k != nil, err)
+			t.Errorf("%v: parsed %v, %v; want k = nil and ErrAlgorithm", a, k != nil, err)
 		}
 		if k, err := ParsePublicKey(a, testPair(t, AlgorithmECP256).Public().DER()); k != nil || !errors.Is(err, ErrAlgorithm) {
-			t.Errorf("%v: parsed %v, %v", a, k != nil, err)
+			t.Errorf("%v: parsed %v, %v; want k = nil and ErrAlgorithm", a, k != nil, err)
 		}
 	}
 }
@@ -172,10 +172,10 @@ func TestSchemesOfOtherKeysAreRefused(t *testing.T) {
 				continue
 			}
 			if _, err := k.Sign(s, digest); !errors.Is(err, ErrScheme) {
-				t.Errorf("Sign with %q: %v", s, err)
+				t.Errorf("Sign with %q: %v; want ErrScheme", s, err)
 			}
 			if ok, err := k.Public().Verify(s, digest, []byte("signature")); ok || !errors.Is(err, ErrScheme) {
-				t.Errorf("Verify with %q: %v, %v", s, ok, err)
+				t.Errorf("Verify with %q: %v, %v; want false and ErrScheme", s, ok, err)
 			}
 		}
 		for _, s := range allEncryption {
@@ -183,17 +183,18 @@ func TestSchemesOfOtherKeysAreRefused(t *testing.T) {
 				continue
 			}
 			if _, err := k.Public().Encrypt(s, []byte("text")); !errors.Is(err, ErrScheme) {
-				t.Errorf("Encrypt with %q: %v", s, err)
+				t.Errorf("Encrypt with %q: %v; want ErrScheme", s, err)
 			}
 			if _, err := k.Decrypt(s, make([]byte, 256)); !errors.Is(err, ErrScheme) {
-				t.Errorf("Decrypt with %q: %v", s, err)
+				t.Errorf("Decrypt with %q: %v; want ErrScheme", s, err)
 			}
 			_, rsaKey := rsaOf(a.info().rsaBits)
 			if _, err := k.DecryptImport(s, make([]byte, 256), 32); !errors.Is(err, ErrScheme) && (s != RSAESPKCS1v15 || !rsaKey) {
-				t.Errorf("DecryptImport with %q: %v", s, err)
+				t.Errorf("DecryptImport with %q returned %v; want ErrScheme", s, err)
 			}
 			if a.MaxPlaintext(s) != 0 || a.CiphertextBytes(s, 1) != 0 {
-				t.Errorf("%q takes %d bytes", s, a.MaxPlaintext(s))
+				t.Errorf("%q takes %d bytes; want a.MaxPlaintext(s) = 0 and a.CiphertextBytes(s, 1) = 0",
+					s, a.MaxPlaintext(s))
 			}
 		}
 	})
@@ -204,10 +205,10 @@ func TestDigestsOfOtherLengthsAreRefused(t *testing.T) {
 		for _, s := range k.Algorithm().SignatureSchemes() {
 			for _, size := range []int{0, 1, 31, 33, 64} {
 				if _, err := k.Sign(s, make([]byte, size)); !errors.Is(err, ErrDigestLength) {
-					t.Errorf("%s signs %d bytes: %v", s, size, err)
+					t.Errorf("%s signs %d bytes: %v; want ErrDigestLength", s, size, err)
 				}
 				if ok, err := k.Public().Verify(s, make([]byte, size), nil); ok || !errors.Is(err, ErrDigestLength) {
-					t.Errorf("%s verifies %d bytes: %v, %v", s, size, ok, err)
+					t.Errorf("%s verifies %d bytes: %v, %v; want false and ErrDigestLength", s, size, ok, err)
 				}
 			}
 		}
@@ -306,7 +307,7 @@ func TestSignaturesAreStrictDER(t *testing.T) {
 				signature = mustSign(t, k, scheme, digest)
 				var pair struct{ R, S *big.Int }
 				if rest, err := asn1.Unmarshal(signature, &pair); err != nil || len(rest) != 0 {
-					t.Fatal(err)
+					t.Fatalf("the error is %v; want rest to be empty and no error", err)
 				}
 				r, s = pair.R, pair.S
 				if r.BitLen() > 248 && s.BitLen() > 248 {
@@ -395,7 +396,7 @@ func TestPairConcurrentUse(t *testing.T) {
 							return
 						}
 						if ok, err := k.Public().Verify(s, digest, signature); err != nil || !ok {
-							t.Errorf("worker %d: %v, %v", worker, ok, err)
+							t.Errorf("worker %d: Verify returned %v, %v; want true and no error", worker, ok, err)
 						}
 					}
 				}

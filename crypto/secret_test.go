@@ -79,21 +79,24 @@ func TestSecretIsRedactedByEncoders(t *testing.T) {
 		log := slog.New(handler).With("with", plantedSecret)
 		log.Info("m", "secret", plantedSecret, "pointer", &plantedSecret, "struct", value, "list", []Secret{plantedSecret}, slog.Group("g", "s", plantedSecret), "err", errors.New(plantedSecret.String()))
 		if form := leaks(out.String()); form != "" || !strings.Contains(out.String(), redacted) {
-			t.Errorf("slog's %s handler leaks in %s: %s", name, form, out.String())
+			t.Errorf(`slog's %s handler leaks in %s: %s; want form = "" and out to contain %q`,
+				name, form, out.String(), redacted)
 		}
 	}
 	if text, err := json.Marshal(value); err != nil || leaks(string(text)) != "" || strings.Count(string(text), redacted) != 3 {
-		t.Errorf("JSON: %s, %v", text, err)
+		t.Errorf(`JSON: %s, %v; want leaks(string(text)) = "", strings.Count(string(text), redacted) = 3 and no error`,
+			text, err)
 	}
 	if text, err := xml.Marshal(value); err != nil || leaks(string(text)) != "" || strings.Count(string(text), redacted) != 3 {
-		t.Errorf("XML: %s, %v", text, err)
+		t.Errorf(`XML: %s, %v; want leaks(string(text)) = "", strings.Count(string(text), redacted) = 3 and no error`,
+			text, err)
 	}
 	out.Reset()
 	if err := gob.NewEncoder(&out).Encode(map[string]Secret{"k": plantedSecret}); err != nil || leaks(out.String()) != "" {
-		t.Errorf("gob: %q, %v", out.String(), err)
+		t.Errorf(`gob: %q, %v; want leaks(out.String()) = "" and no error`, out.String(), err)
 	}
 	if text, err := plantedSecret.MarshalText(); err != nil || string(text) != redacted {
-		t.Errorf("MarshalText: %q, %v", text, err)
+		t.Errorf("MarshalText: %q, %v; want %v and no error", text, err, redacted)
 	}
 }
 
@@ -117,11 +120,11 @@ func TestHoldersOfKeysRedactThemselves(t *testing.T) {
 	for _, value := range values {
 		for _, verb := range []string{"%v", "%+v", "%#v", "%x", "%q", "%s"} {
 			if text := fmt.Sprintf(verb, value); text != redacted {
-				t.Errorf("%s of %T is %s", verb, value, text)
+				t.Errorf("%s of %T is %s; want %s", verb, value, text, redacted)
 			}
 		}
 		if text, err := json.Marshal(value); err != nil || string(text) != "{}" {
-			t.Errorf("JSON of %T is %s, %v", value, text, err)
+			t.Errorf(`JSON of %T is %s, %v; want "{}" and no error`, value, text, err)
 		}
 	}
 }
@@ -140,7 +143,7 @@ func TestSecretEqual(t *testing.T) {
 	s := Secret("secret")
 	for other, want := range map[string]bool{"secret": true, "secreT": false, "secre": false, "secrets": false, "": false} {
 		if got := s.Equal([]byte(other)); got != want {
-			t.Errorf("Equal(%q) = %v", other, got)
+			t.Errorf("Equal(%q) = %v; want %v", other, got, want)
 		}
 	}
 	if !Secret(nil).Equal(nil) {

@@ -65,7 +65,7 @@ func TestSelfCheckOfBadMaterial(t *testing.T) {
 		}
 		b, wrapped := wrapAs(t, ring, test.a, test.material)
 		if err := ring.SelfCheck(b, wrapped); !errors.Is(err, ErrSelfCheck) {
-			t.Errorf("%v, %s: %v", test.a, test.name, err)
+			t.Errorf("%v, %s: SelfCheck returned %v; want ErrSelfCheck", test.a, test.name, err)
 		}
 	}
 }
@@ -76,20 +76,20 @@ func TestSelfCheckOfBadWrappings(t *testing.T) {
 	elsewhere := b
 	elsewhere.VersionID = NewVersionID()
 	if err := ring.SelfCheck(elsewhere, wrapped); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("another place: %v", err)
+		t.Errorf("another place: %v; want ErrUnwrap", err)
 	}
 	if err := ring.SelfCheck(b, wrapped[:len(wrapped)-1]); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("cut: %v", err)
+		t.Errorf("cut: %v; want ErrUnwrap", err)
 	}
 	if err := mustKeyring(t).SelfCheck(b, wrapped); !errors.Is(err, ErrUnwrap) {
-		t.Errorf("another keyring: %v", err)
+		t.Errorf("another keyring: %v; want ErrUnwrap", err)
 	}
 	if err := ring.SelfCheck(MaterialBinding("eu-1", b.KeyID, b.VersionID, 99), wrapped); !errors.Is(err, ErrAlgorithm) {
-		t.Errorf("an unknown algorithm: %v", err)
+		t.Errorf("an unknown algorithm: %v; want ErrAlgorithm", err)
 	}
 	ring.Close()
 	if err := ring.SelfCheck(b, wrapped); !errors.Is(err, ErrKeyringClosed) {
-		t.Errorf("a closed keyring: %v", err)
+		t.Errorf("a closed keyring: %v; want ErrKeyringClosed", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestSM3Standard(t *testing.T) {
 	} {
 		sum := sm3.Sum([]byte(text))
 		if got := hex.EncodeToString(sum[:]); got != want {
-			t.Errorf("SM3 of %q is %s", text, got)
+			t.Errorf("SM3 of %q is %s; want %s", text, got, want)
 		}
 	}
 }
@@ -50,11 +50,11 @@ func TestSM2SignatureStandard(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := hex.EncodeToString(za); got != "b2e14c5c79c6df5b85f4fe7ed8db7a262b9da7e07ccb0ea9f4747b8ccda8a4f3" {
-		t.Errorf("Z(A) is %s", got)
+		t.Errorf(`Z(A) is %s; want "b2e14c5c79c6df5b85f4fe7ed8db7a262b9da7e07ccb0ea9f4747b8ccda8a4f3"`, got)
 	}
 	digest := sm3.Sum(append(za, "message digest"...))
 	if got := hex.EncodeToString(digest[:]); got != "f0b43e94ba45accaace692ed534382eb17e6ab5a19ce7b31f4486fdfc0d28640" {
-		t.Errorf("the digest is %s", got)
+		t.Errorf(`the digest is %s; want "f0b43e94ba45accaace692ed534382eb17e6ab5a19ce7b31f4486fdfc0d28640"`, got)
 	}
 	signature := mustHex(t, "3046"+
 		"022100f5a03b0648d2c4630eeac513e1bb81a15944da3827d5b74143ac7eaceee720b3"+
@@ -83,7 +83,7 @@ func TestSM2EncryptionStandard(t *testing.T) {
 		"21886ca989ca9c7d58087307ca93092d651efa")
 	got, err := k.Decrypt(SM2PKE, ciphertext)
 	if err != nil || string(got) != "encryption standard" {
-		t.Errorf("decrypts to %q, %v", []byte(got), err)
+		t.Errorf(`decrypts to %q, %v; want "encryption standard" and no error`, []byte(got), err)
 	}
 	nonce, err := sm2.NewPrivateKey(mustHex(t, "59276e27d506861a16680f3ad9c02dccef3cc1fa3cdbe4ce6d54b80deac1bc21"))
 	if err != nil {
@@ -91,7 +91,7 @@ func TestSM2EncryptionStandard(t *testing.T) {
 	}
 	again, err := k.public.impl.(*sm2Public).encryptWith(nonce, []byte("encryption standard"))
 	if err != nil || !bytes.Equal(again, ciphertext) {
-		t.Errorf("with the published nonce: %x, %v", again, err)
+		t.Errorf("with the published nonce: %x, %v; want %x and no error", again, err, ciphertext)
 	}
 }
 
@@ -128,7 +128,8 @@ func TestSM2SmallestPlaintexts(t *testing.T) {
 			t.Fatalf("byte %d lies open: its mask is 0", i)
 		}
 		if got, err := k.Decrypt(SM2PKE, ciphertext); err != nil || !got.Equal(plaintext) {
-			t.Fatalf("byte %d, C2 %x: %v", i, ciphertext[sm2Overhead:], err)
+			t.Fatalf("byte %d, C2 %x: Decrypt returned %v; want %v and no error",
+				i, ciphertext[sm2Overhead:], err, plaintext)
 		}
 	}
 }
@@ -147,13 +148,13 @@ func TestSM2MaskOfZerosIsRefused(t *testing.T) {
 			continue
 		}
 		if ciphertext, err := public.encryptWith(half.key, []byte("m")); ciphertext != nil || err != nil {
-			t.Errorf("encrypted to %x, %v", ciphertext, err)
+			t.Errorf("encrypted to %x, %v; want nil and no error", ciphertext, err)
 		}
 		der := sender.Public().DER()
 		c3 := sm3.Sum(slices.Concat(shared[:32], []byte("m"), shared[32:]))
 		ciphertext := append(append(der[len(der)-pointBytes:], c3[:]...), 'm')
 		if got, err := k.Decrypt(SM2PKE, ciphertext); got != nil || !errors.Is(err, ErrDecrypt) {
-			t.Errorf("decrypts to %q, %v", []byte(got), err)
+			t.Errorf("decrypts to %q, %v; want nil and ErrDecrypt", []byte(got), err)
 		}
 		return
 	}
@@ -204,16 +205,16 @@ func TestSM2CiphertextInASN1(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := k.Decrypt(SM2PKE, der); err != nil || !got.Equal(text) {
-		t.Errorf("%d bytes, %v", len(got), err)
+		t.Errorf("Decrypt returned %d bytes, %v; want the plaintext and no error", len(got), err)
 	}
 	for at := range der {
 		bad := bytes.Clone(der)
 		bad[at] ^= 1
 		if _, err := k.Decrypt(SM2PKE, bad); !errors.Is(err, ErrDecrypt) {
-			t.Errorf("with byte %d changed: %v", at, err)
+			t.Errorf("with byte %d changed: %v; want ErrDecrypt", at, err)
 		}
 		if _, err := k.Decrypt(SM2PKE, der[:at]); !errors.Is(err, ErrDecrypt) {
-			t.Errorf("cut to %d bytes: %v", at, err)
+			t.Errorf("cut to %d bytes: %v; want ErrDecrypt", at, err)
 		}
 	}
 }

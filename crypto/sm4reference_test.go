@@ -126,7 +126,7 @@ func TestSM4Standard(t *testing.T) {
 		x := bytes.Clone(key)
 		block.Encrypt(x, x)
 		if got := hex.EncodeToString(x); got != "681edf34d206965e86b3e94f536e4246" {
-			t.Errorf("%s: encrypted once: %s", name, got)
+			t.Errorf(`%s: encrypted once: %s; want "681edf34d206965e86b3e94f536e4246"`, name, got)
 		}
 		if name == "reference" && (testing.Short() || raceDetector) {
 			continue // it takes more than a second, and many with the race detector
@@ -135,7 +135,7 @@ func TestSM4Standard(t *testing.T) {
 			block.Encrypt(x, x)
 		}
 		if got := hex.EncodeToString(x); got != "595298c7c6fd271f0402f804c33d3f66" {
-			t.Errorf("%s: encrypted a million times: %s", name, got)
+			t.Errorf(`%s: encrypted a million times: %s; want "595298c7c6fd271f0402f804c33d3f66"`, name, got)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestSM4GCMStandard(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := hex.EncodeToString(gcm.Seal(nil, nonce, plaintext, aad)); got != want {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: got %s; want %s", name, got, want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestTransportKey(t *testing.T) {
 		t.Errorf("a message of %d bytes; want %d", len(message), want)
 	}
 	if plaintext, err := again.Open(journey, message); err != nil || string(plaintext) != "data keys" {
-		t.Errorf("opened: %q, %v", []byte(plaintext), err)
+		t.Errorf(`opened: %q, %v; want plaintext = "data keys" and no error`, []byte(plaintext), err)
 	}
 
 	for name, other := range map[string]TransferContext{
@@ -67,7 +67,8 @@ func TestTransportKey(t *testing.T) {
 		t.Errorf("cut short: %v; want ErrTransport", err)
 	}
 	if text := fmt.Sprintf("%v %+v", k, *k); bytes.Contains([]byte(text), material[:4]) || text[:len(redacted)] != redacted {
-		t.Errorf("a transport key shows as %s", text)
+		t.Errorf("a transport key shows as %s; want text not to contain %q and text[:len(redacted)] = %v",
+			text, material[:4], redacted)
 	}
 }
 

@@ -201,7 +201,7 @@ func (g *wycheproofGroup) pair(t *testing.T) *PrivateKey {
 	key, err := ParsePrivateKey(a, g.PrivateKeyPKCS8)
 	if err != nil {
 		if !errors.Is(err, ErrPrivateKey) {
-			t.Fatalf("a private key is refused with %v", err)
+			t.Fatalf("a private key is refused with %v; want ErrPrivateKey", err)
 		}
 		return nil
 	}
@@ -262,7 +262,7 @@ func checkPKCS1Import(t *testing.T, g *wycheproofGroup, v *wycheproofVector) ver
 	case err == nil && got.Equal(v.Msg):
 		return accepted
 	case err != ErrDecrypt || got != nil:
-		t.Errorf("vector %d: %d bytes, %v", v.ID, len(got), err)
+		t.Errorf("vector %d: %d bytes, %v; want ErrDecrypt and nil", v.ID, len(got), err)
 	}
 	return refused
 }

@@ -128,11 +128,12 @@ func TestXAESSealOpensWithReference(t *testing.T) {
 			}
 			sealed := out[len(prefix):]
 			if len(sealed) != size+Overhead {
-				t.Fatalf("size %d: sealed to %d bytes", size, len(sealed))
+				t.Fatalf("size %d: sealed to %d bytes; want len(sealed) = %d", size, len(sealed), size+Overhead)
 			}
 			got, err := referenceOpen(key, sealed[:NonceBytes], sealed[NonceBytes:], aad)
 			if err != nil || !bytes.Equal(got, plaintext) {
-				t.Errorf("size %d, aad %d: the reference opens it to %x, %v", size, aadSize, got, err)
+				t.Errorf("size %d, aad %d: the reference opens it to %x, %v; want %x and no error",
+					size, aadSize, got, err, plaintext)
 			}
 		}
 	}
@@ -147,7 +148,8 @@ func TestXAESNoncesDiffer(t *testing.T) {
 		second[[halfNonce]byte(sealed[halfNonce:])] = true
 	}
 	if len(first) != 1000 || len(second) != 1000 {
-		t.Errorf("1000 messages have %d first and %d second halves of nonces", len(first), len(second))
+		t.Errorf("1000 messages have %d first and %d second halves of nonces; "+
+			"want len(first) = 1000 and len(second) = 1000", len(first), len(second))
 	}
 }
 
@@ -159,7 +161,7 @@ func TestXAESRefusesChangedMessages(t *testing.T) {
 	refused := func(what string, x *XGCM, sealed, aad []byte) {
 		t.Helper()
 		if got, err := x.Open(dst, sealed, aad); !errors.Is(err, ErrOpen) || got != nil {
-			t.Errorf("%s: opens to %q, %v", what, got, err)
+			t.Errorf("%s: opens to %q, %v; want ErrOpen and nil", what, got, err)
 		}
 	}
 	for i := range sealed {
@@ -175,7 +177,7 @@ func TestXAESRefusesChangedMessages(t *testing.T) {
 	refused("other aad", x, sealed, []byte("aae"))
 	refused("other key", mustXAES(t, counting(1, KeyBytes)), sealed, aad)
 	if got, err := x.Open(dst, sealed, aad); err != nil || string(got) != "beforeplaintext" {
-		t.Errorf("the message itself opens to %q, %v", got, err)
+		t.Errorf(`the message itself opens to %q, %v; want "beforeplaintext" and no error`, got, err)
 	}
 }
 
@@ -200,7 +202,7 @@ func TestXAESOverlapIsNeverSilent(t *testing.T) {
 		return
 	}
 	if got, err := x.Open(nil, sealed, nil); err != nil || !bytes.Equal(got, plaintext) {
-		t.Errorf("sealed something else: %q, %v", got, err)
+		t.Errorf("sealed something else: %q, %v; want %q and no error", got, err, plaintext)
 	}
 }
 
@@ -213,7 +215,7 @@ func TestXAESConcurrentUse(t *testing.T) {
 			for range 200 {
 				got, err := x.Open(nil, x.Seal(nil, plaintext, plaintext[:worker]), plaintext[:worker])
 				if err != nil || !bytes.Equal(got, plaintext) {
-					t.Errorf("worker %d: opens to %x, %v", worker, got, err)
+					t.Errorf("worker %d: opens to %x, %v; want %x and no error", worker, got, err, plaintext)
 					return
 				}
 			}
@@ -235,6 +237,6 @@ func TestFIPSOnlyMode(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=.", "-test.short", "-test.count=1")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=only")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
-		t.Errorf("with GODEBUG=fips140=only: %v\n%s", err, out)
+		t.Errorf("with GODEBUG=fips140=only: %v\n%s\nwant it to contain \"PASS\" and no error", err, out)
 	}
 }

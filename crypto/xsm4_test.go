@@ -47,11 +47,12 @@ func TestXSM4SealOpensWithReference(t *testing.T) {
 			}
 			sealed := out[len(prefix):]
 			if len(sealed) != size+Overhead {
-				t.Fatalf("size %d: sealed to %d bytes", size, len(sealed))
+				t.Fatalf("size %d: sealed to %d bytes; want len(sealed) = %d", size, len(sealed), size+Overhead)
 			}
 			got, err := referenceXSM4Open(key, sealed[:NonceBytes], sealed[NonceBytes:], aad)
 			if err != nil || !bytes.Equal(got, plaintext) {
-				t.Errorf("size %d, aad %d: the reference opens it to %x, %v", size, aadSize, got, err)
+				t.Errorf("size %d, aad %d: the reference opens it to %x, %v; want %x and no error",
+					size, aadSize, got, err, plaintext)
 			}
 			nonce := counting(byte(aadSize), NonceBytes)
 			sealed = append(bytes.Clone(nonce), referenceXSM4Seal(key, nonce, plaintext, aad)...)
@@ -72,7 +73,8 @@ func TestXSM4NoncesDiffer(t *testing.T) {
 		second[[halfNonce]byte(sealed[halfNonce:])] = true
 	}
 	if len(first) != 1000 || len(second) != 1000 {
-		t.Errorf("1000 messages have %d first and %d second halves of nonces", len(first), len(second))
+		t.Errorf("1000 messages have %d first and %d second halves of nonces; "+
+			"want len(first) = 1000 and len(second) = 1000", len(first), len(second))
 	}
 }
 
@@ -84,7 +86,7 @@ func TestXSM4RefusesChangedMessages(t *testing.T) {
 	refused := func(what string, x Cipher, sealed, aad []byte) {
 		t.Helper()
 		if got, err := x.Open(dst, sealed, aad); !errors.Is(err, ErrOpen) || got != nil {
-			t.Errorf("%s: opens to %q, %v", what, got, err)
+			t.Errorf("%s: opens to %q, %v; want ErrOpen and nil", what, got, err)
 		}
 	}
 	for i := range sealed {
@@ -100,7 +102,7 @@ func TestXSM4RefusesChangedMessages(t *testing.T) {
 	refused("other aad", x, sealed, []byte("aae"))
 	refused("other key", mustCipher(t, AlgorithmXSM4GCM, counting(1, xsm4KeyBytes)), sealed, aad)
 	if got, err := x.Open(dst, sealed, aad); err != nil || string(got) != "beforeplaintext" {
-		t.Errorf("the message itself opens to %q, %v", got, err)
+		t.Errorf(`the message itself opens to %q, %v; want "beforeplaintext" and no error`, got, err)
 	}
 }
 
@@ -130,11 +132,12 @@ func TestNewCipherTakesTheMaterialOfItsAlgorithm(t *testing.T) {
 			switch {
 			case !a.Symmetric():
 				if x != nil || !errors.Is(err, ErrAlgorithm) {
-					t.Errorf("%v with %d bytes: %v, %v", a, size, x, err)
+					t.Errorf("%v with %d bytes: %v, %v; want nil and ErrAlgorithm", a, size, x, err)
 				}
 			case notApproved(a.Available()):
 				if x != nil || !errors.Is(err, ErrNotApproved) {
-					t.Errorf("%v with %d bytes in FIPS 140-only mode: %v, %v", a, size, x, err)
+					t.Errorf("%v with %d bytes in FIPS 140-only mode: %v, %v; want nil and ErrNotApproved",
+						a, size, x, err)
 				}
 			case size == a.MaterialBytes():
 				if err != nil || x.Algorithm() != a {
@@ -171,13 +174,14 @@ func TestBlobIsTiedToItsAlgorithm(t *testing.T) {
 	}
 	b, err := ParseBlob(blob)
 	if err != nil || b.Header != h || b.PlaintextBytes() != len("plaintext") {
-		t.Fatalf("parsed to %+v, %v", b.Header, err)
+		t.Fatalf("parsed to %+v, %v; want Header = %+v, b.PlaintextBytes() = %v and no error",
+			b.Header, err, h, len("plaintext"))
 	}
 	if got, err := b.Open(nil, sm4Cipher, c); err != nil || string(got) != "plaintext" {
-		t.Errorf("opens to %q, %v", got, err)
+		t.Errorf(`opens to %q, %v; want "plaintext" and no error`, got, err)
 	}
 	if got, err := b.Open(nil, xaes, c); got != nil || !errors.Is(err, ErrOpen) {
-		t.Errorf("under a cipher of %v: %q, %v", xaes.Algorithm(), got, err)
+		t.Errorf("under a cipher of %v: %q, %v; want nil and ErrOpen", xaes.Algorithm(), got, err)
 	}
 	for _, h := range []Header{testHeader, h} {
 		x := Cipher(sm4Cipher)

@@ -20,7 +20,7 @@ func TestAliases(t *testing.T) {
 
 	moved := r.mustApply(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)})
 	if string(moved.AliasKeyId) != string(idOf(1)) {
-		t.Errorf("the alias named %x before", moved.AliasKeyId)
+		t.Errorf("the alias named %x before; want %q", moved.AliasKeyId, string(idOf(1)))
 	}
 	r.mustApply(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)}) // again: no change
 	r.mustApply(&storepb.DeleteAlias{Name: "alias/a"})
@@ -29,10 +29,10 @@ func TestAliases(t *testing.T) {
 
 	r.read(func(v *View) {
 		if got, err := v.Alias("alias/b"); err != nil || got != id(2) {
-			t.Errorf("alias/b: %s, %v", got, err)
+			t.Errorf("alias/b: %s, %v; want %s and no error", got, err, id(2))
 		}
 		if _, err := v.Alias("alias/a"); !errors.Is(err, ErrAliasNotFound) {
-			t.Errorf("alias/a: %v", err)
+			t.Errorf("alias/a: %v; want ErrAliasNotFound", err)
 		}
 		for _, list := range []struct {
 			got  func() ([]Alias, int, error)

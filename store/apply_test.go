@@ -21,21 +21,22 @@ func TestAppliedEntriesAreSkipped(t *testing.T) {
 	}
 	hash := r.hash()
 	if results, err := r.store.Apply([]Entry{one}); err != nil || len(results) != 1 || results[0] != nil || r.hash() != hash {
-		t.Fatalf("again: %v, %v", results, err)
+		t.Fatalf("again: %v, %v; want len(results) = 1, results[0] = nil, r.hash() = %v and no error",
+			results, err, hash)
 	}
 	results, err := r.store.Apply([]Entry{one, two})
 	if err != nil || len(results) != 2 || results[0] != nil || results[1].GetCode() != storepb.Code_OK {
 		t.Fatalf("with the next: %v, %v", results, err)
 	}
 	if index, term := r.store.Applied(); index != two.Index || term != 1 {
-		t.Errorf("applied %d, term %d", index, term)
+		t.Errorf("applied %d, term %d; want index = %d and term = 1", index, term, two.Index)
 	}
 	r.reopen()
 	if index, term := r.store.Applied(); index != two.Index || term != 1 {
-		t.Errorf("after reopening: applied %d, term %d", index, term)
+		t.Errorf("after reopening: applied %d, term %d; want index = %d and term = 1", index, term, two.Index)
 	}
 	if results, err := r.store.Apply(nil); err != nil || len(results) != 0 {
-		t.Errorf("nothing: %v, %v", results, err)
+		t.Errorf("nothing: %v, %v; want none and no error", results, err)
 	}
 }
 
@@ -43,7 +44,7 @@ func TestConfigurationIsKept(t *testing.T) {
 	r := newRegion(t)
 	r.read(func(v *View) {
 		if index, data, err := v.Configuration(); index != 0 || data != nil || err != nil {
-			t.Errorf("before any: %d, %q, %v", index, data, err)
+			t.Errorf("before any: %d, %q, %v; want index = 0, data = nil and no error", index, data, err)
 		}
 	})
 	hash := r.hash()
@@ -53,11 +54,12 @@ func TestConfigurationIsKept(t *testing.T) {
 		{Index: r.index, Term: 2, Kind: Configuration, Data: []byte("servers")},
 	})
 	if err != nil || results[0] != nil || results[1] != nil {
-		t.Fatal(results, err)
+		t.Fatalf("Apply returned %+v, %v; want results[0] = nil, results[1] = nil and no error", results, err)
 	}
 	r.read(func(v *View) {
 		if index, data, err := v.Configuration(); index != r.index || string(data) != "servers" || err != nil || v.Index() != r.index {
-			t.Errorf("%d, %q, %v at %d", index, data, err, v.Index())
+			t.Errorf(`%d, %q, %v at %d; want index = %d, data = "servers", v.Index() = %d and no error`,
+				index, data, err, v.Index(), r.index, r.index)
 		}
 	})
 	if r.hash() != hash {
@@ -114,13 +116,15 @@ func TestUnknownCommandsStop(t *testing.T) {
 			results, err := r.store.Apply([]Entry{good, bad})
 			var entry *EntryError
 			if !errors.Is(err, ErrUnknownCommand) || !errors.As(err, &entry) || entry.Index != bad.Index || results != nil {
-				t.Fatalf("%v, %v", results, err)
+				t.Fatalf("Apply returned %v, %v; "+
+					"want ErrUnknownCommand, an error of type %T, entry.Index = %v and results = nil",
+					results, err, entry, bad.Index)
 			}
 			if _, err := r.store.View(); !errors.Is(err, ErrUnknownCommand) {
-				t.Errorf("view afterwards: %v", err)
+				t.Errorf("view afterwards: %v; want ErrUnknownCommand", err)
 			}
 			if _, err := r.store.Apply([]Entry{good}); !errors.Is(err, ErrUnknownCommand) {
-				t.Errorf("apply afterwards: %v", err)
+				t.Errorf("apply afterwards: %v; want ErrUnknownCommand", err)
 			}
 			r.reopen()
 			if now, _ := r.store.Applied(); now != applied {
@@ -135,7 +139,7 @@ func TestUnknownCommandsStop(t *testing.T) {
 	t.Run("kind", func(t *testing.T) {
 		r := newRegion(t)
 		if _, err := r.store.Apply([]Entry{{Index: 9, Term: 1, Kind: 7}}); !errors.Is(err, ErrUnknownCommand) {
-			t.Error(err)
+			t.Errorf("Apply returned %v; want ErrUnknownCommand", err)
 		}
 	})
 }
@@ -162,10 +166,11 @@ func TestPanicNamesTheEntry(t *testing.T) {
 	r.store.endWrite(nil, nil, err)
 	var entry *EntryError
 	if !errors.As(err, &entry) || entry.Index != e.Index || !strings.Contains(err.Error(), "panic") {
-		t.Fatal(err)
+		t.Fatalf("applyBatch() returned %v; "+
+			`want an error of type %T, entry.Index = %v and an error that contains "panic"`, err, entry, e.Index)
 	}
 	if _, again := r.store.View(); again != err {
-		t.Errorf("afterwards: %v", again)
+		t.Errorf("afterwards: %v; want %v", again, err)
 	}
 	r.reopen()
 	r.check()

@@ -24,7 +24,7 @@ func BenchmarkViewKey(b *testing.B) {
 				b.Fatal(err)
 			}
 			if _, err := v.Version(key, ver); err != nil || k.State != Enabled {
-				b.Fatal(err, k.State)
+				b.Fatalf("Version returned %v, %+v; want Enabled and no error", err, k.State)
 			}
 			v.Close()
 		}

@@ -56,7 +56,8 @@ func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
 				write := r.grounded(&storepb.Grounds{User: "ann", AccessKeyId: "A1", Index: r.index, KeyIds: [][]byte{idOf(3), idOf(1)}})
 				r.mustApply(change(r))
 				if r.code(want, write); (r.key(id(1)).Description == "written") != (want != overtaken) {
-					t.Errorf("%+v", r.key(id(1)))
+					t.Errorf(`the key is %+v; want the description "written" unless the write had a conflict`,
+						r.key(id(1)))
 				}
 				anew := r.grounded(&storepb.Grounds{User: "ann", AccessKeyId: "A1", Index: r.index, KeyIds: write.Grounds.KeyIds})
 				if anew.Nonce = write.Nonce; r.owners("A1") != "ann" {

@@ -86,7 +86,7 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 	}
 	t.Logf("%d of %d noticed", noticed, noticed+unharmed)
 	if noticed < rounds/8 {
-		t.Errorf("only %d of %d flips hit anything", noticed, noticed+unharmed)
+		t.Errorf("only %d of %d flips hit anything; want noticed >= %d", noticed, noticed+unharmed, rounds/8)
 	}
 }
 
@@ -308,17 +308,17 @@ func TestDamageStopsApply(t *testing.T) {
 	}
 	r.open(Config{})
 	if err := r.store.Check(t.Context()); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("check: %v", err)
+		t.Errorf("check: %v; want ErrCorrupt", err)
 	}
 	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(7), Days: 7})
 	r.timestamp += 7 * dayMs
 	e := r.entry(r.command(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(7)}}))
 	var entry *EntryError
 	if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrCorrupt) || !errors.As(err, &entry) || entry.Index != e.Index {
-		t.Errorf("apply: %v", err)
+		t.Errorf("apply: %v; want ErrCorrupt, an error of type %T and entry.Index = %v", err, entry, e.Index)
 	}
 	if _, err := r.store.View(); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("view afterwards: %v", err)
+		t.Errorf("view afterwards: %v; want ErrCorrupt", err)
 	}
 }
 
@@ -352,7 +352,7 @@ func TestDamageOfAnyRecordStopsApply(t *testing.T) {
 		applied, _ := r.store.Applied()
 		e := r.entry(r.command(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}}))
 		if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%s: %v", b.Name(), err)
+			t.Errorf("%s: Apply returned %v; want ErrCorrupt", b.Name(), err)
 		}
 		r.reopen()
 		if now, _ := r.store.Applied(); now != applied {
@@ -379,7 +379,7 @@ func TestTruncatedFileIsDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s, err := Open(Config{Path: path}); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%d of %d bytes: %v", n, len(data), err)
+			t.Errorf("%d of %d bytes: %v; want ErrCorrupt", n, len(data), err)
 			if err == nil {
 				s.Close()
 			}
@@ -417,7 +417,7 @@ func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 		}
 	}
 	if damages < 20 {
-		t.Errorf("%d damages were found", damages) // the others are of free pages
+		t.Errorf("%d damages were found; want at least 20", damages) // the others are of free pages
 	}
 }
 

@@ -41,7 +41,7 @@ func TestDestroyKeys(t *testing.T) {
 	r.timestamp++
 	r.read(func(v *View) {
 		if ids, err := v.DueDeletions(time.UnixMilli(r.timestamp), 10); err != nil || len(ids) != 1 || ids[0] != id(1) {
-			t.Errorf("due: %v, %v", ids, err)
+			t.Errorf("due: %v, %v; want len(ids) = 1, ids[0] = %v and no error", ids, err, id(1))
 		}
 	})
 	result = r.mustApply(all)
@@ -50,21 +50,21 @@ func TestDestroyKeys(t *testing.T) {
 	}
 	r.read(func(v *View) {
 		if _, err := v.Key(id(1)); !errors.Is(err, ErrKeyNotFound) {
-			t.Errorf("key: %v", err)
+			t.Errorf("key: %v; want ErrKeyNotFound", err)
 		}
 		for _, n := range []int{1, 100} {
 			if _, err := v.Version(id(1), version(n)); !errors.Is(err, ErrVersionNotFound) {
-				t.Errorf("version %d: %v", n, err)
+				t.Errorf("version %d: Version returned %v; want ErrVersionNotFound", n, err)
 			}
 			if there, err := v.hasTombstone(id(1), version(n)); err != nil || !there {
-				t.Errorf("tombstone of version %d: %v, %v", n, there, err)
+				t.Errorf("tombstone of version %d: %v, %v; want true and no error", n, there, err)
 			}
 		}
 		if list, total, err := v.Aliases(0, 10); err != nil || total != 1 || list[0].Name != "alias/two" {
-			t.Errorf("aliases: %v of %d, %v", list, total, err)
+			t.Errorf(`aliases: %v of %d, %v; want total = 1, list[0].Name = "alias/two" and no error`, list, total, err)
 		}
 		if there, err := v.hasTombstone(id(2), version(2)); err != nil || there {
-			t.Errorf("tombstone of a living key: %v, %v", there, err)
+			t.Errorf("tombstone of a living key: %v, %v; want false and no error", there, err)
 		}
 	})
 	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.CancelKeyDeletion{KeyId: idOf(1)})
@@ -76,13 +76,14 @@ func TestDestroyKeys(t *testing.T) {
 	}
 	r.read(func(v *View) {
 		if there, err := v.hasTombstone(id(3), crypto.VersionID{}); err != nil || !there {
-			t.Errorf("tombstone of a key without material: %v, %v", there, err)
+			t.Errorf("tombstone of a key without material: %v, %v; want true and no error", there, err)
 		}
 		if ids, err := v.DueDeletions(time.UnixMilli(r.timestamp), 10); err != nil || len(ids) != 0 {
-			t.Errorf("due: %v, %v", ids, err)
+			t.Errorf("due: %v, %v; want none and no error", ids, err)
 		}
 		if page, total, err := v.Keys(0, 10, nil); err != nil || total != 0 || len(page) != 0 {
-			t.Errorf("%d keys of %d, %v", len(page), total, err)
+			t.Errorf("Keys: got %d keys of %d, %v; want total = 0, page to be empty and no error",
+				len(page), total, err)
 		}
 	})
 	if result := r.mustApply(all); len(result.Destroyed) != 0 { // again: nothing to do
@@ -104,7 +105,7 @@ func TestDestroyKeysSparesTheLiving(t *testing.T) {
 	r.timestamp += 365 * dayMs
 	result := r.mustReject(storepb.Code_NOT_DUE, &storepb.DestroyKeys{KeyIds: [][]byte{idOf(1), idOf(2), idOf(9)}})
 	if len(result.NotDue) != 2 {
-		t.Errorf("not due: %x", result.NotDue)
+		t.Errorf("not due: %x; want length 2", result.NotDue)
 	}
 	r.key(id(1))
 	r.key(id(2))
@@ -119,13 +120,13 @@ func TestStampNeverGoesBack(t *testing.T) {
 	r.timestamp -= 1000
 	r.mustApply(createKey(2))
 	if got := r.key(id(2)).Created; !got.Equal(time.UnixMilli(baseTimestamp + 1000)) {
-		t.Errorf("created at %s", got)
+		t.Errorf("created at %s; want time.UnixMilli(baseTimestamp + 1000)", got)
 	}
 	r.timestamp = maxTimestampMs + 1
 	r.mustReject(storepb.Code_INVALID, createKey(3))
 	r.read(func(v *View) {
 		if got := v.LastTimestamp(); !got.Equal(time.UnixMilli(baseTimestamp + 1000)) {
-			t.Errorf("last stamp %s", got)
+			t.Errorf("last stamp %s; want time.UnixMilli(baseTimestamp + 1000)", got)
 		}
 	})
 }

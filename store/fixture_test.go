@@ -124,7 +124,7 @@ func (r *testRegion) mustApply(body any) *storepb.Result {
 	r.t.Helper()
 	result := r.applyBody(body)
 	if result.Code != storepb.Code_OK {
-		r.t.Fatalf("%T: %s %s", body, result.Code, result.What)
+		r.t.Fatalf("%T: applyBody() returned %s %s; want Code = OK", body, result.Code, result.What)
 	}
 	return result
 }

@@ -83,7 +83,7 @@ func FuzzApply(f *testing.F) {
 		result, state, err := once(t, data)
 		if err != nil {
 			if !errors.Is(err, ErrUnknownCommand) {
-				t.Fatal(err)
+				t.Fatalf("once() returned %v; want ErrUnknownCommand", err)
 			}
 			return
 		}
@@ -92,7 +92,8 @@ func FuzzApply(f *testing.F) {
 		}
 		again, stateAgain, err := once(t, data)
 		if err != nil || !proto.Equal(result, again) || !proto.Equal(state, stateAgain) {
-			t.Fatalf("%v, then %v, %v", result, again, err)
+			t.Fatalf("%v, then %v, %v; want result = %v, state = %v and no error",
+				result, again, err, again, stateAgain)
 		}
 	})
 }
@@ -121,7 +122,7 @@ func FuzzReadSnapshot(f *testing.F) {
 		trailer, err := readSnapshot(bytes.NewReader(data), &database)
 		if err != nil {
 			if !errors.Is(err, ErrSnapshot) {
-				t.Fatal(err)
+				t.Fatalf("readSnapshot() returned %v; want ErrSnapshot", err)
 			}
 			return
 		}

@@ -74,7 +74,7 @@ func TestImportTokenTakesThePlaceOfTheOldest(t *testing.T) {
 	r.read(func(v *View) {
 		for n := 1; n <= 4; n++ {
 			if _, err := v.ImportToken(tokenHash(n)); (err == nil) != (n > 1) {
-				t.Errorf("token %d: %v", n, err)
+				t.Errorf("ImportToken(%d) returned %v; want only the tokens after 1 to exist", n, err)
 			}
 		}
 	})
@@ -119,14 +119,14 @@ func TestImportTokenExpires(t *testing.T) {
 	r.mustReject(storepb.Code_TOKEN_EXPIRED, importMaterial(1, 1))
 	r.read(func(v *View) {
 		if token, err := v.ImportToken(tokenHash(1)); err != nil || !token.Expires.Equal(time.UnixMilli(baseTimestamp+tokenMs)) {
-			t.Errorf("expired: %+v, %v", token, err)
+			t.Errorf("expired: %+v, %v; want Expires = time.UnixMilli(baseTimestamp+tokenMs) and no error", token, err)
 		}
 	})
 	r.timestamp++
 	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 1))
 	r.read(func(v *View) {
 		if _, err := v.ImportToken(tokenHash(1)); !errors.Is(err, ErrTokenNotFound) || v.state.ImportTokens != 0 {
-			t.Errorf("gone: %v, %d tokens", err, v.state.ImportTokens)
+			t.Errorf("gone: %v, %d tokens; want ErrTokenNotFound and 0", err, v.state.ImportTokens)
 		}
 	})
 	r.check()
@@ -168,7 +168,7 @@ func TestTokensOfAKeyAreBounded(t *testing.T) {
 		t.Helper()
 		r.read(func(v *View) {
 			if _, err := v.ImportToken(tokenHash(token)); (err == nil) != want {
-				t.Errorf("token %d: %v", token, err)
+				t.Errorf("ImportToken(%d) returned %v; want exists = %t", token, err, want)
 			}
 		})
 	}
@@ -205,7 +205,7 @@ func TestUseImportToken(t *testing.T) {
 	c.TokenHash = nil
 	r.mustApply(c)
 	if k := r.key(id(1)); k.State != Enabled || k.Versions != 1 {
-		t.Errorf("%+v", k)
+		t.Errorf("key() returned %+v; want State = Enabled and Versions = 1", k)
 	}
 	r.mustApply(createToken(2, 3))
 	r.timestamp += tokenMs
@@ -224,7 +224,7 @@ func TestImportTokenOfADestroyedKey(t *testing.T) {
 	r.mustReject(storepb.Code_KEY_NOT_FOUND, importMaterial(1, 1))
 	r.read(func(v *View) {
 		if v.state.ImportTokens != 0 {
-			t.Errorf("%d tokens", v.state.ImportTokens)
+			t.Errorf("got %d tokens; want 0", v.state.ImportTokens)
 		}
 	})
 	r.check()

@@ -39,14 +39,15 @@ func TestCreateKey(t *testing.T) {
 	r.read(func(v *View) {
 		ver, err := v.Version(id(1), version(1))
 		if err != nil || string(ver.Wrapped) != string(material(1)) || ver.Algorithm != crypto.AlgorithmXAES256GCM || !ver.Created.Equal(created) {
-			t.Errorf("version: %+v, %v", ver, err)
+			t.Errorf("version: %+v, %v; want Wrapped = string(material(1)), Algorithm = crypto.AlgorithmXAES256GCM, "+
+				"Created = %v and no error", ver, err, created)
 		}
 		tags, err := v.Tags(id(1))
 		if want := []Tag{{"env", ""}, {"team", "blue"}}; err != nil || fmt.Sprint(tags) != fmt.Sprint(want) {
 			t.Errorf("tags: %v, %v; want %v", tags, err, want)
 		}
 		if policy, err := v.Policy(id(1)); err != nil || policy.GetPolicy() != c.Policy {
-			t.Errorf("policy: %q, %v", policy, err)
+			t.Errorf("policy: %q, %v; want policy.GetPolicy() = %v and no error", policy, err, c.Policy)
 		}
 	})
 	r.mustReject(storepb.Code_KEY_EXISTS, createKey(1))
@@ -60,10 +61,11 @@ func TestUnusualKeyIsKept(t *testing.T) {
 	r.mustApply(c)
 	r.mustApply(importKey(2))
 	if k := r.key(id(1)); k.Spec != "RSA_2048" || k.Usage != "SIGN/VERIFY" || k.ProtectionLevel != "HSM" {
-		t.Errorf("%+v", k)
+		t.Errorf(`key() returned %+v; want Spec = "RSA_2048", Usage = "SIGN/VERIFY" and ProtectionLevel = "HSM"`, k)
 	}
 	if k := r.key(id(2)); k.Origin != "EXTERNAL" || k.State != PendingImport || !k.PrimaryVersion.IsZero() || k.Versions != 0 {
-		t.Errorf("%+v", k)
+		t.Errorf(`key() returned %+v; want Origin = "EXTERNAL", State = PendingImport, a zero PrimaryVersion and `+
+			"Versions = 0", k)
 	}
 }
 
@@ -73,29 +75,29 @@ func TestNothingIsFoundThatIsNotThere(t *testing.T) {
 	r.mustApply(importKey(3))
 	r.read(func(v *View) {
 		if _, err := v.Key(id(2)); !errors.Is(err, ErrKeyNotFound) {
-			t.Errorf("key: %v", err)
+			t.Errorf("key: %v; want ErrKeyNotFound", err)
 		}
 		if _, err := v.Version(id(1), version(2)); !errors.Is(err, ErrVersionNotFound) {
-			t.Errorf("version: %v", err)
+			t.Errorf("version: %v; want ErrVersionNotFound", err)
 		}
 		if _, err := v.Version(id(2), version(2)); !errors.Is(err, ErrVersionNotFound) {
-			t.Errorf("version of no key: %v", err)
+			t.Errorf("version of no key: %v; want ErrVersionNotFound", err)
 		}
 		for n := range 4 { // also of a key that has no primary version, or no next one
 			if _, err := v.Version(id(n), crypto.VersionID{}); !errors.Is(err, ErrVersionNotFound) {
-				t.Errorf("zero version of key %d: %v", n, err)
+				t.Errorf("zero version of key %d: %v; want ErrVersionNotFound", n, err)
 			}
 		}
 		for _, name := range []string{"alias/none", "", "x"} {
 			if _, err := v.Alias(name); !errors.Is(err, ErrAliasNotFound) {
-				t.Errorf("alias %q: %v", name, err)
+				t.Errorf("alias %q: Alias returned %v; want ErrAliasNotFound", name, err)
 			}
 		}
 		if _, err := v.Tags(id(2)); !errors.Is(err, ErrKeyNotFound) {
-			t.Errorf("tags: %v", err)
+			t.Errorf("tags: %v; want ErrKeyNotFound", err)
 		}
 		if _, err := v.Policy(id(2)); !errors.Is(err, ErrKeyNotFound) {
-			t.Errorf("policy: %v", err)
+			t.Errorf("policy: %v; want ErrKeyNotFound", err)
 		}
 		if policy, err := v.Policy(id(1)); err != nil || policy.GetPolicy() != "" {
 			t.Errorf("policy of a key without one: %q, %v", policy, err)
@@ -217,12 +219,13 @@ func TestWhoChangedTheStateIsKept(t *testing.T) {
 	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
 	want := time.UnixMilli(baseTimestamp + 1000).UTC()
 	if k := r.key(id(1)); !k.StateChanged.Equal(want) || k.StateChangedBy != "acs:ram::1:root" {
-		t.Errorf("changed at %s by %q", k.StateChanged, k.StateChangedBy)
+		t.Errorf(`changed at %s by %q; want StateChanged = %s and StateChangedBy = "acs:ram::1:root"`,
+			k.StateChanged, k.StateChangedBy, want)
 	}
 	r.timestamp += 1000
 	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)}) // no change
 	if k := r.key(id(1)); !k.StateChanged.Equal(want) {
-		t.Errorf("a second disable moved the change to %s", k.StateChanged)
+		t.Errorf("a second disable moved the change to %s; want %s", k.StateChanged, want)
 	}
 }
 
@@ -235,13 +238,13 @@ func TestDeletionWindow(t *testing.T) {
 	}
 	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(1)})
 	if k := r.key(id(1)); !k.DeleteAt.IsZero() || k.State != Enabled {
-		t.Errorf("after cancelling: %s, %s", k.State, k.DeleteAt)
+		t.Errorf("after cancelling: %s, %s; want a zero DeleteAt and State = Enabled", k.State, k.DeleteAt)
 	}
 	r.mustApply(importKey(2))
 	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(2), Days: 7})
 	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(2)})
 	if k := r.key(id(2)); k.State != PendingImport {
-		t.Errorf("a key without material is %s after cancelling", k.State)
+		t.Errorf("a key without material is %s after cancelling; want PendingImport", k.State)
 	}
 	r.mustReject(storepb.Code_INVALID, &storepb.ScheduleKeyDeletion{KeyId: idOf(1)})
 	r.check()
@@ -270,7 +273,7 @@ func TestLimits(t *testing.T) {
 	r.mustApply(c)
 	r.read(func(v *View) {
 		if got := v.Totals(); got != (Totals{Keys: 5, Versions: 4}) {
-			t.Errorf("%+v", got)
+			t.Errorf("Totals returned %+v; want Totals{Keys: 5, Versions: 4}", got)
 		}
 	})
 	for n := range 2 {
@@ -344,12 +347,13 @@ func TestInvalidCommandsHaveNoEffect(t *testing.T) {
 		&storepb.InitRegion{},
 	} {
 		if result := r.applyBody(body); result.Code != storepb.Code_INVALID || result.What == "" {
-			t.Errorf("%d, %T: %s %q", i, body, result.Code, result.What)
+			t.Errorf(`%d, %T: applyBody() returned %s %q; want Code = INVALID and What != ""`,
+				i, body, result.Code, result.What)
 		}
 	}
 	r.read(func(v *View) {
 		if _, total, _ := v.Keys(0, 10, nil); total != 1 {
-			t.Errorf("%d keys", total)
+			t.Errorf("Keys: got %d keys; want 1", total)
 		}
 	})
 	r.check()

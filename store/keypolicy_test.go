@@ -96,10 +96,11 @@ func TestTermsAndPoliciesAreCompiledOnce(t *testing.T) {
 	v := r.view()
 	if n := testing.AllocsPerRun(10, func() {
 		if terms, err := v.KeyAttributes(id(1)); err != nil || terms.Policy == nil || !offers(t, v, "kms:Decrypt") {
-			t.Fatal(terms, err)
+			t.Fatalf("KeyAttributes returned %+v, %v; "+
+				`want Policy != nil, offers(t, v, "kms:Decrypt") = true and no error`, terms, err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations; want 0", n)
 	}
 }
 
@@ -110,6 +111,6 @@ func TestChangedTermsAreNotNotedBeforeTheirLevel(t *testing.T) {
 	r.mustApply(c)
 	r.mustApply(tagging([]int{1}, "a"))
 	if k := r.mustApply(granting("")).Key; k.TermsChanged != 0 {
-		t.Error(k)
+		t.Errorf("k = %+v; want TermsChanged = 0", k)
 	}
 }

@@ -85,11 +85,11 @@ func TestNewSecretsNeedTheCurrentKEK(t *testing.T) {
 	c := r.command(key)
 	c.Nonce = &storepb.Nonce{AccessKeyId: "ak", Nonce: "once", ExpiresUnixMs: r.timestamp + minuteMs}
 	if result := r.apply(c); result.Code != storepb.Code_OLD_KEK {
-		t.Fatalf("a key under the old KEK: %v", result)
+		t.Fatalf("a key under the old KEK: %v; want Code = OLD_KEK", result)
 	}
 	key.Wrapped = under(2, key.Wrapped)
 	if result := r.apply(c); result.Code != storepb.Code_OK {
-		t.Fatalf("the same command and nonce under the current KEK: %v", result)
+		t.Fatalf("the same command and nonce under the current KEK: %v; want Code = OK", result)
 	}
 
 	r.mustReject(storepb.Code_OLD_KEK, userWithSecret(revision, under(1, []byte("another"))))

@@ -150,7 +150,7 @@ func (r *testRegion) many(n int, body func(i int) any) {
 	for batch := range slices.Chunk(entries, 500) {
 		results, err := r.store.Apply(batch)
 		if err != nil || slices.ContainsFunc(results, func(r *storepb.Result) bool { return r.Code != storepb.Code_OK }) {
-			r.t.Fatal(results, err)
+			r.t.Fatalf("applying the commands returned %v, %v; want OK for each and no error", results, err)
 		}
 	}
 }
@@ -199,7 +199,8 @@ func TestListsCostWhatTheyShow(t *testing.T) {
 			r.mustApply(&storepb.DisableKey{KeyId: idOf(n - 500)})
 		})
 		if marks := len(r.store.caches.cursors.all); read < total || read > 3*total || marks != 1 {
-			t.Errorf("%s: %d rows were read for %d, and %d marks are left", list.name, read, total, marks)
+			t.Errorf("%s: %d rows were read for %d, and %d marks are left; want read >= %d, read <= %d and marks = 1",
+				list.name, read, total, marks, total, 3*total)
 		}
 	}
 	r.mustApply(rotateKey(1, 1, 11))
@@ -224,11 +225,12 @@ func TestListsForget(t *testing.T) {
 	compareAliases(t, random, old)      // and too new
 	for i := range maxListCursors + 1 {
 		if _, total, err := old.Keys(0, 1, &KeyFilter{Specs: []string{fmt.Sprint(i)}}); total != 0 || err != nil {
-			t.Fatal(total, err)
+			t.Fatalf("Keys returned %+v, %v; want 0 and no error", total, err)
 		}
 	}
 	if m := r.store.caches; len(m.cursors.all) != maxListCursors || len(m.changes.changes) != maxRowChanges {
-		t.Errorf("%d marks and %d changes are kept", len(m.cursors.all), len(m.changes.changes))
+		t.Errorf("%d marks and %d changes are kept; want len(m.cursors.all) = %d and len(m.changes.changes) = %d",
+			len(m.cursors.all), len(m.changes.changes), maxListCursors, maxRowChanges)
 	}
 }
 

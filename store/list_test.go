@@ -22,7 +22,8 @@ func TestKeysAreListedByCreationThenID(t *testing.T) {
 		for offset := 0; offset < n; offset += 7 {
 			page, total, err := v.Keys(offset, 7, nil)
 			if err != nil || total != n || len(page) != min(7, n-offset) {
-				t.Fatalf("at %d: page of %d, total %d, %v", offset, len(page), total, err)
+				t.Fatalf("at %d: page of %d, total %d, %v; want total = %d, len(page) = %d and no error",
+					offset, len(page), total, err, n, min(7, n-offset))
 			}
 			all = append(all, page...)
 		}
@@ -50,7 +51,8 @@ func TestKeysAreListedByCreationThenID(t *testing.T) {
 			}
 		}
 		if page, total, err := v.Keys(n, 10, nil); err != nil || total != n || len(page) != 0 {
-			t.Errorf("beyond the end: %d of %d, %v", len(page), total, err)
+			t.Errorf("beyond the end: %d of %d, %v; want total = %d, page to be empty and no error",
+				len(page), total, err, n)
 		}
 	})
 }

@@ -30,29 +30,31 @@ func TestDeleteKeyMaterial(t *testing.T) {
 			result := r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(n)})
 			k, ok := KeyOf(result)
 			if !ok || k.State != state || !k.PrimaryVersion.IsZero() || k.Versions != 0 || !k.MaterialExpires.IsZero() {
-				t.Errorf("key %d: %+v", n, k)
+				t.Errorf("key %d: KeyOf returned %+v; "+
+					"want ok = true, State = %v, a zero PrimaryVersion, Versions = 0 and a zero MaterialExpires",
+					n, k, state)
 			}
 		}
 	}
 	if k := r.key(id(3)); !k.DeleteAt.Equal(deletion) || k.StateChangedBy == "" {
-		t.Errorf("pending deletion: %+v", k)
+		t.Errorf(`pending deletion: %+v; want DeleteAt = %v and StateChangedBy != ""`, k, deletion)
 	}
 	r.mustReject(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.DeleteKeyMaterial{KeyId: idOf(5)})
 	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.DeleteKeyMaterial{KeyId: idOf(9)})
 	r.read(func(v *View) {
 		if ids, err := v.DueExpiries(time.UnixMilli(maxTimestampMs), 10); err != nil || len(ids) != 0 {
-			t.Errorf("due: %v, %v", ids, err)
+			t.Errorf("due: %v, %v; want none and no error", ids, err)
 		}
 	})
 	r.check()
 	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(3)})
 	if k := r.key(id(3)); k.State != PendingImport {
-		t.Errorf("deletion cancelled without material: %s", k.State)
+		t.Errorf("deletion cancelled without material: %s; want PendingImport", k.State)
 	}
 	for n := 1; n <= 3; n++ {
 		r.reimport(n, n, nil)
 		if k := r.key(id(n)); k.State != Enabled {
-			t.Errorf("key %d is %s", n, k.State)
+			t.Errorf("key %d is %s; want Enabled", n, k.State)
 		}
 	}
 	r.check()
@@ -103,12 +105,13 @@ func TestExpireKeyMaterial(t *testing.T) {
 	}
 	for n, state := range map[int]KeyState{1: PendingImport, 2: PendingImport, 3: PendingDeletion, 4: Enabled, 5: Enabled} {
 		if k := r.key(id(n)); k.State != state || (n <= 3) != k.PrimaryVersion.IsZero() {
-			t.Errorf("key %d: %+v", n, k)
+			t.Errorf("key %d is %+v; want the state %v, and no primary version exactly for the keys up to 3",
+				n, k, state)
 		}
 	}
 	r.read(func(v *View) {
 		if _, err := v.Version(id(1), version(1)); !errors.Is(err, ErrVersionNotFound) {
-			t.Errorf("expired material: %v", err)
+			t.Errorf("expired material: %v; want ErrVersionNotFound", err)
 		}
 	})
 	if result := r.mustReject(storepb.Code_NOT_DUE, all); len(result.NotDue) != 5 {
@@ -137,17 +140,18 @@ func TestExpiredMaterialDoesNotCount(t *testing.T) {
 			&storepb.UpdateRotationPolicy{KeyId: idOf(n), IntervalMs: 7 * dayMs},
 		} {
 			if result := r.mustReject(storepb.Code_KEY_STATE, body); result.State != state {
-				t.Errorf("key %d, %T: refused for %s", n, body, result.State)
+				t.Errorf("key %d, %T: refused for %s; want %s", n, body, result.State, state)
 			}
 		}
 		if k := r.key(id(n)); k.StateAt(time.UnixMilli(r.timestamp)) != KeyState(state) || k.StateAt(time.UnixMilli(r.timestamp-1)) != k.State {
-			t.Errorf("%+v", k)
+			t.Errorf("key() returned %+v; want k.StateAt(time.UnixMilli(r.timestamp)) = KeyState(state) and "+
+				"k.StateAt(time.UnixMilli(r.timestamp-1)) = %v", k, k.State)
 		}
 	}
 	for n := 1; n <= 2; n++ { // as if it had been taken out
 		r.reimport(n, n, nil)
 		if k := r.key(id(n)); k.State != Enabled || !k.MaterialExpires.IsZero() {
-			t.Errorf("%+v", k)
+			t.Errorf("key() returned %+v; want State = Enabled and a zero MaterialExpires", k)
 		}
 	}
 	r.check()
@@ -171,22 +175,24 @@ func TestDestroyedKeyLeavesNothing(t *testing.T) {
 	}
 	r.timestamp += 7 * dayMs
 	if result := r.mustApply(&storepb.DestroyKeys{KeyIds: all}); len(result.Destroyed) != 3 {
-		t.Fatalf("destroyed %x", result.Destroyed)
+		t.Fatalf("destroyed %x; want length 3", result.Destroyed)
 	}
 	r.read(func(v *View) {
 		for _, name := range []versionRef{{id(1), version(1)}, {id(1), version(100)}, {id(2), version(2)}, {id(3), version(3)}} {
 			if there, err := v.hasTombstone(name.key, name.version); err != nil || !there {
-				t.Errorf("tombstone of %v: %v, %v", name, there, err)
+				t.Errorf("tombstone of %v: %v, %v; want true and no error", name, there, err)
 			}
 		}
 		forEver := time.UnixMilli(maxTimestampMs)
 		switches, err := v.DueSwitches(forEver, 9)
 		expiries, err2 := v.DueExpiries(forEver, 9)
 		if err != nil || err2 != nil || len(switches)+len(expiries) != 0 {
-			t.Errorf("due: %v, %v; %v, %v", switches, err, expiries, err2)
+			t.Errorf("due: %v, %v; %v, %v; want len(switches)+len(expiries) = 0 and no error",
+				switches, err, expiries, err2)
 		}
 		if v.state.Versions != 0 || v.state.Keys != 0 {
-			t.Errorf("%d keys, %d versions", v.state.Keys, v.state.Versions)
+			t.Errorf("got %d keys, %d versions; want state.Versions = 0 and state.Keys = 0",
+				v.state.Keys, v.state.Versions)
 		}
 	})
 	r.check()
@@ -264,19 +270,22 @@ func TestImportKeyMaterial(t *testing.T) {
 	for where, k := range map[string]*Key{"result": fromResult, "view": r.key(id(1))} {
 		if k.State != Enabled || k.PrimaryVersion != version(1) || k.Versions != 1 || k.ImportVersion != version(1) ||
 			!reflect.DeepEqual(k.ImportFingerprint, fingerprint(1)) || !k.MaterialExpires.Equal(created.Add(time.Millisecond)) {
-			t.Errorf("%s: %+v", where, k)
+			t.Errorf("%s: k = %+v; want State = Enabled, PrimaryVersion = %v, Versions = 1, ImportVersion = %v, "+
+				"ImportFingerprint = fingerprint(1) and MaterialExpires = %v",
+				where, k, version(1), version(1), created.Add(time.Millisecond))
 		}
 	}
 	if string(result.VersionId) != string(versionOf(1)) {
-		t.Errorf("the result names version %x", result.VersionId)
+		t.Errorf("the result names version %x; want %q", result.VersionId, string(versionOf(1)))
 	}
 	r.read(func(v *View) {
 		ver, err := v.Version(id(1), version(1))
 		if err != nil || string(ver.Wrapped) != string(material(1)) || !ver.Created.Equal(created) {
-			t.Errorf("version: %+v, %v", ver, err)
+			t.Errorf("version: %+v, %v; want Wrapped = string(material(1)), Created = %v and no error",
+				ver, err, created)
 		}
 		if _, err := v.ImportToken(tokenHash(5)); !errors.Is(err, ErrTokenNotFound) {
-			t.Errorf("the token that was used: %v", err)
+			t.Errorf("the token that was used: %v; want ErrTokenNotFound", err)
 		}
 	})
 	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 5))
@@ -294,15 +303,16 @@ func TestDeletedMaterialComesBack(t *testing.T) {
 	r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(1)})
 	r.read(func(v *View) {
 		if _, err := v.Version(id(1), version(1)); !errors.Is(err, ErrVersionNotFound) {
-			t.Errorf("deleted material: %v", err)
+			t.Errorf("deleted material: %v; want ErrVersionNotFound", err)
 		}
 		if versions, err := v.Versions(id(1)); err != nil || len(versions) != 0 {
-			t.Errorf("versions: %v, %v", versions, err)
+			t.Errorf("versions: %v, %v; want none and no error", versions, err)
 		}
 	})
 	k := r.key(id(1))
 	if k.State != PendingImport || !k.PrimaryVersion.IsZero() || k.Versions != 0 || k.ImportVersion != version(1) || len(k.ImportFingerprint) == 0 {
-		t.Errorf("deleted: %+v", k)
+		t.Errorf("deleted: %+v; want State = PendingImport, a zero PrimaryVersion, Versions = 0, ImportVersion = %v "+
+			"and ImportFingerprint not to be empty", k, version(1))
 	}
 	r.check()
 
@@ -316,7 +326,7 @@ func TestDeletedMaterialComesBack(t *testing.T) {
 	r.timestamp += dayMs - 1
 	r.mustApply(importMaterial(1, 2)) // the token is good still
 	if k := r.key(id(1)); k.State != Enabled || k.PrimaryVersion != version(1) || k.Versions != 1 {
-		t.Errorf("imported again: %+v", k)
+		t.Errorf("imported again: %+v; want State = Enabled, PrimaryVersion = %v and Versions = 1", k, version(1))
 	}
 	r.read(func(v *View) {
 		if ver, err := v.Version(id(1), version(1)); err != nil || !ver.Created.Equal(created) {
@@ -335,12 +345,12 @@ func TestImportSetsTheExpiryAnew(t *testing.T) {
 		r.reimport(1, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = ms })
 		k := r.key(id(1))
 		if k.Versions != 1 || k.PrimaryVersion != version(1) || (ms == 0) != k.MaterialExpires.IsZero() {
-			t.Errorf("%+v", k)
+			t.Errorf("the key is %+v; want version 1 as its only version, and an expiry unless %d is 0", k, ms)
 		}
 		r.read(func(v *View) {
 			due, err := v.DueExpiries(time.UnixMilli(maxTimestampMs), 10)
 			if want := ms != 0; err != nil || (len(due) == 1) != want {
-				t.Errorf("due: %v, %v", due, err)
+				t.Errorf("the due keys are %v, %v; want due = %t and no error", due, err, want)
 			}
 		})
 		r.check()
@@ -352,7 +362,7 @@ func TestImportSetsTheExpiryAnew(t *testing.T) {
 	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
 	expires(r.timestamp + 1)
 	if k := r.key(id(1)); k.State != Disabled {
-		t.Errorf("an import made a disabled key %s", k.State)
+		t.Errorf("an import made a disabled key %s; want Disabled", k.State)
 	}
 }
 
@@ -407,7 +417,7 @@ func TestImportIsRefused(t *testing.T) {
 		}
 	}
 	if k := r.key(id(2)); k.State != PendingImport || !k.ImportVersion.IsZero() {
-		t.Errorf("a refused import changed the key: %+v", k)
+		t.Errorf("a refused import changed the key: %+v; want State = PendingImport and a zero ImportVersion", k)
 	}
 	r.check()
 	r.mustApply(importMaterial(2, 2)) // no refusal used the tokens up

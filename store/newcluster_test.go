@@ -64,14 +64,16 @@ func TestSuccessorBringsNothingBackToLife(t *testing.T) {
 		next.check()
 		next.read(func(v *View) {
 			if r, _ := v.Region(); v.Index() != c.Index || !bytes.Equal(r.DataEpoch, c.DataEpoch) || r.FeatureLevel < MembershipLevel || v.Totals().ImportTokens > 0 {
-				rt.Errorf("index %d, %+v, %+v", v.Index(), r, v.Totals())
+				rt.Errorf("index %d, %+v, %+v; want v.Index() = %d, DataEpoch = %x, FeatureLevel >= MembershipLevel "+
+					"and v.Totals().ImportTokens = 0", v.Index(), r, v.Totals(), c.Index, c.DataEpoch)
 			}
 			for _, then := range had {
 				later, _ := last.Key(then.ID)
 				if now, _ := v.Key(then.ID); !rightSuccessor(then, later, now, c.At) {
 					rt.Errorf("in the backup %+v\nlater %+v\nrestored %+v", then, later, now)
 				} else if now != nil && !hasRightRegions(later, now) {
-					rt.Errorf("later {%v}\nrestored {%v}", later.Replication, now.Replication)
+					rt.Errorf("later {%v}\nrestored {%v}\nwant now = nil or hasRightRegions(later, now) = true",
+						later.Replication, now.Replication)
 				}
 			}
 		})
@@ -109,7 +111,7 @@ func TestLoadIsAllOrNothing(t *testing.T) {
 	}
 	whole := from.dump()
 	if err := to.store.Load((&DumpReader{From: bytes.NewReader(whole[:len(whole)-1])}).Next); !errors.Is(err, io.ErrUnexpectedEOF) || len(to.allKeys()) > 0 {
-		t.Errorf("%v, with %d keys", err, len(to.allKeys()))
+		t.Errorf("%v, with %d keys; want io.ErrUnexpectedEOF and to.allKeys() to be empty", err, len(to.allKeys()))
 	}
 	from.read(func(v *View) {
 		to.must(to.store.Copy(t.Context(), v))

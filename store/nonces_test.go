@@ -97,14 +97,14 @@ func TestCommandIsAppliedOnce(t *testing.T) {
 		t.Fatalf("again: %s at %d; want OK at %d", again.Code, again.CommandIndex, want.CommandIndex)
 	}
 	if k, _ := KeyOf(again); k.State != Enabled {
-		t.Errorf("the first result said Enabled, the repeated one %s", k.State)
+		t.Errorf("the first result said Enabled, the repeated one %s; want Enabled", k.State)
 	}
 	if k := r.key(id(1)); k.State != Disabled {
-		t.Errorf("the repeated command made the key %s", k.State)
+		t.Errorf("the repeated command made the key %s; want Disabled", k.State)
 	}
 	r.read(func(v *View) {
 		if got, err := v.Result(first.Id); err != nil || got.GetCommandIndex() != want.CommandIndex {
-			t.Errorf("remembered: %v, %v", got, err)
+			t.Errorf("remembered: %v, %v; want got.GetCommandIndex() = %v and no error", got, err, want.CommandIndex)
 		}
 		if got, err := v.Result([]byte("command id 99999")); err != nil || got != nil {
 			t.Errorf("of a command that never was: %v, %v", got, err)
@@ -187,7 +187,7 @@ func TestCommandIDBelongsToItsBody(t *testing.T) {
 	other.Id = first.Id
 	r.code(storepb.Code_INVALID, other)
 	if k := r.key(id(1)); k.State != Enabled {
-		t.Errorf("the key is %s", k.State)
+		t.Errorf("the key is %s; want Enabled", k.State)
 	}
 	first.StampUnixMs += minuteMs
 	first.Origin.Node = "n2"
@@ -211,7 +211,7 @@ func TestExpiredIsPruned(t *testing.T) {
 		return nonces, results
 	}
 	if nonces, results := counts(); nonces != n || results != n+2 {
-		t.Fatalf("%d nonces, %d results", nonces, results)
+		t.Fatalf("%d nonces, %d results; want nonces = %d and results = %d", nonces, results, n, n+2)
 	}
 	r.timestamp += resultRetentionMs
 	r.index += resultRetentionEntries
@@ -240,7 +240,7 @@ func TestNonceLifeIsBounded(t *testing.T) {
 	r.mustApply(&storepb.EnableKey{KeyId: idOf(1)})
 	r.read(func(v *View) {
 		if v.state.Nonces != 0 {
-			t.Errorf("%d nonces", v.state.Nonces)
+			t.Errorf("%d nonces; want 0", v.state.Nonces)
 		}
 	})
 }

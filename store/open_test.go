@@ -30,7 +30,7 @@ func TestOpenMakesAPrivateFile(t *testing.T) {
 		}
 	}
 	if index, term := s.Applied(); index != 0 || term != 0 {
-		t.Errorf("applied %d, term %d", index, term)
+		t.Errorf("applied %d, term %d; want index = 0 and term = 0", index, term)
 	}
 	if err := s.Check(t.Context()); err != nil {
 		t.Error(err)
@@ -54,7 +54,7 @@ func TestOpenRemovesIncompleteFiles(t *testing.T) {
 func TestOpenRefusesAFileInUse(t *testing.T) {
 	r := newRegion(t)
 	if _, err := Open(Config{Path: r.path}); !errors.Is(err, ErrLocked) {
-		t.Error(err)
+		t.Errorf("Open returned %v; want ErrLocked", err)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestOpenRefusesANewerState(t *testing.T) {
 					putRaw(tx, record.Region, record.RegionKey, region))
 			})
 			if _, err := Open(Config{Path: r.path}); !errors.Is(err, ErrFeatureLevel) {
-				t.Error(err)
+				t.Errorf("Open returned %v; want ErrFeatureLevel", err)
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func TestOpenRefusesAFileWithoutItsTokens(t *testing.T) {
 	r.store.Close()
 	dropTokens(t, r.path)
 	if s, err := Open(Config{Path: r.path}); !errors.Is(err, ErrCorrupt) {
-		t.Error(err)
+		t.Errorf("Open returned %v; want ErrCorrupt", err)
 		if err == nil {
 			s.Close()
 		}
@@ -157,7 +157,7 @@ func TestOpenReportsTheSystemsErrors(t *testing.T) {
 	r.store.Close()
 	_, err := Open(Config{Path: r.path, OpenFile: func(string, int, os.FileMode) (*os.File, error) { return nil, fault }})
 	if !errors.Is(err, fault) || errors.Is(err, ErrCorrupt) {
-		t.Error(err)
+		t.Errorf("Open returned %v; want the error %v and not ErrCorrupt", err, fault)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestFullFile(t *testing.T) {
 		c.Description = string(make([]byte, 8000))
 		if _, err := r.store.Apply([]Entry{r.entry(r.command(c))}); err != nil {
 			if n < 10 {
-				t.Fatalf("full after %d keys: %v", n, err)
+				t.Fatalf("the store was full after %d keys, with %v; want room for at least 10", n, err)
 			}
 			r.reopen()
 			r.key(id(n - 1))

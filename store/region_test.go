@@ -28,10 +28,13 @@ func TestInitRegion(t *testing.T) {
 		if !ok || region.Region != "eu-test-1" || region.Account != "1234567890123456" || string(region.ClusterID) != "cluster id 00001" ||
 			string(region.DataEpoch) != "data epoch 00001" || string(region.Canary) != "canary" || region.FeatureLevel != 1 ||
 			!region.Created.Equal(time.UnixMilli(baseTimestamp)) {
-			t.Errorf("%+v", region)
+			t.Errorf("the region is %+v; want the name, account, ids, canary and timestamp of InitRegion, and "+
+				"feature level 1", region)
 		}
 		if len(region.Keyrings) != 1 || region.Keyrings[0].Provider != "file" || region.Keyrings[0].KeyID != "k1" || string(region.Keyrings[0].Ciphertext) != "keyring" {
-			t.Errorf("%+v", region.Keyrings)
+			t.Errorf("Region returned %+v; "+
+				`want len(region.Keyrings) = 1, region.Keyrings[0].Provider = "file", region.Keyrings[0].KeyID = `+
+				`"k1" and string(region.Keyrings[0].Ciphertext) = "keyring"`, region.Keyrings)
 		}
 	})
 	r.check()
@@ -45,11 +48,13 @@ func TestRegisterNode(t *testing.T) {
 	r.read(func(v *View) {
 		node, ok, err := v.Node("n1")
 		if err != nil || !ok || string(node.Incarnation) != "incarnation 0001" || !node.Registered.Equal(time.UnixMilli(baseTimestamp)) {
-			t.Errorf("%+v, %v, %v", node, ok, err)
+			t.Errorf("Node returned %+v, %v, %v; "+
+				`want ok = true, Incarnation = "incarnation 0001", Registered = time.UnixMilli(baseTimestamp) and `+
+				"no error", node, ok, err)
 		}
 		for _, id := range []string{"n2", ""} {
 			if _, ok, err := v.Node(id); ok || err != nil {
-				t.Errorf("node %q: %v, %v", id, ok, err)
+				t.Errorf("node %q: Node returned %v, %v; want false and no error", id, ok, err)
 			}
 		}
 	})

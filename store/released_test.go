@@ -47,7 +47,7 @@ func TestReleasedStates(t *testing.T) {
 
 			snapshots, err := filepath.Glob(filepath.Join(node, "snapshots", "*", "state.bin.gz"))
 			if err != nil || len(snapshots) < 2 {
-				t.Fatalf("snapshots %q: %v", snapshots, err)
+				t.Fatalf("snapshots %q: Glob returned %v; want len(snapshots) >= 2 and no error", snapshots, err)
 			}
 			same := 0
 			for _, snapshot := range snapshots {

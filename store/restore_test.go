@@ -52,11 +52,11 @@ func TestRestore(t *testing.T) {
 	go func() { done <- b.restore(data) }()
 	for now := uint64(0); now == 0; now, _ = b.store.Applied() {
 		if len(done) > 0 {
-			t.Fatal(<-done)
+			t.Fatalf("got %+v; want done to be empty", <-done)
 		}
 	}
 	if _, err := old.Key(id(7)); !errors.Is(err, ErrKeyNotFound) {
-		t.Errorf("the view of before: %v", err)
+		t.Errorf("the view of before: %v; want ErrKeyNotFound", err)
 	}
 	b.key(id(7))
 	old.Close()
@@ -107,7 +107,7 @@ func TestRestoreCompletesAnOlderSnapshot(t *testing.T) {
 		err = b.restore(assemble(t, database, trailer))
 		if tokens > 0 {
 			if !errors.Is(err, ErrCorrupt) {
-				t.Errorf("without its tokens: %v", err)
+				t.Errorf("without its tokens: %v; want ErrCorrupt", err)
 			}
 			continue
 		}
@@ -145,7 +145,7 @@ func TestSnapshotCarriesWhatIsDue(t *testing.T) {
 		r.mustApply(switchTo(1, 100))
 		r.timestamp += dayMs
 		if result := r.mustApply(&storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(2)}}); len(result.Expired) != 1 {
-			t.Errorf("expired: %x", result.Expired)
+			t.Errorf("expired: %x; want length 1", result.Expired)
 		}
 		r.mustReject(storepb.Code_TOKEN_EXPIRED, importMaterial(2, 4))
 		r.timestamp += expiredTokenRetentionMs
@@ -206,7 +206,7 @@ func TestOldSnapshotIsSkipped(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if k := a.key(id(1)); k.State != Disabled {
-			t.Errorf("%s: the key is %s again", name, k.State)
+			t.Errorf("%s: the key is %s again; want Disabled", name, k.State)
 		}
 		if _, err := os.Stat(a.path + newSuffix); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: the incomplete file stays: %v", name, err)
@@ -223,7 +223,7 @@ func TestSnapshotOfAnotherEpochIsRefused(t *testing.T) {
 	user.mustApply(init)
 	user.mustApply(createKey(1))
 	if err := newRegion(t).restore(user.snapshot()); !errors.Is(err, ErrForeignSnapshot) {
-		t.Error(err)
+		t.Errorf("restore() returned %v; want ErrForeignSnapshot", err)
 	}
 }
 
@@ -348,7 +348,7 @@ func TestRestoreOnAFullDisk(t *testing.T) {
 		return os.OpenFile(name, flag, perm)
 	}})
 	if err := r.restore(data); !errors.Is(err, full) {
-		t.Fatal(err)
+		t.Fatalf("restore() returned %v; want the error %v", err, full)
 	}
 	r.mustApply(createKey(2))
 }
@@ -361,7 +361,7 @@ func TestRestoreReportsTheStreamsError(t *testing.T) {
 	r := newRegion(t)
 	err := r.store.Restore(io.MultiReader(bytes.NewReader(source.snapshot()[:5000]), errorReader{broken}))
 	if !errors.Is(err, broken) {
-		t.Error(err)
+		t.Errorf("Restore returned %v; want the error %v", err, broken)
 	}
 }
 

@@ -47,7 +47,8 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 	for where, k := range map[string]*Key{"result": fromResult, "view": r.key(id(1))} {
 		if k.PrimaryVersion != version(1) || k.NextVersion != version(100) || k.Versions != 2 ||
 			!k.LastRotation.Equal(rotated) || !k.NextRotation.Equal(rotated.Add(30*24*time.Hour)) {
-			t.Errorf("%s, added: %+v", where, k)
+			t.Errorf("%s, added: k = %+v; want PrimaryVersion = %v, NextVersion = %v, Versions = 2, LastRotation = "+
+				"%v and NextRotation = %v", where, k, version(1), version(100), rotated, rotated.Add(30*24*time.Hour))
 		}
 	}
 	r.mustReject(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 1, 101)) // one at a time
@@ -57,10 +58,11 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 	for range 2 { // the second time changes nothing
 		result := r.mustApply(switchTo(1, 100))
 		if string(result.VersionId) != string(versionOf(100)) {
-			t.Errorf("the result names version %x", result.VersionId)
+			t.Errorf("the result names version %x; want %q", result.VersionId, string(versionOf(100)))
 		}
 		if k := r.key(id(1)); k.PrimaryVersion != version(100) || !k.NextVersion.IsZero() || k.Versions != 2 || !k.LastRotation.Equal(rotated) {
-			t.Errorf("switched: %+v", k)
+			t.Errorf("switched: %+v; want PrimaryVersion = %v, a zero NextVersion, Versions = 2 and LastRotation = %v",
+				k, version(100), rotated)
 		}
 	}
 	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 1)) // there is no way back
@@ -100,15 +102,16 @@ func TestVersionInWaitingIsReplaced(t *testing.T) {
 	c.Limit, c.RegionLimit = 2, 2 // as many as before
 	r.mustApply(c)
 	if k := r.key(id(1)); k.PrimaryVersion != version(1) || k.NextVersion != version(101) || k.Versions != 2 || k.LastRotation.UnixMilli() != r.timestamp {
-		t.Errorf("%+v", k)
+		t.Errorf("key() returned %+v; want PrimaryVersion = %v, NextVersion = %v, Versions = 2 and "+
+			"k.LastRotation.UnixMilli() = %v", k, version(1), version(101), r.timestamp)
 	}
 	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 100))
 	r.read(func(v *View) {
 		if _, err := v.Version(id(1), version(100)); err != ErrVersionNotFound {
-			t.Errorf("the version that was replaced: %v", err)
+			t.Errorf("the version that was replaced: %v; want ErrVersionNotFound", err)
 		}
 		if ids, err := v.DueSwitches(time.UnixMilli(r.timestamp), 10); err != nil || len(ids) != 1 {
-			t.Errorf("waiting: %v, %v", ids, err)
+			t.Errorf("waiting: %v, %v; want length 1 and no error", ids, err)
 		}
 	})
 	r.mustApply(switchTo(1, 101))
@@ -132,7 +135,7 @@ func TestSwitchInAnyState(t *testing.T) {
 	for n, state := range map[int]KeyState{1: Enabled, 2: Disabled, 3: PendingDeletion} {
 		r.mustApply(switchTo(n, 100+n))
 		if k := r.key(id(n)); k.State != state || k.PrimaryVersion != version(100+n) {
-			t.Errorf("%+v", k)
+			t.Errorf("key() returned %+v; want State = %v and PrimaryVersion = %v", k, state, version(100+n))
 		}
 	}
 	r.check()
@@ -147,7 +150,8 @@ func TestVersionsOfAnAsymmetricKey(t *testing.T) {
 		r.mustApply(addPair(1, n))
 		k := r.key(id(1))
 		if k.PrimaryVersion != version(1) || !k.NextVersion.IsZero() || k.Versions != n-98 || !k.LastRotation.Equal(time.UnixMilli(r.timestamp)) {
-			t.Errorf("%+v", k)
+			t.Errorf("key() returned %+v; want PrimaryVersion = %v, a zero NextVersion, Versions = %v and "+
+				"LastRotation = time.UnixMilli(r.timestamp)", k, version(1), n-98)
 		}
 	}
 	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 102))
@@ -228,7 +232,7 @@ func TestRotationPolicy(t *testing.T) {
 		}
 		r.read(func(v *View) {
 			if ids, err := v.DueRotations(time.UnixMilli(max(want, r.timestamp)), 10); err != nil || len(ids) != due {
-				t.Errorf("due: %v, %v", ids, err)
+				t.Errorf("due: %v, %v; want length %v and no error", ids, err, due)
 			}
 		})
 	}
@@ -242,7 +246,7 @@ func TestRotationPolicy(t *testing.T) {
 	r.mustApply(&storepb.UpdateRotationPolicy{KeyId: idOf(1)})
 	next(0)
 	if k := r.key(id(1)); k.RotationInterval != 0 || k.NextVersion != version(100) {
-		t.Errorf("%+v", k)
+		t.Errorf("key() returned %+v; want RotationInterval = 0 and NextVersion = %v", k, version(100))
 	}
 	r.imported(2, 1)
 	r.mustReject(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.UpdateRotationPolicy{KeyId: idOf(2), IntervalMs: 7 * dayMs})
@@ -287,16 +291,16 @@ func TestDueSwitches(t *testing.T) {
 	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
 	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
 	if got := waiting(3000, 10); got != "[3 2 1]" {
-		t.Errorf("out of use: %s", got)
+		t.Errorf(`out of use: %s; want "[3 2 1]"`, got)
 	}
 	r.mustApply(switchTo(2, 102))
 	if got := waiting(3000, 10); got != "[3 1]" {
-		t.Errorf("after switching 2: %s", got)
+		t.Errorf(`after switching 2: %s; want "[3 1]"`, got)
 	}
 	r.timestamp += 8 * dayMs
 	r.mustApply(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(3)}})
 	if got := waiting(3000, 10); got != "[1]" {
-		t.Errorf("after destroying 3: %s", got)
+		t.Errorf(`after destroying 3: %s; want "[1]"`, got)
 	}
 	r.check()
 }
@@ -335,16 +339,16 @@ func TestDueRotations(t *testing.T) {
 	}
 	r.mustApply(&storepb.DisableKey{KeyId: idOf(3)})
 	if got := due(9, 10); got != "[2 1]" {
-		t.Errorf("after disabling 3: %s", got)
+		t.Errorf(`after disabling 3: %s; want "[2 1]"`, got)
 	}
 	r.mustApply(&storepb.EnableKey{KeyId: idOf(3)})
 	if got := due(9, 10); got != "[3 2 1]" {
-		t.Errorf("after enabling 3: %s", got)
+		t.Errorf(`after enabling 3: %s; want "[3 2 1]"`, got)
 	}
 	r.timestamp += 9 * dayMs
 	r.mustApply(rotateKey(3, 3, 103))
 	if got := due(9, 10); got != "[2 1]" {
-		t.Errorf("after rotating 3: %s", got)
+		t.Errorf(`after rotating 3: %s; want "[2 1]"`, got)
 	}
 	r.check()
 }

@@ -17,11 +17,11 @@ func TestLastPageOfKeysCostsWhatItShows(t *testing.T) {
 	r.read(func(v *View) {
 		page, _, err := v.Keys(total-size, size, nil)
 		if err != nil || len(page) != size {
-			t.Fatal(len(page), err)
+			t.Fatalf("Keys returned %+v, %v; want %+v and no error", len(page), err, size)
 		}
 	})
 	if read := r.store.caches.rowsListed.Load(); read > 2*size {
-		t.Errorf("%d rows were read for a page of %d", read, size)
+		t.Errorf("%d rows were read for a page of %d; want read <= %d", read, size, 2*size)
 	}
 }
 
@@ -56,7 +56,8 @@ func TestSearchResumesAndFillsNoCache(t *testing.T) {
 			found = append(found, m.ID)
 			attributes, err := v.PeekKeyAttributes(m.ID, nil)
 			if err != nil || attributes.Tags["team"] != "a" || !m.ByAlias {
-				t.Errorf("%+v has %+v, %v", m, attributes, err)
+				t.Errorf(`%+v has %+v, %v; want attributes.Tags["team"] = "a", ByAlias = true and no error`,
+					m, attributes, err)
 			}
 			_, keyCached := v.caches.keys.get(m.ID, v.Index())
 			_, attributesCached := v.caches.attributes.get(m.ID, v.Index())

@@ -73,10 +73,12 @@ func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 		_, errKey := v.Key(id(1))
 		_, errVersion := v.Version(id(1), version(1))
 		if !errors.Is(errKey, ErrKeyNotFound) || !errors.Is(errVersion, ErrVersionNotFound) || v.Totals() != (Totals{}) {
-			t.Errorf("%v, %v, %+v", errKey, errVersion, v.Totals())
+			t.Errorf("Key returned %v, %v, %+v; want ErrKeyNotFound, ErrVersionNotFound and v.Totals() = Totals{}",
+				errKey, errVersion, v.Totals())
 		}
 		if keys, err := v.DeletedKeys(crypto.KeyID{}, 9); err != nil || len(keys) != 1 || !keys[0].DeleteAt.Equal(time.UnixMilli(r.timestamp+3*dayMs)) {
-			t.Errorf("deleted: %v, %v", keys, err)
+			t.Errorf("deleted: %v, %v; want len(keys) = 1, keys[0].DeleteAt = time.UnixMilli(r.timestamp+3*dayMs) "+
+				"and no error", keys, err)
 		}
 	})
 	r.mustReject(storepb.Code_KEY_EXISTS, c)
@@ -87,7 +89,8 @@ func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 	r.timestamp += 3 * dayMs
 	r.mustApply(purge(1))
 	if k := r.key(id(1)); k.State != Disabled || !k.DeleteAt.IsZero() || !reflect.DeepEqual(whole(), before) {
-		t.Errorf("%+v with %v; before %v", k, whole(), before)
+		t.Errorf("%+v with %v; before %v; want State = Disabled, a zero DeleteAt and whole() = %v",
+			k, whole(), before, before)
 	}
 	r.check()
 }
@@ -98,7 +101,7 @@ func TestPurgeAfterThreeDays(t *testing.T) {
 	r.mustApply(createToken(1, 1))
 	r.delete(1)
 	if k := r.mustApply(&storepb.UndeleteKey{KeyId: idOf(1)}).Key; k.State != storepb.KeyState_PENDING_IMPORT {
-		t.Errorf("a key without material came back as %s", k.State)
+		t.Errorf("a key without material came back as %s; want KeyState_PENDING_IMPORT", k.State)
 	}
 	r.mustApply(createKey(2))
 	r.delete(2)
@@ -127,6 +130,7 @@ func TestRevocationIsNotTakenBack(t *testing.T) {
 	r.mustReject(storepb.Code_INVALID, seating(3, "b"))
 	r.mustReject(storepb.Code_INVALID, seating(3, "a"))
 	if now, err := FromView(r.store, (*View).DesiredMembership); err != nil || !isMemberRemoved(now, "b") || len(now.Tokens) > 0 {
-		t.Errorf("%v, %v", now, err)
+		t.Errorf("DesiredMembership returned %v, %v; "+
+			`want isMemberRemoved(now, "b") = true, Tokens to be empty and no error`, now, err)
 	}
 }

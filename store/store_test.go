@@ -24,7 +24,7 @@ func TestHashAtEachAppliedIndex(t *testing.T) {
 
 	r.reopen()
 	if hash, ok := r.store.HashAt(r.index); !ok || hash != r.hash() {
-		t.Errorf("after opening: %x, %v", hash, ok)
+		t.Errorf("after opening: %x, %v; want ok = true and hash = r.hash()", hash, ok)
 	}
 	if _, ok := r.store.HashAt(seen[0].index); ok {
 		t.Error("hashes of before the opening are known")
@@ -50,7 +50,8 @@ func TestHashInsideABatch(t *testing.T) {
 		a, okA := one.store.HashAt(e.Index)
 		b, okB := several.store.HashAt(e.Index)
 		if !okA || !okB || a != b {
-			t.Errorf("index %d: %x %v, %x %v", e.Index, a, okA, b, okB)
+			t.Errorf("index %d: HashAt returned %x %v, %x %v; want okA = true, okB = true and a = %x",
+				e.Index, a, okA, b, okB, b)
 		}
 	}
 }
@@ -70,7 +71,7 @@ func TestHashesOfTheNewestEntries(t *testing.T) {
 		}
 		for m := oldest; m <= n; m++ {
 			if got, ok := s.HashAt(2 * m); !ok || got != hash(m) {
-				t.Fatalf("after %d: index %d: %x %v", n, 2*m, got, ok)
+				t.Fatalf("after %d: index %d has the hash %x, found = %v; want the recorded hash", n, 2*m, got, ok)
 			}
 			if got, ok := s.HashAt(2*m + 1); ok {
 				t.Fatalf("after %d: above %d: %x", n, 2*m, got)

@@ -79,7 +79,7 @@ func TestTagKeysAreNotPrefixes(t *testing.T) {
 	r.mustApply(tagging([]int{1}, "a=1", "ab=2", "\x00=3", "ä=4"))
 	r.mustApply(untagging([]int{1}, "a", "\x00"))
 	if got := r.tagsOf(1); got != "ab=2 ä=4 " {
-		t.Errorf("%q", got)
+		t.Errorf(`tagsOf() returned %q; want "ab=2 ä=4 "`, got)
 	}
 	r.check()
 }
@@ -108,14 +108,14 @@ func TestTagsOfAllKeysOrNone(t *testing.T) {
 	} {
 		result := r.mustReject(tt.code, tt.body)
 		if !bytes.Equal(result.KeyId, idOf(tt.by)) {
-			t.Errorf("%s: the answer names %x", tt.name, result.KeyId)
+			t.Errorf("%s: the answer names %x; want result.KeyId = %x", tt.name, result.KeyId, idOf(tt.by))
 		}
 		if tt.code == storepb.Code_LIMIT && (result.Limit != 3 || result.What != "tags") {
 			t.Errorf("%s: limit of %d %s", tt.name, result.Limit, result.What)
 		}
 		for n, want := range map[int]string{1: "a=1 ", 2: "a=1 ", 3: "a=1 b=1 c=1 "} {
 			if got := r.tagsOf(n); got != want {
-				t.Errorf("%s: key %d has %q", tt.name, n, got)
+				t.Errorf("%s: key %d has %q; want %q", tt.name, n, got, want)
 			}
 		}
 		r.check()
@@ -155,7 +155,8 @@ func TestTagLists(t *testing.T) {
 		&storepb.UntagKeys{KeyIds: [][]byte{{1}}, All: true},
 	} {
 		if result := r.applyBody(body); result.Code != storepb.Code_INVALID || result.What == "" {
-			t.Errorf("%d, %T: %s %q", i, body, result.Code, result.What)
+			t.Errorf(`%d, %T: applyBody() returned %s %q; want Code = INVALID and What != ""`,
+				i, body, result.Code, result.What)
 		}
 	}
 	r.check()
@@ -166,7 +167,7 @@ func TestTagLists(t *testing.T) {
 	r.mustApply(untagging([]int{most}))
 	r.read(func(v *View) {
 		if rows, _, more, err := v.TagRows(TagQuery{Limit: 1}); err != nil || len(rows) != 0 || more {
-			t.Errorf("%v, %v, %v", rows, more, err)
+			t.Errorf("TagRows returned %v, %v, %v; want rows to be empty, more = false and no error", rows, more, err)
 		}
 	})
 	r.check()
@@ -225,7 +226,8 @@ func TestTagRows(t *testing.T) {
 				t.Fatalf("%s, %d at a time: %v; want %v", name, limit, got, want)
 			}
 			if rows, _, more, err := v.TagRows(q); err != nil || len(rows) != 0 || more {
-				t.Errorf("%s: after the end %d rows, more %v, %v", name, len(rows), more, err)
+				t.Errorf("%s: after the end %d rows, more %v, %v; want rows to be empty, more = false and no error",
+					name, len(rows), more, err)
 			}
 		}
 	}
@@ -263,7 +265,8 @@ func TestTagRowsGoOn(t *testing.T) {
 	r.read(func(v *View) {
 		rows, next, more, err := v.TagRows(first)
 		if err != nil || len(rows) != 2 || !more || next != (TagPosition{id(2), "b"}) {
-			t.Fatalf("%v, %v, %v, %v", rows, next, more, err)
+			t.Fatalf("TagRows returned %v, %v, %v, %v; "+
+				`want len(rows) = 2, more = true, next = TagPosition{id(2), "b"} and no error`, rows, next, more, err)
 		}
 		at = next
 	})
@@ -272,10 +275,12 @@ func TestTagRowsGoOn(t *testing.T) {
 		rows, next, more, err := v.TagRows(TagQuery{Limit: 10, From: at})
 		highest := crypto.KeyID(top.KeyId)
 		if err != nil || more || len(rows) != 4 || rows[0] != (TagRow{id(2), Tag{Key: "c"}}) || next != (TagPosition{highest, "c"}) {
-			t.Errorf("%v, %v, %v, %v", rows, next, more, err)
+			t.Errorf("TagRows returned %v, %v, %v, %v; "+
+				`want more = false, len(rows) = 4, rows[0] = TagRow{id(2), Tag{Key: "c"}}, next = `+
+				`TagPosition{highest, "c"} and no error`, rows, next, more, err)
 		}
 		if rows, _, more, err := v.TagRows(TagQuery{Limit: 10, From: next}); err != nil || more || len(rows) != 0 {
-			t.Errorf("%v, %v, %v", rows, more, err)
+			t.Errorf("TagRows returned %v, %v, %v; want more = false, rows to be empty and no error", rows, more, err)
 		}
 	})
 }

@@ -39,10 +39,11 @@ func TestTransportKeys(t *testing.T) {
 	r.read(func(v *View) {
 		newest, err := v.TransportKey(0)
 		if err != nil || newest.Version != 3 || !bytes.Equal(newest.Public, transportPublic(3)) || !bytes.Equal(newest.Wrapped, material(3)) {
-			t.Errorf("the newest: %+v, %v", newest, err)
+			t.Errorf("the newest: %+v, %v; "+
+				"want Version = 3, Public = transportPublic(3), Wrapped = material(3) and no error", newest, err)
 		}
 		if before, err := v.TransportKey(2); err != nil || before.Version != 2 {
-			t.Errorf("the one before: %+v, %v", before, err)
+			t.Errorf("the one before: %+v, %v; want Version = 2 and no error", before, err)
 		}
 		if _, err := v.TransportKey(1); !errors.Is(err, ErrNoTransportKey) {
 			t.Errorf("an older one: %v; want ErrNoTransportKey", err)
@@ -58,10 +59,10 @@ func TestTransportKeysOfAView(t *testing.T) {
 	r.mustApply(addTransportKey(1))
 	r.read(func(v *View) {
 		if k, err := v.TransportKey(0); err != nil || k.Version != 2 {
-			t.Errorf("the new view: %+v, %v", k, err)
+			t.Errorf("the new view: %+v, %v; want Version = 2 and no error", k, err)
 		}
 	})
 	if k, err := old.TransportKey(0); err != nil || k.Version != 1 {
-		t.Errorf("the old view: %+v, %v", k, err)
+		t.Errorf("the old view: %+v, %v; want Version = 1 and no error", k, err)
 	}
 }

@@ -171,7 +171,7 @@ func TestLimitsOfUsersAndPolicies(t *testing.T) {
 	user, policy := newUser("eve"), newPolicy("r")
 	user.Limit, policy.Limit = 2, 2
 	if u, p := r.mustReject(storepb.Code_LIMIT, user), r.mustReject(storepb.Code_LIMIT, policy); u.What != "users" || p.What != "policies" || u.Limit != 2 || p.Limit != 2 {
-		t.Error(u, p)
+		t.Errorf(`u, p = %+v, %+v; want u.What = "users", p.What = "policies", u.Limit = 2 and p.Limit = 2`, u, p)
 	}
 	user.Limit, policy.Limit = 3, 3
 	r.mustApply(user)
@@ -181,7 +181,9 @@ func TestLimitsOfUsersAndPolicies(t *testing.T) {
 		r.must(err)
 		policies, err := v.NamedPolicies("q", math.MaxInt)
 		if r.must(err); len(users) != 1 || users[0].Name != "bob" || len(policies) != 2 || policies[1].Name != "r" {
-			t.Error(users, policies)
+			t.Errorf("Users returned %+v, %+v; "+
+				`want len(users) = 1, users[0].Name = "bob", len(policies) = 2 and policies[1].Name = "r"`,
+				users, policies)
 		}
 	})
 }
@@ -215,7 +217,7 @@ func TestSuccessorLocksOut(t *testing.T) {
 	got, err := FromView(r.store, (*View).UserStatuses)
 	want := []UserStatus{{ID: "id-ann", Inactive: []string{"A2"}}, {ID: "id-bob", Active: []string{"B1"}}, {ID: "id-joe", Disabled: true, Active: []string{"J1"}}}
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("UserStatuses returned %+v, %v; want %+v and no error", got, err, want)
 	}
 	write := func(want storepb.Code) {
 		r.code(want, r.grounded(&storepb.Grounds{User: "bob", AccessKeyId: "B1", Index: c.Index}))

@@ -37,7 +37,7 @@ func TestVersions(t *testing.T) {
 	r.read(func(v *View) {
 		versions, err := v.Versions(id(1))
 		if err != nil || len(versions) != len(want) {
-			t.Fatalf("%d versions, %v", len(versions), err)
+			t.Fatalf("Versions: got %d versions, %v; want %d and no error", len(versions), err, len(want))
 		}
 		for i, ver := range versions {
 			one, err := v.Version(id(1), want[i])
@@ -46,10 +46,10 @@ func TestVersions(t *testing.T) {
 			}
 		}
 		if versions, err := v.Versions(id(3)); err != nil || len(versions) != 0 {
-			t.Errorf("without material: %v, %v", versions, err)
+			t.Errorf("without material: %v, %v; want none and no error", versions, err)
 		}
 		if _, err := v.Versions(id(9)); !errors.Is(err, ErrKeyNotFound) {
-			t.Errorf("of no key: %v", err)
+			t.Errorf("of no key: %v; want ErrKeyNotFound", err)
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestVersionsOfOneMoment(t *testing.T) {
 	r.read(func(v *View) {
 		versions, err := v.Versions(id(1))
 		if err != nil || len(versions) != 11 {
-			t.Fatalf("%d, %v", len(versions), err)
+			t.Fatalf("Versions returned %d, %v; want 11 and no error", len(versions), err)
 		}
 		if !slices.IsSortedFunc(versions, func(a, b *Version) int { return slices.Compare(b.ID[:], a.ID[:]) }) {
 			t.Error("no order")
@@ -104,10 +104,10 @@ func TestMissingVersionIsDamage(t *testing.T) {
 			r.open(Config{})
 			r.read(func(v *View) {
 				if _, err := v.Versions(id(1)); !errors.Is(err, ErrCorrupt) {
-					t.Errorf("all: %v", err)
+					t.Errorf("all: %v; want ErrCorrupt", err)
 				}
 				if _, err := v.Version(id(1), version(tt.remove)); !errors.Is(err, ErrCorrupt) {
-					t.Errorf("the one: %v", err)
+					t.Errorf("the one: %v; want ErrCorrupt", err)
 				}
 			})
 		})
@@ -135,7 +135,7 @@ func TestMissingImportTokenIsDamage(t *testing.T) {
 	r.read(func(v *View) {
 		for _, n := range []int{1, 9} {
 			if _, err := v.ImportToken(tokenHash(n)); !errors.Is(err, ErrCorrupt) {
-				t.Errorf("token %d: %v", n, err)
+				t.Errorf("token %d: ImportToken returned %v; want ErrCorrupt", n, err)
 			}
 		}
 		if token, err := v.ImportToken(tokenHash(2)); err != nil || !token.Expires.Equal(time.UnixMilli(baseTimestamp+tokenMs)) {

@@ -167,7 +167,7 @@ func TestClosedStore(t *testing.T) {
 		"restore": r.store.Restore(strings.NewReader("")), "check": r.store.Check(t.Context()),
 	} {
 		if !errors.Is(err, ErrClosed) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Close returned %v; want ErrClosed", what, err)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestUnseal(t *testing.T) {
 			t.Errorf("the seal that names %s uses key %s, want %s", names[node], got, key)
 		}
 		if kind, err := server.wrapper.Type(t.Context()); err != nil || kind != wrapping.WrapperTypeAliCloudKms {
-			t.Errorf("type %s (%v)", kind, err)
+			t.Errorf("type %s (%v); want %s and no error", kind, err, wrapping.WrapperTypeAliCloudKms)
 		}
 		if err := server.healthy(t.Context()); err != nil {
 			t.Errorf("node %d: %v", node, err)

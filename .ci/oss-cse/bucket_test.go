@@ -91,14 +91,15 @@ func (b bucket) tryGet(name string, options ...oss.Option) ([]byte, error) {
 func wantSealed(t *testing.T, o object, client kmsClient, content []byte) {
 	t.Helper()
 	if got := o.meta.Get(wrapHeader); got != "KMS/ALICLOUD" {
-		t.Errorf("the key is wrapped by %q", got)
+		t.Errorf(`the key is wrapped by %q; want "KMS/ALICLOUD"`, got)
 	}
 	if got := o.meta.Get(cekHeader); got != "AES/CTR/NoPadding" {
-		t.Errorf("the content is encrypted by %q", got)
+		t.Errorf(`the content is encrypted by %q; want "AES/CTR/NoPadding"`, got)
 	}
 	key, iv := client.decrypt(o.meta.Get(keyHeader)), client.decrypt(o.meta.Get(startHeader))
 	if len(key) != 32 || len(iv) != aes.BlockSize {
-		t.Fatalf("the envelope holds a key of %d bytes and an IV of %d", len(key), len(iv))
+		t.Fatalf("the envelope holds a key of %d bytes and an IV of %d; "+
+			"want len(key) = 32 and len(iv) = aes.BlockSize", len(key), len(iv))
 	}
 	if len(o.content) != len(content) {
 		t.Fatalf("%d bytes are stored, want %d", len(o.content), len(content))

@@ -119,16 +119,16 @@ func TestTwoKeys(t *testing.T) {
 	before.put("old", old)
 	after.put("young", young)
 	if got := after.get("old"); !bytes.Equal(got, old) {
-		t.Errorf("the old object reads as %x", got)
+		t.Errorf("the old object reads as %x; want %x", got, old)
 	}
 	if got := before.get("young"); !bytes.Equal(got, young) {
-		t.Errorf("the young object reads as %x", got)
+		t.Errorf("the young object reads as %x; want %x", got, young)
 	}
 	// What a refusal does to the old object is not looked at here: the SDK loses the error where it takes the key from the
 	// manager, and goes on without a cipher.
 	client.disable(keys["2025"])
 	if got := after.get("young"); !bytes.Equal(got, young) {
-		t.Errorf("the young object reads as %x", got)
+		t.Errorf("the young object reads as %x; want %x", got, young)
 	}
 }
 

@@ -12,14 +12,15 @@ func account(c, other *caller) {
 	for range c.region.Endpoints {
 		status := kms.CreateDescribeAccountKmsStatusRequest()
 		if got := must(c, c.client.DescribeAccountKmsStatus, status.RpcRequest, status).AccountStatus; got != "Enabled" {
-			c.Errorf("the service is %s", got)
+			c.Errorf(`the service is %s; want "Enabled"`, got)
 		}
 		open := kms.CreateOpenKmsServiceRequest()
 		refused(c, c.client.OpenKmsService, open.RpcRequest, open, http.StatusBadRequest, "Forbidden.Opened")
 		regions := kms.CreateDescribeRegionsRequest()
 		known := must(c, c.client.DescribeRegions, regions.RpcRequest, regions).Regions.Region
 		if len(known) != 2 || known[0].RegionId != c.region.ID || known[1].RegionId != other.region.ID {
-			c.Errorf("regions %v", known)
+			c.Errorf("regions %v; want len(known) = 2, known[0].RegionId = %v and known[1].RegionId = %v",
+				known, c.region.ID, other.region.ID)
 		}
 	}
 	passwords(c)
@@ -38,7 +39,8 @@ func passwords(c *caller) {
 	for range 2 * len(c.region.Endpoints) {
 		password := c.password(func(*kms.GetRandomPasswordRequest) {})
 		if len(password) != 32 || seen[password] {
-			c.Errorf("a password of %d characters, seen before: %v", len(password), seen[password])
+			c.Errorf("a password of %d characters, seen before: %v; "+
+				"want len(password) = 32 and seen[password] = false", len(password), seen[password])
 		}
 		for _, kind := range []string{lower, upper, digits} {
 			if !strings.ContainsAny(password, kind) {

@@ -71,11 +71,13 @@ func newKeyPair(c *caller, p pair) keyPair {
 	c.Helper()
 	made := c.createKeyOf(p.spec, p.usage)
 	if made.KeySpec != p.spec || made.KeyUsage != p.usage || made.PrimaryKeyVersion != "" || made.AutomaticRotation != "Disabled" {
-		c.Errorf("CreateKey answers %+v", made)
+		c.Errorf("CreateKey answers %+v; "+
+			`want KeySpec = %v, KeyUsage = %v, PrimaryKeyVersion = "" and AutomaticRotation = "Disabled"`,
+			made, p.spec, p.usage)
 	}
 	versions := c.listVersions(made.KeyId)
 	if len(versions) != 1 {
-		c.Fatalf("a new key has the versions %v", versions)
+		c.Fatalf("a new key has the versions %v; want length 1", versions)
 	}
 	key := keyPair{"alias/classic-" + randomHex(8), made.KeyId, versions[0].KeyVersionId, publicKey{}}
 	c.createAlias(key.alias, key.id)

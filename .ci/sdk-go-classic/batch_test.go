@@ -28,13 +28,15 @@ func batches(c, _ *caller) {
 			map[string]string{"DestinationKeyId": other, "SourceEncryptionContext": payments}, ciphertexts(encrypted))
 		for i, item := range c.batch("BatchDecrypt", map[string]string{}, ciphertexts(moved)) {
 			if item.Plaintext != texts[i].Plaintext || item.KeyId != other {
-				c.Fatalf("item %d decrypts to %+v", i, item)
+				c.Fatalf("item %d decrypts to %+v; want Plaintext = %v and KeyId = %v",
+					i, item, texts[i].Plaintext, other)
 			}
 		}
 
 		keys := c.batch("BatchGenerateDataKey", map[string]string{"KeyId": key}, []batchItem{{}, {KeyId: "alias/none"}})
 		if len(c.decode(keys[0].Plaintext)) != 32 || keys[1].Code != "Forbidden.AliasNotFound" {
-			c.Fatalf("BatchGenerateDataKey returns %+v", keys)
+			c.Fatalf("BatchGenerateDataKey returns %+v; "+
+				`want len(c.decode(keys[0].Plaintext)) = 32 and keys[1].Code = "Forbidden.AliasNotFound"`, keys)
 		}
 		if got := encode(c.decrypt(keys[0].CiphertextBlob, "")); got != keys[0].Plaintext {
 			c.Errorf("the data key decrypts to %s, want %s", got, keys[0].Plaintext)

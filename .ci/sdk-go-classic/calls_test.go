@@ -85,7 +85,7 @@ func (c *caller) createAlias(name, key string) {
 		remove.AliasName = name
 		c.aim(remove.RpcRequest)
 		if _, err := c.client.DeleteAlias(remove); err != nil && !strings.Contains(err.Error(), "Forbidden.AliasNotFound") {
-			c.Errorf("DeleteAlias: %v", err)
+			c.Errorf(`DeleteAlias: %v; want no error or one that contains "Forbidden.AliasNotFound"`, err)
 		}
 	})
 }

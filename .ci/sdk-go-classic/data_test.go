@@ -18,7 +18,8 @@ func data(c, _ *caller) {
 		text := []byte("the text under " + name)
 		sealed := c.encrypt(name, text, payments)
 		if sealed.KeyId != key.KeyId || sealed.KeyVersionId != key.PrimaryKeyVersion {
-			c.Errorf("Encrypt answers %+v", sealed)
+			c.Errorf("Encrypt answers %+v; want KeyId = %v and KeyVersionId = %v",
+				sealed, key.KeyId, key.PrimaryKeyVersion)
 		}
 		for range c.region.Endpoints {
 			if got := c.decrypt(sealed.CiphertextBlob, payments); !bytes.Equal(got, text) {
@@ -37,7 +38,7 @@ func data(c, _ *caller) {
 	short := kms.CreateGenerateDataKeyRequest()
 	short.KeyId, short.KeySpec = alias, "AES_128"
 	if got := c.decode(must(c, c.client.GenerateDataKey, short.RpcRequest, short).Plaintext); len(got) != 16 {
-		c.Errorf("AES_128 is %d bytes", len(got))
+		c.Errorf("AES_128 is %d bytes; want 16", len(got))
 	}
 	reEncrypts(c, key.KeyId, other.KeyId)
 	texts(c, alias)

@@ -78,7 +78,7 @@ func exports(c *caller, key string, r receiver, size int) {
 	request := exportRequest(made.CiphertextBlob, payments, r)
 	answer := must(c, c.client.ExportDataKey, request.RpcRequest, request)
 	if answer.KeyId != key || answer.KeyVersionId != made.KeyVersionId {
-		c.Errorf("ExportDataKey answers %+v", answer)
+		c.Errorf("ExportDataKey answers %+v; want KeyId = %v and KeyVersionId = %v", answer, key, made.KeyVersionId)
 	}
 	if got, err := r.open(c.decode(answer.ExportedDataKey)); err != nil || !bytes.Equal(got, c.decode(made.Plaintext)) {
 		c.Errorf("%s: the export of %d bytes opens to %d others (%v)", r.algorithm, size, len(got), err)

@@ -45,13 +45,15 @@ func importOne(c *caller, wrapping string) {
 	c.Helper()
 	key := c.createKey(func(r *kms.CreateKeyRequest) { r.Origin = "EXTERNAL" })
 	if key.KeyState != "PendingImport" || key.Origin != "EXTERNAL" || key.PrimaryKeyVersion != "" {
-		c.Errorf("CreateKey answers %+v", key)
+		c.Errorf("CreateKey answers %+v; "+
+			`want KeyState = "PendingImport", Origin = "EXTERNAL" and PrimaryKeyVersion = ""`, key)
 	}
 	c.wantPendingImport(key.KeyId)
 	material, text := randomBytes(c, 32), []byte("sealed under imported material")
 	c.give(c.ticket(key.KeyId, wrapping), material)
 	if made := c.describe(key.KeyId); made.KeyState != "Enabled" || made.PrimaryKeyVersion == "" || made.MaterialExpireTime != "" {
-		c.Errorf("after the import: %+v", made)
+		c.Errorf("after the import: %+v; "+
+			`want KeyState = "Enabled", PrimaryKeyVersion != "" and MaterialExpireTime = ""`, made)
 	}
 	blob := c.encrypt(key.KeyId, text, payments).CiphertextBlob
 	c.takeAway(key.KeyId)
@@ -65,7 +67,7 @@ func importOne(c *caller, wrapping string) {
 	c.give(c.ticket(key.KeyId, wrapping), material)
 	for range c.region.Endpoints {
 		if got := c.decrypt(blob, payments); !bytes.Equal(got, text) {
-			c.Errorf("opens to %q", got)
+			c.Errorf("opens to %q; want %q", got, text)
 		}
 	}
 }
@@ -116,7 +118,7 @@ func oneToken(c, _ *caller) {
 		}
 	}
 	if imported != 1 {
-		c.Errorf("one token was good for %d imports", imported)
+		c.Errorf("one token was good for %d imports; want 1", imported)
 	}
 	c.decrypt(c.encrypt(key, []byte("text"), "").CiphertextBlob, "")
 }
@@ -134,7 +136,7 @@ func importStates(c, _ *caller) {
 	c.disable(key)
 	c.give(c.ticket(key, wrappings[0]), material)
 	if got := c.describe(key).KeyState; got != "Disabled" {
-		c.Errorf("an import leaves a disabled key %s", got)
+		c.Errorf(`an import leaves a disabled key %s; want "Disabled"`, got)
 	}
 	c.enable(key)
 	c.decrypt(blob, "")
@@ -173,7 +175,8 @@ func (c *caller) ticket(key, wrapping string) ticket {
 	answer := must(c, c.client.GetParametersForImport, request.RpcRequest, request)
 	left := time.Until(c.moment(answer.TokenExpireTime))
 	if answer.KeyId != key || left < 23*time.Hour || left > 24*time.Hour {
-		c.Errorf("parameters for key %s, good for %v", answer.KeyId, left)
+		c.Errorf("parameters for key %s, good for %v; want KeyId = %s, left >= %v and left <= %v",
+			answer.KeyId, left, key, 23*time.Hour, 24*time.Hour)
 	}
 	if strings.Contains(answer.PublicKey, "BEGIN") {
 		c.Errorf("the public key is PEM: %s", answer.PublicKey)

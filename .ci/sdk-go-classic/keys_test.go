@@ -17,7 +17,9 @@ func keys(c, _ *caller) {
 	made := c.createKey(func(r *kms.CreateKeyRequest) { r.Description = "first & <second>" })
 	if made.KeySpec != "Aliyun_AES_256" || made.KeyUsage != "ENCRYPT/DECRYPT" || made.Origin != "Aliyun_KMS" ||
 		made.ProtectionLevel != "SOFTWARE" || made.Creator != c.region.Account || made.PrimaryKeyVersion == "" {
-		c.Errorf("CreateKey answers %+v", made)
+		c.Errorf("CreateKey answers %+v; "+
+			`want KeySpec = "Aliyun_AES_256", KeyUsage = "ENCRYPT/DECRYPT", Origin = "Aliyun_KMS", ProtectionLevel `+
+			`= "SOFTWARE", Creator = %v and PrimaryKeyVersion != ""`, made, c.region.Account)
 	}
 	for _, name := range []string{made.KeyId, made.Arn, made.KeyId} {
 		if got := c.describe(name); got != made {
@@ -116,7 +118,7 @@ func states(c, _ *caller) {
 	must(c, c.client.ScheduleKeyDeletion, request.RpcRequest, request)
 	wantState("PendingDeletion", "Rejected.PendingDeletion")
 	if left := time.Until(c.moment(c.describe(key).DeleteDate)); left < 365*24*time.Hour || left > 366*24*time.Hour {
-		c.Errorf("deleted in %v", left)
+		c.Errorf("deleted in %v; want left >= %v and left <= %v", left, 365*24*time.Hour, 366*24*time.Hour)
 	}
 	again := deletionRequest(key, 7)
 	refused(c, c.client.ScheduleKeyDeletion, again.RpcRequest, again, http.StatusConflict, "Rejected.StateModifiedFailed")

@@ -14,17 +14,21 @@ func protection(c, _ *caller) {
 		on := protectionRequest(key.Arn, true, "keeps the books")
 		must(c, c.client.SetDeletionProtection, on.RpcRequest, on)
 		if got := c.describe(key.KeyId); got.DeletionProtection != "Enabled" || got.DeletionProtectionDescription != "keeps the books" {
-			c.Errorf("deletion protection %s, %q", got.DeletionProtection, got.DeletionProtectionDescription)
+			c.Errorf("deletion protection %s, %q; "+
+				`want DeletionProtection = "Enabled" and DeletionProtectionDescription = "keeps the books"`,
+				got.DeletionProtection, got.DeletionProtectionDescription)
 		}
 		deletion := deletionRequest(key.KeyId, 7)
 		refused(c, c.client.ScheduleKeyDeletion, deletion.RpcRequest, deletion, http.StatusConflict, "Rejected.DeletionProtection")
 		if got := c.describe(key.KeyId); got.KeyState != "Enabled" {
-			c.Errorf("a protected key is %s", got.KeyState)
+			c.Errorf(`a protected key is %s; want "Enabled"`, got.KeyState)
 		}
 		off := protectionRequest(key.Arn, false, "")
 		must(c, c.client.SetDeletionProtection, off.RpcRequest, off)
 		if got := c.describe(key.KeyId); got.DeletionProtection != "Disabled" || got.DeletionProtectionDescription != "" {
-			c.Errorf("deletion protection %s, %q", got.DeletionProtection, got.DeletionProtectionDescription)
+			c.Errorf("deletion protection %s, %q; "+
+				`want DeletionProtection = "Disabled" and DeletionProtectionDescription = ""`,
+				got.DeletionProtection, got.DeletionProtectionDescription)
 		}
 	}
 	c.scheduleDeletion(key.KeyId)

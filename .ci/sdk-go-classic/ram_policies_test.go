@@ -101,7 +101,8 @@ func (c *caller) listPolicies() (all []ram.Policy) {
 		request.Marker, request.MaxItems = marker, requests.NewInteger(3)
 		page := must(c, c.ram.ListPolicies, request.RpcRequest, request)
 		if page.IsTruncated && (len(page.Policies.Policy) != 3 || page.Marker == marker) {
-			c.Fatalf("ListPolicies from %q: %s", marker, page.GetHttpContentString())
+			c.Fatalf("ListPolicies from %q returned the truncated page %s; want 3 policies and a new marker",
+				marker, page.GetHttpContentString())
 		}
 		all, marker, more = append(all, page.Policies.Policy...), page.Marker, page.IsTruncated
 	}

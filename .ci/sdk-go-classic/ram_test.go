@@ -50,7 +50,7 @@ func ramContract(t *testing.T) []ramAction {
 	}
 	var file struct{ Actions []ramAction }
 	if err := json.Unmarshal(text, &file); err != nil || len(file.Actions) == 0 {
-		t.Fatalf("%d actions: %v", len(file.Actions), err)
+		t.Fatalf("%d actions: the error is %v; want file.Actions not to be empty and no error", len(file.Actions), err)
 	}
 	return file.Actions
 }

@@ -51,7 +51,8 @@ func (c *caller) listUsers() (all []ram.User) {
 		request.Marker, request.MaxItems = marker, requests.NewInteger(2)
 		page := must(c, c.ram.ListUsers, request.RpcRequest, request)
 		if page.IsTruncated && (len(page.Users.User) != 2 || page.Marker == marker) {
-			c.Fatalf("ListUsers from %q: %s", marker, page.GetHttpContentString())
+			c.Fatalf("ListUsers from %q returned the truncated page %s; want 2 users and a new marker",
+				marker, page.GetHttpContentString())
 		}
 		all, marker, more = append(all, page.Users.User...), page.Marker, page.IsTruncated
 	}

@@ -94,7 +94,9 @@ func (s *story) createKey(side, node int, description string) string {
 	m := answer.KeyMetadata
 	if m.KeyState != "Enabled" || m.KeySpec != "Aliyun_AES_256" || m.Description != description || m.PrimaryKeyVersion == "" ||
 		m.Arn != fmt.Sprintf("acs:kms:%s:%s:key/%s", s.region(side).ID, s.region(side).Account, m.KeyId) {
-		s.Fatalf("CreateKey answers %+v", m)
+		s.Fatalf("CreateKey returned %+v; "+
+			"want an enabled Aliyun_AES_256 key with the description %q, a primary version and its region's ARN",
+			m, description)
 	}
 	if _, err := time.Parse(time.RFC3339, m.CreationDate); err != nil {
 		s.Errorf("CreationDate: %v", err)
@@ -193,7 +195,9 @@ func (s *story) lists(key string) {
 	listed, err := s.client[westSide].ListKeys(keys)
 	s.ok("ListKeys", err)
 	if listed.TotalCount == 0 || len(listed.Keys.Key) != min(listed.TotalCount, 100) || listed.Keys.Key[0].KeyArn == "" {
-		s.Errorf("ListKeys answers %d of %d keys: %+v", len(listed.Keys.Key), listed.TotalCount, listed.Keys)
+		s.Errorf("ListKeys answers %d of %d keys: %+v; "+
+			`want TotalCount != 0, len(listed.Keys.Key) = %d and listed.Keys.Key[0].KeyArn != ""`,
+			len(listed.Keys.Key), listed.TotalCount, listed.Keys, min(listed.TotalCount, 100))
 	}
 
 	names := kms.CreateListAliasesByKeyIdRequest()

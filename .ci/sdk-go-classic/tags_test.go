@@ -188,7 +188,7 @@ func (c *caller) wantTagged(request *kms.ListTagResourcesRequest, want []string)
 		for _, row := range must(c, c.client.ListTagResources, request.RpcRequest, request).TagResources.TagResource {
 			keys = append(keys, row.ResourceId)
 			if row.ResourceType != "key" {
-				c.Errorf("a row of type %s", row.ResourceType)
+				c.Errorf(`a row of type %s; want "key"`, row.ResourceType)
 			}
 		}
 		slices.Sort(keys)
@@ -221,12 +221,12 @@ func pagesOfTags(c, _ *caller) {
 			break
 		}
 		if len(answer.TagResources.TagResource) != 200 {
-			c.Errorf("%d rows on page %d", len(answer.TagResources.TagResource), page)
+			c.Errorf("%d rows on page %d; want 200", len(answer.TagResources.TagResource), page)
 		}
 	}
 	for row, times := range rows {
 		if times != 1 {
-			c.Errorf("row %s comes %d times", row, times)
+			c.Errorf("row %s comes %d times; want 1", row, times)
 		}
 	}
 	if len(rows) != len(keys)*most {

@@ -54,11 +54,11 @@ func (r replay) step(request string, reads []string) {
 	}
 	response, err := r.ram.ProcessCommonRequest(r.commonOf(ramVersion, words[1], words[0], parameters))
 	if err != nil && (len(reads) == 0 || !strings.HasPrefix(reads[0], "Code ")) {
-		r.Fatalf("%s: %v", request, err)
+		r.Fatalf("%s failed with %v; want success", request, err)
 	}
 	var answer any
 	if bad := json.Unmarshal(response.GetHttpContentBytes(), &answer); bad != nil {
-		r.Fatalf("%s: %v, %v", request, err, bad)
+		r.Fatalf("%s: got the error %v and the mismatch %v; want neither", request, err, bad)
 	}
 	for _, read := range reads {
 		if !r.holds(read, answer) {

@@ -22,19 +22,19 @@ func untyped(c, _ *caller) {
 		var answer struct{ CiphertextBlob string }
 		c.ask("Encrypt", place, request, &answer)
 		if got := c.decrypt(answer.CiphertextBlob, payments); !bytes.Equal(got, text) {
-			c.Errorf("parameters in the %s: opens to %q", place, got)
+			c.Errorf("parameters in the %s: opens to %q; want %q", place, got, text)
 		}
 	}
 	// SetDeletionProtection by KeyId, which the SDK has not.
 	for range c.region.Endpoints {
 		c.ask("SetDeletionProtection", "query", map[string]string{"KeyId": key.KeyId, "EnableDeletionProtection": "true"}, nil)
 		if got := c.describe(key.KeyId).DeletionProtection; got != "Enabled" {
-			c.Errorf("deletion protection %s", got)
+			c.Errorf(`deletion protection %s; want "Enabled"`, got)
 		}
 		c.ask("SetDeletionProtection", "query", map[string]string{
 			"KeyId": key.KeyId, "ProtectedResourceArn": key.Arn, "EnableDeletionProtection": "False"}, nil)
 		if got := c.describe(key.KeyId).DeletionProtection; got != "Disabled" {
-			c.Errorf("deletion protection %s", got)
+			c.Errorf(`deletion protection %s; want "Disabled"`, got)
 		}
 	}
 	blob := c.encrypt(key.KeyId, text, "").CiphertextBlob

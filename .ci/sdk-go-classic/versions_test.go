@@ -21,7 +21,8 @@ func versions(c, _ *caller) {
 	for _, name := range []string{key.KeyId, alias, key.Arn} {
 		made := c.createVersion(name)
 		if made.KeyId != key.KeyId || slices.Contains(ids, made.KeyVersionId) {
-			c.Errorf("CreateKeyVersion answers %+v", made)
+			c.Errorf("CreateKeyVersion answers %+v; want KeyId = %v and ids not to contain %v",
+				made, key.KeyId, made.KeyVersionId)
 		}
 		ids = append([]string{made.KeyVersionId}, ids...)
 		c.wantVersion(key.KeyId, alias, made)
@@ -33,7 +34,7 @@ func versions(c, _ *caller) {
 	}
 	for _, blob := range blobs {
 		if got := c.decrypt(blob, payments); !bytes.Equal(got, text) {
-			c.Errorf("opens to %q", got)
+			c.Errorf("opens to %q; want %q", got, text)
 		}
 	}
 	var listed []string

@@ -13,7 +13,8 @@ func account(c, other *caller) {
 	for range c.clients {
 		status, err := c.node().DescribeAccountKmsStatus()
 		if err != nil || tea.StringValue(status.Body.AccountStatus) != "Enabled" {
-			c.Errorf("DescribeAccountKmsStatus answers %v (%v)", status, err)
+			c.Errorf("DescribeAccountKmsStatus answers %v (%v); "+
+				`want tea.StringValue(status.Body.AccountStatus) = "Enabled" and no error`, status, err)
 		}
 	}
 	for range c.clients {
@@ -26,14 +27,17 @@ func account(c, other *caller) {
 			c.Fatal(err)
 		}
 		if r := known.Body.Regions.Region; len(r) != 2 || tea.StringValue(r[0].RegionId) != c.region.ID || tea.StringValue(r[1].RegionId) != other.region.ID {
-			c.Errorf("DescribeRegions answers %v", r)
+			c.Errorf("DescribeRegions answers %v; "+
+				"want len(r) = 2, tea.StringValue(r[0].RegionId) = %v and tea.StringValue(r[1].RegionId) = %v",
+				r, c.region.ID, other.region.ID)
 		}
 	}
 	seen := make(map[string]bool)
 	for range c.clients {
 		password := tea.StringValue(must(c, (*kms.Client).GetRandomPassword, &kms.GetRandomPasswordRequest{}).Body.RandomPassword)
 		if len(password) != 32 || seen[password] {
-			c.Errorf("a password of %d characters, seen before: %v", len(password), seen[password])
+			c.Errorf("a password of %d characters, seen before: %v; "+
+				"want len(password) = 32 and seen[password] = false", len(password), seen[password])
 		}
 		seen[password] = true
 	}

@@ -68,13 +68,15 @@ func newKeyPair(c *caller, spec, usage string) keyPair {
 	c.Helper()
 	made := c.createKey(&kms.CreateKeyRequest{KeySpec: &spec, KeyUsage: &usage})
 	if tea.StringValue(made.KeySpec) != spec || tea.StringValue(made.KeyUsage) != usage || tea.StringValue(made.PrimaryKeyVersion) != "" {
-		c.Errorf("CreateKey answers %v", made)
+		c.Errorf("CreateKey answers %v; "+
+			"want tea.StringValue(made.KeySpec) = %v, tea.StringValue(made.KeyUsage) = %v and "+
+			`tea.StringValue(made.PrimaryKeyVersion) = ""`, made, spec, usage)
 	}
 	key := keyPair{alias: "alias/v3-" + randomHex(8), id: tea.StringValue(made.KeyId)}
 	c.createAlias(key.alias, key.id)
 	versions := c.versions(key.alias)
 	if len(versions) != 1 {
-		c.Fatalf("a new key has the versions %v", versions)
+		c.Fatalf("a new key has the versions %v; want length 1", versions)
 	}
 	key.version = versions[0]
 	key.der = key.public(c)
@@ -101,7 +103,9 @@ func (k keyPair) signs(c *caller, algorithm string) {
 	answer := must(c, (*kms.Client).AsymmetricSign, &kms.AsymmetricSignRequest{
 		KeyId: &k.alias, KeyVersionId: &k.version, Algorithm: &algorithm, Digest: encode(digest)}).Body
 	if tea.StringValue(answer.KeyId) != k.id || tea.StringValue(answer.KeyVersionId) != k.version {
-		c.Errorf("AsymmetricSign answers %v", answer)
+		c.Errorf("AsymmetricSign answers %v; "+
+			"want tea.StringValue(answer.KeyId) = %v and tea.StringValue(answer.KeyVersionId) = %v",
+			answer, k.id, k.version)
 	}
 	if err := verify(k.der, algorithm, digest, c.decode(answer.Value)); err != nil {
 		c.Errorf("%s: %v", algorithm, err)
@@ -200,7 +204,7 @@ func (k keyPair) encrypts(c *caller, algorithm string) {
 	for _, blob := range [][]byte{c.decode(sealed), outside} {
 		request := &kms.AsymmetricDecryptRequest{KeyId: &k.id, KeyVersionId: &k.version, Algorithm: &algorithm, CiphertextBlob: encode(blob)}
 		if got := c.decode(must(c, (*kms.Client).AsymmetricDecrypt, request).Body.Plaintext); !bytes.Equal(got, text) {
-			c.Errorf("%s: opens to %x", algorithm, got)
+			c.Errorf("%s: opens to %x; want %x", algorithm, got, text)
 		}
 		blob[len(blob)-1] ^= 1
 		request.CiphertextBlob = encode(blob)

@@ -71,7 +71,7 @@ func (c *caller) createAlias(name, key string) {
 	c.Cleanup(func() {
 		_, err := c.node().DeleteAlias(&kms.DeleteAliasRequest{AliasName: &name})
 		if err != nil && !strings.Contains(err.Error(), "Forbidden.AliasNotFound") {
-			c.Errorf("DeleteAlias: %v", err)
+			c.Errorf(`DeleteAlias: %v; want no error or one that contains "Forbidden.AliasNotFound"`, err)
 		}
 	})
 }

@@ -38,7 +38,7 @@ func data(c, _ *caller) {
 		}
 		short := must(c, (*kms.Client).GenerateDataKey, &kms.GenerateDataKeyRequest{KeyId: &key, KeySpec: tea.String("AES_128")}).Body
 		if got := c.decode(short.Plaintext); len(got) != 16 {
-			c.Errorf("AES_128 is %d bytes", len(got))
+			c.Errorf("AES_128 is %d bytes; want 16", len(got))
 		}
 		refused(c, (*kms.Client).GenerateDataKey, &kms.GenerateDataKeyRequest{KeyId: &key, NumberOfBytes: tea.Int32(1025)}, http.StatusBadRequest, "InvalidParameter")
 	}

@@ -39,7 +39,7 @@ func imports(c, _ *caller) {
 		must(c, (*kms.Client).ImportKeyMaterial, c.importRequest(key, wrapping, material))
 		for range c.clients {
 			if got := c.decrypt(blob, payments); !bytes.Equal(got, text) {
-				c.Errorf("opens to %q", got)
+				c.Errorf("opens to %q; want %q", got, text)
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func (c *caller) importRequest(key, wrapping string, material []byte) *kms.Impor
 	answer := must(c, (*kms.Client).GetParametersForImport, &kms.GetParametersForImportRequest{
 		KeyId: &key, WrappingAlgorithm: &wrapping, WrappingKeySpec: tea.String("RSA_2048")}).Body
 	if left := time.Until(c.moment(answer.TokenExpireTime)); left < 23*time.Hour || left > 24*time.Hour {
-		c.Errorf("the token is good for %v", left)
+		c.Errorf("the token is good for %v; want left >= %v and left <= %v", left, 23*time.Hour, 24*time.Hour)
 	}
 	der := c.decode(answer.PublicKey)
 	request := &kms.ImportKeyMaterialRequest{KeyId: &key, ImportToken: answer.ImportToken, KeyMaterialExpireUnix: tea.Int64(0)}

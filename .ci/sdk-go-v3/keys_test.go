@@ -19,7 +19,7 @@ func keys(c, _ *caller) {
 	for _, name := range []string{key, tea.StringValue(made.Arn), key} {
 		got := c.describe(name)
 		if tea.StringValue(got.DeletionProtection) != "Disabled" {
-			c.Errorf("deletion protection %v", got)
+			c.Errorf(`deletion protection %v; want tea.StringValue(got.DeletionProtection) = "Disabled"`, got)
 		}
 		got.DeletionProtection = nil // what CreateKey says of it is not in the SDK
 		if got.String() != made.String() {
@@ -62,7 +62,8 @@ func (c *caller) lists(key string) {
 			}
 		}
 		if found != list.has {
-			c.Errorf("with the filters %s the key is listed: %v", tea.StringValue(list.filters), found)
+			c.Errorf("with the filters %s the key is listed: %v; want %v",
+				tea.StringValue(list.filters), found, list.has)
 		}
 	}
 }
@@ -91,7 +92,7 @@ func (c *caller) switches(key string) {
 		must(c, (*kms.Client).ScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyId: &key, PendingWindowInDays: tea.Int32(7)})
 		wantState("PendingDeletion", "Rejected.PendingDeletion")
 		if left := time.Until(c.moment(c.describe(key).DeleteDate)); left < 6*24*time.Hour || left > 7*24*time.Hour {
-			c.Errorf("deleted in %v", left)
+			c.Errorf("deleted in %v; want left >= %v and left <= %v", left, 6*24*time.Hour, 7*24*time.Hour)
 		}
 		must(c, (*kms.Client).CancelKeyDeletion, &kms.CancelKeyDeletionRequest{KeyId: &key})
 		wantState("Enabled", "")

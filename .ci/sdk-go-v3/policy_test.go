@@ -46,7 +46,7 @@ func (c *caller) wantPolicy(key *string, want string) {
 		text := tea.StringValue(must(c, (*kms.Client).GetKeyPolicy, &kms.GetKeyPolicyRequest{KeyId: key}).Body.Policy)
 		var got, wanted map[string]any
 		if err := json.Unmarshal([]byte(text), &got); err != nil || len(got) == 0 {
-			c.Errorf("policy %q: %v", text, err)
+			c.Errorf("got the policy %q and the error %v; want a policy and no error", text, err)
 		}
 		if want == "" {
 			continue

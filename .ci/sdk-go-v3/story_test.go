@@ -81,7 +81,8 @@ func (s *story) createKey(client *kms.Client, r region, description string) stri
 	m := answer.Body.KeyMetadata
 	if tea.StringValue(m.KeyState) != "Enabled" || tea.StringValue(m.Description) != description ||
 		tea.StringValue(m.Arn) != fmt.Sprintf("acs:kms:%s:%s:key/%s", r.ID, r.Account, tea.StringValue(m.KeyId)) {
-		s.Fatalf("CreateKey answers %v", m)
+		s.Fatalf("CreateKey returned %v; want an enabled key with the description %q and its region's ARN",
+			m, description)
 	}
 	return tea.StringValue(m.KeyId)
 }
@@ -159,7 +160,8 @@ func (s *story) lists(key string) {
 	listed, err := s.w[0].ListKeys(&kms.ListKeysRequest{PageSize: tea.Int32(100)})
 	s.ok("ListKeys", err)
 	if total := int(tea.Int32Value(listed.Body.TotalCount)); total == 0 || len(listed.Body.Keys.Key) != min(total, 100) {
-		s.Errorf("ListKeys answers %d of %d keys", len(listed.Body.Keys.Key), total)
+		s.Errorf("ListKeys answers %d of %d keys; want total != 0 and len(listed.Body.Keys.Key) = %d",
+			len(listed.Body.Keys.Key), total, min(total, 100))
 	}
 
 	aliases, err := s.w[1].ListAliasesByKeyId(&kms.ListAliasesByKeyIdRequest{KeyId: tea.String(key)})

@@ -35,7 +35,7 @@ func versions(c, _ *caller) {
 	}
 	for _, blob := range blobs {
 		if got := c.decrypt(blob, payments); !bytes.Equal(got, text) {
-			c.Errorf("opens to %q", got)
+			c.Errorf("opens to %q; want %q", got, text)
 		}
 	}
 	refused(c, (*kms.Client).DescribeKeyVersion, &kms.DescribeKeyVersionRequest{KeyId: &key, KeyVersionId: tea.String(noKey)}, http.StatusNotFound, "Forbidden.KeyVersionNotFound")
@@ -101,13 +101,15 @@ func protection(c, _ *caller) {
 			ProtectedResourceArn: made.Arn, EnableDeletionProtection: tea.Bool(true), DeletionProtectionDescription: tea.String("keeps the books")})
 		got := c.describe(tea.StringValue(made.KeyId))
 		if tea.StringValue(got.DeletionProtection) != "Enabled" || tea.StringValue(got.DeletionProtectionDescription) != "keeps the books" {
-			c.Errorf("deletion protection %v", got)
+			c.Errorf("deletion protection %v; "+
+				`want tea.StringValue(got.DeletionProtection) = "Enabled" and `+
+				`tea.StringValue(got.DeletionProtectionDescription) = "keeps the books"`, got)
 		}
 		refused(c, (*kms.Client).ScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyId: made.KeyId, PendingWindowInDays: tea.Int32(7)},
 			http.StatusConflict, "Rejected.DeletionProtection")
 		must(c, (*kms.Client).SetDeletionProtection, &kms.SetDeletionProtectionRequest{ProtectedResourceArn: made.Arn, EnableDeletionProtection: tea.Bool(false)})
 		if got := tea.StringValue(c.describe(tea.StringValue(made.KeyId)).DeletionProtection); got != "Disabled" {
-			c.Errorf("deletion protection %s", got)
+			c.Errorf(`deletion protection %s; want "Disabled"`, got)
 		}
 	}
 	must(c, (*kms.Client).ScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyId: made.KeyId, PendingWindowInDays: tea.Int32(7)})

@@ -42,7 +42,7 @@ func (c *caller) lacking(key string) {
 	query := way{"POST", "query"}
 	c.ask(query, "SetDeletionProtection", map[string]string{"KeyId": key, "EnableDeletionProtection": "true"})
 	if got := tea.StringValue(c.describe(key).DeletionProtection); got != "Enabled" {
-		c.Errorf("deletion protection %s", got)
+		c.Errorf(`deletion protection %s; want "Enabled"`, got)
 	}
 	c.ask(query, "SetDeletionProtection", map[string]string{"KeyId": key, "EnableDeletionProtection": "false"})
 	c.ask(query, "CreateKey", map[string]string{"KeyStorageMechanism": "Internal"})
@@ -86,7 +86,7 @@ func (c *caller) send(w way, action string, parameters map[string]string) (map[s
 	}
 	body, ok := answer["body"].(map[string]any)
 	if !ok {
-		c.Fatalf("%s answers %s", action, strconv.Quote(tea.Prettify(answer)))
+		c.Fatalf("%s returned %s; want the listed result", action, strconv.Quote(tea.Prettify(answer)))
 	}
 	return body, nil
 }

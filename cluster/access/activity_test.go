@@ -80,7 +80,7 @@ func TestLastUsesAreSavedEachMinute(t *testing.T) {
 		m, state := NewActivity(start), &noUsers{store: empty}
 		defer m.Persist(path, state, slog.New(slog.NewTextHandler(&log, nil)))()
 		if !strings.Contains(log.String(), "may be lost") {
-			t.Errorf("the log says of a torn file: %q", log.String())
+			t.Errorf(`the log says of a torn file: %q; want it to contain "may be lost"`, log.String())
 		}
 		deleted, _ := NewAccessKey()
 		m.RecordUse("root", start)
@@ -114,7 +114,8 @@ func FuzzLastUses(f *testing.F) {
 		m := NewActivity(start)
 		err := m.load(path)
 		if a := query(t, m, ActivityQuery{AccessKeyID: "a"}); a.Since.IsZero() || err != nil && (!a.Since.Equal(start) || len(m.snapshot().Used) > 0) {
-			t.Errorf("%q: %v, and then %+v", text, err, a)
+			t.Errorf("loading %q returned %v and left %+v; "+
+				"want a start time, and after an error no uses and the original start time", text, err, a)
 		}
 	})
 }

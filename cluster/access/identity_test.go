@@ -25,13 +25,15 @@ func TestRootMayDoEverything(t *testing.T) {
 	}
 	id, ok := ids.Lookup("ak")
 	if !ok || !id.Active || id.Principal != "acs:ram::100000000000001:root" || id.MinSignature != protocol.SignatureV1 {
-		t.Errorf("%+v, %v", id, ok)
+		t.Errorf("Lookup returned %+v, %v; "+
+			`want ok = true, Active = true, Principal = "acs:ram::100000000000001:root" and MinSignature = `+
+			"SignatureV1", id, ok)
 	}
 	if !id.Root || ids.Dummy().Root {
 		t.Error("the root is not the one root")
 	}
 	if old, ok := ids.Lookup("old"); !ok || old.Active || old.MinSignature != protocol.SignatureV3 {
-		t.Errorf("%+v, %v", old, ok)
+		t.Errorf("Lookup returned %+v, %v; want ok = true, Active = false and MinSignature = SignatureV3", old, ok)
 	}
 	for _, unknown := range []string{"", "AK", "unknown"} {
 		if _, ok := ids.Lookup(unknown); ok {
@@ -84,7 +86,8 @@ func TestRootIsExchanged(t *testing.T) {
 	} {
 		err := ids.SetRoot("1", step.keys...)
 		if refused := string(step.keys[0].Secret) == "short"; refused != (err != nil) {
-			t.Errorf("%s: %v", step.keys[0].ID, err)
+			t.Errorf("replacing the root key with %s returned %v; want an error only for the short secret",
+				step.keys[0].ID, err)
 		}
 		if a, b := secrets("a"), secrets("b"); a != step.a || b != step.b {
 			t.Errorf("a has %q, b has %q; want %q and %q", a, b, step.a, step.b)

@@ -37,6 +37,6 @@ func TestDefaults(t *testing.T) {
 	}
 	c := &actions.Call{Action: findKMSAction("CreateKey")}
 	if got := fmt.Sprint(c.Param("Description"), c.Param("None"), c.IntParam("Description")); got != "0" {
-		t.Errorf("without a default: %s", got)
+		t.Errorf(`without a default: %s; want "0"`, got)
 	}
 }

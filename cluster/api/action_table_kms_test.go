@@ -96,7 +96,7 @@ func TestTableAgreesWithDocuments(t *testing.T) {
 		t.Run(doc.Name, func(t *testing.T) {
 			a, rejection := api.Actions().Lookup(protocol.KMSVersion, doc.Name)
 			if rejection != nil {
-				t.Fatal(rejection)
+				t.Fatalf("Lookup returned %+v; want nil", rejection)
 			}
 			if string(a.Kind) != doc.Kind {
 				t.Errorf("kind %s, documented %s", a.Kind, doc.Kind)
@@ -139,7 +139,7 @@ func compareParams(t *testing.T, a *actions.Action, doc documentedAction) {
 			t.Errorf("%s: alias allowed is %v, documented forms %v", p.Name, spec.Alias, c.Forms)
 		}
 		if p.Default != nil && p.Default != false && spec.Default != jsonText(p.Default) {
-			t.Errorf("%s: default %q, documented %v", p.Name, spec.Default, p.Default)
+			t.Errorf("%s has the default %q; want the documented %v", p.Name, spec.Default, p.Default)
 		}
 	}
 }
@@ -219,7 +219,8 @@ func comparePermissions(t *testing.T, a *actions.Action, doc documentedAction) {
 	t.Helper()
 	actions, resources := texts(doc.RAM.Action), texts(doc.RAM.Resource)
 	if len(a.Permissions) != len(resources) {
-		t.Fatalf("%d permissions, documented %v on %v", len(a.Permissions), actions, resources)
+		t.Fatalf("%d permissions, documented %v on %v; want len(a.Permissions) = %d",
+			len(a.Permissions), actions, resources, len(resources))
 	}
 	forms := map[protocol.Resource]string{protocol.ResourceKeys: "key", protocol.ResourceKey: "key/KEYID", protocol.ResourceAliases: "alias", protocol.ResourceAlias: "alias/NAME", protocol.ResourceAll: "*"}
 	for i, permission := range a.Permissions {
@@ -255,7 +256,8 @@ func TestLookup(t *testing.T) {
 	} {
 		a, rejection := api.Actions().Lookup(tt.version, tt.name)
 		if tt.code == "" && (rejection != nil || a.Name != tt.name) {
-			t.Errorf("Lookup(%q, %q): %v, %v", tt.version, tt.name, a, rejection)
+			t.Errorf("Lookup(%q, %q) returned %v, %v; want that action and no rejection",
+				tt.version, tt.name, a, rejection)
 		}
 		if tt.code != "" && (rejection == nil || rejection.Code != tt.code) {
 			t.Errorf("Lookup(%q, %q): %v, want %s", tt.version, tt.name, rejection, tt.code)

@@ -21,7 +21,7 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 		a, rejection := api.Actions().Lookup(doc.Version, doc.Name)
 		if rejection != nil {
 			if !doc.Later {
-				t.Error(rejection)
+				t.Errorf("Lookup returned %+v; want doc.Later = true", rejection)
 			}
 			continue
 		}
@@ -87,7 +87,8 @@ func comparePattern(t *testing.T, spec *actions.ParamSpec, pattern *regexp.Regex
 	}
 	for _, value := range values {
 		if problem := actions.ValueProblem(spec, value); (problem == "") != pattern.MatchString(value) {
-			t.Errorf("%s %q: %q, documented %s", spec.Name, value, problem, pattern)
+			t.Errorf("%s %q has the problem %q; want a problem exactly if the value does not match the documented %s",
+				spec.Name, value, problem, pattern)
 		}
 	}
 }

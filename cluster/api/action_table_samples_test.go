@@ -17,7 +17,7 @@ import (
 func TestRecordedParameters(t *testing.T) {
 	files, err := filepath.Glob("testdata/wire-samples/*.json")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("files %v: %v", files, err)
+		t.Fatalf("files %v: Glob returned %v; want at least one and no error", files, err)
 	}
 	checked := 0
 	for _, file := range files {
@@ -47,10 +47,11 @@ func TestRecordedParameters(t *testing.T) {
 			rejection := actions.CheckParams(a, sent)
 			if sample.Name == "missing_parameter_empty_query" {
 				if rejection == nil || rejection.Code != protocol.CodeMissingParameter {
-					t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, rejection)
+					t.Errorf("%s, %s: CheckParams returned %v; want Code = MissingParameter",
+						filepath.Base(file), sample.Name, rejection)
 				}
 			} else if rejection != nil {
-				t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, rejection)
+				t.Errorf("%s, %s: CheckParams returned %v; want nil", filepath.Base(file), sample.Name, rejection)
 			}
 		}
 	}

@@ -110,25 +110,27 @@ func TestEncryptionWithPairs(t *testing.T) {
 		sealed := h.ok(t, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext)))
 		blob := unb64(t, sealed.text("CiphertextBlob"))
 		if len(blob) != c.ciphertext {
-			t.Errorf("%v: %d bytes", c, len(blob))
+			t.Errorf("%v: %d bytes; want len(blob) = %d", c, len(blob), c.ciphertext)
 		}
 		if opened := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, opened.text("Plaintext"))) != plaintext {
 			t.Errorf("%v: opened as something else", c)
 		}
 		if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext+"x"))); !strings.Contains(r.message(), decimal(int64(c.most))) {
-			t.Errorf("%v: %s", c, r.message())
+			t.Errorf("%v: AsymmetricEncrypt failed with %q; want the message to contain %q",
+				c, r.message(), decimal(int64(c.most)))
 		}
 		for what, text := range map[string]string{
 			"a changed bit": b64(string(flipped(blob))), "cut short": b64(string(blob[:len(blob)-1])), "a byte too many": b64(string(blob) + "x"),
 			"one byte": "AA==", "zeros": zeros(int64(len(blob))),
 		} {
 			if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); r.message() != notDecrypted {
-				t.Errorf("%v, %s: %s", c, what, r.message())
+				t.Errorf("%v, %s: AsymmetricDecrypt failed with %q; want %s", c, what, r.message(), notDecrypted)
 			}
 		}
 		for _, text := range []string{"AA=", "A?==", "AB==", "AA=\n=\n\n\n"} { // says nothing about the ciphertext
 			if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), errBase64) {
-				t.Errorf("%v, %q: %s", c, text, r.message())
+				t.Errorf("%v, %q: AsymmetricDecrypt failed with %q; want it to contain %q",
+					c, text, r.message(), errBase64)
 			}
 		}
 	}
@@ -139,10 +141,10 @@ func TestEncryptionWithPairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, r.text("Plaintext"))) != "hello" {
-		t.Error(r.raw)
+		t.Errorf(`AsymmetricDecrypt returned %s; want string(unb64(t, r.text("Plaintext"))) = "hello"`, r.raw)
 	}
 	if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)), "Algorithm", "RSAES_OAEP_SHA_1")); r.message() != notDecrypted {
-		t.Error(r.message())
+		t.Errorf("AsymmetricDecrypt failed with %q; want %s", r.message(), notDecrypted)
 	}
 }
 
@@ -185,20 +187,20 @@ func TestReEncryptFromPair(t *testing.T) {
 	}
 	moved := h.ok(t, "ReEncrypt", move)
 	if moved.text("KeyId") != destination {
-		t.Error(moved.raw)
+		t.Errorf("ReEncrypt returned %s; want KeyId = %v", moved.raw, destination)
 	}
 	opened := h.ok(t, "Decrypt", params{"CiphertextBlob": moved.text("CiphertextBlob"), "EncryptionContext": `{"a":"b"}`})
 	if string(unb64(t, opened.text("Plaintext"))) != "hello" {
-		t.Error(opened.raw)
+		t.Errorf(`Decrypt returned %s; want string(unb64(t, opened.text("Plaintext"))) = "hello"`, opened.raw)
 	}
 	h.fails(t, protocol.CodeDryRunOperationError, "ReEncrypt", with(move, "DryRun", "true"))
 	for _, name := range []string{"SourceKeyId", "SourceKeyVersionId", "SourceEncryptionAlgorithm"} {
 		if r := h.fails(t, protocol.CodeMissingParameter, "ReEncrypt", with(move, name, "-")); !strings.Contains(r.message(), name) {
-			t.Error(r.message())
+			t.Errorf("ReEncrypt failed with %q; want it to contain %q", r.message(), name)
 		}
 	}
 	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", b64(string(flipped(unb64(t, blob)))))); r.message() != notDecrypted {
-		t.Error(r.message())
+		t.Errorf("ReEncrypt failed with %q; want %s", r.message(), notDecrypted)
 	}
 	h.fails(t, protocol.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "11111111-2222-4333-8444-555555555555"))
 	h.fails(t, protocol.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "none"))
@@ -223,12 +225,12 @@ func TestVersionsOfPairs(t *testing.T) {
 	for version, want := range map[string]bool{first: true, second: false} {
 		r := h.ok(t, "AsymmetricVerify", with(sign, "KeyVersionId", version, "Value", signature))
 		if r.body["Value"] != want {
-			t.Errorf("version %s: %s", version, r.raw)
+			t.Errorf("version %s: AsymmetricVerify returned %s; want Value = %v", version, r.raw, want)
 		}
 	}
 	metadata := h.ok(t, "DescribeKey", params{"KeyId": key}).body["KeyMetadata"].(map[string]any)
 	if _, there := metadata["PrimaryKeyVersion"]; there || metadata["KeyUsage"] != usageSign {
-		t.Errorf("%v", metadata)
+		t.Errorf(`metadata = %v; want there = false and metadata["KeyUsage"] = %v`, metadata, usageSign)
 	}
 }
 
@@ -239,18 +241,20 @@ func TestKeySpecs(t *testing.T) {
 	} {
 		r := h.ok(t, "CreateKey", params{"KeySpec": spec})
 		if r.text("KeyMetadata.KeyUsage") != want || r.text("KeyMetadata.KeySpec") != spec {
-			t.Errorf("%s: %s", spec, r.raw)
+			t.Errorf("%s: CreateKey returned %s; want KeyMetadata.KeyUsage = %v and KeyMetadata.KeySpec = %v",
+				spec, r.raw, want, spec)
 		}
 	}
 	// SM4 seals and opens as AES does.
 	key := h.sharedKey(t, "Aliyun_SM4", "")
 	blob := h.encrypt(t, key, "hello", "EncryptionContext", `{"a":"b"}`)
 	if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext": `{"a":"b"}`}); r.text("Plaintext") != b64("hello") || r.text("KeyId") != key {
-		t.Error(r.raw)
+		t.Errorf("Decrypt returned %s; want Plaintext = %v and KeyId = %v", r.raw, b64("hello"), key)
 	}
 	h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": blob})
 	if strict, err := base64.StdEncoding.DecodeString(blob); err != nil || strict[1] != byte(meridian.AlgorithmXSM4GCM) {
-		t.Errorf("%v %v", strict[:2], err)
+		t.Errorf("DecodeString returned %v %v; want strict[1] = byte(meridian.AlgorithmXSM4GCM) and no error",
+			strict[:2], err)
 	}
 }
 
@@ -269,7 +273,7 @@ func TestRefusalsTakeNoSlot(t *testing.T) {
 	cancel()
 	r := h.request(requestStyle{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
 	if got := h.send(t, h.server, requestStyle{method: "POST"}, r); got.code != protocol.CodeServiceUnavailableTemporary {
-		t.Errorf("who may sign waits for a slot: %s", got.raw)
+		t.Errorf("who may sign waits for a slot: %s; want code ServiceUnavailableTemporary", got.raw)
 	}
 	release()
 	h.ok(t, "AsymmetricSign", p)

@@ -60,7 +60,7 @@ func TestRecordOfARejectedCallIsSmall(t *testing.T) {
 	}
 	request := h.ok(t, "Encrypt", sealing(key, "EncryptionContext", longName)).text("RequestId")
 	if got := h.searches(t, params{"EncryptionContext": longName, "Outcome": "OK"}); !slices.Equal(got, []string{request}) {
-		t.Errorf("a search by the shortened name finds %v", got)
+		t.Errorf("a search by the shortened name finds %v; want {request}", got)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestUserCalledRootIsNotRoot(t *testing.T) {
 		request := h.userNamed(t, name).ok(t, "GetCallerIdentity", nil).text("RequestId")
 		for who, want := range map[string]bool{name: false, "user/" + name: true, "nobody,user/" + name: true} {
 			if got := slices.Contains(h.searches(t, params{"Who": who}), request); got != want {
-				t.Errorf("a search for %s finds the call of user %s: %t", who, name, got)
+				t.Errorf("a search for %s finds the call of user %s: %t; want %t", who, name, got, want)
 			}
 		}
 	}
@@ -87,7 +87,8 @@ func TestWritesOnANearlyFullDisk(t *testing.T) {
 	}
 	r := u.fails(t, protocol.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
 	if lines := auditRecordsOf(t, h.server, r); len(lines) != 1 || lines[0].File != auditlog.Uses {
-		t.Errorf("a rejected write takes space among the changes: %+v", lines)
+		t.Errorf("a rejected write takes space among the changes: %+v; "+
+			"want len(lines) = 1 and lines[0].File = auditlog.Uses", lines)
 	}
 	disable := params{"KeyId": key}
 	u.ok(t, "DisableKey", disable)

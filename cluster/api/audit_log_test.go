@@ -189,7 +189,8 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 	want, last := auditRecord{Event: auditsearch.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
 	for _, l := range lines[:len(lines)-1] {
 		if want.Event, want.File = auditsearch.EventEnded, auditlog.Changes; l.Event != auditsearch.EventBegun || l.File != auditlog.Changes || l.Command == "" {
-			tb.Errorf("before the last line of a request stands %s", l.Raw)
+			tb.Errorf("before the last line of a request stands %s; "+
+				`want l.Event = auditsearch.EventBegun, l.File = auditlog.Changes and l.Command != ""`, l.Raw)
 		}
 	}
 	if r.code == "" {

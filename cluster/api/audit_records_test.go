@@ -40,10 +40,13 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 		t.Run(a.Name, func(t *testing.T) {
 			p := with(fixtureOf(t, h, &a), "Reason", "ticket 7")
 			if l := h.lastAuditRecord(t, stranger.call(t, a.Name, p)); l.Action != nameOf(a.Name) || l.Who+l.Reason+l.Key != "" || l.AccessKey != testAccessKey {
-				t.Errorf("a stranger: %s", l.Raw)
+				t.Errorf(`a stranger: %s; want l.Action = nameOf(a.Name), l.Who+l.Reason+l.Key = "" and l.AccessKey `+
+					"= %v", l.Raw, testAccessKey)
 			}
 			if l := h.lastAuditRecord(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != auditlog.Uses {
-				t.Errorf("without permission: %s", l.Raw)
+				t.Errorf("without permission: %s; "+
+					"want l.Action = nameOf(a.Name), l.Who to end with %q and l.File = auditlog.Uses",
+					l.Raw, nobody.user)
 			}
 			if slices.Contains(needNodes, a.Name) || forRootAlone(&a) && a.DryRun {
 				return
@@ -54,12 +57,14 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 			h.proposing = nil
 			lines := auditRecordsOf(t, h.server, r)
 			if len(lines) != commands+1 {
-				t.Fatalf("%d lines for %d commands", len(lines), commands)
+				t.Fatalf("%d lines for %d commands; want len(lines) = %d", len(lines), commands, commands+1)
 			}
 			isChange := commands > 0 || a.Kind == protocol.KindWrite && r.code == ""
 			for _, l := range lines {
 				if l.Action != nameOf(a.Name) || l.Who != h.identity.Principal || l.Reason != "ticket 7" || l.From == "" || (l.File == auditlog.Changes) != isChange {
-					t.Errorf("%s has %s", l.File, l.Raw)
+					t.Errorf("%s has the record %s; "+
+						`want the action, the caller, the reason "ticket 7" and a source address, in the changes `+
+						"only for a change", l.File, l.Raw)
 				}
 				checkSubject(t, &a, p, r, l)
 			}
@@ -96,13 +101,15 @@ func TestABegunLineIsThereBeforeItsCommand(t *testing.T) {
 	h.proposing = func(c *storepb.Command) {
 		lines := auditRecordsOf(t, h.server, reply{header: http.Header{"X-Acs-Request-Id": {c.Origin.RequestId}}})
 		if len(lines) != 1 || lines[0].Command != crypto.KeyID(c.Id).String() || lines[0].Change != "DisableKey" || lines[0].Key != key {
-			t.Errorf("%+v", lines)
+			t.Errorf("auditRecordsOf() returned %+v; "+
+				"want len(lines) = 1, lines[0].Command = crypto.KeyID(c.Id).String(), lines[0].Change = "+
+				`"DisableKey" and lines[0].Key = %v`, lines, key)
 		}
 	}
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	h.proposeErr = cluster.ErrOutcomeUnknown
 	if l := h.lastAuditRecord(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != auditsearch.OutcomeUnknown {
-		t.Error(l.Raw)
+		t.Errorf("lastAuditRecord() returned %+v; want l.Outcome = auditsearch.OutcomeUnknown", l.Raw)
 	}
 }
 
@@ -125,23 +132,28 @@ func TestALineHasKeysAliasAndDigests(t *testing.T) {
 	context := `{"customer":"42","\"\n\u001b<é":""}`
 	sealed := h.ok(t, "Encrypt", params{"KeyId": "alias/pay", "Plaintext": "eA==", "EncryptionContext": context})
 	if l := h.lastAuditRecord(t, sealed); l.Key != key || l.Version != sealed.text("KeyVersionId") || l.Alias != "alias/pay" || !reflect.DeepEqual(l.Context, want) {
-		t.Error(l.Raw)
+		t.Errorf("lastAuditRecord() returned %+v; "+
+			`want l.Key = %v, l.Version = %v, l.Alias = "alias/pay" and l.Context = %v`,
+			l.Raw, key, sealed.text("KeyVersionId"), want)
 	}
 	blob := params{"CiphertextBlob": sealed.text("CiphertextBlob")}
 	if l := h.lastAuditRecord(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
-		t.Error(l.Raw)
+		t.Errorf(`lastAuditRecord() returned %+v; want l.Key = %v and l.Context["customer"] = %q`,
+			l.Raw, key, want["customer"])
 	}
 	moved := h.ok(t, "ReEncrypt", with(blob, "SourceEncryptionContext", context, "DestinationKeyId", other, "DestinationEncryptionContext", `{"customer":"43"}`))
 	keys := []auditRecordKey{{Key: key, Version: sealed.text("KeyVersionId")}, {Key: other, Version: moved.text("KeyVersionId")}}
 	if l := h.lastAuditRecord(t, moved); !slices.Equal(l.Keys, keys) || !reflect.DeepEqual(l.SourceContext, want) || l.Context["customer"] != h.digest(t, "customer", "43") {
-		t.Error(l.Raw)
+		t.Errorf("lastAuditRecord() returned %+v; "+
+			`want l.Keys = %v, l.SourceContext = %v and l.Context["customer"] = h.digest(t, "customer", "43")`,
+			l.Raw, keys, want)
 	}
 	if l := h.lastAuditRecord(t, h.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": other})); !slices.Equal(l.Keys, []auditRecordKey{{Key: other}, {Key: key}}) {
-		t.Errorf("not both keys: %s", l.Raw)
+		t.Errorf("not both keys: %s; want l.Keys = []auditRecordKey{{Key: other}, {Key: key}}", l.Raw)
 	}
 	made := h.ok(t, "CreateAccessKey", params{"UserName": h.newUser(t).user})
 	if l := h.lastAuditRecord(t, made); l.Made != made.text("AccessKey.AccessKeyId") {
-		t.Error(l.Raw)
+		t.Errorf("lastAuditRecord() returned %+v; want l.Made = %v", l.Raw, made.text("AccessKey.AccessKeyId"))
 	}
 }
 
@@ -150,7 +162,7 @@ func TestAReasonIsCutAtItsLimit(t *testing.T) {
 	most := strings.Repeat("x", audit.MaxReasonBytes)
 	for reason, want := range map[string]string{most: most, most + "y": most + "…", most[1:] + "é": most[1:] + "…", "a\n\"}\x1b": "a\n\"}\x1b"} {
 		if l := h.lastAuditRecord(t, h.call(t, "ListKeys", params{"Reason": reason})); l.Reason != want {
-			t.Errorf("%.20q: %s", reason, l.Raw)
+			t.Errorf("%.20q: lastAuditRecord() returned %s; want l.Reason = %v", reason, l.Raw, want)
 		}
 	}
 }
@@ -177,7 +189,7 @@ func TestARepeatedRequestIsAStrangers(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.send(t, h.server, requestStyles[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))
 	if l := h.lastAuditRecord(t, h.send(t, h.server, requestStyles[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != protocol.CodeSignatureNonceUsed || l.Who != "" {
-		t.Error(l.Raw)
+		t.Errorf(`lastAuditRecord() returned %+v; want l.Outcome = SignatureNonceUsed and l.Who = ""`, l.Raw)
 	}
 }
 
@@ -187,12 +199,13 @@ func TestNothingIsAnsweredWithoutItsLine(t *testing.T) {
 	blob := h.encrypt(t, key, "hello")
 	h.proposing = func(*storepb.Command) { _ = h.server.cfg.Audit.Abort() }
 	if r := h.call(t, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"}); !strings.Contains(r.message(), "unknown") {
-		t.Errorf("a write that was done: %s", r.raw)
+		t.Errorf(`a write that was done: %s; want the message to contain "unknown"`, r.raw)
 	}
 	h.proposing = func(*storepb.Command) { t.Error("a command was sent without its line") }
 	h.fails(t, protocol.CodeServiceUnavailableTemporary, "DisableKey", params{"KeyId": key})
 	if r := h.fails(t, protocol.CodeServiceUnavailableTemporary, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "aGVsbG8") || h.server.Ready() == nil {
-		t.Errorf("%s, ready: %v", r.raw, h.server.Ready())
+		t.Errorf("%s, ready: h.server.Ready() = %v; "+
+			`want the response not to contain "aGVsbG8" and h.server.Ready() != nil`, r.raw, h.server.Ready())
 	}
 }
 

@@ -101,13 +101,17 @@ func TestFormatOfRefusals(t *testing.T) {
 		} {
 			w, e := serve(t, s, r)
 			if e.Code != name || w.Header().Get("Content-Type") != "text/xml;charset=utf-8" || !strings.HasPrefix(w.Body.String(), xml.Header+"<Error><RequestId>") {
-				t.Errorf("%s: %s", name, w.Body)
+				t.Errorf("%s: serve() returned %s; "+
+					`want name = %s, w.Header().Get("Content-Type") = "text/xml;charset=utf-8" and w.Body to start `+
+					"with %q", name, w.Body, e.Code, xml.Header+"<Error><RequestId>")
 			}
 		}
 	}
 	w, e := serve(t, s, signForBareServer(bareServerParams("Format", "YAML"), faceSecret))
 	if e.Code != protocol.CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
-		t.Errorf("%s", w.Body)
+		t.Errorf("serve() returned %s; "+
+			`want e.Code = InvalidParameterFormat and w.Header().Get("Content-Type") = `+
+			`"application/json;charset=utf-8"`, w.Body)
 	}
 }
 
@@ -153,11 +157,11 @@ func TestRefusedRequestKeepsItsNonce(t *testing.T) {
 	p := bareServerParams()
 	for _, r := range []*http.Request{signForBareServer(p, "wrong"), signForBareServer(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
 		if _, e := serve(t, s, r); e.Code != protocol.CodeSignatureDoesNotMatch && e.Code != protocol.CodeInvalidTimeStampExpired {
-			t.Errorf("%+v", e)
+			t.Errorf("serve() returned %+v; want e.Code = SignatureDoesNotMatch or e.Code = InvalidTimeStampExpired", e)
 		}
 	}
 	if _, e := serve(t, s, signForBareServer(p, faceSecret)); e.Code != protocol.CodeServiceUnavailableTemporary {
-		t.Errorf("%+v", e)
+		t.Errorf("serve() returned %+v; want Code = ServiceUnavailableTemporary", e)
 	}
 }
 
@@ -167,7 +171,7 @@ func TestFIPSOnly(t *testing.T) {
 		child := exec.Command(os.Args[0], "-test.run=^TestFIPSOnly$", "-test.v")
 		child.Env = append(os.Environ(), "GODEBUG=fips140=only", "MERIDIAN_TEST_FIPS=1")
 		if out, err := child.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("err, out = %v\n%s\nwant it to contain \"--- PASS\" and no error", err, out)
 		}
 		return
 	}
@@ -179,7 +183,8 @@ func TestFIPSOnly(t *testing.T) {
 		_, e := serve(t, s, v.request(t))
 		sha1 := v.Scheme == "V1" && v.ID != "v1-hmac-sha256"
 		if sha1 != (e.Code == protocol.CodeInvalidSignatureMethod) || e.Code == protocol.CodeInternalFailure {
-			t.Errorf("%s: %+v", v.ID, e)
+			t.Errorf("%s: got %+v; want InvalidSignatureMethod exactly for SHA-1 signatures, and never "+
+				"InternalFailure", v.ID, e)
 		}
 		if sha1 && strings.Contains(e.Message, "HMAC-SHA1 and") {
 			t.Errorf("%s names SHA-1 as served: %s", v.ID, e.Message)
@@ -205,7 +210,8 @@ func FuzzAuthorization(f *testing.F) {
 		}
 		w, e := serve(t, s, r)
 		if w.Code >= 500 || !authenticationCodes[e.Code] {
-			t.Fatalf("%q: %d %+v", authorization, w.Code, e)
+			t.Fatalf("%q: serve() returned %d %+v; want Code < 500 and authenticationCodes[e.Code] = true",
+				authorization, w.Code, e)
 		}
 	})
 }
@@ -240,7 +246,7 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 		r := here.request(w, "CreateKey", params{"RegionId": "cn-any"})
 		asItWas, again := cloneRequest(t, r), cloneRequest(t, r)
 		if got := here.send(t, here.server, w, r); got.code != "" {
-			t.Fatal(got.raw)
+			t.Fatalf("the response is %s; want success", got.raw)
 		}
 		if there.identity.MinSignature = test.least; !test.sharedName {
 			again.Host = "kms.there.test"
@@ -249,11 +255,11 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := there.send(t, there.server, w, asItWas); got.code != protocol.CodeInvalidParameter {
-				t.Errorf("%+v, with the first Host: %s", test, got.raw)
+				t.Errorf("%+v, with the first Host: %s; want code InvalidParameter", test, got.raw)
 			}
 		}
 		if got := there.send(t, there.server, w, again); got.code != test.want {
-			t.Errorf("%+v: %s", test, got.raw)
+			t.Errorf("%+v: the response is %s; want code %v", test, got.raw, test.want)
 		}
 	}
 }

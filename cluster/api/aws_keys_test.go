@@ -89,7 +89,8 @@ func TestAWSKeyPairKeepsItsFirstVersion(t *testing.T) {
 	before := h.okAWS(t, "GetPublicKey", fields{"KeyId": key})
 	if !strings.Contains(before.raw, `"KeySpec":"ECC_NIST_P256"`) ||
 		!strings.Contains(before.raw, `["ECDSA_SHA_256"]`) {
-		t.Error(before.raw)
+		t.Errorf("GetPublicKey returned %s; want it to contain %q and %q",
+			before.raw, `"KeySpec":"ECC_NIST_P256"`, `["ECDSA_SHA_256"]`)
 	}
 	public, err := x509.ParsePKIXPublicKey(unb64(t, before.text("PublicKey")))
 	if err != nil {
@@ -154,12 +155,12 @@ func TestAWSUsesReplicasByTheirOtherARNs(t *testing.T) {
 	} {
 		for _, region := range []string{a.id, b.id} {
 			if r := signedFor(region, operation, f); r.code != "NotFoundException" {
-				t.Errorf("%s signed for %s: %s", operation, region, r.raw)
+				t.Errorf(`%s signed for %s: %s; want code "NotFoundException"`, operation, region, r.raw)
 			}
 		}
 	}
 	if r := signedFor(a.id, "Decrypt", fields{"CiphertextBlob": blob}); r.code != "InvalidSignatureException" {
-		t.Errorf("signed for a region that no ARN names: %s", r.raw)
+		t.Errorf(`signed for a region that no ARN names: %s; want code "InvalidSignatureException"`, r.raw)
 	}
 	b.failsAWS(t, "InvalidCiphertextException", "Decrypt", fields{"CiphertextBlob": a.encrypt(t, a.newKey(t), "x")})
 	a.down.Store(true)
@@ -195,14 +196,14 @@ func TestAWSListsFollowTheirMarkers(t *testing.T) {
 			request["Marker"] = r.text("NextMarker")
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("limits %v: %v", limits, got)
+			t.Errorf("limits %v: got %v; want %v", limits, got, want)
 		}
 	}
 	h.failsAWS(t, "ValidationException", "ListKeys", fields{"Limit": 1001})
 	h.failsAWS(t, "ValidationException", "ListKeys", fields{"Limit": 0})
 	h.failsAWS(t, "InvalidMarkerException", "ListKeys", fields{"Marker": "-1"})
 	if r := h.okAWS(t, "ListKeys", fields{"Marker": "2147483647"}); r.raw != `{"Keys":[],"Truncated":false}` {
-		t.Error(r.raw)
+		t.Errorf("ListKeys returned %s; want %q", r.raw, `{"Keys":[],"Truncated":false}`)
 	}
 }
 

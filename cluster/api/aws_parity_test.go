@@ -117,7 +117,7 @@ func (h *harness) comparableRecords(t *testing.T, r reply, key string) string {
 	}
 	text, err := json.Marshal(records)
 	if err != nil || len(records) == 0 {
-		t.Fatalf("%d records of %s: %v", len(records), r.raw, err)
+		t.Fatalf("%d records of %s: %v; want records not to be empty and no error", len(records), r.raw, err)
 	}
 	return variableParts.ReplaceAllString(strings.ReplaceAll(string(text), key, "KEY"), "*")
 }

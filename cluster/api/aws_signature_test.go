@@ -84,7 +84,7 @@ func TestAWSAuthentication(t *testing.T) {
 		}
 	}
 	if r := h.sendAWS(t, h.signV4(h.newAWSRequest("ListKeys", ""), "", "us-east-1", "kms")); r.code != invalid {
-		t.Errorf("signed for another region: %s", r.raw)
+		t.Errorf("signed for another region: %s; want code %v", r.raw, invalid)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestAWSAPIIsClosedToSomeNodesAndUsers(t *testing.T) {
 	off := h.onNewNode(t, func(c *Config) { c.AWS = false })
 	r := off.failsAWS(t, "UnsupportedOperationException", "ListKeys", fields{})
 	if !strings.Contains(r.raw, "aws.enabled") {
-		t.Error(r.raw)
+		t.Errorf(`the response is %s; want it to contain "aws.enabled"`, r.raw)
 	}
 	u := h.newUser(t, allow("kms:*", "*"))
 	u.newAccessKey(t, "MinSignature", "v3").failsAWS(t, "AccessDeniedException", "ListKeys", fields{})
@@ -110,25 +110,25 @@ func TestAWSWriteIsAppliedOnceAndReadIsRepeated(t *testing.T) {
 	read := h.signedAWSRequest("ListKeys", "{}")
 	for range 2 {
 		if r := h.sendAWS(t, cloneRequest(t, read)); r.code != "" {
-			t.Errorf("a repeated read: %s", r.raw)
+			t.Errorf("a repeated read: %s; want success", r.raw)
 		}
 	}
 	write := h.signedAWSRequest("CreateKey", "{}")
 	if r := h.sendAWS(t, cloneRequest(t, write)); r.code != "" {
-		t.Fatal(r.raw)
+		t.Fatalf("the response is %s; want success", r.raw)
 	}
 	for _, node := range []*harness{h, h.onNewNode(t)} {
 		if r := node.sendAWS(t, cloneRequest(t, write)); r.code != "ThrottlingException" {
-			t.Errorf("a replayed write: %s", r.raw)
+			t.Errorf(`a replayed write: %s; want code "ThrottlingException"`, r.raw)
 		}
 	}
 	start, signature, _ := strings.Cut(write.Header.Get("Authorization"), "Signature=")
 	write.Header.Set("Authorization", start+"Signature="+strings.ToUpper(signature))
 	if r := h.sendAWS(t, write); r.code != "InvalidSignatureException" {
-		t.Errorf("a replayed write with its signature in upper case: %s", r.raw)
+		t.Errorf(`a replayed write with its signature in upper case: %s; want code "InvalidSignatureException"`, r.raw)
 	}
 	if total := h.ok(t, "ListKeys", nil).number("TotalCount"); total != 1 {
-		t.Errorf("%d keys", total)
+		t.Errorf("ListKeys: got %d keys; want 1", total)
 	}
 }
 
@@ -172,7 +172,7 @@ func FuzzAWSSignature(f *testing.F) {
 		request.Header.Set("X-Amz-Date", date)
 		request.Header.Set("Amz-Sdk-Invocation-Id", other)
 		if r := h.sendAWS(t, request); r.status != http.StatusBadRequest {
-			t.Fatalf("status %d: %s", r.status, r.raw)
+			t.Fatalf("status %d: the response is %s; want status http.StatusBadRequest", r.status, r.raw)
 		}
 	})
 }
@@ -189,7 +189,7 @@ func FuzzAWSRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, operation, body string) {
 		r := h.sendAWS(t, h.signedAWSRequest(operation, values.Replace(body)))
 		if r.status >= http.StatusInternalServerError {
-			t.Fatal(r.raw)
+			t.Fatalf("the response is %s; want status < http.StatusInternalServerError", r.raw)
 		}
 	})
 }

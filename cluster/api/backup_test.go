@@ -65,6 +65,6 @@ func TestTwoBackupsAtATime(t *testing.T) {
 	close(gone)
 	callers.Wait()
 	if text, err := save(web.URL); err != nil || !strings.HasPrefix(text, "MERIBAK1") {
-		t.Errorf("afterwards: %.20q, %v", text, err)
+		t.Errorf(`afterwards: %.20q, %v; want it to start with "MERIBAK1" and no error`, text, err)
 	}
 }

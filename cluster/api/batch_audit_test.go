@@ -70,7 +70,8 @@ func TestRecordOfAFailedBatchHasLimitedKeys(t *testing.T) {
 			params{"Items": jsonArray(t, items[:count]...)})
 		records := auditRecordsOf(t, h.server, r)
 		if len(records) != 1 || len(records[0].Keys) != audit.MaxFailedBatchKeys {
-			t.Errorf("%d keys: records %+v", count, records)
+			t.Errorf("%d keys: records %+v; want len(records) = 1 and len(records[0].Keys) = audit.MaxFailedBatchKeys",
+				count, records)
 		}
 	}
 }
@@ -96,7 +97,7 @@ func TestBatchItemsThatDifferInOneDetailGetSeparateRecords(t *testing.T) {
 		params{"Items": jsonArray(t, params{"KeyId": key}, params{"KeyId": h.newKey(t)})})
 	records := auditRecordsOf(t, h.server, r)
 	if len(records) != 2 {
-		t.Errorf("items with one key each: records %+v", records)
+		t.Errorf("items with one key each: records %+v; want length 2", records)
 	}
 }
 
@@ -112,7 +113,8 @@ func TestBatchAndAWSCallsReturnNoPlaintextWithoutARecord(t *testing.T) {
 		h.failsAWS(t, "KMSInternalException", "Decrypt", fields{"CiphertextBlob": blob}),
 	} {
 		if !strings.Contains(r.raw, "cannot write the audit log") || strings.Contains(r.raw, b64("hello")) {
-			t.Error(r.raw)
+			t.Errorf(`the response is %s; want it to contain "cannot write the audit log" and not to contain %q`,
+				r.raw, b64("hello"))
 		}
 	}
 }

@@ -37,11 +37,14 @@ func TestBatchKeepsOrderAndFailsItemsAlone(t *testing.T) {
 	for _, w := range requestStyles {
 		r := h.callWithStyle(t, w, "BatchEncrypt", params{"KeyId": key, "EncryptionContext.app": "pay", "Items": items})
 		if r.codes() != "OK Rejected.Disabled OK MissingParameter" {
-			t.Fatalf("%v: %s", w, r.raw)
+			t.Fatalf(`%v: BatchEncrypt returned %s; want r.codes() = "OK Rejected.Disabled OK MissingParameter"`,
+				w, r.raw)
 		}
 		encrypted := r.items()
 		if encrypted[0].text("KeyId") != key || encrypted[1].text("Details.KeyId") != disabled {
-			t.Errorf("%v: %s", w, r.raw)
+			t.Errorf("%v: BatchEncrypt returned %s; "+
+				`want encrypted[0].text("KeyId") = %v and encrypted[1].text("Details.KeyId") = %v`,
+				w, r.raw, key, disabled)
 		}
 		r = h.callWithStyle(t, w, "BatchDecrypt", params{"EncryptionContext": `{"app":"pay"}`, "Items": jsonArray(t,
 			params{"CiphertextBlob": encrypted[2].text("CiphertextBlob")},
@@ -52,7 +55,9 @@ func TestBatchKeepsOrderAndFailsItemsAlone(t *testing.T) {
 		decrypted := r.items()
 		if r.codes() != "InvalidParameter OK OK InvalidParameter" ||
 			decrypted[1].text("Plaintext") != `<a> & "b"` || decrypted[2].text("Plaintext") != "b25l" {
-			t.Errorf("%v: %s", w, r.raw)
+			t.Errorf("%v: BatchDecrypt returned %s; "+
+				`want r.codes() = "InvalidParameter OK OK InvalidParameter", decrypted[1].text("Plaintext") = %q `+
+				`and decrypted[2].text("Plaintext") = "b25l"`, w, r.raw, `<a> & "b"`)
 		}
 	}
 }
@@ -101,7 +106,8 @@ func TestNoItemOptsOutOfADryRun(t *testing.T) {
 		"KeyId": h.newKey(t), "DryRun": "true", "Items": `[{},{"DryRun":false}]`,
 	})
 	if r.codes() != "DryRunOperationError DryRunOperationError" {
-		t.Error(r.raw)
+		t.Errorf(`BatchGenerateDataKey returned %s; want r.codes() = "DryRunOperationError DryRunOperationError"`,
+			r.raw)
 	}
 }
 
@@ -128,13 +134,14 @@ func TestBatchRejectsMalformedItems(t *testing.T) {
 	} {
 		r := h.fails(t, protocol.CodeInvalidParameter, "BatchEncrypt", with(p, "Items", items))
 		if !strings.Contains(r.message(), want) || strings.Contains(r.raw, "secret") {
-			t.Errorf("%.40s: %s", items, r.raw)
+			t.Errorf("%.40s: BatchEncrypt returned %s; "+
+				`want the message to contain %q and the response not to contain "secret"`, items, r.raw, want)
 		}
 	}
 	r := h.ok(t, "BatchEncrypt", with(p, "Items", emptyItems(protocol.MaxBatchItems)))
 	blobs := r.list("Items", "Item", "CiphertextBlob")
 	if distinct := len(slices.Compact(slices.Sorted(slices.Values(blobs)))); distinct != protocol.MaxBatchItems {
-		t.Errorf("%d distinct ciphertexts", distinct)
+		t.Errorf("%d distinct ciphertexts; want MaxBatchItems", distinct)
 	}
 }
 
@@ -165,7 +172,9 @@ func TestOnlyBatchesMayHaveLargeBodies(t *testing.T) {
 			r := h.send(t, h.server, requestStyle{}, request)
 			tooLarge := r.status == http.StatusRequestEntityTooLarge && strings.Contains(r.message(), tc.want)
 			if tc.want == "" && r.code != "" || tc.want != "" && !tooLarge {
-				t.Errorf("%s of %d bytes, %s: %s", tc.action, tc.size, name, r.raw)
+				t.Errorf("%s of %d bytes, %s: %s; "+
+					`want either tc.want != "" or success and either tc.want = "" or tooLarge = true`,
+					tc.action, tc.size, name, r.raw)
 			}
 		}
 	}
@@ -192,7 +201,7 @@ func TestBatchItemsAreAuthorizedAndAuditedAlone(t *testing.T) {
 		{"EncryptionContext":{"row":"1","table":"a"}},
 		{"EncryptionContext":{"table":"b","row":"2"},"KeyId":"` + other + `"}]`})
 	if batch.codes() != "OK Forbidden.NoPermission OK OK" {
-		t.Fatal(batch.raw)
+		t.Fatalf(`BatchEncrypt returned %s; want batch.codes() = "OK Forbidden.NoPermission OK OK"`, batch.raw)
 	}
 	var records []string
 	for _, l := range auditRecordsOf(t, h.server, batch) {
@@ -235,14 +244,14 @@ func TestBatchItemsCountAgainstRatesOnce(t *testing.T) {
 	h.ok(t, "RestrictUser", u.named("SymmetricRate", "3"))
 	h.again = func() {} // every view turns out to be stale
 	if r := u.ok(t, "BatchEncrypt", with(p, "Items", emptyItems(4))); r.codes() != "OK OK OK Rejected.Throttling" {
-		t.Error(r.raw)
+		t.Errorf(`BatchEncrypt returned %s; want r.codes() = "OK OK OK Rejected.Throttling"`, r.raw)
 	}
 	h.again = nil
 	u.fails(t, protocol.CodeRejectedThrottling, "Encrypt", p)
 	h.clock.advance(time.Second)
 	u.ok(t, "Encrypt", p)
 	if r := u.ok(t, "BatchEncrypt", with(p, "Items", emptyItems(3))); r.codes() != "OK OK Rejected.Throttling" {
-		t.Error(r.raw)
+		t.Errorf(`BatchEncrypt returned %s; want r.codes() = "OK OK Rejected.Throttling"`, r.raw)
 	}
 	h.ok(t, "DescribeKeyUse", p).lists(t, "Callers", "Caller", "Calls", "6")
 }
@@ -257,7 +266,9 @@ func TestBatchOnAStaleViewIsRepeatedWhole(t *testing.T) {
 	}
 	r := h.ok(t, "BatchDecrypt", params{"CiphertextBlob": blob, "Items": emptyItems(2)})
 	if r.codes() != "Rejected.Disabled Rejected.Disabled" || strings.Contains(r.raw, b64("hello")) {
-		t.Error(r.raw)
+		t.Errorf("BatchDecrypt returned %s; "+
+			`want r.codes() = "Rejected.Disabled Rejected.Disabled" and the response not to contain %q`,
+			r.raw, b64("hello"))
 	}
 }
 
@@ -290,7 +301,7 @@ func TestBatchReEncryptsFromKeyPairs(t *testing.T) {
 		got = append(got, h.ok(t, "Decrypt", params{"CiphertextBlob": blob}).text("Plaintext"))
 	}
 	if !slices.Equal(got, []string{b64("one"), b64("two")}) {
-		t.Errorf("plaintexts %q", got)
+		t.Errorf(`plaintexts %q; want {b64("one"), b64("two")}`, got)
 	}
 }
 
@@ -300,6 +311,6 @@ func TestBatchResponseMustFitTheCallersMemory(t *testing.T) {
 	h.ok(t, "BatchGenerateDataKey", with(p, "Items", emptyItems(100)))
 	r := h.fails(t, protocol.CodeRejectedThrottling, "BatchGenerateDataKey", with(p, "Items", emptyItems(1000)))
 	if !strings.Contains(r.message(), "limits.request_memory") {
-		t.Error(r.raw)
+		t.Errorf(`BatchGenerateDataKey returned %s; want the message to contain "limits.request_memory"`, r.raw)
 	}
 }

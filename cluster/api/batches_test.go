@@ -204,7 +204,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 			}
 			imported := outcomes(t, batch.NewReader(answer), true)
 			if len(imported) != 3 {
-				t.Fatalf("%d outcomes", len(imported))
+				t.Fatalf("%d outcomes; want 3", len(imported))
 			}
 			for i, want := range []struct {
 				source         int
@@ -254,7 +254,7 @@ func TestImportRefusesRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].code != protocol.CodeInvalidParameter {
-		t.Errorf("a broken context: %+v", all)
+		t.Errorf("a broken context: %+v; want len(all) = 1 and all[0].code = InvalidParameter", all)
 	}
 }
 
@@ -264,7 +264,8 @@ func TestTagsTellDataKeysApart(t *testing.T) {
 	one, same, other := b.encrypt(t, key, "one"), b.encrypt(t, key, "one", "EncryptionContext", `{"a":"b"}`), b.encrypt(t, key, "other")
 	message, source := b.export(t, b.exportBody(t, sealed{one, ``}, sealed{one, ``}, sealed{one, ``}), "Carries", "tags")
 	if len(message) != crypto.TransportOverhead+crypto.TagKeyBytes {
-		t.Errorf("a message of %d bytes carries more than the key of tags", len(message))
+		t.Errorf("a message of %d bytes carries more than the key of tags; want %d",
+			len(message), crypto.TransportOverhead+crypto.TagKeyBytes)
 	}
 	answer, err := b.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, sealed{same, `{"a":"b"}`}, sealed{other, ``}, sealed{"no blob", ``})...))
 	if err != nil {
@@ -272,7 +273,8 @@ func TestTagsTellDataKeysApart(t *testing.T) {
 	}
 	destination := outcomes(t, batch.NewReader(answer), false)
 	if destination[0].tag != source[0].tag || destination[1].tag == source[1].tag || destination[2].code != protocol.CodeInvalidParameter {
-		t.Errorf("tags %+v and %+v", source, destination)
+		t.Errorf("tags %+v and %+v; want destination[0].tag = %v, destination[1].tag != %v and destination[2].code = "+
+			"InvalidParameter", source, destination, source[0].tag, source[1].tag)
 	}
 	if source[0].tag == source[1].tag {
 		t.Error("the tags of two rows tell that they hold the same data key")
@@ -315,7 +317,7 @@ func TestBatchMessagesAreBound(t *testing.T) {
 	whole := b.exportBody(t, row)
 	for n := len(whole) - 60; n < len(whole); n++ {
 		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); errorCode(err) != protocol.CodeParseRequestParameterException {
-			t.Fatalf("cut after %d of %d bytes: %v", n, len(whole), err)
+			t.Fatalf("cut after %d of %d bytes: %v; want code ParseRequestParameterException", n, len(whole), err)
 		}
 	}
 }
@@ -369,7 +371,7 @@ func TestBatchLimits(t *testing.T) {
 		t.Errorf("%d outcomes of %d rows", len(all), batch.MaxRows)
 	}
 	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); errorCode(err) != protocol.CodeParseRequestParameterException {
-		t.Errorf("a row too many: %v", err)
+		t.Errorf("a row too many: %v; want code ParseRequestParameterException", err)
 	}
 	// What is no blob is refused row by row; the body is read all the same.
 	body := b.exportBody(t)
@@ -378,7 +380,7 @@ func TestBatchLimits(t *testing.T) {
 	}
 	body = batch.AppendBytes(batch.AppendBytes(body, make([]byte, batch.MaxBytes-len(body)-4)), "")
 	if len(body) != batch.MaxBytes {
-		t.Fatalf("a body of %d bytes", len(body))
+		t.Fatalf("a body of %d bytes; want batch.MaxBytes", len(body))
 	}
 	b.export(t, body)
 	var e *client.Error
@@ -390,16 +392,16 @@ func TestBatchLimits(t *testing.T) {
 func TestBatchesNeedRows(t *testing.T) {
 	b := newBatches(t)
 	if _, err := b.client.CallMeridian(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); errorCode(err) != protocol.CodeParseRequestParameterException {
-		t.Errorf("a form: %v", err)
+		t.Errorf("a form: %v; want code ParseRequestParameterException", err)
 	}
 	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); errorCode(err) != protocol.CodeParseRequestParameterException {
-		t.Errorf("rows for an action without: %v", err)
+		t.Errorf("rows for an action without: %v; want code ParseRequestParameterException", err)
 	}
 	if _, err := b.client.CallMeridian(t.Context(), "Encrypt", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
-		t.Errorf("an action of the other version: %v", err)
+		t.Errorf("an action of the other version: %v; want code InvalidActionNotFound", err)
 	}
 	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
-		t.Errorf("the other way: %v", err)
+		t.Errorf("the other way: %v; want code InvalidActionNotFound", err)
 	}
 }
 
@@ -445,12 +447,12 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 	}
 	for i, o := range append(all, outcomes(t, batch.NewReader(answer), true)...) {
 		if o.code != protocol.CodeForbiddenNoPermission {
-			t.Errorf("row %d: %+v", i, o)
+			t.Errorf("row %d: o = %+v; want code ForbiddenNoPermission", i, o)
 		}
 	}
 	for _, action := range []string{"GetTransportKey", "RotateTransportKey"} {
 		if _, err := b.client.CallMeridian(t.Context(), action, nil, nil); errorCode(err) != protocol.CodeForbiddenNoPermission {
-			t.Errorf("%s: %v", action, err)
+			t.Errorf("%s: CallMeridian returned %v; want code ForbiddenNoPermission", action, err)
 		}
 	}
 }

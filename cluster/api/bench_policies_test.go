@@ -136,7 +136,7 @@ func serverTime(b *testing.B, line io.ReadWriter, h *harness, action string, p p
 	for range calls {
 		answer, err := http.ReadResponse(answers, nil)
 		if err != nil || answer.StatusCode != http.StatusOK {
-			b.Fatal(answer, err)
+			b.Fatalf("ReadResponse returned %+v, %v; want StatusCode = http.StatusOK and no error", answer, err)
 		}
 		if _, err := io.Copy(io.Discard, answer.Body); err != nil {
 			b.Fatal(err)

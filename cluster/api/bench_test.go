@@ -52,7 +52,7 @@ func benchmarkHandler(b *testing.B, handler http.Handler, next func() *http.Requ
 		w.reset()
 		handler.ServeHTTP(w, requests[i%batch])
 		if w.status != http.StatusOK {
-			b.Fatalf("status %d", w.status)
+			b.Fatalf("status %d; want http.StatusOK", w.status)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestPlaintextThatIsText(t *testing.T) {
 	}
 	for _, text := range []string{strings.Repeat("x", 4097), base64.StdEncoding.EncodeToString(make([]byte, 4097)), "a\x00b", "a\x7fb"} {
 		if r := h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text}); !strings.Contains(r.message(), "Plaintext") {
-			t.Errorf("%.20q: %s", text, r.message())
+			t.Errorf(`%.20q: Encrypt failed with %q; want it to contain "Plaintext"`, text, r.message())
 		}
 	}
 	blob := h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": "no data key!"}).text("CiphertextBlob")

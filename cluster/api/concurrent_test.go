@@ -25,12 +25,13 @@ func TestConcurrentRequests(t *testing.T) {
 				sealed := h.callWithStyle(t, w, "Encrypt", params{"KeyId": key, "Plaintext": b64(plaintext), "EncryptionContext": name})
 				opened := h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "EncryptionContext.caller": fmt.Sprint(caller)})
 				if opened.text("Plaintext") != b64(plaintext) {
-					t.Errorf("caller %d opened %.200s", caller, opened.raw)
+					t.Errorf("caller %d opened %.200s; want Plaintext = %v", caller, opened.raw, b64(plaintext))
 				}
 				moved := h.callWithStyle(t, w, "ReEncrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "DestinationKeyId": key, "SourceEncryptionContext": name})
 				opened = h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": moved.text("CiphertextBlob")})
 				if opened.text("Plaintext") != b64(plaintext) {
-					t.Errorf("caller %d opened %.200s after ReEncrypt", caller, opened.raw)
+					t.Errorf("caller %d opened %.200s after ReEncrypt; want Plaintext = %v",
+						caller, opened.raw, b64(plaintext))
 				}
 			}
 		})
@@ -39,11 +40,11 @@ func TestConcurrentRequests(t *testing.T) {
 		for range rounds {
 			h.call(t, "DisableKey", params{"KeyId": toggled})
 			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != protocol.CodeRejectedDisabled {
-				t.Errorf("a disabled key answers %s", r.raw)
+				t.Errorf("a disabled key answers %s; want code RejectedDisabled", r.raw)
 			}
 			h.call(t, "EnableKey", params{"KeyId": toggled})
 			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != "" {
-				t.Errorf("an enabled key answers %s", r.raw)
+				t.Errorf("an enabled key answers %s; want success", r.raw)
 			}
 		}
 	})

@@ -37,14 +37,15 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 			request.Header.Set(test.name, test.value)
 			r := h.send(t, h.server, w, request)
 			if test.good && r.status != http.StatusOK || !test.good && (r.code != protocol.CodeInvalidParameter || r.status != http.StatusBadRequest) {
-				t.Errorf("%s: %q, %s: %d %s", test.name, test.value, w, r.status, r.raw)
+				t.Errorf("%s: %q, %s: got %d %s; want 200 for a valid header, and otherwise 400 with InvalidParameter",
+					test.name, test.value, w, r.status, r.raw)
 			}
 		}
 	}
 	request := h.request(requestStyle{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
 	request.Header[actions.HeaderMinIndex] = []string{"1", "2"}
 	if r := h.send(t, h.server, requestStyle{}, request); r.code != protocol.CodeInvalidParameter {
-		t.Errorf("two values: %s", r.raw)
+		t.Errorf("two values: %s; want code InvalidParameter", r.raw)
 	}
 }
 
@@ -62,7 +63,8 @@ func TestEveryAnswerNamesItsIndex(t *testing.T) {
 		r := h.send(t, h.server, requestStyle{}, request)
 		index, err := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
 		if err != nil || index == 0 || index > h.Applied() || r.header.Get("X-Meridian-Region") == "" || r.header.Get("X-Meridian-Node") == "" {
-			t.Errorf("%s: %v", name, r.header)
+			t.Errorf(`%s: r.header = %v; want index != 0, index <= h.Applied(), r.header.Get("X-Meridian-Region") != `+
+				`"", r.header.Get("X-Meridian-Node") != "" and no error`, name, r.header)
 		}
 	}
 }
@@ -82,7 +84,7 @@ func TestClientAsksForConsistency(t *testing.T) {
 		}
 		resp, err := c.Call(t.Context(), "ListKeys", nil, nil)
 		if err != nil || resp.Index == 0 {
-			t.Errorf("signature %d: %+v, %v", signature, resp, err)
+			t.Errorf("signature %d: ListKeys returned %+v, %v; want Index != 0 and no error", signature, resp, err)
 		}
 		c.Close()
 	}
@@ -134,7 +136,8 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 			disabled := ask(i, "DisableKey", params{"KeyId": key})
 			index := disabled.header.Get("X-Meridian-Index")
 			if disabled.status != http.StatusOK || index == "" {
-				t.Fatalf("%d %s, index %q", disabled.status, disabled.raw, index)
+				t.Fatalf(`%d %s, index %q; want status http.StatusOK and index != ""`,
+					disabled.status, disabled.raw, index)
 			}
 			for j := range servers {
 				for _, header := range [][]string{
@@ -147,18 +150,20 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 					at, errRead := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
 					least, errWrite := strconv.ParseUint(index, 10, 64)
 					if errRead != nil || errWrite != nil {
-						t.Fatalf("index of the read: %v; of the write: %v", errRead, errWrite)
+						t.Fatalf("index of the read: %v; of the write: %v; want no error", errRead, errWrite)
 					}
 					if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
-						t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
+						t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s; "+
+							`want KeyMetadata.KeyState = "Disabled" and at >= %d`,
+							i, index, j, header, at, r.raw, least)
 					}
 					if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != protocol.CodeRejectedDisabled {
-						t.Errorf("encrypted on %d with %v: %s", j, header, r.raw)
+						t.Errorf("encrypted on %d with %v: %s; want code RejectedDisabled", j, header, r.raw)
 					}
 				}
 			}
 			if r := ask(i, "EnableKey", params{"KeyId": key}); r.status != http.StatusOK {
-				t.Fatal(r.raw)
+				t.Fatalf("the response is %s; want status http.StatusOK", r.raw)
 			}
 		}
 

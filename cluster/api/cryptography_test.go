@@ -26,10 +26,12 @@ func TestEncryptDecrypt(t *testing.T) {
 			sealed := h.callWithStyle(t, w, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(plaintext)})
 			opened := h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob")})
 			if !bytes.Equal(unb64(t, opened.text("Plaintext")), plaintext) {
-				t.Fatalf("%v, %d bytes: opened %s", w, size, opened.raw)
+				t.Fatalf(`%v, %d bytes: opened %s; want unb64(t, opened.text("Plaintext")) = %x`,
+					w, size, opened.raw, plaintext)
 			}
 			if opened.text("KeyId") != key || sealed.text("KeyId") != key || opened.text("KeyVersionId") != sealed.text("KeyVersionId") {
-				t.Errorf("%v: sealed by %s, opened by %s", w, sealed.raw, opened.raw)
+				t.Errorf("%v: sealed by %s, opened by %s; want KeyId = %v, KeyId = %v and KeyVersionId = %v",
+					w, sealed.raw, opened.raw, key, key, sealed.text("KeyVersionId"))
 			}
 			if sealed.header.Get("X-Meridian-Index") == "" {
 				t.Error("no X-Meridian-Index")
@@ -49,10 +51,10 @@ func TestPlaintextLimit(t *testing.T) {
 	narrow, _ := h.newServer(t, Limits{Plaintext: 16})
 	post := requestStyle{method: http.MethodPost}
 	if r := h.send(t, narrow, post, h.request(post, "Decrypt", params{"CiphertextBlob": blob})); r.text("Plaintext") != most {
-		t.Errorf("opening is limited: %.200s", r.raw)
+		t.Errorf("opening is limited: %.200s; want Plaintext = %v", r.raw, most)
 	}
 	if r := h.send(t, narrow, post, h.request(post, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key})); r.code != "" {
-		t.Errorf("sealing anew is limited: %.200s", r.raw)
+		t.Errorf("sealing anew is limited: %.200s; want success", r.raw)
 	}
 	if r := h.send(t, narrow, post, h.request(post, "Encrypt", params{"KeyId": key, "Plaintext": b64("seventeen bytes..")})); r.code != protocol.CodeInvalidParameter {
 		t.Errorf("sealing is not limited: %.200s", r.raw)
@@ -79,7 +81,7 @@ func TestBlobLimit(t *testing.T) {
 		return err
 	})
 	if err != nil || len(blob) != crypto.MaxBlobBytes {
-		t.Fatalf("a blob of %d bytes, %v", len(blob), err)
+		t.Fatalf("a blob of %d bytes, %v; want crypto.MaxBlobBytes and no error", len(blob), err)
 	}
 	opened := h.ok(t, "Decrypt", params{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)})
 	if !bytes.Equal(unb64(t, opened.text("Plaintext")), plaintext) {
@@ -88,7 +90,7 @@ func TestBlobLimit(t *testing.T) {
 	for _, action := range []string{"Decrypt", "ReEncrypt"} {
 		p := params{"CiphertextBlob": base64.StdEncoding.EncodeToString(append(blob, 0)), "DestinationKeyId": id.String()}
 		if r := h.fails(t, protocol.CodeInvalidParameter, action, p); r.message() != blobMessage {
-			t.Errorf("%s: message %q", action, r.message())
+			t.Errorf("%s: message %q; want %q", action, r.message(), blobMessage)
 		}
 	}
 }
@@ -143,7 +145,8 @@ func TestVersions(t *testing.T) {
 	for text, sealed := range map[string]reply{"before": before, "after": after} {
 		opened := h.ok(t, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob")})
 		if opened.text("Plaintext") != b64(text) || opened.text("KeyVersionId") != sealed.text("KeyVersionId") {
-			t.Errorf("%s: opened %s", text, opened.raw)
+			t.Errorf("%s: opened %s; want Plaintext = %v and KeyVersionId = %v",
+				text, opened.raw, b64(text), sealed.text("KeyVersionId"))
 		}
 	}
 	again := h.ok(t, "ReEncrypt", params{"CiphertextBlob": before.text("CiphertextBlob"), "DestinationKeyId": key})
@@ -167,7 +170,7 @@ func TestContextEquality(t *testing.T) {
 		blob := h.ok(t, "Encrypt", with(seal, "KeyId", key, "Plaintext", b64("hello"))).text("CiphertextBlob")
 		for j, open := range same {
 			if r := h.call(t, "Decrypt", with(open, "CiphertextBlob", blob)); r.text("Plaintext") != b64("hello") {
-				t.Errorf("sealed in %d, opened in %d: %s", i, j, r.raw)
+				t.Errorf("sealed in %d, opened in %d: %s; want Plaintext = %v", i, j, r.raw, b64("hello"))
 			}
 		}
 		for _, other := range []params{
@@ -175,7 +178,7 @@ func TestContextEquality(t *testing.T) {
 			{b: `{"tenant":"a&b","zone":"<1>","more":""}`}, {b: `{"tenant":"A&b","zone":"<1>"}`}, {b + ".tenant": "a&b", b + ".zone.x": "<1>"},
 		} {
 			if r := h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(other, "CiphertextBlob", blob)); r.message() != blobMessage {
-				t.Errorf("%v: message %q", other, r.message())
+				t.Errorf("%v: message %q; want %q", other, r.message(), blobMessage)
 			}
 		}
 	}
@@ -184,7 +187,7 @@ func TestContextEquality(t *testing.T) {
 		blob := h.ok(t, "Encrypt", with(seal, "KeyId", key, "Plaintext", b64("hello"))).text("CiphertextBlob")
 		for j, open := range none {
 			if r := h.call(t, "Decrypt", with(open, "CiphertextBlob", blob)); r.code != "" {
-				t.Errorf("none %d, none %d: %s", i, j, r.raw)
+				t.Errorf("none %d, none %d: %s; want success", i, j, r.raw)
 			}
 		}
 	}
@@ -196,7 +199,7 @@ func TestContextNames(t *testing.T) {
 	// All that follows the first dot is the name; no normalisation makes two names one.
 	dotted := h.encrypt(t, key, "hello", "EncryptionContext.a.b", "c")
 	if r := h.call(t, "Decrypt", params{"CiphertextBlob": dotted, "EncryptionContext": `{"a.b":"c"}`}); r.code != "" {
-		t.Error(r.raw)
+		t.Errorf("Decrypt returned %s; want success", r.raw)
 	}
 	composed := h.encrypt(t, key, "hello", "EncryptionContext", `{"é":"x"}`)
 	h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": composed, "EncryptionContext": "{\"e\u0301\":\"x\"}"})
@@ -212,7 +215,8 @@ func TestContextNames(t *testing.T) {
 			p := with(more)
 			maps.Copy(p, bad)
 			if r := h.fails(t, protocol.CodeInvalidParameter, action, p); !strings.Contains(r.message(), "EncryptionContext") {
-				t.Errorf("%s %v: %q", action, bad, r.message())
+				t.Errorf(`%s %v: the error message is %q; want it to contain "EncryptionContext"`,
+					action, bad, r.message())
 			}
 		}
 	}
@@ -234,21 +238,21 @@ func TestReEncrypt(t *testing.T) {
 		}
 		opened := h.ok(t, "Decrypt", params{"CiphertextBlob": r.text("CiphertextBlob"), "EncryptionContext": `{"b":"2"}`})
 		if opened.text("Plaintext") != b64("hello") || opened.text("KeyId") != to {
-			t.Errorf("opened %s", opened.raw)
+			t.Errorf("opened %s; want Plaintext = %v and KeyId = %v", opened.raw, b64("hello"), to)
 		}
 	}
 	good := params{"CiphertextBlob": blob, "DestinationKeyId": to, "SourceEncryptionContext": `{"a":"1"}`}
 	h.ok(t, "ReEncrypt", good)
 	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(good, "SourceEncryptionContext", `{"a":"2"}`)); r.message() != blobMessage {
-		t.Error(r.message())
+		t.Errorf("ReEncrypt failed with %q; want %s", r.message(), blobMessage)
 	}
 	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(good, "SourceKeyId", to)); !strings.Contains(r.message(), "SourceKeyId") {
-		t.Error(r.message())
+		t.Errorf(`ReEncrypt failed with %q; want it to contain "SourceKeyId"`, r.message())
 	}
 	asymmetric := with(good, "SourceKeyId", from, "SourceKeyVersionId", h.newestVersion(t, from), "SourceEncryptionAlgorithm", "RSAES_OAEP_SHA_256",
 		"SourceEncryptionContext", "-")
 	if r := h.fails(t, protocol.CodeUnsupportedOperation, "ReEncrypt", asymmetric); !strings.Contains(r.message(), "Aliyun_AES_256") {
-		t.Error(r.message())
+		t.Errorf(`ReEncrypt failed with %q; want it to contain "Aliyun_AES_256"`, r.message())
 	}
 	h.fails(t, protocol.CodeMissingParameter, "ReEncrypt", with(asymmetric, "SourceKeyVersionId", "-"))
 	h.ok(t, "DisableKey", params{"KeyId": to})
@@ -272,16 +276,18 @@ func TestDamagedBlob(t *testing.T) {
 			switch {
 			case i >= keyID && i < keyID+16:
 				if r.code != protocol.CodeForbiddenKeyNotFound {
-					t.Errorf("byte %d: %s", i, r.raw)
+					t.Errorf("byte %d: decrypt() returned %s; want code ForbiddenKeyNotFound", i, r.raw)
 				}
 			case i >= keyID+16 && i < keyID+32:
 				if r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "it needs version") {
-					t.Errorf("byte %d: %s", i, r.raw)
+					t.Errorf("byte %d: decrypt() returned %s; "+
+						`want code InvalidParameter and the message to contain "it needs version"`, i, r.raw)
 				}
 			case i >= region-1 && i < keyID && r.code == protocol.CodeInvalidParameterWrongRegion: // its length or its name
 			default:
 				if r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
-					t.Errorf("byte %d: %s", i, r.raw)
+					t.Errorf("byte %d: decrypt() returned %s; want code InvalidParameter and the message = %v",
+						i, r.raw, blobMessage)
 				}
 			}
 			if strings.Contains(r.raw, b64("hello")) {
@@ -291,7 +297,7 @@ func TestDamagedBlob(t *testing.T) {
 	}
 	for cut := range len(blob) - 1 {
 		if r := decrypt(blob[:cut+1]); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
-			t.Errorf("cut to %d bytes: %s", cut+1, r.raw)
+			t.Errorf("cut to %d bytes: %s; want code InvalidParameter and the message = %v", cut+1, r.raw, blobMessage)
 		}
 	}
 	for name, text := range map[string]string{
@@ -301,17 +307,19 @@ func TestDamagedBlob(t *testing.T) {
 		"other service": b64("a blob of some other service, long enough to be one of ours perhaps, with eighty bytes and more"),
 	} {
 		if r := h.call(t, "Decrypt", params{"CiphertextBlob": text}); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
-			t.Errorf("%s: %s", name, r.raw)
+			t.Errorf("%s: Decrypt returned %s; want code InvalidParameter and the message = %v",
+				name, r.raw, blobMessage)
 		}
 		if r := h.call(t, "ReEncrypt", params{"CiphertextBlob": text, "DestinationKeyId": key}); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
-			t.Errorf("ReEncrypt, %s: %s", name, r.raw)
+			t.Errorf("ReEncrypt, %s: %s; want code InvalidParameter and the message = %v", name, r.raw, blobMessage)
 		}
 	}
 	good := base64.StdEncoding.EncodeToString(blob)
 	for _, text := range []string{"....", good[:8] + "\n" + good[8:], good[:8] + "\n\n\n\n" + good[8:], "____", good[:len(good)-1]} {
 		for action, p := range map[string]params{"Decrypt": {}, "ReEncrypt": {"DestinationKeyId": key}} {
 			if r := h.fails(t, protocol.CodeInvalidParameter, action, with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), "CiphertextBlob") || !strings.Contains(r.message(), errBase64) {
-				t.Errorf("%s of %.20q: %s", action, text, r.raw)
+				t.Errorf(`%s of %.20q: the response is %s; want the message to contain "CiphertextBlob" and %q`,
+					action, text, r.raw, errBase64)
 			}
 		}
 	}
@@ -324,7 +332,7 @@ func TestAlgorithmIsTheRecords(t *testing.T) {
 		blob := unb64(t, h.encrypt(t, h.newKeyOf(t, spec, ""), "hello"))
 		blob[1] = byte(other)
 		if r := h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(string(blob))}); r.message() != blobMessage {
-			t.Errorf("%s: %s", spec, r.message())
+			t.Errorf("%s: Decrypt failed with %q; want %s", spec, r.message(), blobMessage)
 		}
 	}
 }
@@ -344,10 +352,10 @@ func TestBlobOfAnotherRegion(t *testing.T) {
 	want := "This blob was sealed in cn-shanghai-self by key " + header.KeyID.String() + " version " + header.VersionID.String() +
 		". This region, cn-hangzhou, can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region cn-hangzhou"
 	if r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", p); r.message() != want {
-		t.Errorf("message %q", r.message())
+		t.Errorf("message %q; want %q", r.message(), want)
 	}
 	if r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, "ReEncrypt", with(p, "DestinationKeyId", h.newKey(t))); r.message() != want {
-		t.Errorf("message %q", r.message())
+		t.Errorf("message %q; want %q", r.message(), want)
 	}
 }
 
@@ -357,13 +365,14 @@ func TestKeysOfAnotherSpec(t *testing.T) {
 	id := h.sharedKey(t, "RSA_2048", "")
 	export := with(fixtures["GenerateAndExportDataKey"](t, h), "KeyId", id)
 	if r := h.fails(t, protocol.CodeUnsupportedOperation, "ExportDataKey", with(export, "CiphertextBlob", blobNaming(t, id), "EncryptionContext", "-")); !strings.Contains(r.message(), "RSA_2048") {
-		t.Error(r.message())
+		t.Errorf(`ExportDataKey failed with %q; want it to contain "RSA_2048"`, r.message())
 	}
 	if r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": id, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), id) {
-		t.Error(r.message())
+		t.Errorf("UpdateRotationPolicy failed with %q; want it to contain %q", r.message(), id)
 	}
 	if r := h.call(t, "GenerateAndExportDataKey", export); r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "RSA_2048") {
-		t.Error(r.raw)
+		t.Errorf("GenerateAndExportDataKey returned %s; "+
+			`want code InvalidParameter and the message to contain "RSA_2048"`, r.raw)
 	}
 	for action, p := range map[string]params{
 		"Encrypt":                         {"KeyId": id, "Plaintext": "AA=="},
@@ -401,7 +410,8 @@ func TestWorkIsDoneTwice(t *testing.T) {
 			r := h.callWithStyle(t, w, a.Name, p)
 			h.again = nil
 			if r.code != alwaysRejected[a.Name] || strings.Count(r.raw, "RequestId") > 2 || strings.Count(r.raw, `"RequestId"`) > 1 {
-				t.Errorf("%s %v: %s", a.Name, w, r.raw)
+				t.Errorf("%s %v returned %s; want the code %q and a single response body",
+					a.Name, w, r.raw, alwaysRejected[a.Name])
 			}
 			if blob := r.text("CiphertextBlob"); blob != "" && a.Name == "GenerateDataKey" {
 				opened := h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext": `{"a":"b"}`})
@@ -425,7 +435,8 @@ func TestWorkIsDoneTwice(t *testing.T) {
 	r := h.call(t, "Decrypt", p)
 	h.again = nil
 	if r.code != protocol.CodeRejectedDisabled || strings.Contains(r.raw, "Plaintext") {
-		t.Errorf("a key disabled between the runs: %s", r.raw)
+		t.Errorf("a key disabled between the runs: %s; "+
+			`want code RejectedDisabled and the response not to contain "Plaintext"`, r.raw)
 	}
 }
 
@@ -438,7 +449,8 @@ func TestSealedAndUnavailable(t *testing.T) {
 		"Encrypt": {"KeyId": key, "Plaintext": "AA=="}, "Decrypt": {"CiphertextBlob": blob}, "GenerateDataKey": {"KeyId": key}, "CreateKey": nil,
 	} {
 		if r := h.fails(t, protocol.CodeServiceUnavailableTemporary, action, p); r.header.Get("Retry-After") == "" || r.status != 503 || !strings.Contains(r.message(), "sealed") {
-			t.Errorf("%s: status %d, %v", action, r.status, r.raw)
+			t.Errorf(`%s: status %d, %v; want r.header.Get("Retry-After") != "", status 503 and the message to `+
+				`contain "sealed"`, action, r.status, r.raw)
 		}
 	}
 	h.sealed = false
@@ -452,7 +464,7 @@ func TestEncryptNamesTheLimitThatHolds(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, size := range []int{4097, 6144, 6145, 20_000} {
 		if r := h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": "alias/a", "Plaintext": b64(strings.Repeat("x", size))}); !strings.Contains(r.message(), " 4096 bytes") {
-			t.Errorf("%d bytes: %s", size, r.message())
+			t.Errorf(`%d bytes: Encrypt failed with %q; want it to contain " 4096 bytes"`, size, r.message())
 		}
 	}
 }

@@ -43,7 +43,8 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 			Next string
 		}
 		if _, err := b.client.CallMeridian(t.Context(), "ListDeletedKeys", params{"From": from}, &got); err != nil || len(got.Keys.Key) != want || more != (got.Next != "") {
-			t.Errorf("%d keys, then %q, %v", len(got.Keys.Key), got.Next, err)
+			t.Errorf("ListDeletedKeys returned %d keys, the marker %q and the error %v; "+
+				"want %d keys, a marker: %t, and no error", len(got.Keys.Key), got.Next, err, want, more)
 		}
 		return got.Next
 	}
@@ -59,7 +60,7 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 	b.fails(t, protocol.CodeRejectedDisabled, "Decrypt", blob)
 	page("", 100, false)
 	if tags := b.ok(t, "ListResourceTags", one).raw; !strings.Contains(tags, "blue") {
-		t.Errorf("tags: %s", tags)
+		t.Errorf(`tags: %s; want it to contain "blue"`, tags)
 	}
 }
 
@@ -88,7 +89,7 @@ func TestKeepKeyDisabled(t *testing.T) {
 		h.ok(t, "KeepKeyDisabled", request)
 		wantState("Disabled")
 		if commands := h.Applied() - before; commands != 1 {
-			t.Errorf("Scope=%s: it took %d commands, so the key may have served in between", scope, commands)
+			t.Errorf("Scope=%s: it took %d commands, so the key may have served in between; want 1", scope, commands)
 		}
 
 		h.ok(t, "EnableKey", key)

@@ -40,7 +40,7 @@ func TestDeniedDecryptAlsoDeniesReEncrypt(t *testing.T) {
 		"never allowed to decrypt": {[]string{allow("kms:ReEncrypt*", "*"), noDecrypt}, true},
 	} {
 		if r := h.newUser(t, c.statements...).call(t, "ReEncrypt", move); (r.code == "") != c.allowed {
-			t.Errorf("%s: got %s", name, r.raw)
+			t.Errorf("%s: ReEncrypt returned %s; want allowed = %t", name, r.raw, c.allowed)
 		}
 	}
 }

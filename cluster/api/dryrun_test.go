@@ -20,7 +20,8 @@ func TestDryRun(t *testing.T) {
 		p = with(p, "DryRun", "true")
 		r := h.fails(t, protocol.CodeDryRunOperationError, action, p)
 		if r.status != 412 || strings.Contains(r.raw, `"CiphertextBlob"`) || strings.Contains(r.raw, `"Plaintext"`) {
-			t.Errorf("%s: %d %s", action, r.status, r.raw)
+			t.Errorf("%s: got %d %s; want status 412 and the response not to contain %q and not to contain %q",
+				action, r.status, r.raw, `"CiphertextBlob"`, `"Plaintext"`)
 		}
 		for name := range good[action] {
 			if r := h.fails(t, protocol.CodeValidationError, action, with(p, name, "-")); r.status != 400 || !strings.Contains(r.message(), name) {
@@ -63,11 +64,12 @@ func TestEveryDryRun(t *testing.T) {
 			p := with(fixtures[a.Name](t, h), "DryRun", "true")
 			r := h.callWithStyle(t, w, a.Name, p)
 			if r.code != protocol.CodeDryRunOperationError {
-				t.Errorf("%s %v: %s", a.Name, w, r.raw)
+				t.Errorf("%s %v: the response is %s; want code DryRunOperationError", a.Name, w, r.raw)
 			}
 			for _, m := range a.ResponseFields {
 				if r.body[m.Path] != nil {
-					t.Errorf("%s %v answers %s: %s", a.Name, w, m.Path, r.raw)
+					t.Errorf("%s %v answers %s: the response is %s; want r.body[m.Path] = nil",
+						a.Name, w, m.Path, r.raw)
 				}
 			}
 		}
@@ -80,7 +82,8 @@ func TestEveryDryRun(t *testing.T) {
 			}
 		}
 		if r := user.fails(t, protocol.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.Permissions[0].Action) {
-			t.Errorf("%s: %s", a.Name, r.raw)
+			t.Errorf("%s: the response is %s; want status 403 and the message to contain %q",
+				a.Name, r.raw, a.Permissions[0].Action)
 		}
 	}
 }
@@ -91,9 +94,9 @@ func TestDryRunUsesNonce(t *testing.T) {
 	w := requestStyle{method: "GET"}
 	r := h.request(w, "GenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true"})
 	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != protocol.CodeDryRunOperationError {
-		t.Fatal(got.raw)
+		t.Fatalf("the response is %s; want code DryRunOperationError", got.raw)
 	}
 	if got := h.send(t, h.server, w, r); got.code != protocol.CodeSignatureNonceUsed {
-		t.Error(got.raw)
+		t.Errorf("the response is %s; want code SignatureNonceUsed", got.raw)
 	}
 }

@@ -34,7 +34,9 @@ func TestExplainRefusal(t *testing.T) {
 
 	refusal := u.fails(t, forbidden, "Encrypt", p)
 	if !strings.HasSuffix(refusal.text("Recommend"), "meridian explain "+refusal.text("RequestId")) || strings.Contains(refusal.raw, "pay") {
-		t.Error(refusal.raw)
+		t.Errorf("Encrypt returned %s; "+
+			`want Recommend to end with "meridian explain "+refusal.text("RequestId") and the response not to `+
+			`contain "pay"`, refusal.raw)
 	}
 	r := h.explain(t, refusal)
 	r.has(t, params{
@@ -43,7 +45,8 @@ func TestExplainRefusal(t *testing.T) {
 		"Permission.PolicyName": u.user, "Permission.Statement": nearest,
 	})
 	if !strings.Contains(r.raw, `"StatementNumber":2`) || !strings.Contains(r.raw, `["StringEquals kms:EncryptionContext:app"]`) {
-		t.Error(r.raw)
+		t.Errorf("explain() returned %s; want it to contain %q and %q",
+			r.raw, `"StatementNumber":2`, `["StringEquals kms:EncryptionContext:app"]`)
 	}
 	h.setKeyPolicy(t, key, denying)
 	byKey := u.fails(t, protocol.CodeAccessDeniedError, "Encrypt", with(p, "EncryptionContext", pay, "DryRun", "true"))
@@ -67,7 +70,7 @@ func TestLittleIsKeptOfARefusal(t *testing.T) {
 	h.setKeyPolicy(t, key, allow("kms:*", "*", whom("user/"+u.user), when("StringEquals", "kms:tag/"+strings.Repeat("x", 30_000), "x")))
 	r := u.fails(t, forbidden, "DescribeKey", params{"KeyId": key})
 	if kept, err := h.server.activity.HandleQuery(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`)); err != nil || len(kept) > 4<<10 {
-		t.Errorf("%d bytes, %v", len(kept), err)
+		t.Errorf("%d bytes, %v; want at most %d and no error", len(kept), err, 4<<10)
 	}
 }
 

@@ -31,7 +31,8 @@ func TestExport(t *testing.T) {
 		r := h.ok(t, "ExportDataKey", with(p, "CiphertextBlob", blob))
 		exported, err := rsa.DecryptOAEP(hash, nil, pair, unb64(t, r.text("ExportedDataKey")), nil)
 		if err != nil || string(exported) != "hello" || r.text("KeyId") != key {
-			t.Errorf("%s: %v %s", scheme, err, r.raw)
+			t.Errorf(`%s: DecryptOAEP returned %v %s; want exported = "hello", KeyId = %v and no error`,
+				scheme, err, r.raw, key)
 		}
 		h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", blob, "EncryptionContext", "{}"))
 
@@ -39,7 +40,8 @@ func TestExport(t *testing.T) {
 		exported, err = rsa.DecryptOAEP(hash, nil, pair, unb64(t, r.text("ExportedDataKey")), nil)
 		opened := h.ok(t, "Decrypt", params{"CiphertextBlob": r.text("CiphertextBlob"), "EncryptionContext": `{"a":"b"}`})
 		if err != nil || len(exported) != 16 || opened.text("Plaintext") != b64(string(exported)) {
-			t.Errorf("%s: %v %s", scheme, err, r.raw)
+			t.Errorf("%s: DecryptOAEP returned %v %s; want len(exported) = 16, Plaintext = %v and no error",
+				scheme, err, r.raw, b64(string(exported)))
 		}
 	}
 }
@@ -54,7 +56,7 @@ func TestExportFits(t *testing.T) {
 		h.fails(t, protocol.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "NumberOfBytes", decimal(int64(most+1))))
 		h.ok(t, "ExportDataKey", with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], strings.Repeat("x", most))))
 		if r := h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], strings.Repeat("x", most+1)))); !strings.Contains(r.message(), decimal(int64(most))) {
-			t.Error(r.message())
+			t.Errorf("ExportDataKey failed with %q; want it to contain %q", r.message(), decimal(int64(most)))
 		}
 	}
 }
@@ -89,7 +91,7 @@ func TestExportToBadKeys(t *testing.T) {
 		"PKCS #1": b64(string(x509.MarshalPKCS1PublicKey(&pair.PublicKey))),
 	} {
 		if r := h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "PublicKeyBlob", key)); !strings.Contains(r.message(), "PublicKeyBlob") {
-			t.Errorf("%s: %s", what, r.message())
+			t.Errorf(`%s: ExportDataKey failed with %q; want it to contain "PublicKeyBlob"`, what, r.message())
 		}
 	}
 	p["PublicKeyBlob"] = good
@@ -103,7 +105,7 @@ func TestExportToBadKeys(t *testing.T) {
 	p = with(p, "PublicKeyBlob", strings.Join(public[1:len(public)-2], ""), "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE")
 	exported := h.ok(t, "ExportDataKey", p).text("ExportedDataKey")
 	if r := h.ok(t, "AsymmetricDecrypt", with(sm2, "CiphertextBlob", exported)); r.text("Plaintext") != b64("hello") {
-		t.Error(r.raw)
+		t.Errorf("AsymmetricDecrypt returned %s; want Plaintext = %v", r.raw, b64("hello"))
 	}
 }
 
@@ -128,7 +130,8 @@ func TestExportIsAllowedToPinnedPeersOnly(t *testing.T) {
 		h.ok(t, action, with(p, "PublicKeyBlob", pinned))
 		r := h.fails(t, protocol.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other))
 		if r.status != 403 || strings.Contains(r.raw, "ExportedDataKey") || strings.Contains(r.raw, "CiphertextBlob") {
-			t.Error(r.raw)
+			t.Errorf(`the response is %s; want status 403 and the response not to contain "ExportedDataKey" and not `+
+				`to contain "CiphertextBlob"`, r.raw)
 		}
 		h.fails(t, protocol.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other, "DryRun", "true"))
 		h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, action, with(p, "PublicKeyBlob", other))
@@ -146,12 +149,12 @@ func TestExportOfWhatAKeyCannotHaveSealed(t *testing.T) {
 	for _, action := range []string{"ExportDataKey", "Decrypt"} {
 		for _, dry := range []string{"false", "true"} {
 			if r := h.fails(t, protocol.CodeUnsupportedOperation, action, with(p, "DryRun", dry)); !strings.Contains(r.message(), "EC_P256") {
-				t.Errorf("%s, dry run %s: %s", action, dry, r.raw)
+				t.Errorf(`%s, dry run %s: %s; want the message to contain "EC_P256"`, action, dry, r.raw)
 			}
 		}
 	}
 	if r := h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, "ExportDataKey", p); strings.Contains(r.message(), "EC_P256") {
-		t.Error(r.message())
+		t.Errorf(`the error message is %q; want it not to contain "EC_P256"`, r.message())
 	}
 	h.fails(t, protocol.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "KeyId", pair))
 }

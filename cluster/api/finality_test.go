@@ -37,7 +37,7 @@ func TestRefusalsNeedALease(t *testing.T) {
 	}
 	h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListUsers", nil)
 	if steps := h.stepsOf(func() { wrongRoot.fails(t, protocol.CodeSignatureDoesNotMatch, "ListKeys", nil) }); steps != nil {
-		t.Errorf("the root is recognised by %q", steps)
+		t.Errorf("the root is recognised by %q; want nil", steps)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestEveryWriteIsJudgedAgain(t *testing.T) {
 		renew := func() { managed.may(t, allow("*", "*")) }
 		renew()
 		if commands := u.withConflict(renew, func() { r = u.send(t, second.server, requestStyles[1], again) }); r.code != "" || commands != 2 {
-			t.Errorf("after its right was renewed: %s, by %d commands", r.raw, commands)
+			t.Errorf("after its right was renewed: %s, by %d commands; want success and commands = 2", r.raw, commands)
 		}
 	})
 }

@@ -27,7 +27,8 @@ func TestFIPS(t *testing.T) {
 		c.Env = append(os.Environ(), "GODEBUG=fips140="+mode)
 		out, err := c.CombinedOutput()
 		if err != nil || !bytes.Contains(out, []byte("--- PASS: "+name)) {
-			t.Errorf("fips140=%s: %v\n%s", mode, err, out)
+			t.Errorf("fips140=%s: %v\n%s\nwant it to contain %q and no error",
+				mode, err, out, []byte("--- PASS: "+name))
 		}
 	}
 }
@@ -42,7 +43,7 @@ func TestInFIPSMode(t *testing.T) {
 		a := &kmsActions[i]
 		for _, w := range requestStyles {
 			if r := h.callWithStyle(t, w, a.Name, fixtures[a.Name](t, h)); r.code != alwaysRejected[a.Name] {
-				t.Errorf("%s %v: %s", a.Name, w, r.raw)
+				t.Errorf("%s %v: the response is %s; want code %v", a.Name, w, r.raw, alwaysRejected[a.Name])
 			}
 		}
 	}
@@ -63,7 +64,7 @@ func TestInFIPSOnlyMode(t *testing.T) {
 		t.Helper()
 		r := h.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action, p)
 		if r.code == protocol.CodeInternalFailure {
-			t.Errorf("%s: %s", action, r.raw)
+			t.Errorf("%s: the response is %s; want code != InternalFailure", action, r.raw)
 		}
 		return r
 	}
@@ -94,20 +95,20 @@ func TestInFIPSOnlyMode(t *testing.T) {
 			case s.algorithm.Symmetric():
 				blob := call("Encrypt", params{"KeyId": key, "Plaintext": "AA=="}).text("CiphertextBlob")
 				if r := call("Decrypt", params{"CiphertextBlob": blob}); r.text("Plaintext") != "AA==" {
-					t.Error(r.raw)
+					t.Errorf(`Decrypt returned %s; want Plaintext = "AA=="`, r.raw)
 				}
 			case usage == usageSign:
 				for _, algorithm := range s.algorithm.SignatureSchemes() {
 					p := with(p, "Algorithm", string(algorithm), "Digest", testDigest)
 					value := call("AsymmetricSign", p).text("Value")
 					if r := call("AsymmetricVerify", with(p, "Value", value)); r.body["Value"] != true {
-						t.Errorf("%s: %s", algorithm, r.raw)
+						t.Errorf("%s: AsymmetricVerify returned %s; want Value = true", algorithm, r.raw)
 					}
 				}
 			default:
 				blob := call("AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_256", "Plaintext", "AA==")).text("CiphertextBlob")
 				if r := call("AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", blob)); r.text("Plaintext") != "AA==" {
-					t.Error(r.raw)
+					t.Errorf(`AsymmetricDecrypt returned %s; want Plaintext = "AA=="`, r.raw)
 				}
 				refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "Plaintext", "AA=="))
 				refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "CiphertextBlob", blob))
@@ -115,7 +116,7 @@ func TestInFIPSOnlyMode(t *testing.T) {
 					"CiphertextBlob": blob, "SourceKeyId": key, "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": "RSAES_OAEP_SHA_256",
 					"DestinationKeyId": call("CreateKey", nil).text("KeyMetadata.KeyId"),
 				}); r.code != "" {
-					t.Error(r.raw)
+					t.Errorf("ReEncrypt returned %s; want success", r.raw)
 				}
 			}
 		}
@@ -125,7 +126,7 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	blob := call("Encrypt", params{"KeyId": call("CreateKey", nil).text("KeyMetadata.KeyId"), "Plaintext": "AA=="}).text("CiphertextBlob")
 	export := params{"CiphertextBlob": blob, "PublicKeyBlob": testPublicKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 	if r := call("ExportDataKey", export); r.code != "" {
-		t.Error(r.raw)
+		t.Errorf("ExportDataKey returned %s; want success", r.raw)
 	}
 	refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "ExportDataKey", with(export, "WrappingAlgorithm", "RSAES_OAEP_SHA_1"))
 	refused(protocol.CodeInvalidParameter, "EC_SM2", "ExportDataKey", with(export, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
@@ -151,7 +152,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 		t.Fatal(err)
 	}
 	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].tag != exported[0].tag {
-		t.Errorf("%+v; exported %+v", all, exported)
+		t.Errorf("%+v; exported %+v; want len(all) = 1 and all[0].tag = %v", all, exported, exported[0].tag)
 	}
 	public, err := crypto.ParseTransportPublic(b.public)
 	if err != nil {
@@ -163,7 +164,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 			t.Fatal(err)
 		}
 		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); errorCode(err) != protocol.CodeParseRequestParameterException {
-			t.Errorf("a message of %d bytes: %v", n, err)
+			t.Errorf("a message of %d bytes: %v; want code ParseRequestParameterException", n, err)
 		}
 	}
 }
@@ -183,7 +184,7 @@ func (h *harness) importInFIPSOnlyMode(t *testing.T, call func(string, params) r
 	}
 	imported := call("ImportKeyMaterial", params{"KeyId": key, "ImportToken": r.text("ImportToken"), "EncryptedKeyMaterial": b64(string(encrypted))})
 	if imported.code != "" {
-		t.Error(imported.raw)
+		t.Errorf("ImportKeyMaterial returned %s; want success", imported.raw)
 	}
 	for _, scheme := range []string{"RSAES_OAEP_SHA_1", "RSAES_PKCS1_V1_5"} {
 		refused(protocol.CodeInvalidParameter, scheme, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", scheme))

@@ -54,7 +54,7 @@ func (s formFixture) responses(t *testing.T, action string, p params, context st
 		held = append(held, openExported(t, exported))
 	}
 	if len(slices.Compact(held)) != 1 {
-		t.Errorf("%s: plaintexts %q", action, held)
+		t.Errorf("%s: plaintexts %q; want len(slices.Compact(held)) = 1", action, held)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestFormsOfCiphertextsByAction(t *testing.T) {
 	} {
 		for action := range openingActions {
 			if r := h.fails(t, protocol.CodeInvalidParameter, action, with(s.calls[action], "CiphertextBlob", form)); !strings.Contains(r.message(), errBase64) {
-				t.Errorf("%s, %s: %s", name, action, r.message())
+				t.Errorf("%s, %s: the error message is %q; want it to contain %q", name, action, r.message(), errBase64)
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func TestFormsOfTagsByAction(t *testing.T) {
 		h.ok(t, "TagResources", with(numbered, "ResourceId.1", keys[1]))
 		for _, key := range keys {
 			if got := h.tagTexts(t, key); !slices.Equal(got, []string{text + "=" + text}) {
-				t.Errorf("%s comes back as %q", text, got)
+				t.Errorf(`%s comes back as %q; want {text + "=" + text}`, text, got)
 			}
 		}
 		h.ok(t, "UntagResource", params{"KeyId": keys[0], "TagKeys": `["` + text + `"]`})
@@ -206,7 +206,7 @@ func TestLongestPageByAction(t *testing.T) {
 			t.Errorf("%s: %d rows, want %d", action, len(got), tt.rows)
 		}
 		if r := h.fails(t, protocol.CodeInvalidParameter, action, with(tt.p, "PageSize", "102")); r.number("HttpStatus") != 400 {
-			t.Errorf("%s: %s", action, r.raw)
+			t.Errorf("%s: the response is %s; want HttpStatus = 400", action, r.raw)
 		}
 	}
 }

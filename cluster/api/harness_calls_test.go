@@ -124,7 +124,7 @@ func (h *harness) ok(tb testing.TB, action string, p params) reply {
 	tb.Helper()
 	r := h.call(tb, action, p)
 	if r.code != "" {
-		tb.Fatalf("%s %v: %s", action, slices.Sorted(maps.Keys(p)), r.raw)
+		tb.Fatalf("%s %v: the response is %s; want success", action, slices.Sorted(maps.Keys(p)), r.raw)
 	}
 	return r
 }

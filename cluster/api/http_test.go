@@ -32,7 +32,7 @@ func listen(t testing.TB, s *Server, proxies ...netip.Prefix) string {
 	t.Cleanup(func() {
 		_ = server.Close()
 		if err := <-done; err != http.ErrServerClosed {
-			t.Error(err)
+			t.Errorf("the error is %v; want http.ErrServerClosed", err)
 		}
 	})
 	return l.Addr().String()
@@ -80,7 +80,9 @@ func TestHeaderLimit(t *testing.T) {
 func TestHTTPServerLimits(t *testing.T) {
 	server := newBareServer(t, bareServerNow, nil).HTTPServer()
 	if server.ReadHeaderTimeout != 5*time.Second || server.ReadTimeout != 15*time.Second || server.IdleTimeout != time.Minute || server.HTTP2.MaxConcurrentStreams != 100 {
-		t.Errorf("%+v", server)
+		t.Errorf("HTTPServer returned %+v; "+
+			"want ReadHeaderTimeout = %v, ReadTimeout = %v, IdleTimeout = %v and HTTP2.MaxConcurrentStreams = 100",
+			server, 5*time.Second, 15*time.Second, time.Minute)
 	}
 }
 
@@ -114,7 +116,8 @@ func TestHTTP2(t *testing.T) {
 		body, _ := io.ReadAll(answer.Body)
 		answer.Body.Close()
 		if answer.ProtoMajor != 2 || strings.Contains(string(body), "Signature") {
-			t.Errorf("%s: %s %s", v.ID, answer.Proto, body)
+			t.Errorf(`%s: Do returned %s %s; want answer.ProtoMajor = 2 and body not to contain "Signature"`,
+				v.ID, answer.Proto, body)
 		}
 	}
 }
@@ -153,7 +156,7 @@ func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
 func TestOptionsOfTheServer(t *testing.T) {
 	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	if status, err := ask(t, dial(t, addr), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil || status != http.StatusForbidden {
-		t.Errorf("%d, %v", status, err)
+		t.Errorf("status, err = %d, %v; want http.StatusForbidden and no error", status, err)
 	}
 }
 

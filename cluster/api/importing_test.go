@@ -30,30 +30,35 @@ func TestImport(t *testing.T) {
 		metadata := h.ok(t, "DescribeKey", params{"KeyId": key})
 		version := metadata.text("KeyMetadata.PrimaryKeyVersion")
 		if metadata.text("KeyMetadata.KeyState") != "Enabled" || version == "" || metadata.text("KeyMetadata.MaterialExpireTime") != "" {
-			t.Errorf("%s: %s", scheme, metadata.raw)
+			t.Errorf("%s: DescribeKey returned %s; "+
+				`want KeyMetadata.KeyState = "Enabled", version != "" and KeyMetadata.MaterialExpireTime = ""`,
+				scheme, metadata.raw)
 		}
 		blob := h.encrypt(t, key, "hello")
 
 		h.ok(t, "DeleteKeyMaterial", params{"KeyId": key})
 		h.fails(t, protocol.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
 		if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingImport" || r.text("KeyMetadata.PrimaryKeyVersion") != "" {
-			t.Errorf("%s: %s", scheme, r.raw)
+			t.Errorf("%s: DescribeKey returned %s; "+
+				`want KeyMetadata.KeyState = "PendingImport" and KeyMetadata.PrimaryKeyVersion = ""`, scheme, r.raw)
 		}
 		h.ok(t, "DeleteKeyMaterial", params{"KeyId": key}) // nothing there: nothing done
 
 		other := strings.Repeat("x", 32)
 		if r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other)); !strings.Contains(r.message(), "previously imported") {
-			t.Error(r.message())
+			t.Errorf(`ImportKeyMaterial failed with %q; want it to contain "previously imported"`, r.message())
 		}
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial))
 		if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob}); r.text("Plaintext") != b64("hello") || r.text("KeyVersionId") != version {
-			t.Errorf("%s: %s", scheme, r.raw)
+			t.Errorf("%s: Decrypt returned %s; want Plaintext = %v and KeyVersionId = %v",
+				scheme, r.raw, b64("hello"), version)
 		}
 		// While it is there the same may come again, other material may not.
 		h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other))
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial, "KeyMaterialExpireUnix", "4102444800"))
 		if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.MaterialExpireTime") != "2100-01-01T00:00:00Z" {
-			t.Errorf("%s: %s", scheme, r.raw)
+			t.Errorf(`%s: DescribeKey returned %s; want KeyMetadata.MaterialExpireTime = "2100-01-01T00:00:00Z"`,
+				scheme, r.raw)
 		}
 	}
 	// SM4 takes 16 bytes.
@@ -82,7 +87,7 @@ func TestImportTokens(t *testing.T) {
 	h.ok(t, "ImportKeyMaterial", second) // a millisecond before its end
 	h.clock.advance(importTokenTime - time.Second + time.Millisecond)
 	if r := h.fails(t, protocol.CodeExpiredImportToken, "ImportKeyMaterial", third); !strings.Contains(r.message(), "2026-11-26T07:59:59Z") {
-		t.Error(r.message())
+		t.Errorf(`ImportKeyMaterial failed with %q; want it to contain "2026-11-26T07:59:59Z"`, r.message())
 	}
 }
 
@@ -98,7 +103,7 @@ func TestFailedImportUsesUpTheToken(t *testing.T) {
 	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", short)
 	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", short)
 	if got := h.key(t, key); got.Versions != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("key() returned %+v; want Versions = 0", got)
 	}
 }
 
@@ -109,7 +114,7 @@ func TestImportRefusals(t *testing.T) {
 		for _, material := range []string{testMaterial[:31], testMaterial + "x", "", testMaterial[:16]} {
 			r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, material))
 			if !strings.Contains(r.message(), "32 bytes") {
-				t.Error(r.message())
+				t.Errorf(`ImportKeyMaterial failed with %q; want it to contain "32 bytes"`, r.message())
 			}
 		}
 	}
@@ -124,7 +129,7 @@ func TestImportRefusals(t *testing.T) {
 		decimal(h.clock.now().Unix()): protocol.CodeInvalidParameter, "1": protocol.CodeInvalidParameter, "253402300800": protocol.CodeInvalidParameter, "9223372036854775807": protocol.CodeInvalidParameter,
 	} {
 		if r := h.fails(t, code, "ImportKeyMaterial", with(p, "KeyMaterialExpireUnix", value)); !strings.Contains(r.message(), "KeyMaterialExpireUnix") {
-			t.Error(r.message())
+			t.Errorf(`ImportKeyMaterial failed with %q; want it to contain "KeyMaterialExpireUnix"`, r.message())
 		}
 	}
 	h.ok(t, "ImportKeyMaterial", with(p, "KeyMaterialExpireUnix", decimal(h.clock.now().Unix()+1)))
@@ -143,18 +148,20 @@ func TestMaterialExpires(t *testing.T) {
 	h.fails(t, protocol.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
 	h.fails(t, protocol.CodeRejectedPendingImport, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingImport" || r.text("KeyMetadata.PrimaryKeyVersion") != "" {
-		t.Error(r.raw)
+		t.Errorf("DescribeKey returned %s; "+
+			`want KeyMetadata.KeyState = "PendingImport" and KeyMetadata.PrimaryKeyVersion = ""`, r.raw)
 	}
 	for _, action := range []string{"EnableKey", "DisableKey"} {
 		r := h.fails(t, protocol.CodeRejectedStateModifiedFailed, action, params{"KeyId": key})
 		if !strings.Contains(r.message(), "PendingImport since 2026-11-24T08:01:00Z") {
-			t.Error(r.message())
+			t.Errorf(`the error message is %q; want it to contain "PendingImport since 2026-11-24T08:01:00Z"`,
+				r.message())
 		}
 	}
 	for state, want := range map[string]int{"PendingImport": 1, "Enabled": 0} {
 		r := h.ok(t, "ListKeys", params{"Filters": `[{"Key":"KeyState","Values":["` + state + `"]}]`})
 		if r.number("TotalCount") != want {
-			t.Errorf("%s: %s", state, r.raw)
+			t.Errorf("%s: ListKeys returned %s; want TotalCount = %v", state, r.raw, want)
 		}
 	}
 	h.ok(t, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
@@ -169,18 +176,19 @@ func TestImportKeepsTheState(t *testing.T) {
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	h.ok(t, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "Disabled" {
-		t.Error(r.raw)
+		t.Errorf(`DescribeKey returned %s; want KeyMetadata.KeyState = "Disabled"`, r.raw)
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	h.fails(t, protocol.CodeRejectedStateModifiedFailed, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
 	before := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate")
 	h.ok(t, "DeleteKeyMaterial", params{"KeyId": key})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingDeletion" || r.text("KeyMetadata.DeleteDate") != before {
-		t.Error(r.raw)
+		t.Errorf("DescribeKey returned %s; "+
+			`want KeyMetadata.KeyState = "PendingDeletion" and KeyMetadata.DeleteDate = %v`, r.raw, before)
 	}
 	h.ok(t, "CancelKeyDeletion", params{"KeyId": key})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingImport" {
-		t.Error(r.raw)
+		t.Errorf(`DescribeKey returned %s; want KeyMetadata.KeyState = "PendingImport"`, r.raw)
 	}
 }
 
@@ -206,10 +214,14 @@ func TestParametersForImport(t *testing.T) {
 	r := h.ok(t, "GetParametersForImport", params{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
 	public, err := x509.ParsePKIXPublicKey(unb64(t, r.text("PublicKey")))
 	if err != nil || public.(*rsa.PublicKey).N.BitLen() != 2048 || public.(*rsa.PublicKey).E != 65537 {
-		t.Fatalf("%v %v", public, err)
+		t.Fatalf("ParsePKIXPublicKey returned %v %v; "+
+			"want public.(*rsa.PublicKey).N.BitLen() = 2048, public.(*rsa.PublicKey).E = 65537 and no error",
+			public, err)
 	}
 	if r.text("TokenExpireTime") != "2026-11-25T08:00:00Z" || r.text("KeyId") != key || len(unb64(t, r.text("ImportToken"))) != importTokenBytes {
-		t.Error(r.raw)
+		t.Errorf("GetParametersForImport returned %s; "+
+			`want TokenExpireTime = "2026-11-25T08:00:00Z", KeyId = %v and len(unb64(t, r.text("ImportToken"))) = %v`,
+			r.raw, key, importTokenBytes)
 	}
 	again := h.ok(t, "GetParametersForImport", params{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
 	if again.text("PublicKey") == r.text("PublicKey") || again.text("ImportToken") == r.text("ImportToken") {
@@ -247,11 +259,11 @@ func TestOneQuestionForAToken(t *testing.T) {
 			told++
 		case protocol.CodeInvalidImportToken:
 		default:
-			t.Errorf("answered with %q", code)
+			t.Errorf("ImportKeyMaterial returned %q; want InvalidKeyMaterial or InvalidImportToken", code)
 		}
 	}
 	if told != 1 {
-		t.Errorf("%d were told about the material", told)
+		t.Errorf("%d were told about the material; want 1", told)
 	}
 }
 
@@ -272,10 +284,10 @@ func TestNoQuestionWithoutUsingTheToken(t *testing.T) {
 	write := h.request(w, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
 	nonce := write.URL.Query().Get("SignatureNonce")
 	if r := h.send(t, other, w, write); r.code != "" {
-		t.Fatal(r.raw)
+		t.Fatalf("the response is %s; want success", r.raw)
 	}
 	if r := h.send(t, h.server, w, h.requestWithNonce(nonce, "ImportKeyMaterial", bad)); r.code != protocol.CodeInvalidKeyMaterial {
-		t.Error(r.raw)
+		t.Errorf("the response is %s; want code InvalidKeyMaterial", r.raw)
 	}
 	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", good)
 }
@@ -292,7 +304,8 @@ func TestImportAfterTheTokenWasUsedUp(t *testing.T) {
 		r := h.fails(t, code, "ImportKeyMaterial", p)
 		h.proposeErr = nil
 		if code == protocol.CodeInvalidImportToken && (r.status != 400 || !strings.Contains(r.message(), "GetParametersForImport")) {
-			t.Errorf("%v: %d %s", err, r.status, r.raw)
+			t.Errorf("%v: got %d %s; want status 400 and a message that names GetParametersForImport",
+				err, r.status, r.raw)
 		}
 		h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", p)
 	}
@@ -312,7 +325,7 @@ func TestFirstImportsAtOnce(t *testing.T) {
 				t.Errorf("%s: %s, want %q", scheme, r.raw, want)
 			}
 			if got := h.key(t, key); got.Versions != 1 || got.State != store.Enabled {
-				t.Errorf("%+v", got)
+				t.Errorf("key() returned %+v; want Versions = 1 and State = Enabled", got)
 			}
 		}
 	}
@@ -372,7 +385,7 @@ func (h *harness) applyAll(t testing.TB, commands []*storepb.Command) {
 		}
 		for _, r := range results {
 			if r.Code != storepb.Code_OK {
-				t.Fatal(r)
+				t.Fatalf("r = %+v; want Code = OK", r)
 			}
 		}
 	}
@@ -390,10 +403,10 @@ func TestImportTokensOfAFullRegion(t *testing.T) {
 	p := params{"WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 	h.ok(t, "GetParametersForImport", with(p, "KeyId", full[0]))
 	if k := h.key(t, full[0]); k.ImportTokens != 10 {
-		t.Errorf("%d tokens", k.ImportTokens)
+		t.Errorf("key(): got %d tokens; want 10", k.ImportTokens)
 	}
 	h.makesNoPair(t)
 	if r := h.fails(t, protocol.CodeRejectedThrottling, "GetParametersForImport", with(p, "KeyId", waiting)); !strings.Contains(r.message(), "import tokens") {
-		t.Fatal(r.message())
+		t.Fatalf(`GetParametersForImport failed with %q; want it to contain "import tokens"`, r.message())
 	}
 }

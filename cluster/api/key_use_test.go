@@ -97,7 +97,8 @@ func TestWhoLearnsWhatOfAKeysUse(t *testing.T) {
 	r.lists(t, "Withheld", "Permission", "", "ram:ListUsers", "kms:ListKeyVersions", "kms:GetKeyPolicy", "ram:ListPolicies")
 	for _, hidden := range []string{"a-key", "d-other", ":root", "KeyVersionId"} {
 		if strings.Contains(r.raw, hidden) || r.number("Calls") != 1 {
-			t.Errorf("%s: %s", hidden, r.raw)
+			t.Errorf("%s: DescribeKeyUse returned %s; want the response not to contain %q and Calls = 1",
+				hidden, r.raw, hidden)
 		}
 	}
 	u.may(t, allow("kms:DescribeKey ram:*", "*"), deny("ram:GetPolicy", "acs:ram:*:*:policy/a-key"))
@@ -121,7 +122,7 @@ func TestCheckPolicyWithUses(t *testing.T) {
 	} {
 		r := h.ok(t, "CheckPolicy", with(change, "WithUses", "true"))
 		if !strings.Contains(r.raw, `"UsedKeyCount":1,"Uses":{"Use":[{"KeyId":"`+key+`","AliasName":"","Calls":1,`) {
-			t.Error(r.raw)
+			t.Errorf("got the response %s; want one used key, %s, with one call", r.raw, key)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestListKeyUsersLimitsAndHiddenPolicies(t *testing.T) {
 		r := h.ok(t, "ListKeyUsers", with(question, "MaxItems", maxItems))
 		wantTexts(t, r, "Users.User[].Status", want...)
 		if r.number("TotalCount") != 2 || r.body["IsTruncated"] != (maxItems == "1") {
-			t.Errorf("MaxItems %s: %s", maxItems, r.raw)
+			t.Errorf("MaxItems %s: got %s; want TotalCount 2, and IsTruncated only for MaxItems 1", maxItems, r.raw)
 		}
 	}
 	h.fails(t, protocol.CodeInvalidParameter, "ListKeyUsers", with(question, "MaxItems", "1001"))

@@ -59,7 +59,8 @@ func TestKeyringActions(t *testing.T) {
 		h.fails(t, protocol.CodeUnsupportedOperation, "AddKeyHolder", addElsewhere)
 		h.fails(t, protocol.CodeUnsupportedOperation, "RemoveKeyHolder", removeLast)
 		if k := describeKeyring(t, h); k.Generation != 0 || len(k.Holders) != 1 {
-			t.Fatalf("a dry run or a rejected call has changed the keyring: %+v", k)
+			t.Fatalf("a dry run or a rejected call has changed the keyring: %+v; "+
+				"want Generation = 0 and len(k.Holders) = 1", k)
 		}
 
 		h.ok(t, "AddKeyHolder", add)
@@ -77,7 +78,7 @@ func TestKeyringActions(t *testing.T) {
 		h.newUser(t, allow("meridian:DescribeKeyring", "*")).fails(t, forbidden, "DescribeKeyring", keyID)
 		u := h.newUser(t, allow("meridian:DescribeKeyring kms:DescribeKey", "*"))
 		if got := u.ok(t, "DescribeKeyring", keyID).text("Key"); !strings.Contains(got, `"stage":"exists"`) {
-			t.Errorf("an existing key is described as %s", got)
+			t.Errorf("an existing key is described as %s; want it to contain %q", got, `"stage":"exists"`)
 		}
 		h.fails(t, protocol.CodeInvalidParameter, "DescribeKeyring", params{"KeyId": "alias/default"})
 	})

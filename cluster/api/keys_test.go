@@ -25,15 +25,17 @@ func TestCreateKey(t *testing.T) {
 	id := r.text("KeyMetadata.KeyId")
 	described := h.ok(t, "DescribeKey", params{"KeyId": id})
 	if cut := func(s string) string { return s[:strings.Index(s, `"RequestId"`)] }; cut(described.raw) != cut(r.raw) {
-		t.Errorf("created %s\ndescribed %s", r.raw, described.raw)
+		t.Errorf("CreateKey returned %s\nDescribeKey returned %s\nwant the same metadata", r.raw, described.raw)
 	}
 	h.ok(t, "DisableKey", params{"KeyId": id})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": id}); r.text("KeyMetadata.AutomaticRotation") != "Suspended" || r.text("KeyMetadata.NextRotationDate") == "" {
-		t.Errorf("rotation of a disabled key: %s", r.raw)
+		t.Errorf("rotation of a disabled key: %s; "+
+			`want KeyMetadata.AutomaticRotation = "Suspended" and KeyMetadata.NextRotationDate != ""`, r.raw)
 	}
 	external := h.ok(t, "CreateKey", params{"Origin": "EXTERNAL"})
 	if external.text("KeyMetadata.KeyState") != "PendingImport" || external.text("KeyMetadata.PrimaryKeyVersion") != "" || external.text("KeyMetadata.Origin") != "EXTERNAL" {
-		t.Errorf("external: %s", external.raw)
+		t.Errorf(`external: %s; want KeyMetadata.KeyState = "PendingImport", KeyMetadata.PrimaryKeyVersion = "" and `+
+			`KeyMetadata.Origin = "EXTERNAL"`, external.raw)
 	}
 }
 
@@ -88,7 +90,7 @@ func TestCreateKeyRefusals(t *testing.T) {
 		}
 	}
 	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != 0 {
-		t.Errorf("%d keys were made by refused calls", n)
+		t.Errorf("%d keys were made by refused calls; want 0", n)
 	}
 	h.ok(t, "CreateKey", params{"Tags": tags(twentyOne[:20]...), "Policy": policy("[" + statement + "]")})
 	h.ok(t, "CreateKey", params{"Tags": tags(tag("团队/a\\b_-.+=:@1", ""))})
@@ -100,11 +102,11 @@ func TestLimits(t *testing.T) {
 	key := h.newKey(t)
 	h.newKey(t)
 	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 keys") || r.status != 400 {
-		t.Error(r.raw)
+		t.Errorf(`CreateKey returned %s; want the message to contain "2 keys" and status 400`, r.raw)
 	}
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/a", "KeyId": key})
 	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key}); !strings.Contains(r.message(), "1 aliases") {
-		t.Error(r.raw)
+		t.Errorf(`CreateAlias returned %s; want the message to contain "1 aliases"`, r.raw)
 	}
 	h.ok(t, "DeleteAlias", params{"AliasName": "alias/a"})
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key})
@@ -119,39 +121,39 @@ func TestLifeOfAKey(t *testing.T) {
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	r := h.fails(t, protocol.CodeRejectedDisabled, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " is Disabled since 2026-11-24T09:00:00Z by acs:ram::1234567890123456:root."; r.message() != want {
-		t.Errorf("message %q", r.message())
+		t.Errorf("message %q; want %q", r.message(), want)
 	}
 	if !strings.HasSuffix(r.text("Recommend"), "meridian key enable "+key) {
-		t.Errorf("recommends %q", r.text("Recommend"))
+		t.Errorf("recommends %q; want it to end with %q", r.text("Recommend"), "meridian key enable "+key)
 	}
 	h.clock.advance(time.Hour)
 	h.ok(t, "DisableKey", params{"KeyId": key}) // stays as it is
 	if r := h.fails(t, protocol.CodeRejectedDisabled, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); !strings.Contains(r.message(), "T09:00:00Z") {
-		t.Errorf("message %q", r.message())
+		t.Errorf(`message %q; want it to contain "T09:00:00Z"`, r.message())
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	r = h.fails(t, protocol.CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " has been pending deletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root and will be deleted at 2026-12-01T10:00:00Z."; r.message() != want {
-		t.Errorf("message %q", r.message())
+		t.Errorf("message %q; want %q", r.message(), want)
 	}
 	if got := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate"); got != "2026-12-01T10:00:00Z" {
-		t.Errorf("deleted at %q", got)
+		t.Errorf(`deleted at %q; want "2026-12-01T10:00:00Z"`, got)
 	}
 	r = h.fails(t, protocol.CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
 	if want := "Key " + key + " is PendingDeletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root; EnableKey is not allowed in this state."; r.message() != want {
-		t.Errorf("message %q", r.message())
+		t.Errorf("message %q; want %q", r.message(), want)
 	}
 	h.ok(t, "CancelKeyDeletion", params{"KeyId": key})
 	if state() != "Enabled" {
-		t.Errorf("afterwards %s", state())
+		t.Errorf(`afterwards %s; want "Enabled"`, state())
 	}
 	if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob}); r.text("Plaintext") != b64("hello") {
-		t.Error(r.raw)
+		t.Errorf("Decrypt returned %s; want Plaintext = %v", r.raw, b64("hello"))
 	}
 	h.ok(t, "UpdateKeyDescription", params{"KeyId": key, "Description": "one"})
 	h.ok(t, "UpdateKeyDescription", params{"KeyId": key, "Description": ""})
 	if got := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.Description"); got != "" {
-		t.Errorf("description %q", got)
+		t.Errorf("description %q; want an empty string", got)
 	}
 }
 
@@ -168,6 +170,6 @@ func TestDestroyedKeyIsGone(t *testing.T) {
 	h.fails(t, protocol.CodeForbiddenKeyNotFound, "Decrypt", params{"CiphertextBlob": blob})
 	h.fails(t, protocol.CodeForbiddenKeyNotFound, "CancelKeyDeletion", params{"KeyId": key})
 	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != 0 {
-		t.Errorf("%d keys are listed", n)
+		t.Errorf("%d keys are listed; want 0", n)
 	}
 }

@@ -121,7 +121,8 @@ func TestReadsInStepsStopWhenTheCallerHasGone(t *testing.T) {
 		var r reply
 		steps := h.stepsOf(func() { r = h.send(t, h.server, style, h.request(style, action, p).WithContext(ctx)) })
 		if r.code == "" || len(steps) != 1 {
-			t.Errorf("%s reads %q although it is canceled after the first step: %.200s", action, steps, r.raw)
+			t.Errorf("%s reads %q although it is canceled after the first step: %.200s; "+
+				"want an error code and len(steps) = 1", action, steps, r.raw)
 		}
 	}
 }

@@ -25,14 +25,15 @@ func TestRaiseFeatureLevel(t *testing.T) {
 	b.levelsErr = cluster.ErrUnavailable
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
 		if err := call(action); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
-			t.Errorf("%s without a majority: %v", action, err)
+			t.Errorf("%s without a majority: %v; want code ServiceUnavailableTemporary", action, err)
 		}
 	}
 	b.levelsErr = nil
 
 	b.levels = cluster.Levels{Region: 1, Common: 1, Highest: 2}
 	if err := call("RaiseFeatureLevel"); errorCode(err) != protocol.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
-		t.Errorf("with an older node: %v", err)
+		t.Errorf("with an older node: %v; "+
+			`want code UnsupportedOperation and an error that contains "older builds run on"`, err)
 	}
 	b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
 	if err := call("DescribeFeatureLevel"); err != nil || answer.FeatureLevel != 1 || answer.KnownLevel != 2 || b.level(t) != 1 {
@@ -50,7 +51,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 	b = b.as(t, b.newUser(t))
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
 		if err := call(action); errorCode(err) != protocol.CodeForbiddenNoPermission {
-			t.Errorf("%s without the right: %v", action, err)
+			t.Errorf("%s without the right: %v; want code ForbiddenNoPermission", action, err)
 		}
 	}
 }
@@ -62,6 +63,7 @@ func TestCommandOfAHigherLevel(t *testing.T) {
 	h.proposeErr = &cluster.LevelError{Needed: 3, Levels: cluster.Levels{Region: 2, Silent: []string{"hz-3"}}}
 	r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
 	if r.status != http.StatusBadRequest || !strings.Contains(r.message(), "needs feature level 3, the region has 2; no response from: hz-3") {
-		t.Errorf("answered %d %s", r.status, r.raw)
+		t.Errorf(`answered %d %s; want status http.StatusBadRequest and the message to contain "needs feature level `+
+			`3, the region has 2; no response from: hz-3"`, r.status, r.raw)
 	}
 }

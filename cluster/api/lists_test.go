@@ -26,16 +26,16 @@ func TestListKeys(t *testing.T) {
 	}
 	page := func(p params) []string { return h.ok(t, "ListKeys", p).list("Keys", "Key", "KeyId") }
 	if got := page(nil); !slices.Equal(got, all[:10]) {
-		t.Errorf("first page %v", got)
+		t.Errorf("first page %v; want %v", got, all[:10])
 	}
 	if got := page(params{"PageNumber": "3"}); !slices.Equal(got, all[20:]) {
-		t.Errorf("third page %v", got)
+		t.Errorf("third page %v; want %v", got, all[20:])
 	}
 	if got := page(params{"PageSize": "100"}); !slices.Equal(got, all) {
-		t.Errorf("all: %v", got)
+		t.Errorf("all: %v; want %v", got, all)
 	}
 	if got := page(params{"PageSize": "7", "PageNumber": "2"}); !slices.Equal(got, all[7:14]) {
-		t.Errorf("second page of 7: %v", got)
+		t.Errorf("second page of 7: %v; want %v", got, all[7:14])
 	}
 	for _, number := range []string{"4", "1000", "2147483647"} {
 		r := h.ok(t, "ListKeys", params{"PageNumber": number, "PageSize": "10"})
@@ -44,7 +44,7 @@ func TestListKeys(t *testing.T) {
 		}
 	}
 	if arn := h.ok(t, "ListKeys", nil).list("Keys", "Key", "KeyArn")[0]; arn != "acs:kms:cn-hangzhou:1234567890123456:key/"+all[0] {
-		t.Error(arn)
+		t.Errorf("arn = %+v; want %q", arn, "acs:kms:cn-hangzhou:1234567890123456:key/"+all[0])
 	}
 	checkFilters(t, h, all)
 }
@@ -87,7 +87,7 @@ func checkFilters(t *testing.T, h *harness, all []string) {
 		`[` + strings.Repeat(`{"Key":"KeyState","Values":["Enabled"]},`, 10) + `{"Key":"KeyState","Values":["Enabled"]}]`, `[{"Key":"KeyState","Values":["Enabled"]}] x`,
 	} {
 		if r := h.fails(t, protocol.CodeInvalidParameter, "ListKeys", params{"Filters": bad}); !strings.Contains(r.message(), "Filters") {
-			t.Errorf("%s: %s", bad, r.message())
+			t.Errorf(`%s: ListKeys failed with %q; want it to contain "Filters"`, bad, r.message())
 		}
 	}
 }
@@ -107,7 +107,9 @@ func TestDescribeKeys(t *testing.T) {
 	}
 	_, err := b.client.CallMeridian(t.Context(), "DescribeKeys", params{"PageSize": "100", "Filters": `[{"Key":"KeyState","Values":["PendingImport"]}]`}, &answer)
 	if keys := answer.Keys.Key; err != nil || answer.TotalCount != 100 || len(keys) != 100 || keys[99].KeyMetadata["Description"] != longest {
-		t.Errorf("a page of long descriptions has %d keys of %d, %v", len(keys), answer.TotalCount, err)
+		t.Errorf("a page of long descriptions has %d keys of %d, %v; "+
+			`want TotalCount = 100, len(keys) = 100, keys[99].KeyMetadata["Description"] = %v and no error`,
+			len(keys), answer.TotalCount, err, longest)
 	}
 	b = b.as(t, b.newUser(t))
 	b.own(t, protocol.CodeForbiddenNoPermission, "DescribeKeys", nil)
@@ -135,10 +137,10 @@ func TestListAliases(t *testing.T) {
 	slices.Sort(ofFirst)
 	r := h.ok(t, "ListAliases", params{"PageSize": "9", "PageNumber": "2"})
 	if got := r.list("Aliases", "Alias", "AliasName"); !slices.Equal(got, all[9:18]) || r.number("TotalCount") != 24 || r.number("PageSize") != 9 {
-		t.Errorf("second page: %s", r.raw)
+		t.Errorf("second page: %s; want %v, TotalCount = 24 and PageSize = 9", r.raw, all[9:18])
 	}
 	if arn := r.list("Aliases", "Alias", "AliasArn")[0]; arn != "acs:kms:cn-hangzhou:1234567890123456:"+all[9] {
-		t.Error(arn)
+		t.Errorf("arn = %+v; want %q", arn, "acs:kms:cn-hangzhou:1234567890123456:"+all[9])
 	}
 	r = h.ok(t, "ListAliasesByKeyId", params{"KeyId": first, "PageSize": "5"})
 	if got := r.list("Aliases", "Alias", "AliasName"); !slices.Equal(got, ofFirst[:5]) || r.number("TotalCount") != len(ofFirst) {
@@ -146,7 +148,7 @@ func TestListAliases(t *testing.T) {
 	}
 	for _, key := range r.list("Aliases", "Alias", "KeyId") {
 		if key != first {
-			t.Errorf("an alias of %s", key)
+			t.Errorf("an alias of %s; want %s", key, first)
 		}
 	}
 	if r := h.ok(t, "ListAliasesByKeyId", params{"KeyId": first, "PageNumber": "9"}); len(r.list("Aliases", "Alias", "AliasName")) != 0 || r.number("TotalCount") != len(ofFirst) {
@@ -157,6 +159,6 @@ func TestListAliases(t *testing.T) {
 func TestDescribeRegions(t *testing.T) {
 	h := newHarness(t, Limits{}).newUser(t) // needs no permission
 	if got := h.ok(t, "DescribeRegions", nil).list("Regions", "Region", "RegionId"); !slices.Equal(got, []string{testRegionID, "cn-shanghai-self"}) {
-		t.Errorf("regions %v", got)
+		t.Errorf(`regions %v; want {testRegionID, "cn-shanghai-self"}`, got)
 	}
 }

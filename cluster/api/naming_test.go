@@ -21,7 +21,8 @@ func TestNamesOfKeys(t *testing.T) {
 		for _, name := range []string{key, strings.ToUpper(key), own + "key/" + key, "alias/orders/main", own + "alias/orders/main"} {
 			r := h.ok(t, action, with(more, "KeyId", name))
 			if r.text("KeyId")+r.text("KeyMetadata.KeyId") != key {
-				t.Errorf("%s by %s answers %s", action, name, r.raw)
+				t.Errorf(`%s by %s answers %s; want r.text("KeyId")+r.text("KeyMetadata.KeyId") = %v`,
+					action, name, r.raw, key)
 			}
 		}
 		h.fails(t, protocol.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/none"))
@@ -35,7 +36,7 @@ func TestNamesOfKeys(t *testing.T) {
 	} {
 		for _, name := range []string{"alias/orders/main", "alias/none", own + "alias/orders/main", "acs:kms:cn-shanghai:1:alias/x"} {
 			if r := h.fails(t, protocol.CodeUnsupportedAlias, action, with(more, "KeyId", name)); r.status != 400 || !strings.Contains(r.message(), action) {
-				t.Errorf("%s: %s", action, r.raw)
+				t.Errorf("%s: the response is %s; want status 400 and the message to contain %q", action, r.raw, action)
 			}
 		}
 		takesAlias[action] = more
@@ -49,7 +50,8 @@ func TestNamesOfKeys(t *testing.T) {
 		h.fails(t, protocol.CodeInvalidParameter, action, with(more, "KeyId", "bell\a"))
 		r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, action, with(more, "KeyId", "acs:kms:cn-shanghai:"+testAccount+":key/"+key))
 		if !strings.Contains(r.message(), "cn-shanghai") || !strings.Contains(r.message(), testRegionID) || !strings.Contains(r.message(), "KeyId") {
-			t.Errorf("%s: %s", action, r.message())
+			t.Errorf(`%s: the error message is %q; want it to contain "cn-shanghai" and %q and "KeyId"`,
+				action, r.message(), testRegionID)
 		}
 	}
 	h.ok(t, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": own + "alias/orders/main"})
@@ -63,7 +65,7 @@ func TestAliasNames(t *testing.T) {
 	for _, name := range []string{"alias/a", "alias/" + strings.Repeat("x", 255), "alias/Az09_/-", "alias//", "alias/ac", "alias/ACS"} {
 		h.ok(t, "CreateAlias", params{"AliasName": name, "KeyId": key})
 		if r := h.fails(t, protocol.CodeAliasAlreadyExists, "CreateAlias", params{"AliasName": name, "KeyId": other}); r.status != 400 {
-			t.Errorf("status %d", r.status)
+			t.Errorf("status %d; want 400", r.status)
 		}
 		h.ok(t, "DescribeKey", params{"KeyId": name})
 		h.ok(t, "UpdateAlias", params{"AliasName": name, "KeyId": other})

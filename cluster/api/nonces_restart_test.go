@@ -34,25 +34,28 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 	}
 	t.Cleanup(killed.Close)
 	if err := killed.Ready(); err == nil || !strings.Contains(err.Error(), "2026-11-24T08:00:05Z") {
-		t.Errorf("in the second of its start the node is ready: %v", err)
+		t.Errorf("in the second of its start the node is ready: %v; "+
+			`want an error that contains "2026-11-24T08:00:05Z"`, err)
 	}
 	for action, request := range early {
 		r := h.send(t, killed, w, request)
 		if action == "DisableKey" {
 			if r.code != "" {
-				t.Errorf("%s: %s", action, r.raw)
+				t.Errorf("%s: the response is %s; want success", action, r.raw)
 			}
 			continue
 		}
 		if r.code != protocol.CodeServiceUnavailableTemporary || r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") != "5" {
-			t.Errorf("%s: %d, Retry-After %q, %s", action, r.status, r.header.Get("Retry-After"), r.raw)
+			t.Errorf("%s: %d, Retry-After %q, %s; "+
+				"want code ServiceUnavailableTemporary, status http.StatusServiceUnavailable and "+
+				`r.header.Get("Retry-After") = "5"`, action, r.status, r.header.Get("Retry-After"), r.raw)
 		}
 		if !strings.Contains(r.message(), "dated 2026-11-24T08:00:00Z") || !strings.Contains(r.text("Recommend"), "Sign the request again") {
 			t.Errorf("%s: the answer does not say what to do: %s", action, r.raw)
 		}
 	}
 	if counted := countedRejections(t, registry); counted != "DescribeKey Encrypt" {
-		t.Errorf("refusals are counted for %q", counted)
+		t.Errorf(`refusals are counted for %q; want "DescribeKey Encrypt"`, counted)
 	}
 
 	r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key}))
@@ -64,11 +67,11 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 		t.Errorf("the node is not ready a second later: %v", err)
 	}
 	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != "" {
-		t.Errorf("a request of the next second: %s", r.raw)
+		t.Errorf("a request of the next second: %s; want success", r.raw)
 	}
 	killed.Close()
 	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != protocol.CodeServiceUnavailableTemporary {
-		t.Errorf("after its nonces were written the node answers %s", r.raw)
+		t.Errorf("after its nonces were written the node answers %s; want code ServiceUnavailableTemporary", r.raw)
 	}
 }
 

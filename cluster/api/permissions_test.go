@@ -20,7 +20,8 @@ import (
 func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 	for _, a := range allActions() {
 		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.Permissions) == 0) {
-			t.Errorf("%s needs %v", a.Name, a.Permissions)
+			t.Errorf("%s needs the permissions %v; want none exactly for DescribeRegions and GetCallerIdentity",
+				a.Name, a.Permissions)
 		} else if !free {
 			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
 		}
@@ -62,7 +63,8 @@ func (h *harness) expectDenied(t *testing.T, a *actions.Action, p params) (r rep
 	h.ok(t, "GetCallerIdentity", nil) // has the node find the identity
 	steps = h.stepsOf(func() { r = h.try(t, a.Name, p) })
 	if r.code != deniedCode(a) || slices.Contains(steps, "propose") || slices.Contains(steps, "wrap") {
-		t.Errorf("answered %.300q after %q", r.raw, steps)
+		t.Errorf("answered %.300q after %q; "+
+			`want code deniedCode(a) and steps not to contain "propose" and not to contain "wrap"`, r.raw, steps)
 	}
 	return r, steps
 }
@@ -137,7 +139,8 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 	eachAction(t, func(t *testing.T, a *actions.Action) {
 		p := fixtureOf(t, h, a)
 		if r, _ := nobody.expectDenied(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" is not authorized to perform ") {
-			t.Error(r.raw)
+			t.Errorf("the response is %s; want the message to start with %q",
+				r.raw, principal+"user/"+nobody.user+" is not authorized to perform ")
 		}
 		if forRootAlone(a) {
 			return
@@ -213,7 +216,7 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 		if forRootAlone(a) {
 			u.may(t, allow("* meridian:* "+a.Permissions[0].Action, "*"))
 			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), "reserved for root") {
-				t.Error(r.raw)
+				t.Errorf(`the response is %s; want the message to contain "reserved for root"`, r.raw)
 			}
 			return
 		}
@@ -225,12 +228,12 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 			exactly = append(exactly, allow(g.action, g.resource))
 			u.may(t, strings.Replace(allow(g.action, "*"), `"Action"`, `"NotAction"`, 1), strings.Replace(allow(g.action, g.resource), `"Resource"`, `"NotResource"`, 1))
 			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), " "+g.action+" ") {
-				t.Errorf("without %v: %s", g, r.raw)
+				t.Errorf("without %v: the response is %s; want the message to contain %q", g, r.raw, " "+g.action+" ")
 			}
 		}
 		if u.may(t, exactly...); !slices.Contains(needNodes, a.Name) {
 			if r := u.try(t, a.Name, p); r.code != alwaysRejected[a.Name] {
-				t.Errorf("with %s: %s", exactly, r.raw)
+				t.Errorf("with %s: the response is %s; want code %v", exactly, r.raw, alwaysRejected[a.Name])
 			}
 		}
 	})
@@ -273,14 +276,15 @@ func TestSystemPolicies(t *testing.T) {
 				continue
 			}
 			if p.Name == "AdministratorAccess" && !named && len(a.Permissions) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != protocol.KindRead {
-				t.Errorf("%s allows %s: %v", p.Name, a.Name, named)
+				t.Errorf("%s allows %s: %v; want AdministratorAccess to allow every action of users, and a read-only "+
+					"policy to allow only reads", p.Name, a.Name, named)
 			}
 		}
 		u := h.newUser(t)
 		h.ok(t, "AttachPolicyToUser", u.named("PolicyName", p.Name, "PolicyType", "System"))
 		for _, action := range strings.Fields(allowed["AdministratorAccess"]) {
 			if r := u.call(t, action, encrypt); (r.code == "") != strings.Contains(allowed[p.Name], action) {
-				t.Errorf("%s with %s: %s", action, p.Name, r.raw)
+				t.Errorf("%s with %s returned %s; want success exactly for %q", action, p.Name, r.raw, allowed[p.Name])
 			}
 		}
 	}
@@ -316,7 +320,7 @@ func TestUnknownAccessKeyTakesTheSameSteps(t *testing.T) {
 		h.newKey(t) // after a write the node has to look for both
 		var r reply
 		if steps := h.stepsOf(func() { r = u.fails(t, code, "ListKeys", nil) }); !slices.Equal(steps, []string{staleRead, readAtOnce}) {
-			t.Errorf("%s after %q", code, steps)
+			t.Errorf("%s after %q; want {staleRead, readAtOnce}", code, steps)
 		}
 		if !strings.Contains(r.message(), u.accessKey) || strings.Contains(r.raw, u.user) {
 			t.Errorf("%s does not name what the caller wrote, and that alone", r.raw)

@@ -126,7 +126,8 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 	all, describe := params{"Change": "Judge"}, params{"KeyId": key}
 	judge := func(a checkResponse) params {
 		if k := a.KeysToJudge.Key; len(k) != 1 || k[0].KeyId != key || !slices.Contains(k[0].UnknownUsers.UserName, "gone") {
-			t.Fatalf("%+v", k)
+			t.Fatalf(`k = %+v; want len(k) = 1, k[0].KeyId = %v and k[0].UnknownUsers.UserName to contain "gone"`,
+				k, key)
 		}
 		return with(describe, "Digest", a.KeysToJudge.Key[0].Digest)
 	}
@@ -141,7 +142,7 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 	ann.ok(t, "DescribeKey", describe)
 	h.userNamed(t, "gone").fails(t, forbidden, "DescribeKey", describe)
 	if left := h.check(t, all).KeysToJudge.Key; len(left) > 0 {
-		t.Errorf("%+v", left)
+		t.Errorf("left = %+v; want none", left)
 	}
 	h.fails(t, protocol.CodeInvalidParameter, "JudgeKeyPolicy", shown)
 }
@@ -179,7 +180,8 @@ func TestCheckAtItsLimits(t *testing.T) {
 	for _, truncated := range []bool{false, true} {
 		a := h.check(t, params{"Change": "Judge"}, fmt.Sprintf("ann kms:Encrypt %d: never > always", protocol.MaxPolicyDifferences))
 		if a.IsTruncated != truncated || len(a.KeysToJudge.Key) != protocol.MaxPolicyDifferences {
-			t.Errorf("%d keys, truncated: %v", len(a.KeysToJudge.Key), a.IsTruncated)
+			t.Errorf("%d keys, truncated: %v; want IsTruncated = %v and len(a.KeysToJudge.Key) = MaxPolicyDifferences",
+				len(a.KeysToJudge.Key), a.IsTruncated, truncated)
 		}
 		h.manyKeys(t, 1, old)
 	}

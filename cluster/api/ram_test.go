@@ -35,7 +35,8 @@ func TestShapeOfRAM(t *testing.T) {
 		for _, w := range []requestStyle{{method: "POST", v3: true}, {method: "GET", xml: true}} {
 			r := h.callWithStyle(t, w, a.Name, fixtureOf(t, h, a))
 			if r.code != alwaysRejected[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+nameOf(a.Name)+"Response>") {
-				t.Fatal(r.raw)
+				t.Fatalf("%s returned %s; want the code %q, and in XML the action's response element",
+					a.Name, r.raw, alwaysRejected[a.Name])
 			} else if r.code != "" {
 				continue
 			}
@@ -166,7 +167,7 @@ func TestLimitsOfUsers(t *testing.T) {
 	h.fails(t, protocol.CodeLimitExceededUser, "CreateUser", params{"UserName": "more"})
 	r := h.ok(t, "UpdateUser", params{"UserName": longest, "NewUserName": strings.Repeat("y", 64), "NewComments": ""}) // needs no room
 	if r.text("User.Email") != text || r.text("User.Comments") != "" {
-		t.Error(r.raw)
+		t.Errorf(`UpdateUser returned %s; want User.Email = %v and User.Comments = ""`, r.raw, text)
 	}
 	whole, paged := h.pages(t, "ListUsers", "User", params{"MaxItems": "1000"}), h.pages(t, "ListUsers", "User", nil)
 	if len(whole) != 1 || len(whole[0]) != 1000 || len(paged) != 10 || !slices.Equal(slices.Concat(paged...), whole[0]) || !slices.IsSorted(whole[0]) {
@@ -236,7 +237,8 @@ func TestAccessKeysThatEnd(t *testing.T) {
 	job.ok(t, "GetCallerIdentity", nil)
 	h.clock.advance(1)
 	if r := job.fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "expired at "+end.Format(wire.TimeLayout)) {
-		t.Error(r.raw)
+		t.Errorf("GetCallerIdentity returned %s; "+
+			`want the message to contain "expired at "+end.Format(wire.TimeLayout)`, r.raw)
 	}
 	h.fails(t, protocol.CodeEntityNotExistUserAccessKey, "UpdateAccessKey", job.named("Status", "Active"))
 	u.newAccessKey(t, "DurationSeconds", "1")
@@ -250,7 +252,7 @@ func TestAccessKeyForV3Only(t *testing.T) {
 	u := newHarness(t, Limits{}).newUser(t).newAccessKey(t, "MinSignature", "v3")
 	u.fails(t, protocol.CodeInvalidSignatureMethod, "GetCallerIdentity", nil)
 	if r := u.callWithStyle(t, requestStyle{method: "POST", v3: true}, "GetCallerIdentity", nil); r.text("Arn") != principal+"user/"+u.user || r.text("IdentityType") != "RAMUser" {
-		t.Error(r.raw)
+		t.Errorf(`the response is %s; want Arn = %q and IdentityType = "RAMUser"`, r.raw, principal+"user/"+u.user)
 	}
 }
 
@@ -261,12 +263,12 @@ func TestUsersManageThemselvesAlone(t *testing.T) {
 	u.may(t, allow("ram:*", principal+"user/"+u.user+" acs:ram:*:system:policy/*"))
 	u.ok(t, "CreateAccessKey", nil)
 	if keys := u.ok(t, "ListAccessKeys", nil).list("AccessKeys", "AccessKey", "AccessKeyId"); len(keys) != 2 || keys[0] != u.accessKey {
-		t.Errorf("its own access keys: %v", keys)
+		t.Errorf("its own access keys: %v; want len(keys) = 2 and keys[0] = %v", keys, u.accessKey)
 	}
 	u.fails(t, protocol.CodeEntityNotExistUserAccessKey, "DeleteAccessKey", params{"UserAccessKeyId": other.accessKey})
 	for _, name := range []string{other.user, "absent"} {
 		if r, _ := u.expectDenied(t, entry("UpdateUser"), u.named("NewUserName", name)); !strings.HasSuffix(r.message(), ramARN+"user/"+name+".") {
-			t.Error(r.raw)
+			t.Errorf("the response is %s; want the message to end with %q", r.raw, ramARN+"user/"+name+".")
 		}
 	}
 	// The action has no PolicyType, and would change the custom policy.
@@ -300,7 +302,8 @@ func TestSecretIsShownOnce(t *testing.T) {
 	}
 	// Neither can hide the other.
 	if _, err := access.NewRoot(testAccount, access.RootKey{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "choose a different id for root") {
-		t.Errorf("the root with a user's access key id: %v", err)
+		t.Errorf("the root with a user's access key id: %v; "+
+			`want an error that contains "choose a different id for root"`, err)
 	}
 }
 
@@ -317,10 +320,10 @@ func TestUsersNeedTheirFeatureLevel(t *testing.T) {
 			delete(p, "PolicyName")
 		}
 		if r := h.fails(t, code, action, p); !strings.Contains(r.message(), "feature level 6") {
-			t.Error(r.raw)
+			t.Errorf(`the response is %s; want the message to contain "feature level 6"`, r.raw)
 		}
 	}
 	if users := h.ok(t, "ListUsers", nil).list("Users", "User", "UserName"); len(users) > 0 || h.Applied() != before {
-		t.Errorf("users %v, %d writes", users, h.Applied()-before)
+		t.Errorf("users %v, %d writes; want users to be empty and h.Applied() = %v", users, h.Applied()-before, before)
 	}
 }

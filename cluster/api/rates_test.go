@@ -17,7 +17,7 @@ func TestAccessKeysOfAUserHaveOneShare(t *testing.T) {
 	second.ok(t, "GetCallerIdentity", nil)
 	for _, u := range []*harness{first, second} {
 		if r := u.fails(t, protocol.CodeRejectedThrottling, "GetCallerIdentity", nil); !strings.Contains(r.message(), "user "+u.user) {
-			t.Error(r.raw)
+			t.Errorf("GetCallerIdentity returned %s; want the message to contain %q", r.raw, "user "+u.user)
 		}
 	}
 	other.ok(t, "GetCallerIdentity", nil)
@@ -41,7 +41,8 @@ func TestRates(t *testing.T) {
 		first.ok(t, action, p)
 		second.ok(t, action, p)
 		if r := first.fails(t, protocol.CodeRejectedThrottling, action, p); r.status != 429 || r.header.Get("Retry-After") != "1" || !strings.Contains(r.message(), "is limited to 2") {
-			t.Errorf("%s, Retry-After %q", r.raw, r.header.Get("Retry-After"))
+			t.Errorf(`%s, Retry-After %q; want status 429, r.header.Get("Retry-After") = "1" and the message to `+
+				`contain "is limited to 2"`, r.raw, r.header.Get("Retry-After"))
 		}
 		for unlimited, p := range requests {
 			if other.ok(t, unlimited, p); unlimited != action {

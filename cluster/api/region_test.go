@@ -100,7 +100,7 @@ func newRegionOf(tb testing.TB, now func() time.Time, id, account string) *testR
 		Canary:   []byte("canary"),
 	}}})
 	if err != nil || result.Code != storepb.Code_OK {
-		tb.Fatalf("init region: %v, %v", result, err)
+		tb.Fatalf("init region: %v, %v; want Code = OK and no error", result, err)
 	}
 	return r
 }
@@ -392,7 +392,7 @@ func (r *testRegion) mustPropose(tb testing.TB, c *storepb.Command) {
 	tb.Helper()
 	result, err := r.Propose(tb.Context(), c)
 	if err != nil || result.Code != storepb.Code_OK {
-		tb.Fatalf("propose: %v, %v", result, err)
+		tb.Fatalf("propose: %v, %v; want Code = OK and no error", result, err)
 	}
 }
 

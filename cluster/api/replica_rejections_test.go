@@ -61,7 +61,7 @@ func TestReplicationNeedsALinkOnBothSides(t *testing.T) {
 	trust(t, a, b)
 	wantNoReplica(t, a, b, key, regionA+" is not linked with "+regionB)
 	if n := len(b.takeMessages()); n != 0 {
-		t.Errorf("a region without a link got %d messages", n)
+		t.Errorf("a region without a link got %d messages; want 0", n)
 	}
 
 	link(t, a, b)
@@ -177,7 +177,7 @@ func TestReplicationNeedsItsOwnPermission(t *testing.T) {
 		}
 	})
 	if n := len(b.takeMessages()); n != 0 {
-		t.Errorf("denied requests caused %d messages", n)
+		t.Errorf("denied requests caused %d messages; want 0", n)
 	}
 
 	u.may(t, allow("kms:* "+protocol.PermissionReplicateKey, kmsARN+"key/"+replicated))
@@ -282,7 +282,7 @@ func (p *peer) resend(t *testing.T, m peerMessage) string {
 	body, err := io.ReadAll(response.Body)
 	var failure struct{ Code string }
 	if err != nil || json.Unmarshal(body, &failure) != nil {
-		t.Fatalf("response %q: %v", body, err)
+		t.Fatalf("response %q: ReadAll returned %v; want json.Unmarshal(body, &failure) = nil and no error", body, err)
 	}
 	return failure.Code
 }
@@ -292,7 +292,7 @@ func rejectionIn(t *testing.T, r reply) storepb.Rejection {
 	t.Helper()
 	response := new(storepb.SyncResponse)
 	if err := proto.Unmarshal(unb64(t, r.text("Response")), response); err != nil || len(response.Keys) != 1 {
-		t.Fatalf("response %v: %v", response, err)
+		t.Fatalf("response %v: the error is %v; want len(response.Keys) = 1 and no error", response, err)
 	}
 	return response.Keys[0].Rejection
 }
@@ -345,7 +345,7 @@ func TestLinkSecretPermitsNoOtherAction(t *testing.T) {
 				r := caller.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action.Name,
 					params{"KeyId": key})
 				if r.code != protocol.CodeInvalidAccessKeyIdNotFound {
-					t.Errorf("%s: %s", action.Name, r.raw)
+					t.Errorf("%s: the response is %s; want code InvalidAccessKeyIdNotFound", action.Name, r.raw)
 				}
 			}
 		}
@@ -360,7 +360,7 @@ func TestReplayedOrAlteredMessageChangesNothing(t *testing.T) {
 	a.ok(t, "DisableKey", everywhere(key))
 	unchanged(t, []*peer{b}, func() {
 		if code := b.resend(t, enable); code != protocol.CodeSignatureNonceUsed {
-			t.Errorf("a replay is answered with %q", code)
+			t.Errorf("a replay is answered with %q; want SignatureNonceUsed", code)
 		}
 		b.asLink(t, a).ok(t, "SyncKeys", syncParams(t, request)) // a message that was delayed has a fresh nonce
 
@@ -368,11 +368,11 @@ func TestReplayedOrAlteredMessageChangesNothing(t *testing.T) {
 		request.Keys[0].Order.Revision += 10
 		enable.body = []byte(syncParams(t, request)[rowsParam])
 		if code := b.resend(t, enable); code != protocol.CodeSignatureDoesNotMatch {
-			t.Errorf("an altered body is answered with %q", code)
+			t.Errorf("an altered body is answered with %q; want SignatureDoesNotMatch", code)
 		}
 		enable.header.Set("X-Acs-Content-Sha256", fmt.Sprintf("%x", sha256.Sum256(enable.body)))
 		if code := b.resend(t, enable); code != protocol.CodeSignatureDoesNotMatch {
-			t.Errorf("an altered body with its hash is answered with %q", code)
+			t.Errorf("an altered body with its hash is answered with %q; want SignatureDoesNotMatch", code)
 		}
 	})
 	wantKeyState(t, key, "Disabled", b)

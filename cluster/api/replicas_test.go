@@ -82,7 +82,7 @@ func (p *peer) wantOpensInEveryAction(t *testing.T, blob, plaintext string) {
 
 	message, row := p.exportRow(t, blob, "data-keys")
 	if row.code != "" {
-		t.Fatalf("ExportDataKeys in %s rejects the row with %s", p.id, row.code)
+		t.Fatalf("ExportDataKeys in %s rejects the row with %s; want success", p.id, row.code)
 	}
 	imported := outcomes(t, p.callRows(t, "ImportDataKeys", importBody(t, message, sealedFor{local, ""})), true)
 	wantDecrypts(t, imported[0].blob, plaintext, p)
@@ -428,7 +428,7 @@ func (p *peer) changesOf(t *testing.T, key, action string) (records []auditRecor
 	for _, request := range p.searches(t, search) {
 		record := p.lastAuditRecord(t, reply{header: http.Header{"X-Acs-Request-Id": {request}}})
 		if record.Outcome != auditsearch.OutcomeOK {
-			t.Errorf("a change has failed: %s", record.Raw)
+			t.Errorf("a change has failed: %s; want record.Outcome = auditsearch.OutcomeOK", record.Raw)
 		}
 		records = append(records, record)
 	}
@@ -461,10 +461,11 @@ func TestBothRegionsAuditTransfers(t *testing.T) {
 		}
 	}
 	if added := a.changesOf(t, key, "ReplicateKey"); len(added) != 1 || added[0].Params["Region"] != regionB {
-		t.Errorf("ReplicateKey is recorded as %+v", added)
+		t.Errorf(`ReplicateKey is recorded as %+v; want len(added) = 1 and added[0].Params["Region"] = %v`,
+			added, regionB)
 	}
 	if ordered := a.changesOf(t, key, "DisableKey"); len(ordered) != 1 || ordered[0].Params["Scope"] != "all" {
-		t.Errorf("DisableKey is recorded as %+v", ordered)
+		t.Errorf(`DisableKey is recorded as %+v; want len(ordered) = 1 and ordered[0].Params["Scope"] = "all"`, ordered)
 	}
 	isOrder := func(r auditRecord) bool {
 		return strings.Contains(r.Params["Orders"], key+":DisableKey") && strings.Contains(r.Who, regionA)

@@ -59,7 +59,7 @@ func TestResultsOfCommands(t *testing.T) {
 			}
 		case storepb.Code_LIMIT:
 			if !strings.Contains(r.message(), "7 things") {
-				t.Errorf("message %q", r.message())
+				t.Errorf(`message %q; want it to contain "7 things"`, r.message())
 			}
 		}
 	}

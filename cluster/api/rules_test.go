@@ -101,7 +101,7 @@ func TestConditionsOnTheCall(t *testing.T) {
 	proxy := listen(t, u.server, loopback)
 	for header, wanted := range map[string]int{"TCP4 10.1.2.3 192.0.2.9 1 9410": 200, "TCP4 192.0.2.1 10.1.2.3 1 9410": 403, "UNKNOWN": 403} {
 		if status, err := ask(t, dial(t, proxy), "PROXY "+header+"\r\n"+headOf(u.request(requestStyles[0], "Encrypt", p))); status != wanted {
-			t.Errorf("PROXY %s: %d, %v", header, status, err)
+			t.Errorf("PROXY %s: status, err = %d, %v; want %d", header, status, err, wanted)
 		}
 	}
 
@@ -178,7 +178,8 @@ func TestAliasesAreJudgedByTheirKey(t *testing.T) {
 	h.ok(t, "UpdateAlias", move(theirs))
 	for action, p := range map[string]params{"Encrypt": {"KeyId": "alias/a", "Plaintext": "AA=="}, "UpdateAlias": move(ours), "DeleteAlias": move(ours)} {
 		if r := u.fails(t, forbidden, action, p); !strings.Contains(r.message(), "alias/a") || strings.Contains(r.raw, theirs) {
-			t.Error(r.raw)
+			t.Errorf(`the response is %s; want the message to contain "alias/a" and the response not to contain %q`,
+				r.raw, theirs)
 		}
 	}
 }
@@ -191,7 +192,7 @@ func TestReEncryptIsJudgedOnBothSides(t *testing.T) {
 	lacks := func(action string, p params) {
 		t.Helper()
 		if r := u.fails(t, forbidden, "ReEncrypt", p); !strings.Contains(r.message(), action) {
-			t.Error(r.raw)
+			t.Errorf("ReEncrypt returned %s; want the message to contain %q", r.raw, action)
 		}
 	}
 	u.ok(t, "ReEncrypt", p)
@@ -223,7 +224,7 @@ func TestEachRowIsJudgedForItsContext(t *testing.T) {
 	answered := func(action string, body []byte) []outcome {
 		answer, err := b.rows(t, action, body, "EncryptionContext", pay)
 		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || errorCode(dry) != protocol.CodeAccessDeniedError {
-			t.Fatalf("%s: %v; as a dry run: %v", action, err, dry)
+			t.Fatalf("%s: %v; as a dry run: %v; want code AccessDeniedError and no error", action, err, dry)
 		}
 		return outcomes(t, batch.NewReader(answer), action == "ImportDataKeys")
 	}
@@ -249,14 +250,15 @@ func TestListsLeaveOut(t *testing.T) {
 	// A NextToken would tell that others have the tag.
 	for _, p := range []params{all, with(all, "Tag.1.Key", "k0")} {
 		if r := u.ok(t, "ListTagResources", p); !slices.Equal(r.list("TagResources", "TagResource", "TagValue"), []string{"ours"}) || r.text("NextToken") != "" {
-			t.Errorf("%.300s", r.raw)
+			t.Errorf("ListTagResources returned %.300s; "+
+				`want r.list("TagResources", "TagResource", "TagValue") = {"ours"} and NextToken = ""`, r.raw)
 		}
 	}
 	h.newUser(t).fails(t, forbidden, "ListTagResources", all)
 
 	r := u.ok(t, "DescribeKeys", params{"PageSize": "100"})
 	if strings.Count(r.raw, `"KeyState"`) != 1 || !strings.Contains(r.raw, `"ours"`) || strings.Count(r.raw, `"Arn"`) != r.number("TotalCount") {
-		t.Error(r.raw)
+		t.Errorf(`got the list %s; want one KeyState, the text "ours", and as many ARNs as TotalCount`, r.raw)
 	}
 	h.fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")}) // what is left out is not refused
 }

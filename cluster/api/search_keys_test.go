@@ -174,7 +174,7 @@ func TestSearchKeysAsksEachNodeOnce(t *testing.T) {
 	wantTexts(t, r, "Keys.Key[].NeverUsed", "false", "false")
 	wantTexts(t, r, "SilentNodes.NodeId[]", silent...)
 	if queries() != 1 {
-		t.Errorf("a node was asked %d times for one page", queries())
+		t.Errorf("a node was asked %d times for one page; want 1", queries())
 	}
 	wantTexts(t, h.newUser(t, allow("kms:ListKeys", "*")).ok(t, "SearchKeys", nil), "SilentNodes.NodeId[]")
 }
@@ -218,7 +218,7 @@ func TestKeyUseByDay(t *testing.T) {
 		t.Errorf("no empty list of days: %s", r.raw)
 	}
 	if r := h.ok(t, "DescribeKeyUse", params{"KeyId": key}); r.body["Days"] != nil || r.body["NodesWithoutDays"] != nil {
-		t.Errorf("days without WithDays: %s", r.raw)
+		t.Errorf("days without WithDays: %s; want Days = nil and NodesWithoutDays = nil", r.raw)
 	}
 	h.encrypt(t, key, "x")
 	h.clock.advance(24 * time.Hour)

@@ -64,7 +64,9 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 			s, log, _ := newFaultyServer(t, tc.panics)
 			w, e := serve(t, s, signForBareServer(bareServerParams("Plain", canary), faceSecret))
 			if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
-				t.Errorf("%d %+v", w.Code, e)
+				t.Errorf("serve() returned %d %+v; "+
+					"want w.Code = http.StatusInternalServerError, e.Code = InternalFailure and e.Message to "+
+					"contain %q", w.Code, e, e.RequestId)
 			}
 			for _, want := range []string{e.RequestId, tc.logged, "ListKeys", "faultyRegion"} {
 				if !strings.Contains(log.String(), want) {
@@ -76,7 +78,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 			}
 			// The server goes on.
 			if _, e := serve(t, s, signForBareServer(bareServerParams("Action", "None"), faceSecret)); e.Code != protocol.CodeInvalidActionNotFound {
-				t.Errorf("%+v", e)
+				t.Errorf("serve() returned %+v; want Code = InvalidActionNotFound", e)
 			}
 		})
 	}
@@ -86,10 +88,12 @@ func TestFaultIsLoggedAndNotTold(t *testing.T) {
 	s, log, _ := newFaultyServer(t, func() error { return errors.New("bucket of keys is torn") })
 	w, e := serve(t, s, signForBareServer(bareServerParams(), faceSecret))
 	if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("serve() returned %d %s; "+
+			`want Code = http.StatusInternalServerError, e.Code = InternalFailure and w.Body not to contain "torn"`,
+			w.Code, w.Body)
 	}
 	if !strings.Contains(log.String(), "torn") || !strings.Contains(log.String(), e.RequestId) {
-		t.Errorf("log: %s", log)
+		t.Errorf(`log: %s; want log to contain "torn" and %q`, log, e.RequestId)
 	}
 }
 
@@ -105,10 +109,11 @@ func TestAnswerHeaders(t *testing.T) {
 		}
 		seen[e.RequestId] = true
 		if h.Get("Cache-Control") != "no-store" || h.Get("X-Meridian-Region") != "cn-test-1" || h.Get("X-Meridian-Node") != "n1" || h.Get("Retry-After") == "" {
-			t.Fatalf("headers %v", h)
+			t.Fatalf(`headers %v; want h.Get("Cache-Control") = "no-store", h.Get("X-Meridian-Region") = `+
+				`"cn-test-1", h.Get("X-Meridian-Node") = "n1" and h.Get("Retry-After") != ""`, h)
 		}
 		if e.HostId != faceHost {
-			t.Fatalf("HostId %q", e.HostId)
+			t.Fatalf("HostId %q; want %q", e.HostId, faceHost)
 		}
 	}
 }
@@ -118,12 +123,14 @@ func TestMethodsAndPaths(t *testing.T) {
 	for _, method := range []string{"PUT", "HEAD", "DELETE", "OPTIONS", "get"} {
 		r := httptest.NewRequest(method, "/", nil)
 		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != protocol.CodeUnsupportedHTTPMethod {
-			t.Errorf("%s: %d %+v", method, w.Code, e)
+			t.Errorf("%s: serve() returned %d %+v; "+
+				"want w.Code = http.StatusForbidden and e.Code = UnsupportedHTTPMethod", method, w.Code, e)
 		}
 	}
 	for _, path := range []string{"/x", "//", "/index.html", "/%2F"} {
 		if w, e := serve(t, s, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusNotFound || e.Code != protocol.CodeInvalidActionNotFound {
-			t.Errorf("%s: %d %+v", path, w.Code, e)
+			t.Errorf("%s: serve() returned %d %+v; "+
+				"want w.Code = http.StatusNotFound and e.Code = InvalidActionNotFound", path, w.Code, e)
 		}
 	}
 }
@@ -150,7 +157,7 @@ func TestMetricLabels(t *testing.T) {
 				labels += l.GetValue() + " "
 			}
 			if strings.Contains(labels, canary) {
-				t.Errorf("%s has label %s", family.GetName(), labels)
+				t.Errorf("%s has label %s; want it not to contain %q", family.GetName(), labels, canary)
 			}
 			switch family.GetName() {
 			case "meridian_api_requests_total":
@@ -159,7 +166,7 @@ func TestMetricLabels(t *testing.T) {
 				timed += m.Histogram.GetSampleCount()
 			case "meridian_api_requests_in_flight":
 				if m.Gauge.GetValue() != 0 {
-					t.Errorf("%v requests in flight", m.Gauge.GetValue())
+					t.Errorf("%v requests in flight; want 0", m.Gauge.GetValue())
 				}
 			}
 		}

@@ -14,7 +14,7 @@ func TestShape(t *testing.T) {
 			t.Run(doc.Name+" "+w.String(), func(t *testing.T) {
 				r := h.callWithStyle(t, w, doc.Name, fixtures[doc.Name](t, h))
 				if r.code != alwaysRejected[doc.Name] {
-					t.Fatalf("refused: %s", r.raw)
+					t.Fatalf("refused: %s; want code %v", r.raw, alwaysRejected[doc.Name])
 				}
 				if r.code != "" {
 					return

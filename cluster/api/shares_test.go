@@ -121,7 +121,7 @@ func TestOneConnectionTooManyIsAnswered(t *testing.T) {
 	for format, want := range map[string]string{"JSON": `"Code":"Rejected.Throttling"`, "XML": "<Code>Rejected.Throttling<"} {
 		body := c.hears(c.say(c.from("2001:db8::3"), signedHead(faceSecret, "Format", format)), http.StatusTooManyRequests)
 		if !strings.Contains(body, want) || !strings.Contains(body, "2001:db8::/64") || !strings.Contains(body, "connections_per_address") {
-			t.Error(body)
+			t.Errorf(`body = %+v; want it to contain %q and "2001:db8::/64" and "connections_per_address"`, body, want)
 		}
 	}
 	if len(c.warnings) != 1 || c.guard.Rejected() != 2 {
@@ -149,11 +149,11 @@ func TestOnlyProxiesSpeakForOthers(t *testing.T) {
 	c := newLoadedServer(t, Limits{ConnectionsPerAddress: 1}, noRegion{}, loopback)
 	for _, header := range []string{"", "PROXY TCP4 192.0.2.1\r\n", "PROXY " + strings.Repeat("x", 200)} {
 		if status, err := ask(t, dial(t, c.addr), header+signedHead(faceSecret)); err == nil {
-			t.Errorf("after %q: %d", header, status)
+			t.Errorf("after %q: status = %d; want an error", header, status)
 		}
 	}
 	if line := <-c.warnings; !strings.Contains(line, "sent no PROXY header") {
-		t.Error(line)
+		t.Errorf(`line = %+v; want it to contain "sent no PROXY header"`, line)
 	}
 	c.hears(c.say(dial(t, c.addr), named+signedHead(faceSecret)), http.StatusOK)
 	c.hears(c.say(c.from("192.0.2.1"), signedHead(faceSecret)), http.StatusTooManyRequests)
@@ -187,7 +187,7 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 	c.await("room", func() bool { return c.memory.Acquire(&large, "another", 300<<10, nil) })
 	c.memory.Release(&large)
 	if body := c.hears(slow[0], http.StatusTooManyRequests); !strings.Contains(body, "limits.request_memory") {
-		t.Error(body)
+		t.Errorf(`body = %+v; want it to contain "limits.request_memory"`, body)
 	}
 	c.hears(c.say(slow[len(slow)-1], "=1234567"), http.StatusBadRequest)
 }
@@ -204,7 +204,7 @@ func TestHeadersAreChargedWhatTheyCost(t *testing.T) {
 	r := signForBareServer(bareServerParams(), faceSecret)
 	r.Header["A"] = make([]string, headers)
 	if serve(t, s.Server, r); charged < 100*headers {
-		t.Errorf("a request is charged %d bytes", charged)
+		t.Errorf("a request is charged %d bytes; want at least %d", charged, 100*headers)
 	}
 }
 
@@ -228,7 +228,8 @@ func TestAnswerIsChargedUntilItHasLeft(t *testing.T) {
 	go c.ServeHTTP(w, newRequest(http.MethodPost, form))
 	<-w.arrived
 	if charged := c.memory.Used(); charged < requestBytes+told || charged > requestBytes+told+len(form)/2 {
-		t.Errorf("%d bytes are charged for an answer of %d to a body of %d", charged, told, len(form))
+		t.Errorf("%d bytes are charged for an answer of %d to a body of %d; want charged >= %d and charged <= %d",
+			charged, told, len(form), requestBytes+told, requestBytes+told+len(form)/2)
 	}
 }
 
@@ -244,10 +245,10 @@ func TestOneAccessKeyLeavesMemoryToOthers(t *testing.T) {
 		case <-held:
 		case e := <-refused:
 			if e.Code != protocol.CodeRejectedThrottling || !strings.Contains(e.Message, faceKey) {
-				t.Errorf("%+v", e)
+				t.Errorf("serve() returned %+v; want Code = RejectedThrottling and Message to contain %q", e, faceKey)
 			}
 			if _, e := serve(t, c.Server, signForBareServer(bareServerParams("AccessKeyId", otherKey, "Action", "GetRandomPassword"), faceSecret)); e.Code != "" {
-				t.Errorf("another key from the same address: %+v", e)
+				t.Errorf(`another key from the same address: %+v; want Code = ""`, e)
 			}
 			return
 		}

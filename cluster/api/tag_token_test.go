@@ -23,7 +23,7 @@ func tagged(t *testing.T) (h *harness, all params, token string) {
 	all = params{"ResourceType": "key"}
 	r := h.ok(t, "ListTagResources", all)
 	if token = r.text("NextToken"); token == "" {
-		t.Fatal(r.raw)
+		t.Fatalf(`ListTagResources returned %s; want token != ""`, r.raw)
 	}
 	return h, all, token
 }
@@ -75,7 +75,8 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 		t.Helper()
 		r := h.call(t, "ListTagResources", with(with(all, "NextToken", token), changes...))
 		if r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "NextToken") {
-			t.Errorf("%s: %s", what, r.raw)
+			t.Errorf("%s: ListTagResources returned %s; "+
+				`want code InvalidParameter and the message to contain "NextToken"`, what, r.raw)
 		}
 	}
 	key := h.newKey(t)

@@ -62,7 +62,8 @@ func TestTagsOfSeveralKeys(t *testing.T) {
 	for code, key := range map[string]string{protocol.CodeRejectedLimitExceeded: full, protocol.CodeForbiddenKeyNotFound: gone} {
 		r := h.fails(t, code, "TagResources", with(one, "ResourceId.2", key))
 		if code == protocol.CodeForbiddenKeyNotFound && !strings.Contains(r.message(), gone) {
-			t.Error(r.message())
+			t.Errorf("TagResources failed with %q; want code != ForbiddenKeyNotFound or the message to contain %q",
+				r.message(), gone)
 		}
 	}
 	h.fails(t, protocol.CodeRejectedLimitExceeded, "TagResource", params{"KeyId": full, "Tags": `[{"TagKey":"k20"}]`})
@@ -72,7 +73,7 @@ func TestTagsOfSeveralKeys(t *testing.T) {
 	}
 	h.fails(t, protocol.CodeForbiddenKeyNotFound, "UntagResources", params{"ResourceType": "key", "ResourceId.1": full, "ResourceId.2": gone, "All": "true"})
 	if got := h.tagTexts(t, full); len(got) != maxTags {
-		t.Errorf("a refused call left %v", got)
+		t.Errorf("a refused call left %v; want length %v", got, maxTags)
 	}
 }
 
@@ -115,7 +116,7 @@ func TestTagRefusals(t *testing.T) {
 		r := h.call(t, c.action, c.p)
 		if c.name == "" {
 			if r.code != protocol.CodeInvalidParameterWrongRegion {
-				t.Errorf("%s %v: %s", c.action, c.p, r.raw)
+				t.Errorf("%s %v: the response is %s; want code InvalidParameterWrongRegion", c.action, c.p, r.raw)
 			}
 			continue
 		}
@@ -151,7 +152,7 @@ func TestListTagResources(t *testing.T) {
 			}
 			answers++
 			if len(ids) > tagRows {
-				t.Errorf("%d rows in an answer", len(ids))
+				t.Errorf("%d rows in an answer; want at most %d", len(ids), tagRows)
 			}
 			if r.text("NextToken") == "" {
 				return rows, answers
@@ -164,20 +165,20 @@ func TestListTagResources(t *testing.T) {
 		t.Errorf("%d rows in %d answers, from %s", len(rows), answers, rows[0])
 	}
 	if rows, answers := all(params{"ResourceType": "key", "Tag.1.Key": "k00", "Tag.1.Value": "0"}); len(rows) != 11*maxTags || answers != 2 {
-		t.Errorf("%d rows in %d answers", len(rows), answers)
+		t.Errorf("%d rows in %d answers; want len(rows) = %d and answers = 2", len(rows), answers, 11*maxTags)
 	}
 	if rows, _ := all(params{"ResourceType": "key", "Tag.1.Key": "k00", "Tag.2.Key": "k01", "Tag.2.Value": "1"}); len(rows) != 10*maxTags {
-		t.Errorf("%d rows", len(rows))
+		t.Errorf("all(): got %d rows; want %d", len(rows), 10*maxTags)
 	}
 	if rows, _ := all(params{"ResourceType": "key", "Tag.1.Key": "none"}); len(rows) != 0 {
-		t.Errorf("%d rows", len(rows))
+		t.Errorf("all(): got %d rows; want rows to be empty", len(rows))
 	}
 	few := params{"ResourceType": "key", "ResourceId.1": keys[3], "ResourceId.2": keys[1], "ResourceId.3": "none", "ResourceId.4": "11111111-2222-4333-8444-555555555555"}
 	if rows, _ := all(few); len(rows) != 2*maxTags || !slices.IsSorted(rows) {
-		t.Errorf("%v", rows)
+		t.Errorf("all() returned %v; want len(rows) = %v and slices.IsSorted(rows) = true", rows, 2*maxTags)
 	}
 	if rows, _ := all(params{"ResourceType": "key", "ResourceId.1": "none"}); len(rows) != 0 {
-		t.Errorf("%v", rows)
+		t.Errorf("all() returned %v; want none", rows)
 	}
 }
 
@@ -194,9 +195,10 @@ func TestRareTagTakesSeveralAnswers(t *testing.T) {
 	r := h.ok(t, "ListTagResources", p)
 	token := r.text("NextToken")
 	if token == "" || len(r.list("TagResources", "TagResource", "TagKey")) != 0 {
-		t.Fatal(r.raw)
+		t.Fatalf("ListTagResources returned %s; "+
+			`want token != "" and len(r.list("TagResources", "TagResource", "TagKey")) = 0`, r.raw)
 	}
 	if r = h.ok(t, "ListTagResources", with(p, "NextToken", token)); r.text("NextToken") != "" {
-		t.Error(r.raw)
+		t.Errorf(`ListTagResources returned %s; want NextToken = ""`, r.raw)
 	}
 }

@@ -195,7 +195,8 @@ func TestImportRevivesNothing(t *testing.T) {
 			for _, parcel := range []params{first, j.export(t, u)} {
 				says(t, j.there.ok(t, "ImportUser", parcel), "stays")
 				if r := j.abroad(u).call(t, "GetCallerIdentity", nil); r.code != protocol.CodeForbiddenAccessKey && r.code != protocol.CodeInvalidAccessKeyIdNotFound {
-					t.Error(r.raw)
+					t.Errorf("the response is %s; want code ForbiddenAccessKey or code InvalidAccessKeyIdNotFound",
+						r.raw)
 				}
 			}
 		})
@@ -406,7 +407,7 @@ func FuzzParcel(f *testing.F) {
 	j := newUserTransfer(f)
 	f.Fuzz(func(t *testing.T, plaintext []byte) {
 		if r := j.there.call(t, "ImportUser", with(j.forge(t, crypto.CarriesUser, plaintext), "Apply", "-")); r.status >= 500 {
-			t.Error(r.raw)
+			t.Errorf("the response is %s; want status < 500", r.raw)
 		}
 	})
 }

@@ -192,14 +192,14 @@ func TestSignatureVectors(t *testing.T) {
 			s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.RootKey{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
 			if v.After != "" {
 				if _, e := serve(t, s, byID[v.After].request(t)); authenticationCodes[e.Code] {
-					t.Fatalf("%s before it: %+v", v.After, e)
+					t.Fatalf("the earlier request %s returned %+v; want it to pass authentication", v.After, e)
 				}
 			}
 			w, e := serve(t, s, v.request(t))
 			if v.Verdict == "accept" {
 				// An action may miss a parameter; that comes after authentication.
 				if authenticationCodes[e.Code] && !(e.Code == protocol.CodeMissingParameter && !commonParameter(e.Message)) {
-					t.Errorf("refused: %+v", e)
+					t.Errorf("the request was rejected with %+v; want it to pass authentication", e)
 				}
 				return
 			}

@@ -30,13 +30,14 @@ func TestCreateKeyVersion(t *testing.T) {
 				t.Errorf("%s is not primary: %s", version, metadata.raw)
 			}
 			if described := h.ok(t, "DescribeKeyVersion", params{"KeyId": key, "KeyVersionId": version}); described.text("KeyVersion.CreationDate") != r.text("KeyVersion.CreationDate") {
-				t.Error(described.raw)
+				t.Errorf("DescribeKeyVersion returned %s; want KeyVersion.CreationDate = %v",
+					described.raw, r.text("KeyVersion.CreationDate"))
 			}
 			versions, blobs = append(versions, version), append(blobs, h.encrypt(t, key, "later"))
 		}
 		for i, blob := range blobs {
 			if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob}); r.text("KeyVersionId") != versions[i] {
-				t.Errorf("blob %d: %s", i, r.raw)
+				t.Errorf("blob %d: Decrypt returned %s; want KeyVersionId = %v", i, r.raw, versions[i])
 			}
 		}
 		slices.Reverse(versions)
@@ -44,7 +45,7 @@ func TestCreateKeyVersion(t *testing.T) {
 		for page := range 3 {
 			r := h.ok(t, "ListKeyVersions", params{"KeyId": key, "PageNumber": decimal(int64(page + 1)), "PageSize": "3"})
 			if r.number("TotalCount") != 4 {
-				t.Error(r.raw)
+				t.Errorf("ListKeyVersions returned %s; want TotalCount = 4", r.raw)
 			}
 			listed = append(listed, r.list("KeyVersions", "KeyVersion", "KeyVersionId")...)
 		}
@@ -62,7 +63,7 @@ func TestLimitsOfVersions(t *testing.T) {
 		h.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	}
 	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "50 versions") {
-		t.Error(r.message())
+		t.Errorf(`CreateKeyVersion failed with %q; want it to contain "50 versions"`, r.message())
 	}
 
 	h = newHarness(t, Limits{KeyVersions: 2})
@@ -70,7 +71,7 @@ func TestLimitsOfVersions(t *testing.T) {
 	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
 	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 versions of the region") { // first ones count
-		t.Error(r.message())
+		t.Errorf(`CreateKey failed with %q; want it to contain "2 versions of the region"`, r.message())
 	}
 	h.importedKey(t) // a key's one version, and perhaps what much was sealed under
 
@@ -78,7 +79,7 @@ func TestLimitsOfVersions(t *testing.T) {
 	key = h.newKey(t)
 	h.clock.advance(protocol.DefaultVersionInterval - time.Millisecond)
 	if r := h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "168h") {
-		t.Error(r.message())
+		t.Errorf(`CreateKeyVersion failed with %q; want it to contain "168h"`, r.message())
 	}
 	h.clock.advance(time.Millisecond)
 	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
@@ -101,10 +102,10 @@ func TestImportedKeysAreNotRotated(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.importedKey(t)
 	if r := h.fails(t, protocol.CodeUnsupportedOrigin, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "EXTERNAL") {
-		t.Error(r.message())
+		t.Errorf(`CreateKeyVersion failed with %q; want it to contain "EXTERNAL"`, r.message())
 	}
 	if r := h.fails(t, protocol.CodeUnsupportedOrigin, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), "EXTERNAL") {
-		t.Error(r.message())
+		t.Errorf(`UpdateRotationPolicy failed with %q; want it to contain "EXTERNAL"`, r.message())
 	}
 }
 
@@ -117,16 +118,16 @@ func TestVersionThatDoesNotWork(t *testing.T) {
 	h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
 	h.fails(t, protocol.CodeInternalFailure, "CreateKey", nil)
 	if got := h.key(t, key); got.Versions != 1 || got.PrimaryVersion != primary {
-		t.Errorf("%+v", got)
+		t.Errorf("key() returned %+v; want Versions = 1 and PrimaryVersion = %v", got, primary)
 	}
 	h.checkErr = nil
 	// A node that ended between the two steps left a version behind: the leader finishes what it cannot see the state of.
 	left := h.addVersion(t, key)
 	if r := h.fails(t, protocol.CodeRejectedThrottling, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), key) {
-		t.Error(r.message())
+		t.Errorf("CreateKeyVersion failed with %q; want it to contain %q", r.message(), key)
 	}
 	if got := h.key(t, key); got.PrimaryVersion != primary || got.Versions != 2 {
-		t.Errorf("%+v", got)
+		t.Errorf("key() returned %+v; want PrimaryVersion = %v and Versions = 2", got, primary)
 	}
 	id, _ := crypto.ParseKeyID(key)
 	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: &storepb.Command_SwitchPrimary{SwitchPrimary: &storepb.SwitchPrimary{
@@ -134,7 +135,7 @@ func TestVersionThatDoesNotWork(t *testing.T) {
 	}}})
 	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	if got := h.key(t, key); got.Versions != 3 || !got.NextVersion.IsZero() {
-		t.Errorf("%+v", got)
+		t.Errorf("key() returned %+v; want Versions = 3 and a zero NextVersion", got)
 	}
 }
 
@@ -146,7 +147,7 @@ func TestStoredVersionIsChecked(t *testing.T) {
 	h.checkStored = errors.New("it does not open what it seals")
 	h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
 	if got := h.key(t, key); got.PrimaryVersion != primary || got.NextVersion.IsZero() {
-		t.Errorf("%+v", got)
+		t.Errorf("key() returned %+v; want PrimaryVersion = %v and a non-zero NextVersion", got, primary)
 	}
 }
 
@@ -159,7 +160,8 @@ func TestHalfAVersionIsNoRefusal(t *testing.T) {
 		r := h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
 		h.proposeErr = nil
 		if got := h.key(t, key); !strings.Contains(r.message(), "unknown") || got.Versions != 2 {
-			t.Errorf("%v: %s, %+v", err, r.raw, got)
+			t.Errorf(`%v: CreateKeyVersion returned %s, %+v; want the message to contain "unknown" and Versions = 2`,
+				err, r.raw, got)
 		}
 	}
 }
@@ -176,7 +178,7 @@ func TestRefusedVersionTakesNoPair(t *testing.T) {
 		h.makesNoPair(t)
 		r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", params{"KeySpec": "RSA_2048"})
 		if !strings.Contains(r.message(), what) {
-			t.Fatal(r.message())
+			t.Fatalf("CreateKey failed with %q; want it to contain %q", r.message(), what)
 		}
 		if what != "keys" {
 			h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
@@ -204,13 +206,13 @@ func TestHalfARotation(t *testing.T) {
 	key := h.newKey(t)
 	primary, next := h.key(t, key).PrimaryVersion, h.addVersion(t, key)
 	if r := h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); r.text("KeyVersionId") != primary.String() {
-		t.Error(r.raw)
+		t.Errorf("Encrypt returned %s; want KeyVersionId = %v", r.raw, primary.String())
 	}
 	if r := h.ok(t, "ListKeyVersions", params{"KeyId": key}); r.number("TotalCount") != 2 {
-		t.Error(r.raw)
+		t.Errorf("ListKeyVersions returned %s; want TotalCount = 2", r.raw)
 	}
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.PrimaryKeyVersion") != primary.String() {
-		t.Error(r.raw)
+		t.Errorf("DescribeKey returned %s; want KeyMetadata.PrimaryKeyVersion = %v", r.raw, primary.String())
 	}
 	h.ok(t, "DescribeKeyVersion", params{"KeyId": key, "KeyVersionId": next.String()})
 }
@@ -224,15 +226,17 @@ func TestRotationPolicy(t *testing.T) {
 	}
 	r := set("EnableAutomaticRotation", "true", "RotationInterval", "365d")
 	if r.text("KeyMetadata.AutomaticRotation") != "Enabled" || r.text("KeyMetadata.RotationInterval") != "31536000s" || r.text("KeyMetadata.NextRotationDate") != "2027-11-24T08:00:00Z" {
-		t.Error(r.raw)
+		t.Errorf(`set() returned %s; want KeyMetadata.AutomaticRotation = "Enabled", KeyMetadata.RotationInterval = `+
+			`"31536000s" and KeyMetadata.NextRotationDate = "2027-11-24T08:00:00Z"`, r.raw)
 	}
 	if r = set("EnableAutomaticRotation", "false", "RotationInterval", "7d"); r.text("KeyMetadata.AutomaticRotation") != "Disabled" || strings.Contains(r.raw, "NextRotationDate") {
-		t.Error(r.raw)
+		t.Errorf(`set() returned %s; want KeyMetadata.AutomaticRotation = "Disabled" and the response not to contain `+
+			`"NextRotationDate"`, r.raw)
 	}
 	r = set("EnableAutomaticRotation", "true", "RotationInterval", "7d")
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	if r = h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.AutomaticRotation") != "Suspended" {
-		t.Error(r.raw)
+		t.Errorf(`DescribeKey returned %s; want KeyMetadata.AutomaticRotation = "Suspended"`, r.raw)
 	}
 }
 
@@ -243,12 +247,14 @@ func TestDeletionProtection(t *testing.T) {
 	h.ok(t, "SetDeletionProtection", params{"ProtectedResourceArn": arn(key), "EnableDeletionProtection": "true", "DeletionProtectionDescription": "keep"})
 	r := h.ok(t, "DescribeKey", params{"KeyId": key})
 	if r.text("KeyMetadata.DeletionProtection") != "Enabled" || r.text("KeyMetadata.DeletionProtectionDescription") != "keep" {
-		t.Error(r.raw)
+		t.Errorf("DescribeKey returned %s; "+
+			`want KeyMetadata.DeletionProtection = "Enabled" and KeyMetadata.DeletionProtectionDescription = "keep"`,
+			r.raw)
 	}
 	h.fails(t, protocol.CodeRejectedDeletionProtection, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	h.ok(t, "SetDeletionProtection", params{"KeyId": key, "ProtectedResourceArn": arn(key), "EnableDeletionProtection": "false", "DeletionProtectionDescription": "keep"})
 	if r = h.ok(t, "DescribeKey", params{"KeyId": key}); strings.Contains(r.raw, "keep") {
-		t.Error(r.raw)
+		t.Errorf(`DescribeKey returned %s; want it not to contain "keep"`, r.raw)
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	for _, c := range []struct {
@@ -263,7 +269,7 @@ func TestDeletionProtection(t *testing.T) {
 		{params{"ProtectedResourceArn": "acs:kms:" + testRegionID + ":" + testAccount + ":alias/x"}, protocol.CodeUnsupportedAlias, ""},
 	} {
 		if r := h.fails(t, c.code, "SetDeletionProtection", with(c.p, "EnableDeletionProtection", "true")); !strings.Contains(r.message(), c.name) {
-			t.Error(r.message())
+			t.Errorf("SetDeletionProtection failed with %q; want it to contain %q", r.message(), c.name)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestBatchesAreWiped(t *testing.T) {
 			}
 			all := outcomes(t, batch.NewReader(answer), true)
 			if len(all) != 2 || all[0].code != "" || all[1].code != "" {
-				t.Fatalf("%+v", all)
+				t.Fatalf(`outcomes() returned %+v; want len(all) = 2, all[0].code = "" and all[1].code = ""`, all)
 			}
 			rows = []sealed{{all[0].blob, ``}, {all[1].blob, ``}}
 		})
@@ -84,7 +84,7 @@ func TestBatchesAreWiped(t *testing.T) {
 				t.Fatal(err)
 			}
 			if all := outcomes(t, batch.NewReader(answer), false); len(all) != 2 || all[0].code != "" || all[1].code != "" {
-				t.Fatalf("%+v", all)
+				t.Fatalf(`outcomes() returned %+v; want len(all) = 2, all[0].code = "" and all[1].code = ""`, all)
 			}
 		})
 	})
@@ -92,7 +92,7 @@ func TestBatchesAreWiped(t *testing.T) {
 		look(t, func() {
 			message, all := b.export(t, b.exportBody(t, rows...))
 			if len(all) != 2 || all[0].code != "" || all[1].code != "" {
-				t.Fatalf("%+v", all)
+				t.Fatalf(`export() returned %+v; want len(all) = 2, all[0].code = "" and all[1].code = ""`, all)
 			}
 			// The region has drawn a key of tags, which the message holds.
 			err := b.view(func(v *store.View) error {

@@ -36,7 +36,7 @@ type wireSample struct {
 func TestWireSamples(t *testing.T) {
 	files, err := filepath.Glob("testdata/wire-samples/*.json")
 	if err != nil || len(files) != 4 {
-		t.Fatalf("files %v: %v", files, err)
+		t.Fatalf("files %v: Glob returned %v; want length 4 and no error", files, err)
 	}
 	count := 0
 	for _, file := range files {

@@ -31,7 +31,7 @@ func TestWriteIsGoodOnce(t *testing.T) {
 		again := cloneRequest(t, request)
 		first := h.send(t, h.server, w, request)
 		if first.code != "" {
-			t.Fatalf("%v: %s", w, first.raw)
+			t.Fatalf("%v: the response is %s; want success", w, first.raw)
 		}
 		second := h.send(t, other, w, again)
 		if second.code != protocol.CodeSignatureNonceUsed || second.status != 400 {
@@ -53,7 +53,7 @@ func TestWriteIsGoodOnceWhenTheLeaderIsAhead(t *testing.T) {
 		request := h.request(requestStyles[0], "EnableKey", params{"KeyId": key})
 		again := cloneRequest(t, request)
 		if r := h.send(t, h.server, requestStyles[0], request); r.code != "" {
-			t.Fatalf("%v ahead: %s", ahead, r.raw)
+			t.Fatalf("%v ahead: the response is %s; want success", ahead, r.raw)
 		}
 		h.clock.advance(auth.NonceWindow) // the last moment at which a node takes it
 		h.testRegion.stamp = h.clock.now().Add(ahead)
@@ -62,7 +62,7 @@ func TestWriteIsGoodOnceWhenTheLeaderIsAhead(t *testing.T) {
 			t.Errorf("%v ahead: another node answers %s", ahead, r.raw)
 		}
 		if state := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState"); state != "Disabled" {
-			t.Errorf("%v ahead: the key is %s", ahead, state)
+			t.Errorf(`%v ahead: the key is %s; want "Disabled"`, ahead, state)
 		}
 	}
 }
@@ -94,10 +94,12 @@ func TestWriteOutcomes(t *testing.T) {
 		h.proposeErr = tt.err
 		r := h.fails(t, tt.code, "DisableKey", params{"KeyId": key})
 		if r.status != tt.status || !strings.Contains(r.message(), tt.says) || strings.Contains(r.raw, "secret detail") {
-			t.Errorf("%v: %d %s", tt.err, r.status, r.raw)
+			t.Errorf("%v: DisableKey returned %d %s; "+
+				`want status %d, the message to contain %q and the response not to contain "secret detail"`,
+				tt.err, r.status, r.raw, tt.status, tt.says)
 		}
 		if retry := r.header.Get("Retry-After"); (retry != "") != (tt.status == 503 || tt.status == 429) {
-			t.Errorf("%v: Retry-After %q", tt.err, retry)
+			t.Errorf("%v: Retry-After is %q; want the header exactly for the statuses 429 and 503", tt.err, retry)
 		}
 	}
 }
@@ -141,9 +143,9 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 		}
 	}
 	if r := h.fails(t, protocol.CodeForbiddenNoPermission, "Decrypt", params{"CiphertextBlob": blob}); !strings.Contains(r.message(), "kms:Decrypt") {
-		t.Error(r.raw)
+		t.Errorf(`Decrypt returned %s; want the message to contain "kms:Decrypt"`, r.raw)
 	}
 	if r := h.fails(t, protocol.CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
-		t.Error(r.raw)
+		t.Errorf(`ReEncrypt returned %s; want the message to contain "kms:ReEncryptFrom"`, r.raw)
 	}
 }

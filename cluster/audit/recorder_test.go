@@ -161,7 +161,8 @@ func TestWhatTheRegionDoesItselfHasLines(t *testing.T) {
 			})
 			begun := r.awaitChange("its beginning", func(l decodedRecord) bool { return l.Request == ended.Request && l.Event == auditsearch.EventBegun })
 			if begun.Who != cluster.Principal || ended.Event != auditsearch.EventEnded {
-				t.Errorf("%+v, %+v", begun, ended)
+				t.Errorf("awaitChange() returned %+v, %+v; "+
+					"want Who = cluster.Principal and Event = auditsearch.EventEnded", begun, ended)
 			}
 		}
 		for i := range r.Len() {
@@ -205,7 +206,8 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 			if err != nil || slices.ContainsFunc(open, func(u unresolvedWrite) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b decodedRecord) bool {
 				return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
 			}) {
-				t.Fatalf("%+v, open: %d, %v", got, len(open), err)
+				t.Fatalf("got the records %+v, %d unresolved writes and the error %v; "+
+					"want %+v, no unresolved write of user/a and no error", got, len(open), err, want)
 			}
 		}
 	})
@@ -226,14 +228,15 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 			return len(recorder.inDoubt.writes) == 0
 		})
 		if got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == auditsearch.EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != auditsearch.OutcomeOK {
-			t.Errorf("%+v", got)
+			t.Errorf("records() returned %+v; "+
+				`want length 1, got[0].Request = "done" and got[0].Outcome = auditsearch.OutcomeOK`, got)
 		}
 		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: auditsearch.OutcomeOK, Members: [][]string{{auditsearch.EncodeField("request", "done")}}}})
 		if err != nil || len(p.Records) != 1 {
-			t.Errorf("a search finds %+v, %v", p, err)
+			t.Errorf("a search finds %+v, %v; want len(p.Records) = 1 and no error", p, err)
 		}
 		if recorder.inDoubt.add(make([]unresolvedWrite, maxInDoubtWrites+1)...); len(recorder.inDoubt.writes) != maxInDoubtWrites {
-			t.Errorf("%d doubts", len(recorder.inDoubt.writes))
+			t.Errorf("got %d doubts; want %d", len(recorder.inDoubt.writes), maxInDoubtWrites)
 		}
 	})
 }
@@ -257,7 +260,7 @@ func TestStrangersAreSampledAndCounted(t *testing.T) {
 			got["counted"] += l.Counts["Refused"]
 		}
 		if got["stranger"] != SampleBurst || got["counted"] != 20 || got["user"] != 10 {
-			t.Errorf("%v", got)
+			t.Errorf(`got %v; want got["stranger"] = SampleBurst, got["counted"] = 20 and got["user"] = 10`, got)
 		}
 	})
 }
@@ -269,7 +272,7 @@ func TestTheRegionDoesNothingWithoutItsLine(t *testing.T) {
 		r.must(r.recorder(0).Abort())
 		before := r.Node(0).Applied()
 		if _, err := r.Node(0).Propose(t.Context(), clustertest.Disable(key)); !errors.Is(err, auditlog.ErrClosed) || r.Node(0).Applied() != before {
-			t.Error(err)
+			t.Errorf("Propose returned %v; want auditlog.ErrClosed and r.Node(0).Applied() = %v", err, before)
 		}
 	})
 }
@@ -279,7 +282,7 @@ func TestAClockThatJumpsMakesNothingOld(t *testing.T) {
 		r := newRecordedRegion(t, 1, func(c *Config) { c.Now = func() time.Time { return time.Now().AddDate(10, 0, 0) } })
 		r.await("a time", func() bool { return !r.recorder(0).retentionTime(context.Background()).IsZero() })
 		if agreed := r.recorder(0).retentionTime(t.Context()); agreed.After(time.Now()) {
-			t.Error(agreed)
+			t.Errorf("retentionTime() returned %+v; want agreed.After(time.Now()) = false", agreed)
 		}
 	})
 }

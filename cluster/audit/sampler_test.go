@@ -40,10 +40,12 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 		counted[l.Who] += l.Counts["Code"]
 	}
 	if lines["quiet"] != 3 || lines["noisy"] < SampleBurst+150 || counted["noisy"] < 600 || lines["noisy"]+counted["noisy"] != 1050 {
-		t.Errorf("lines %v, counted %v", lines, counted)
+		t.Errorf("lines %v, counted %v; "+
+			`want lines["quiet"] = 3, lines["noisy"] >= %v, counted["noisy"] >= 600 and `+
+			`lines["noisy"]+counted["noisy"] = 1050`, lines, counted, SampleBurst+150)
 	}
 	if !slices.Equal(page.Sampled, []string{"noisy"}) {
-		t.Errorf("the search names %v as sampled", page.Sampled)
+		t.Errorf(`the search names %v as sampled; want {"noisy"}`, page.Sampled)
 	}
 }
 

@@ -175,7 +175,7 @@ func (r *searchRegion) search(q Query) (f searchResults) {
 			f.requests, f.cursors = append(f.requests, requestIDOf(l.Body)), append(f.cursors, at)
 		}
 		if size > auditsearch.MaxPageBytes {
-			r.Errorf("a page has %d bytes", size)
+			r.Errorf("a page has %d bytes; want at most auditsearch.MaxPageBytes", size)
 		}
 		q.After, err = auditsearch.ParseCursor(p.Next.String())
 		r.must(err)

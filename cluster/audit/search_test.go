@@ -30,15 +30,15 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 	}
 	f := r.finds(Query{}, r.written, 0)
 	if f.pages < 4 {
-		t.Errorf("%d pages", f.pages)
+		t.Errorf("%d pages; want at least 4", f.pages)
 	}
 	r.finds(Query{After: f.Next}, nil, 0)
 	r.finds(Query{Node: "b"}, requestsOn(r.written, "b"), 0)
 	if got := r.search(Query{Node: "c", Kind: auditlog.Changes}); len(got.requests) != 8 {
-		t.Errorf("changes of c: %v", got.requests)
+		t.Errorf("changes of c: %v; want length 8", got.requests)
 	}
 	if _, err := r.node("a").Search(t.Context(), Query{Node: "d"}); !errors.Is(err, ErrNotMember) {
-		t.Errorf("a node that is none: %v", err)
+		t.Errorf("a node that is none: %v; want ErrNotMember", err)
 	}
 }
 
@@ -74,12 +74,12 @@ func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
 	var got []string
 	for len(got) < count && !t.Failed() {
 		if f = r.search(Query{After: f.Next}); len(f.Gaps)+len(f.Unreachable) > 0 {
-			t.Errorf("gaps %v, silent %v", f.Gaps, f.Unreachable)
+			t.Errorf("gaps %v, silent %v; want len(f.Gaps)+len(f.Unreachable) = 0", f.Gaps, f.Unreachable)
 		}
 		got = append(got, f.requests...)
 	}
 	if writing.Wait(); !slices.Equal(got, r.written) {
-		t.Errorf("found %v", got)
+		t.Errorf("found %v; want %v", got, r.written)
 	}
 }
 
@@ -117,13 +117,14 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 	for _, before := range []searchResults{first, last} {
 		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
 		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Unreachable, []string{"b"}) {
-			t.Errorf("silent: %v", f.Unreachable)
+			t.Errorf(`silent: %v; want {"b"}`, f.Unreachable)
 		}
 	}
 	r.node("b").away.Store(false)
 	for _, cursor := range cursors {
 		if f := r.finds(Query{After: cursor}, r.written[2:4], 0); len(f.Unreachable) > 0 || !f.Next.Since.IsZero() {
-			t.Errorf("silent: %v; cursor: %s", f.Unreachable, f.Next)
+			t.Errorf("silent: %v; cursor: %s; want Unreachable to be empty and a zero f.Next.Since",
+				f.Unreachable, f.Next)
 		}
 	}
 }
@@ -145,12 +146,13 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 
 	f := r.search(Query{After: cursor})
 	if !slices.Equal(f.requests, r.written[4:]) || !f.Next.Gone[lost.Chain] {
-		t.Errorf("found %v, up to %s", f.requests, f.Next)
+		t.Errorf("found %v, up to %s; want requests = %v and f.Next.Gone[lost.Chain] = true",
+			f.requests, f.Next, r.written[4:])
 	}
 	if !slices.ContainsFunc(f.Gaps, func(g Gap) bool {
 		return g.Stream == lost && g.Why == auditsearch.GapGone && g.From == cursor.Positions[lost]+1 && g.To > g.From
 	}) {
-		t.Errorf("gaps: %v", f.Gaps)
+		t.Errorf("got the gaps %v; want one of the lost stream that begins after the cursor", f.Gaps)
 	}
 	// A stranger may be a member that this node has not heard of.
 	for _, tc := range []struct {
@@ -160,14 +162,16 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 		r.clock.Add(int64(tc.later))
 		r.leaderless.Store(tc.leaderless)
 		if next := r.search(Query{After: f.Next}).Next; next.Gone[left] == tc.kept {
-			t.Errorf("%+v: %s", tc, next)
+			t.Errorf("%+v: next = %s; want next.Gone[left] != %v", tc, next, tc.kept)
 		}
 	}
 	// Its host rejoins with the trail.
 	after := r.search(Query{After: f.Next}).Next
 	r.start("e", leftDir, 2)
 	if again := r.search(Query{After: after}); len(again.requests)+len(again.Gaps) > 0 || again.Next.Gone[left] {
-		t.Errorf("found again %v, %v, up to %s", again.requests, again.Gaps, again.Next)
+		t.Errorf("found again %v, %v, up to %s; "+
+			"want len(again.requests)+len(again.Gaps) = 0 and again.Next.Gone[left] = false",
+			again.requests, again.Gaps, again.Next)
 	}
 	for i := range auditsearch.MaxGoneChains {
 		chain := fmt.Sprintf("x.00000000.%d", i+1)
@@ -175,7 +179,9 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	}
 	after.TrimGone()
 	if read, err := auditsearch.ParseCursor(after.String()); err != nil || strings.Count(read.String(), auditsearch.GoneSuffix) != auditsearch.MaxGoneChains || !read.Gone[left] {
-		t.Errorf("%s: %v", after, err)
+		t.Errorf("%s: ParseCursor returned %v; "+
+			"want strings.Count(read.String(), auditsearch.GoneSuffix) = auditsearch.MaxGoneChains, read.Gone[left] "+
+			"= true and no error", after, err)
 	}
 }
 
@@ -207,7 +213,9 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 
 	f.Next.Positions[stream] += 1000
 	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != auditsearch.GapRolledBack || ahead.Next.Positions[stream] >= 1000 {
-		t.Errorf("a cursor that is ahead: %v, %s", ahead.Gaps, ahead.Next)
+		t.Errorf("a cursor that is ahead: %v, %s; "+
+			"want ahead.Gaps[0].Why = auditsearch.GapRolledBack and ahead.Next.Positions[stream] < 1000",
+			ahead.Gaps, ahead.Next)
 	}
 }
 
@@ -221,7 +229,7 @@ func TestEachOfManyGapsIsNamedOnce(t *testing.T) {
 	}
 	r.change(r.files("a", auditlog.Uses)[0], `"x"`, `"y"`)
 	if f := r.finds(Query{}, whole, maxScanResultGaps+1); f.pages != 2 {
-		t.Errorf("%d pages", f.pages)
+		t.Errorf("%d pages; want 2", f.pages)
 	}
 }
 
@@ -242,7 +250,7 @@ func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
 	r.must(os.Remove(path))
 	r.must(os.Symlink(filepath.Base(path), path))
 	if f := r.finds(Query{}, nil, 0); !slices.Equal(f.Unreachable, []string{"a"}) {
-		t.Errorf("silent: %v", f.Unreachable)
+		t.Errorf(`silent: %v; want {"a"}`, f.Unreachable)
 	}
 	r.finds(Query{BestEffort: true}, r.written[2:], 1)
 }
@@ -304,7 +312,7 @@ func TestCursorTexts(t *testing.T) {
 		chain + ":1:2," + chain + ":3:4": false, chain + "/uses/7": false,
 	} {
 		if _, err := auditsearch.ParseCursor(text); (err == nil) != ok {
-			t.Errorf("%.80q: %v", text, err)
+			t.Errorf("ParseCursor(%.80q) returned %v; want accepted = %t", text, err, ok)
 		}
 	}
 }

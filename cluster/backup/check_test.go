@@ -26,11 +26,12 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 	r.key(1, "r1")
 	whole := r.backup()
 	if c, err := r.check(whole, nil); err != nil || c.Keys != 1 || string(c.Settings.RootSecret) != rootSecret || c.UnwrapError() != nil {
-		t.Fatalf("%+v, %v", c, err)
+		t.Fatalf("check() returned %+v, %v; "+
+			"want Keys = 1, Settings.RootSecret = %v, c.UnwrapError() = nil and no error", c, err, rootSecret)
 	}
 	for at := range whole {
 		if _, err := r.check(whole[:at], nil); !isInvalidFile(err, "is truncated") {
-			t.Fatalf("cut at %d: %v", at, err)
+			t.Fatalf(`cut at %d: %v; want an invalid-file error with "is truncated"`, at, err)
 		}
 		for i := range tier.Size(1, 8) {
 			bit := (at + i) % 8
@@ -42,7 +43,7 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 		}
 	}
 	if _, err := r.check(append(whole, 0), nil); !isInvalidFile(err, "extra data after its end") {
-		t.Errorf("a byte more: %v", err)
+		t.Errorf(`a byte more: %v; want an invalid-file error with "extra data after its end"`, err)
 	}
 }
 
@@ -71,7 +72,7 @@ func TestOnlyTheRegionMakesABackup(t *testing.T) {
 	forged = append(forged, sum[:]...)
 	r.ok(readWithoutKey(t, forged))
 	if _, err := r.check(forged, nil); err != errForged {
-		t.Errorf("with all sums right: %v", err)
+		t.Errorf("with all sums right: %v; want the error %v", err, errForged)
 	}
 	if _, err := newRegion(t).check(after, nil); !isInvalidFile(err, "needs the root key with id "+r.manifest().RootKeys()) {
 		t.Errorf("another root key: %v", err)
@@ -115,7 +116,8 @@ func TestVersionThatDoesNotOpenIsNamed(t *testing.T) {
 	r.key(1, "r1")
 	bad := r.key(2, "another")
 	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "of key "+bad.String()+" (1 in total)") {
-		t.Error(err)
+		t.Errorf("UnwrapError returned %v; want an invalid-file error with %q",
+			err, "of key "+bad.String()+" (1 in total)")
 	}
 }
 
@@ -128,7 +130,8 @@ func TestList(t *testing.T) {
 	list, want := r.listFile(), Changes{Destroyed: []crypto.KeyID{gone}, Disabled: []crypto.KeyID{off}, keyCountDelta: -1}
 	for _, saved := range [][]byte{list, append([]byte("\ufeff"), bytes.ReplaceAll(list, []byte("\n"), []byte("\r\n"))...)} {
 		if c := must(r.check(backup, saved)); !reflect.DeepEqual(c.Changes, want) || !c.Sequel.Known.Equal(r.now) {
-			t.Errorf("%+v, known until %v", c.Changes, c.Sequel.Known)
+			t.Errorf("%+v, known until %v; want Changes = %+v and Sequel.Known = %v",
+				c.Changes, c.Sequel.Known, want, r.now)
 		}
 	}
 	for at := range len(list) - 1 {
@@ -136,7 +139,7 @@ func TestList(t *testing.T) {
 		flipped[at] ^= 1 << (at % 8)
 		for _, bad := range [][]byte{list[:at], flipped} {
 			if _, err := r.check(backup, bad); !isInvalidFile(err, "") {
-				t.Fatalf("%v of\n%s", err, bad)
+				t.Fatalf("got the error %v for\n%s\nwant an invalid-file error", err, bad)
 			}
 		}
 	}
@@ -145,7 +148,7 @@ func TestList(t *testing.T) {
 	}
 	r.apply(&storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: off[:]}}})
 	if c := must(r.check(r.backup(), list)); c.Sequel.Index != 0 || c.Changes.Disabled != nil {
-		t.Errorf("older than the backup: %+v", c.Changes)
+		t.Errorf("older than the backup: %+v; want c.Sequel.Index = 0 and c.Changes.Disabled = nil", c.Changes)
 	}
 }
 
@@ -162,10 +165,11 @@ func TestDiff(t *testing.T) {
 		{"key", g, "Enabled", ""}, {"key", off.String(), "Enabled", "Disabled"}, {"key", made, "", "Enabled"},
 		{"version", g + "/" + g, "there", ""}, {"version", made + "/" + made, "", "there"}, {"alias", "alias/a", g, ""},
 	}) {
-		t.Error(got)
+		t.Errorf("Diff returned %v; want a removed key with its version and alias, a disabled key, and a new key "+
+			"with its version", got)
 	}
 	if got, err := Diff(read(before), read(before[:len(before)-1])); len(got) > 0 || !isInvalidFile(err, "truncated") {
-		t.Error(got, err)
+		t.Errorf(`Diff returned %+v, %v; want none and an invalid-file error with "truncated"`, got, err)
 	}
 }
 
@@ -179,7 +183,7 @@ func FuzzFiles(f *testing.F) {
 		_, errList := parseRevocationFile("list", file)
 		for _, err := range []error{readWithoutKey(t, file), errList} {
 			if err != nil && !isInvalidFile(err, "") {
-				t.Error(err)
+				t.Errorf("the error is %v; want no error or an invalid-file error", err)
 			}
 		}
 	})
@@ -194,6 +198,8 @@ func TestFirstFormatsStayReadable(t *testing.T) {
 	defer into.Close()
 	r.ok(errors.Join(c.UnwrapError(), c.Load(t.Context(), bytes.NewReader(file("first.backup")), into), into.Check(t.Context())))
 	if c.Keys != 6 || len(c.Changes.Disabled) != 1 || len(c.Changes.Cancelled) != 1 || len(c.Sequel.Members) != 3 || c.Roster.Api == nil || c.Settings.RootSecret == nil {
-		t.Errorf("%d keys, %+v, %+v", c.Keys, c.Changes, c.Sequel)
+		t.Errorf("got %d keys, %+v, %+v; "+
+			"want Keys = 6, len(c.Changes.Disabled) = 1, len(c.Changes.Cancelled) = 1, len(c.Sequel.Members) = 3, "+
+			"c.Roster.Api != nil and c.Settings.RootSecret != nil", c.Keys, c.Changes, c.Sequel)
 	}
 }

@@ -65,7 +65,9 @@ func TestListInASharedFolderGoesForward(t *testing.T) {
 	// The restore was made without the list, and is made again with it.
 	file := must(os.ReadFile(f.ListPath("r1")))
 	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.listCount != 2 {
-		t.Errorf("%+v, %+v", c.Changes, c.Sequel)
+		t.Errorf("c.Changes, c.Sequel = %+v, %+v; "+
+			"want len(c.Changes.Disabled) = 1, c.Sequel.Known = %v, a non-zero c.Sequel.Restored and "+
+			"c.Sequel.listCount = 2", c.Changes, c.Sequel, r.now)
 	}
 	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isInvalidFile(err, "truncated") {
 		t.Errorf("cut between two lists: %v", err)

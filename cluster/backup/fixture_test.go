@@ -72,7 +72,7 @@ func (r *region) apply(c *storepb.Command) {
 	c.Version, c.Id, c.StampUnixMs = store.CommandVersion, random(16), r.now.UnixMilli()
 	index, _ := r.state.Applied()
 	if result := must(r.state.Apply([]store.Entry{{Index: index + 1, Term: 1, Data: must(proto.Marshal(c))}}))[0]; result.Code != storepb.Code_OK {
-		r.Fatal(result)
+		r.Fatalf("result = %+v; want Code = OK", result)
 	}
 }
 

@@ -71,6 +71,6 @@ func TestAnotherCAIsADifference(t *testing.T) {
 		return inventoryItems(&storepb.Roster{Api: &storepb.Authority{Chain: []byte(chain)}})
 	}
 	if got := compareItems(withCA("old"), withCA("new")); len(got) != 1 || fmt.Sprint(got[0].Kind, " ", got[0].Name) != "CA api" {
-		t.Errorf("got %v", got)
+		t.Errorf(`got %v; want length 1 and fmt.Sprint(got[0].Kind, " ", got[0].Name) = "CA api"`, got)
 	}
 }

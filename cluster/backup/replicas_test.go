@@ -119,7 +119,7 @@ func TestRestoreDeletesLinksAndLeavesPrimaryKeysWithoutAPrimaryRegion(t *testing
 		t.Error("the link survived the restore")
 	}
 	if got := c.Sequel.LinkedRegions(c.Inventory); !slices.Equal(got, []string{"r2"}) {
-		t.Errorf("the regions to link again are %v", got)
+		t.Errorf(`the regions to link again are %v; want {"r2"}`, got)
 	}
 
 	_, c = r.restore(backup, nil)
@@ -211,7 +211,7 @@ func TestCheckUnwrapsLinkSecrets(t *testing.T) {
 	r.ok(must(r.check(r.backup(), nil)).UnwrapError())
 	r.link("another peer")
 	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "the secret of the link with r2") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v; want an invalid-file error with "the secret of the link with r2"`, err)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestDiffNamesLinksAndRegionsOfKeys(t *testing.T) {
 	got := must(Diff(read(before), read(r.backup())))
 	regions := Difference{"key regions", id.String(), "", "r1,r2; primary r1"}
 	if len(got) != 2 || got[0] != regions || got[1].Kind != "link" || got[1].Name != "r2" {
-		t.Errorf("got %v", got)
+		t.Errorf(`got %v; want length 2, got[0] = %v, got[1].Kind = "link" and got[1].Name = "r2"`, got, regions)
 	}
 	c := must(r.check(before, r.listFile()))
 	if undone := c.Sequel.Undone(c.Inventory); len(undone) > 0 {
@@ -277,7 +277,8 @@ func TestAddingManyReplicasWritesTheListOnceASecond(t *testing.T) {
 		stop()
 		synctest.Wait()
 		if status := s.Status(); writes < 10 || writes > 12 || status.Error != "" {
-			t.Errorf("%d writes in ten seconds; error %q", writes, status.Error)
+			t.Errorf(`%d writes in ten seconds; error %q; want writes >= 10, writes <= 12 and Error = ""`,
+				writes, status.Error)
 		}
 	})
 }

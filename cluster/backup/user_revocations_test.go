@@ -116,7 +116,7 @@ func TestUsersAddNoLineToTheList(t *testing.T) {
 	}
 	lines := slices.Collect(bytes.Lines(r.listFile()))
 	if r.ok(json.Unmarshal(lines[0], &head)); head.Format != "meridian-destroyed/1" || head.Keys != 1 || len(lines) != 3 {
-		t.Errorf("%s", lines)
+		t.Errorf(`lines = %s; want head.Format = "meridian-destroyed/1", head.Keys = 1 and len(lines) = 3`, lines)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestCheckOpensAccessKeys(t *testing.T) {
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
 	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, ": access key A2 (1 in total)") {
-		t.Error(err)
+		t.Errorf(`UnwrapError returned %v; want an invalid-file error with ": access key A2 (1 in total)"`, err)
 	}
 }
 
@@ -148,6 +148,7 @@ func TestDiffOfUsers(t *testing.T) {
 	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, []Difference{
 		{"access key", "A1", "ann", ""}, {"access key", "E1", "", "eve"}, {"policy", "ann", "", "v2"}, {"user", "ann", "Enabled", "Disabled"}, {"user", "eve", "", "Enabled"},
 	}) {
-		t.Error(got)
+		t.Errorf("Diff returned %v; want ann disabled, with a new policy and without A1, and the new user eve with E1",
+			got)
 	}
 }

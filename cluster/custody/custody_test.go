@@ -44,6 +44,6 @@ func TestUnusableFileAtSealPathIsLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id := readPathKeyID(seal.Path(path), log); id != "" || !strings.Contains(output.String(), path) {
-		t.Errorf("with an unusable file: id %q, log %q", id, &output)
+		t.Errorf(`with an unusable file: id %q, log %q; want id = "" and output to contain %q`, id, &output, path)
 	}
 }

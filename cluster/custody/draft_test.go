@@ -49,7 +49,9 @@ func TestMergedFormerHoldersStillCountAgainstErasure(t *testing.T) {
 	}
 	former := d.erasure(&store.Destruction{Index: 50}).FormerHolders
 	if len(d.Content.FormerHolders) != maxFormerHolders || len(former) != 1 || former[0].Name != mergedHolders {
-		t.Errorf("of %d former holders, %v open the key", len(d.Content.FormerHolders), former)
+		t.Errorf("of %d former holders, %v open the key; "+
+			"want len(d.Content.FormerHolders) = %d, len(former) = 1 and former[0].Name = %v",
+			len(d.Content.FormerHolders), former, maxFormerHolders, mergedHolders)
 	}
 }
 
@@ -72,12 +74,13 @@ func TestNodeKeyFromBeforeARetirementIsReplacedAgain(t *testing.T) {
 		t.Errorf("the second key is stale: %v, and opens from %v", h.Stale, h.OpensFrom)
 	}
 	if e := d.erasure(&store.Destruction{Index: 50}); len(e.Holders) != 1 || !e.NeedsRotation {
-		t.Errorf("before the node is known to have deleted its old key, the erasure is %+v", e)
+		t.Errorf("before the node is known to have deleted its old key, the erasure is %+v; "+
+			"want len(e.Holders) = 1 and NeedsRotation = true", e)
 	}
 	d.remove(d.nodeKey("n1"))
 	d.finishRotation()
 	if e := d.erasure(&store.Destruction{Index: 50}); len(e.FormerHolders) != 1 {
-		t.Errorf("after the node was removed with its old key, the erasure is %+v", e)
+		t.Errorf("after the node was removed with its old key, the erasure is %+v; want len(e.FormerHolders) = 1", e)
 	}
 }
 

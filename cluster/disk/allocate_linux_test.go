@@ -12,7 +12,7 @@ import (
 func TestFreeSpaceCountsFragments(t *testing.T) {
 	virtiofs := unix.Statfs_t{Bavail: 10, Bsize: 1 << 20, Frsize: 4096}
 	if got := availableBytes(&virtiofs); got != 40960 {
-		t.Errorf("got %d bytes", got)
+		t.Errorf("got %d bytes; want 40960", got)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestWatchdogReportsAStalledCall(t *testing.T) {
 		time.Sleep(limit - time.Second)
 		select {
 		case err := <-onStall:
-			t.Fatalf("too early: %v", err)
+			t.Fatalf("the watchdog reported %v; want no report before the limit", err)
 		default:
 		}
 		time.Sleep(2 * time.Second)
@@ -94,7 +94,8 @@ func TestSpaceRefusesWritesBeforeTheDiskIsFull(t *testing.T) {
 		}
 	}
 	if info, err := os.Stat(f.reservePath()); err != nil || info.Size() != 1<<20 || info.Mode().Perm() != 0o600 {
-		t.Errorf("reserve file: %v, %v", info, err)
+		t.Errorf("reserve file: %v, %v; want info.Size() = %v, info.Mode().Perm() = 0o600 and no error",
+			info, err, 1<<20)
 	}
 }
 
@@ -104,7 +105,7 @@ func TestProbeDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("probe left %v", left)
+		t.Errorf("probe left %v; want none", left)
 	}
 	err := probeDisk(t.Context(), filepath.Join(dir, "missing"), time.Second)
 	if !errors.Is(err, ErrNoWrites) || !errors.Is(err, fs.ErrNotExist) {
@@ -171,7 +172,7 @@ func TestMarkerOnAHungDisk(t *testing.T) {
 	defer func() { durable.Sync = really }()
 	durable.Sync = func(f *os.File) error { <-hung; calls <- f.Name(); return nil }
 	if err := newTestDir(t.TempDir(), Limits{StallLimit: 10 * time.Millisecond}).CreateMarkerWithTimeout("m"); !errors.Is(err, ErrNoWrites) {
-		t.Errorf("made, or another error: %v", err)
+		t.Errorf("made, or another error: %v; want ErrNoWrites", err)
 	}
 	close(hung)
 	<-calls // the marker

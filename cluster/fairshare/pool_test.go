@@ -76,7 +76,7 @@ func TestBeyondItsOwnBoundAnOwnerPushesOutOnlyItself(t *testing.T) {
 		fill(p, "other", func() { t.Error("another gave way") })
 		for round := range 3 {
 			if got := fill(p, "a", func() { gone++ }); got != 3 || gone != 3*round {
-				t.Errorf("round %d: got %d, gone %d", round, got, gone)
+				t.Errorf("round %d: got %d, gone %d; want 3 and gone = %d", round, got, gone, 3*round)
 			}
 			time.Sleep(time.Second)
 		}
@@ -89,7 +89,8 @@ func TestWhatIsHeldMayShrinkInAFullPool(t *testing.T) {
 	fill(p, "a", nil)
 	fill(p, "b", nil)
 	if !p.Acquire(c, "a", 100, nil) || !p.Acquire(c, "a", 99, nil) || p.Acquire(c, "a", 100, nil) || p.Used() != 650 {
-		t.Errorf("used: %d", p.Used())
+		t.Errorf(`used: %d; want p.Acquire(c, "a", 100, nil) = true, p.Acquire(c, "a", 99, nil) = true, p.Acquire(c, `+
+			`"a", 100, nil) = false and p.Used() = 650`, p.Used())
 	}
 }
 
@@ -105,7 +106,7 @@ func TestPoolAddsUp(t *testing.T) {
 					p.Release(c)
 				}
 				if used := p.Used(); used > p.Size {
-					t.Errorf("used: %d", used)
+					t.Errorf("used: %d; want at most %d", used, p.Size)
 				}
 			}
 			for i := range claims {
@@ -114,7 +115,7 @@ func TestPoolAddsUp(t *testing.T) {
 		})
 	}
 	if all.Wait(); p.used != 0 || len(p.owners) != 0 {
-		t.Errorf("left: %d, of %d owners", p.used, len(p.owners))
+		t.Errorf("left: %d, of %d owners; want used = 0 and p.owners to be empty", p.used, len(p.owners))
 	}
 }
 

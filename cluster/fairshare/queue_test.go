@@ -94,14 +94,15 @@ func TestQueueAddsUp(t *testing.T) {
 						done = true
 					})
 					if cancel(); done != (err == nil) {
-						t.Errorf("done: %v, error %v", done, err)
+						t.Errorf("the work ran: %v, and the error is %v; want no error exactly if it ran", done, err)
 					}
 				}
 			})
 		}
 		all.Wait()
 		if synctest.Wait(); q.running != 0 || q.waiting != 0 || len(q.backlogs) != 0 {
-			t.Errorf("left: %d running, %d waiting in %d lines", q.running, q.waiting, len(q.backlogs))
+			t.Errorf("left: %d running, %d waiting in %d lines; "+
+				"want running = 0, waiting = 0 and q.backlogs to be empty", q.running, q.waiting, len(q.backlogs))
 		}
 	})
 }

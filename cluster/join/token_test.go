@@ -14,7 +14,7 @@ var sample = Token{Secret: [16]byte{1, 2, 3}, Authority: [32]byte{31: 9}, Region
 func TestTokenIsReadWholeOrNotAtAll(t *testing.T) {
 	text := sample.Text()
 	if got, err := ParseToken(" " + text[:40] + "\r\n" + text[40:] + "\n"); err != nil || got != sample {
-		t.Errorf("broken over two lines: %v, %v", got, err)
+		t.Errorf("broken over two lines: %v, %v; want %v and no error", got, err, sample)
 	}
 	for i := range text {
 		for _, wrong := range []string{text[:i], text[:i] + string(text[i]^0x20) + text[i+1:]} {
@@ -62,7 +62,7 @@ func TestWhoMayAnswerAJoin(t *testing.T) {
 			err = token.verifyMember(tls.ConnectionState{PeerCertificates: append(shown, other.Root(), own.Root())})
 		}
 		if err != test.want {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: verifyMember() returned %v; want the error %v", name, err, test.want)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestVerifierIsStable(t *testing.T) {
 		t.Errorf("got %s; want %s", got, want)
 	}
 	if got := fmt.Sprintf("%v %s", secret, secret); got != want[:12]+" "+want[:12] {
-		t.Errorf("the secret is printed as %s", got)
+		t.Errorf("the secret is printed as %s; want %q", got, want[:12]+" "+want[:12])
 	}
 }
 

@@ -67,7 +67,7 @@ func cipherFixtureOf(t testing.TB, algorithm crypto.Algorithm) (c *cipherCache, 
 	must(err)
 	for _, r := range results {
 		if r.Code != storepb.Code_OK {
-			t.Fatalf("fixture: %v", r)
+			t.Fatalf("fixture: %v; want Code = OK", r)
 		}
 	}
 	v, err = s.View()
@@ -86,7 +86,7 @@ func TestCipherIsKeptUntilItsKeyIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, err := c.cipher(ring, v, key, version); err != nil || again != first {
-		t.Errorf("not kept: %v", err)
+		t.Errorf("not kept: %v; want again = %v and no error", err, first)
 	}
 	c.invalidate(v.Index(), crypto.NewKeyID())
 	if again, _ := c.cipher(ring, v, key, version); again != first {
@@ -97,7 +97,7 @@ func TestCipherIsKeptUntilItsKeyIsDropped(t *testing.T) {
 		t.Errorf("still there after the drop: %v", err)
 	}
 	if _, err := c.cipher(ring, v, key, crypto.NewVersionID()); !errors.Is(err, store.ErrVersionNotFound) {
-		t.Errorf("unknown version: %v", err)
+		t.Errorf("unknown version: %v; want ErrVersionNotFound", err)
 	}
 }
 
@@ -169,17 +169,19 @@ func TestVersionsOfEveryAlgorithm(t *testing.T) {
 			private, noPair := c.privateKey(ring, v, key, version)
 			if a.Symmetric() {
 				if noCipher != nil || x.Algorithm() != a || !errors.Is(noPair, errAlgorithm) {
-					t.Fatalf("%v; %v", noCipher, noPair)
+					t.Fatalf("got the errors %v for a cipher and %v for a pair; "+
+						"want a cipher of %v, and errAlgorithm for the pair", noCipher, noPair, a)
 				}
 				if again, err := c.cipher(ring, v, key, version); err != nil || again != x {
-					t.Errorf("not kept: %v", err)
+					t.Errorf("not kept: %v; want again = %v and no error", err, x)
 				}
 			} else {
 				if noPair != nil || private.Algorithm() != a || !errors.Is(noCipher, errAlgorithm) {
-					t.Fatalf("%v; %v", noCipher, noPair)
+					t.Fatalf("got the errors %v for a cipher and %v for a pair; "+
+						"want a pair of %v, and errAlgorithm for the cipher", noCipher, noPair, a)
 				}
 				if again, err := c.privateKey(ring, v, key, version); err != nil || again != private {
-					t.Errorf("not kept: %v", err)
+					t.Errorf("not kept: %v; want again = %v and no error", err, private)
 				}
 			}
 			c.invalidate(v.Index()+1, key)

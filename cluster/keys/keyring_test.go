@@ -46,7 +46,8 @@ func TestKeyringIsBoundToItsRegionAndGeneration(t *testing.T) {
 	}
 	defer k.Close()
 	if k.Generation != 1 || k.Content.Holders[0].Name != "root" || k.Content.Keks != nil {
-		t.Errorf("generation %d has the wrong content", k.Generation)
+		t.Errorf("generation %d has the wrong content; "+
+			`want Generation = 1, k.Content.Holders[0].Name = "root" and k.Content.Keks = nil`, k.Generation)
 	}
 	for name, change := range map[string]func(*store.Region){
 		"region":     func(r *store.Region) { r.Region = "r2" },
@@ -58,7 +59,7 @@ func TestKeyringIsBoundToItsRegionAndGeneration(t *testing.T) {
 		changed := region
 		change(&changed)
 		if _, err := Open(t.Context(), changed, key); !errors.Is(err, seal.ErrUnwrap) || !errors.Is(err, ErrSealed) {
-			t.Errorf("with another %s: %v", name, err)
+			t.Errorf("with another %s: %v; want seal.ErrUnwrap and ErrSealed", name, err)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestBooksMergeInAnyOrder(t *testing.T) {
 			must(t, b.Merge(news[i].Marshal()))
 		}
 		if got := fmt.Sprintf("%s %s %s %v", b.AddressOf("a"), b.RaftAddress("a"), b.Key("a"), b.IsRemoved("b")); got != "later:1 a:1 k true" {
-			t.Errorf("in the order %v: %s", order, got)
+			t.Errorf(`in the order %v: %s; want "later:1 a:1 k true"`, order, got)
 		}
 	}
 	if b := peerListOf(t, "another"); !errors.Is(b.Merge(news[2].Marshal()), errForeign) || b.IsRemoved("b") {
@@ -54,6 +54,6 @@ func TestAnotherHistoryRemovesNobody(t *testing.T) {
 func TestKeyOfAMadeUpIDIsNoPin(t *testing.T) {
 	b := peerListOf(t, "region")
 	if err := b.update(func(p *peerData) { p.mergeNode("made-up", nodeInfo{Key: []byte("k")}) }); err != nil || b.PinnedKey("made-up") != nil {
-		t.Errorf("pin %q, %v", b.PinnedKey("made-up"), err)
+		t.Errorf("pin %q, %v; want nil and no error", b.PinnedKey("made-up"), err)
 	}
 }

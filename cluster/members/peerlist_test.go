@@ -68,7 +68,8 @@ func TestBookIsWhatWasApplied(t *testing.T) {
 		for _, b := range []*PeerList{b, openPeerList(t, log, "a", "edited")} {
 			for _, id := range (ids{"a", "b", "c", "x", "edited"}) {
 				if b.Has(id) != slices.Contains(step.members, id) || b.IsRemoved(id) != slices.Contains(step.removed, id) {
-					t.Errorf("at %d, of %s: %+v", step.index, id, b.current.Load())
+					t.Errorf("at %d, of %s: %+v; want b.Has(id) = slices.Contains(step.members, id) and "+
+						"b.IsRemoved(id) = slices.Contains(step.removed, id)", step.index, id, b.current.Load())
 				}
 			}
 			if id, ok := b.FindByRaftAddress("a:2"); id != "a" || !ok {

@@ -51,18 +51,18 @@ func TestCheckedLogReturnsWhatItWasGiven(t *testing.T) {
 			}
 			var none raft.Log
 			if err := c.GetLog(9, &none); !errors.Is(err, raft.ErrLogNotFound) {
-				t.Errorf("missing entry: %v", err)
+				t.Errorf("missing entry: %v; want raft.ErrLogNotFound", err)
 			}
 			must(t, c.Set([]byte("name"), []byte("value")))
 			must(t, c.SetUint64([]byte("CurrentTerm"), 7))
 			if v, err := c.Get([]byte("name")); err != nil || string(v) != "value" {
-				t.Errorf("value %q, %v", v, err)
+				t.Errorf(`value %q, %v; want "value" and no error`, v, err)
 			}
 			if v, err := c.GetUint64([]byte("CurrentTerm")); err != nil || v != 7 {
-				t.Errorf("term %d, %v", v, err)
+				t.Errorf("term %d, %v; want 7 and no error", v, err)
 			}
 			if _, err := c.GetUint64([]byte("none")); !IsMissing(err) {
-				t.Errorf("missing value: %v", err)
+				t.Errorf("missing value: %v; want IsMissing(err) = true", err)
 			}
 		})
 	}
@@ -108,7 +108,7 @@ func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 		must(t, d.StoreLog(&bad))
 		var got raft.Log
 		if err := c.GetLog(5, &got); !errors.Is(err, ErrLogCorrupt) {
-			t.Errorf("%s: %v, %+v", name, err, got)
+			t.Errorf("%s: GetLog returned %v, %+v; want ErrLogCorrupt", name, err, got)
 		}
 	}
 
@@ -119,12 +119,12 @@ func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 		bad[i] ^= 1
 		d.values["CurrentTerm"] = bad
 		if v, err := c.GetUint64([]byte("CurrentTerm")); !errors.Is(err, ErrLogCorrupt) {
-			t.Errorf("byte %d of a value damaged: %d, %v", i, v, err)
+			t.Errorf("byte %d of a value damaged: %d, %v; want ErrLogCorrupt", i, v, err)
 		}
 	}
 	d.values["LastVoteTerm"] = good // a value under another key
 	if _, err := c.GetUint64([]byte("LastVoteTerm")); !errors.Is(err, ErrLogCorrupt) {
-		t.Errorf("value of another key: %v", err)
+		t.Errorf("value of another key: %v; want ErrLogCorrupt", err)
 	}
 	if reflect.DeepEqual(good, d.values["CurrentTerm"]) {
 		t.Fatal("nothing was damaged")

@@ -55,7 +55,8 @@ func TestRaftLogIsEmptiedForASnapshot(t *testing.T) {
 		var entry raft.Log
 		err := s.GetLog(i, &entry)
 		if here := i >= 51 && i <= 60; here != (err == nil) || here && entry.Term != 2 {
-			t.Errorf("entry %d: term %d, %v", i, entry.Term, err)
+			t.Errorf("entry %d: got term %d, %v; want exactly the entries 51 to 60 to exist, with term 2",
+				i, entry.Term, err)
 		}
 	}
 }
@@ -102,7 +103,7 @@ func TestRaftLogKnowsTheEntryBeforeItsFirst(t *testing.T) {
 func TestRaftFileIsOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	if got := durabletest.Syncs(t, dir, func() error { return createFile(filepath.Join(dir, File), func(raft.StableStore) error { return nil }) }); !slices.Equal(got, []string{". with " + File}) {
-		t.Errorf("synced %q", got)
+		t.Errorf(`synced %q; want {". with " + File}`, got)
 	}
 }
 

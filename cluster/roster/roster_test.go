@@ -187,7 +187,8 @@ func TestRandomChanges(t *testing.T) {
 				}
 			default:
 				if step := r.step(); !r.hasMajority() || !r.Member(r.Leader).Voter {
-					t.Fatalf("seed %d: after %s: %+v", seed, step, r.Members)
+					t.Fatalf("seed %d: after %s: %+v; want r.hasMajority() = true and r.Member(r.Leader).Voter = true",
+						seed, step, r.Members)
 				}
 			}
 		}

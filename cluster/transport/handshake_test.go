@@ -32,12 +32,14 @@ func TestTheKeyThatTheRegionHasCountsAlone(t *testing.T) {
 		"no key, another authority":  {shown(other.config("c")), ""},
 	} {
 		if id, err := a.Identify(test.shown, x509.ExtKeyUsageClientAuth); id != test.want || (err == nil) != (id != "") {
-			t.Errorf("%s: %q, %v", name, id, err)
+			t.Errorf("%s: Identify returned %q, %v; want %q, and an error exactly if that is empty",
+				name, id, err, test.want)
 		}
 	}
 	impostor := ca.config("b")
 	impostor.Key = cfg.Key
 	if _, err := Open(impostor); err == nil || !strings.Contains(err.Error(), "is not the key that the region has on record for b") {
-		t.Errorf("a node with another key starts: %v", err)
+		t.Errorf("a node with another key starts: %v; "+
+			`want an error that contains "is not the key that the region has on record for b"`, err)
 	}
 }

@@ -67,7 +67,7 @@ func TestPanicOfACallIsReported(t *testing.T) {
 		t.Errorf("answer %v, want Internal", err)
 	}
 	if got := (<-reports).Error(); !strings.Contains(got, "FetchState: state for a") {
-		t.Errorf("report %q", got)
+		t.Errorf(`report %q; want it to contain "FetchState: state for a"`, got)
 	}
 }
 

@@ -38,6 +38,6 @@ func TestLoadPair(t *testing.T) {
 		}
 	}
 	if _, err := LoadPair("none.pem", "none.key"); err == nil || !strings.Contains(err.Error(), "none.pem") {
-		t.Error(err)
+		t.Errorf(`LoadPair returned %v; want an error that contains "none.pem"`, err)
 	}
 }

@@ -104,9 +104,10 @@ func TestPairOfAnotherNode(t *testing.T) {
 		}
 	}
 	if err := node.ReloadCA(); err == nil || !strings.Contains(err.Error(), `names node "b"`) {
-		t.Errorf("the pair of another node: %v", err)
+		t.Errorf("the pair of another node: %v; want an error that contains %q", err, `names node "b"`)
 	}
 	if cert, err := node.credentials.certificate(); err != nil || !strings.HasSuffix(cert.Leaf.URIs[0].Path, "/a") {
-		t.Errorf("the node shows %v, %v", cert.Leaf.URIs, err)
+		t.Errorf(`the node shows %v, %v; want cert.Leaf.URIs[0].Path to end with "/a" and no error`,
+			cert.Leaf.URIs, err)
 	}
 }

@@ -105,7 +105,7 @@ func TestCallNamesItsSenderByCertificate(t *testing.T) {
 	ctx, sent := TrackSend(t.Context())
 	answer, err := clusterpb.NewInternodeClient(conn).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil || answer.Index != 7 {
-		t.Fatalf("answer %v, error %v", answer, err)
+		t.Fatalf("answer %v, error %v; want Index = 7 and no error", answer, err)
 	}
 	if id := <-e.senders; id != "a" {
 		t.Errorf("sender %q, want a", id)
@@ -132,7 +132,7 @@ func TestRaftStreamsPass(t *testing.T) {
 	}
 	got := make([]byte, 5)
 	if _, err := io.ReadFull(in, got); err != nil || string(got) != "entry" {
-		t.Fatalf("read %q, %v", got, err)
+		t.Fatalf(`read %q, %v; want "entry" and no error`, got, err)
 	}
 	// Closing a transport ends the streams that Raft would leave open.
 	_ = b.Close()
@@ -152,7 +152,7 @@ func TestRaftStreamOfNoMemberIsRefused(t *testing.T) {
 	if err == nil {
 		_ = out.SetReadDeadline(time.Now().Add(10 * time.Second))
 		if _, err := out.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("the stream stays open: %v", err)
+			t.Errorf("the stream stays open: %v; want any error but os.ErrDeadlineExceeded", err)
 		}
 	}
 	a, _ := open(t, ca.config("a"))
@@ -164,7 +164,7 @@ func TestRaftStreamOfNoMemberIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id := conn.(*raftConn).Conn.(*peerConn).nodeID; id != "a" {
-		t.Errorf("accepted a stream of %s", id)
+		t.Errorf(`accepted a stream of %s; want "a"`, id)
 	}
 }
 
@@ -184,13 +184,13 @@ func TestNodeOfAnotherIdentityIsRefused(t *testing.T) {
 			_, err = clusterpb.NewInternodeClient(conn).ReadIndex(t.Context(), new(clusterpb.ReadIndexRequest))
 		}
 		if status.Code(err) != want {
-			t.Errorf("a call that names %q: %v", identity, err)
+			t.Errorf("a call that names %q: %v; want code %v", identity, err, want)
 		}
 	}
 	if out, err := node("a", "old").Raft().Dial(raft.ServerAddress(address), time.Second); err == nil {
 		_ = out.SetReadDeadline(time.Now().Add(10 * time.Second))
 		if _, err := out.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("its Raft stream stays open: %v", err)
+			t.Errorf("its Raft stream stays open: %v; want any error but os.ErrDeadlineExceeded", err)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestPeersAreRefused(t *testing.T) {
 				_, err = conn.Read(make([]byte, 1))
 			}
 			if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("not refused: %v", err)
+				t.Fatalf("not refused: %v; want any error but os.ErrDeadlineExceeded", err)
 			}
 		})
 	}
@@ -240,7 +240,7 @@ func TestPeersAreRefused(t *testing.T) {
 			_ = conn.Close()
 		}
 		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("not refused: %v", err)
+			t.Fatalf("not refused: %v; want any error but os.ErrDeadlineExceeded", err)
 		}
 	})
 	member, _ := open(t, ca.config("m"))
@@ -260,7 +260,7 @@ func TestPeersAreRefused(t *testing.T) {
 				_ = conn.Close()
 			}
 			if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("not refused: %v", err)
+				t.Fatalf("not refused: %v; want any error but os.ErrDeadlineExceeded", err)
 			}
 		})
 	}
@@ -423,7 +423,8 @@ func FuzzNodeName(f *testing.F) {
 			t.Errorf("%q names region %q, node %q", uri, region, id)
 		}
 		if want := "/" + region + "/" + id; u.Path != want || u.Scheme != "spiffe" || u.Host != "meridian" || u.RawQuery != "" {
-			t.Errorf("%q taken for %s", uri, want)
+			t.Errorf("%q was accepted as the node %s; "+
+				"want only a URI of the form spiffe://meridian/... without a query to be accepted", uri, want)
 		}
 	})
 }

@@ -78,7 +78,7 @@ func TestCloseEndsHandshakes(t *testing.T) {
 		began := time.Now()
 		_ = server.Close()
 		if took := time.Since(began); took > 0 {
-			t.Errorf("Close waited %v for an idle connection", took)
+			t.Errorf("Close waited %v for an idle connection; want 0", took)
 		}
 	})
 }

@@ -28,7 +28,7 @@ func TestThrottledWriterRestsForAMultipleOfItsWork(t *testing.T) {
 			const chunks = 4
 			for range chunks {
 				if n, err := w.Write(make([]byte, burstBytes)); n != burstBytes || err != nil {
-					t.Fatal(n, err)
+					t.Fatalf("Write returned %+v, %v; want %+v and no error", n, err, burstBytes)
 				}
 			}
 			if took := time.Since(began); took != chunks*tc.want {
@@ -44,7 +44,7 @@ func TestThrottledWriterEndsWithItsContext(t *testing.T) {
 	var out bytes.Buffer
 	w := Throttle(ctx, &out, burstBytes, func() bool { return false })
 	if _, err := w.Write(make([]byte, burstBytes)); !errors.Is(err, context.Canceled) {
-		t.Errorf("error %v", err)
+		t.Errorf("error %v; want context.Canceled", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func TestForms(t *testing.T) {
 			text := []byte(write(blob))
 			got, form, err := Parse(text, make([]byte, MaxDecodedLen(len(text))))
 			if err != nil || !bytes.Equal(got, blob) {
-				t.Fatalf("%s: %q: %v", name, text, err)
+				t.Fatalf("%s: Parse returned %q: %v; want %x and no error", name, text, err, blob)
 			}
 			if name == "URL" && !strings.ContainsAny(string(text), "-_") || name == "without padding" && n%3 == 0 {
 				continue // nobody can tell
@@ -89,7 +89,7 @@ func TestNoForm(t *testing.T) {
 		`\x`, `\x1`, `\xzz`, "0x", "X'", "X''", "X'12", "vault:v1:AAAA", "hello, world", strings.Repeat("0g", 40) + "*",
 	} {
 		if blob, _, err := Parse([]byte(text), make([]byte, MaxDecodedLen(len(text)))); !errors.Is(err, ErrForm) {
-			t.Errorf("%q is %x, %v", text, blob, err)
+			t.Errorf("%q is %x, %v; want ErrForm", text, blob, err)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestFiles(t *testing.T) {
 			blob, other := telling(), random(100)
 			got, form, err := ParseFile([]byte(marked(write(blob))))
 			if err != nil || !bytes.Equal(got, blob) {
-				t.Fatalf("%s, mark %s: %v", name, of, err)
+				t.Fatalf("%s, mark %s: ParseFile returned %v; want %x and no error", name, of, err, blob)
 			}
 			if again := string(form.Append(nil, other)); again != marked(write(other)) {
 				t.Errorf("%s, mark %s: another one is written as %q", name, of, again)
@@ -127,12 +127,13 @@ func TestFiles(t *testing.T) {
 	for _, blob := range [][]byte{{0xff, 0xfe, 1}, {0xff, 0xfe, 0, 0xd8}, append([]byte{1}, random(50)...), append([]byte("\xef\xbb\xbf\x01"), random(50)...)} {
 		got, form, err := ParseFile(blob)
 		if err != nil || !bytes.Equal(got, blob) || string(form.Append(nil, []byte("x"))) != "x" {
-			t.Errorf("%x: %x, %v", blob, got, err)
+			t.Errorf("%x: ParseFile returned %x, %v; "+
+				`want %x, string(form.Append(nil, []byte("x"))) = "x" and no error`, blob, got, err, blob)
 		}
 	}
 	for _, text := range []string{"", "\n", "\xff\xfe", "\xff\xfea\x00*\x00", "not a ciphertext\n"} {
 		if blob, _, err := ParseFile([]byte(text)); !errors.Is(err, ErrForm) {
-			t.Errorf("%q is %x, %v", text, blob, err)
+			t.Errorf("%q is %x, %v; want ErrForm", text, blob, err)
 		}
 	}
 }
@@ -153,7 +154,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%q comes out as %q", text, again)
 		}
 		if back, _, err := ParseFile(again); err != nil || !bytes.Equal(back, blob) {
-			t.Fatalf("%q comes out as %q, which is %x, %v", text, again, back, err)
+			t.Fatalf("%q comes out as %q, which is %x, %v; want %x and no error", text, again, back, err, blob)
 		}
 	})
 }

@@ -69,13 +69,14 @@ func TestGenerateFile(t *testing.T) {
 	}
 	info, err := os.Stat(path)
 	if err != nil || info.Mode() != 0o600 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+		t.Errorf("mode %v, %v; want 0o600 and no error", info.Mode(), err)
 	}
 	before, _ := os.ReadFile(path)
 
 	var refused *FileError
 	if err := GenerateFile(path); !errors.As(err, &refused) || !errors.Is(err, fs.ErrExist) || !strings.Contains(err.Error(), "never overwritten") {
-		t.Errorf("over an existing file: %v", err)
+		t.Errorf(`over an existing file: %v; want an error of type %T, fs.ErrExist that contains "never overwritten"`,
+			err, refused)
 	}
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
 		t.Error("the existing file changed")
@@ -85,7 +86,7 @@ func TestGenerateFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := GenerateFile(dangling); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("over a dangling link: %v", err)
+		t.Errorf("over a dangling link: %v; want fs.ErrExist", err)
 	}
 	if err := GenerateFile(filepath.Join(dir, "none", "root.key")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("into a directory that does not exist: %v", err)
@@ -98,7 +99,7 @@ func TestGenerateFile(t *testing.T) {
 		t.Error("two files hold one key")
 	}
 	if names, _ := filepath.Glob(filepath.Join(dir, ".root-key-*")); len(names) != 0 {
-		t.Errorf("left behind: %v", names)
+		t.Errorf("left behind: %v; want none", names)
 	}
 }
 
@@ -112,13 +113,13 @@ func TestGenerateFileRace(t *testing.T) {
 			case err == nil:
 				made <- struct{}{}
 			case !errors.Is(err, fs.ErrExist):
-				t.Error(err)
+				t.Errorf("the error is %v; want fs.ErrExist", err)
 			}
 		})
 	}
 	wg.Wait()
 	if len(made) != 1 {
-		t.Errorf("%d of 8 made the file", len(made))
+		t.Errorf("%d of 8 made the file; want 1", len(made))
 	}
 	mustOpen(t, path)
 }
@@ -175,7 +176,7 @@ func TestOpenFileRefusesModes(t *testing.T) {
 		}
 		_, err := OpenFile(path)
 		if allowed && err != nil {
-			t.Errorf("mode %04o: %v", mode, err)
+			t.Errorf("mode %04o: OpenFile returned %v; want no error for this mode", mode, err)
 		}
 		if !allowed && (err == nil || !strings.Contains(err.Error(), "chmod 0600 "+path)) {
 			t.Errorf("mode %04o: %v; refuse it and say what to do", mode, err)
@@ -217,7 +218,7 @@ func TestOpenFileRefusesOwners(t *testing.T) {
 	}
 	var refused *FileError
 	if _, err := OpenFile(path); !errors.As(err, &refused) {
-		t.Errorf("the file of another user: %v", err)
+		t.Errorf("the file of another user: %v; want an error of type %T", err, refused)
 	}
 }
 

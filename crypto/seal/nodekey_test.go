@@ -225,7 +225,8 @@ func TestNodeKeyGainsAProtector(t *testing.T) {
 	}
 	current, pending := n.Loaded()
 	if err != nil || current != (KeyState{old.KeyID, "file"}) || pending.Protection != "xor" {
-		t.Errorf("loaded %+v and %+v: %v", current, pending, err)
+		t.Errorf(`loaded %+v and %+v: %v; want current = KeyState{old.KeyID, "file"}, Protection = "xor" and no error`,
+			current, pending, err)
 	}
 }
 

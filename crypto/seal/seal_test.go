@@ -46,7 +46,8 @@ func TestFileProviderSealsAKeyring(t *testing.T) {
 		t.Fatal(err)
 	}
 	if w.Provider != "file" || p.Name() != "file" || len(w.KeyID) != 32 || bytes.Contains(w.Ciphertext, plain[20:]) {
-		t.Errorf("wrapped to %+v", w)
+		t.Errorf(`wrapped to %+v; want Provider = "file", p.Name() = "file", len(w.KeyID) = 32 and Ciphertext not to `+
+			"contain %q", w, plain[20:])
 	}
 	// A process that starts later reads the same file.
 	got, err := mustOpen(t, path).Unwrap(t.Context(), w, aad)
@@ -96,17 +97,17 @@ func TestFileProviderRefuses(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := p.Wrap(ended, nil, aad); !errors.Is(err, context.Canceled) {
-		t.Errorf("Wrap under a context that ended: %v", err)
+		t.Errorf("Wrap under a context that ended: %v; want context.Canceled", err)
 	}
 	if _, err := p.Unwrap(ended, w, aad); !errors.Is(err, context.Canceled) {
-		t.Errorf("Unwrap under a context that ended: %v", err)
+		t.Errorf("Unwrap under a context that ended: %v; want context.Canceled", err)
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
 	refused("closed", p, w, aad, ErrClosed)
 	if _, err := p.Wrap(t.Context(), nil, aad); !errors.Is(err, ErrClosed) {
-		t.Errorf("Wrap once closed: %v", err)
+		t.Errorf("Wrap once closed: %v; want ErrClosed", err)
 	}
 }
 
@@ -139,7 +140,7 @@ func TestFileProviderShowsNothing(t *testing.T) {
 	_, key, _ := strings.Cut(strings.TrimSpace(string(text)), "\nkey: ")
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x"} {
 		if shown := fmt.Sprintf(verb, p); strings.Contains(shown, key) || !strings.HasPrefix(shown, "file:") {
-			t.Errorf("%s shows %s", verb, shown)
+			t.Errorf(`%s shows %s; want it not to contain %q and to start with "file:"`, verb, shown, key)
 		}
 	}
 }
@@ -155,7 +156,7 @@ func TestFileProviderConcurrentUse(t *testing.T) {
 					_, err = p.Unwrap(context.Background(), w, nil)
 				}
 				if err != nil && !errors.Is(err, ErrClosed) {
-					t.Error(err)
+					t.Errorf("Unwrap returned %v; want no error or ErrClosed", err)
 					return
 				}
 			}

@@ -14,11 +14,12 @@ func TestAtTheBoundAndPastIt(t *testing.T) {
 	for _, limit := range []int{0, 1, 511, 512, 513, MaxConfigBytes} {
 		text := strings.Repeat("x", limit)
 		if got, err := Read(strings.NewReader(text), "it", limit); err != nil || string(got) != text {
-			t.Errorf("%d of %d bytes, %v", len(got), limit, err)
+			t.Errorf("%d of %d bytes, %v; want %v and no error", len(got), limit, err, text)
 		}
 		_, err := Read(iotest.DataErrReader(strings.NewReader(text+"x")), "it", limit)
 		if !errors.Is(err, ErrTooLong) || err.Error() != fmt.Sprintf("it is longer than %d bytes", limit) {
-			t.Errorf("one more than %d: %v", limit, err)
+			t.Errorf("one more than %d: %v; want ErrTooLong and the error %q",
+				limit, err, fmt.Sprintf("it is longer than %d bytes", limit))
 		}
 	}
 }

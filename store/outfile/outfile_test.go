@@ -135,7 +135,7 @@ func TestErrorsNameTheOutput(t *testing.T) {
 	must(t, os.Symlink("missing/file", "link"))
 	for _, name := range []string{"link", "missing/file", "."} {
 		if err := WriteSecret(name, nil); err == nil || !strings.HasPrefix(err.Error(), "cannot write "+name+": ") {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: got %v; want an error that starts with %q", name, err, "cannot write "+name+": ")
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestPipeIsWrittenInPlace(t *testing.T) {
 	defer reader.Close()
 	must(t, WriteSecret("link", []byte("new")))
 	if got, err := io.ReadAll(reader); err != nil || string(got) != "new" {
-		t.Errorf("the pipe delivers %q, %v", got, err)
+		t.Errorf(`the pipe delivers %q, %v; want "new" and no error`, got, err)
 	}
 	wantType(t, "pipe", fs.ModeNamedPipe)
 	if _, err := StoredPath("link"); !errors.Is(err, ErrStream) {

@@ -73,7 +73,7 @@ func TestActionsAndResources(t *testing.T) {
 		for not, want := range map[string]bool{"": test.matches, "Not": !test.matches} {
 			statement := fmt.Sprintf(`'Effect':'Allow','%s':'*','%s%s':%s`, other, not, test.member, test.patterns)
 			if got := Allowed(decrypt(), own(statement), nil); got != want {
-				t.Errorf("%s: allowed %v", statement, got)
+				t.Errorf("%s: allowed %v; want %v", statement, got, want)
 			}
 		}
 	}
@@ -174,7 +174,8 @@ func TestPrincipals(t *testing.T) {
 		allows, ignored := bound(allowAll + to(test.principal))
 		denies, vain := bound(denyAll + to(test.principal))
 		if grants, bars := Allowed(decrypt(), nil, allows), !Allowed(decrypt(), own(allowAll), denies); grants != test.grants || bars != test.bars {
-			t.Errorf("%s: grants %v, bars %v", test.principal, grants, bars)
+			t.Errorf("%s: grants %v, bars %v; want grants = %v and bars = %v",
+				test.principal, grants, bars, test.grants, test.bars)
 		}
 		if ignored != nil || slices.Contains(vain, test.principal) != test.vain {
 			t.Errorf("%s: in vain are %q and %q", test.principal, ignored, vain)
@@ -188,7 +189,7 @@ func TestPrincipals(t *testing.T) {
 		t.Error("it grants to a namesake, against a Deny of the user, or before it is bound")
 	}
 	if names := key.Users("1"); !slices.Equal(names, []string{"ann", "bob"}) {
-		t.Errorf("it names %q", names)
+		t.Errorf(`it names %q; want {"ann", "bob"}`, names)
 	}
 }
 
@@ -251,6 +252,6 @@ func TestJudgingAllocatesNothing(t *testing.T) {
 			t.Fatal("not allowed")
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations; want 0", n)
 	}
 }

@@ -132,7 +132,7 @@ func TestKeyPoliciesOfTheFirstReleaseAreTaken(t *testing.T) {
 		"'Sid' : '' ,\n'Effect':'\\u0041llow','Action':'*" + strings.Repeat("x", 2*MaxWildcardSearchBytes) + "','Resource':'\xff'" + to("*"),
 	} {
 		if p, err := ParseKey(" " + document(statement, statement) + "\n"); err != nil || !p.Plain() {
-			t.Errorf("%s: %+v, %v", statement, p, err)
+			t.Errorf("%s: ParseKey returned %+v, %v; want p.Plain() = true and no error", statement, p, err)
 		}
 	}
 	for _, statement := range []string{
@@ -158,7 +158,7 @@ func FuzzParse(f *testing.F) {
 			p, err := parse("p", text, ofKey)
 			if err != nil {
 				if strings.Contains(err.Error(), "\n") {
-					t.Errorf("%q", err)
+					t.Errorf("parse() returned %q; want the error not to contain %q", err, "\n")
 				}
 				continue
 			}

@@ -53,7 +53,8 @@ func TestBatchStopsWhenItsMemoryIsUsedUp(t *testing.T) {
 		}
 		err := b.runItems(t.Context(), nil)
 		if !errors.Is(err, rejection) || handled < 2 || handled > limit/len(large) {
-			t.Errorf("%s: %v after %d items", name, err, handled)
+			t.Errorf("%s: %v after %d items; want the error %v, handled >= 2 and handled <= %d",
+				name, err, handled, rejection, limit/len(large))
 		}
 	}
 }
@@ -67,7 +68,7 @@ func TestBatchStopsWhenItsCallerIsGone(t *testing.T) {
 		cancel()
 	}).runItems(ctx, nil)
 	if !errors.Is(err, context.Canceled) || handled != 1 {
-		t.Errorf("%v after %d items", err, handled)
+		t.Errorf("%v after %d items; want context.Canceled and 1", err, handled)
 	}
 }
 

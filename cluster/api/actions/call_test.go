@@ -30,7 +30,7 @@ func TestScratchIsWiped(t *testing.T) {
 	c := new(Service).testCall("Encrypt", "root")
 	outgrown, last := append(c.Scratch(6), "secret"...), append(c.Scratch(wire.MaxPooledBuffer), "secret"...)
 	if c.Wipe(); strings.Trim(string(outgrown)+string(last), "\x00") != "" {
-		t.Errorf("left: %q, %q", outgrown, last)
+		t.Errorf("the buffers still hold %q and %q; want both wiped", outgrown, last)
 	}
 }
 
@@ -45,7 +45,9 @@ func TestPanicInTurn(t *testing.T) {
 		synctest.Wait()
 		err := c.runQueued(t.Context(), one, c.Owner(), func() error { panic("canary") })
 		if !errors.Is(err, wire.Internal("")) || counted != 1 || strings.Contains(log.String(), "canary") || !strings.Contains(log.String(), "TestPanicInTurn") {
-			t.Errorf("%v, counted %d, log %s", err, counted, &log)
+			t.Errorf("%v, counted %d, log %s; "+
+				`want wire.Internal(""), counted = 1 and log not to contain "canary" and to contain `+
+				`"TestPanicInTurn"`, err, counted, &log)
 		}
 		if err := c.runQueued(t.Context(), one, c.Owner(), func() error { return nil }); err != nil {
 			t.Errorf("afterwards: %v", err)

@@ -39,7 +39,8 @@ func TestDecodeBase64TakesEveryByte(t *testing.T) {
 		text := base64.StdEncoding.EncodeToString(want)
 		got, ok := DecodeBase64(nil, text)
 		if !ok || !bytes.Equal(got, want) || DecodedLen(text) != size {
-			t.Errorf("%q: %x, %v", text, got, ok)
+			t.Errorf("%q: DecodeBase64 returned %x, %v; want ok = true, %x and DecodedLen(text) = %v",
+				text, got, ok, want, size)
 		}
 	}
 }
@@ -63,7 +64,7 @@ func FuzzDuration(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if d, ok := ParseDuration(text); ok && (d <= 0 || d > maxDurationSeconds*time.Second) {
-			t.Errorf("%q is %v", text, d)
+			t.Errorf("ParseDuration(%q) accepted %v; want a positive duration of at most maxDurationSeconds", text, d)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func TestNoPairIsMadeUntilACallerAsks(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, _ *Service, made *atomic.Int32) {
 		time.Sleep(time.Hour)
 		if made.Load() != 0 {
-			t.Errorf("%d pairs were made", made.Load())
+			t.Errorf("%d pairs were made; want 0", made.Load())
 		}
 	})
 }
@@ -45,7 +45,7 @@ func TestNoPairIsMadeUntilACallerAsks(t *testing.T) {
 func TestPairsOfARequestedSizeAreMadeAhead(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
 		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
-			t.Errorf("the first caller, after %v: %v", took, err)
+			t.Errorf("the first caller, after %v: %v; want %v and no error", took, err, time.Second)
 		}
 		parsed := map[*crypto.PrivateKey]bool{}
 		for _, want := range []int32{5, 9} {
@@ -55,7 +55,8 @@ func TestPairsOfARequestedSizeAreMadeAhead(t *testing.T) {
 			for range 4 {
 				pair, took, err := s.askForPair("a")
 				if err != nil || took != 0 || parsed[pair] {
-					t.Errorf("after %v, given before: %v, %v", took, parsed[pair], err)
+					t.Errorf("after %v, given before: %v, %v; want took = 0, parsed[pair] = false and no error",
+						took, parsed[pair], err)
 				}
 				parsed[pair] = true
 			}
@@ -70,11 +71,11 @@ func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond) // the pool has begun a pair
 		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
-			t.Errorf("a caller, after %v: %v", took, err)
+			t.Errorf("a caller, after %v: %v; want %v and no error", took, err, time.Second)
 		}
 		s.Drain()
 		if time.Sleep(time.Hour); made.Load() > 4 {
-			t.Errorf("%d pairs were made, some while a caller waited or after the stop", made.Load())
+			t.Errorf("%d pairs were made, some while a caller waited or after the stop; want at most 4", made.Load())
 		}
 	})
 }
@@ -87,10 +88,10 @@ func TestFloodOfPairs(t *testing.T) {
 			go func() { _, _, err := s.askForPair("flood"); errs <- err }()
 		}
 		if synctest.Wait(); len(errs) != flood-1-MaxQueuedPairs/8*7 {
-			t.Errorf("%d are refused at once", len(errs))
+			t.Errorf("%d are refused at once; want %d", len(errs), flood-1-MaxQueuedPairs/8*7)
 		}
 		if _, took, err := s.askForPair("other"); err != nil || took != 3*time.Second {
-			t.Errorf("another caller, after %v: %v", took, err)
+			t.Errorf("another caller, after %v: %v; want %v and no error", took, err, 3*time.Second)
 		}
 		s.Drain()
 		stopped := 0
@@ -100,7 +101,7 @@ func TestFloodOfPairs(t *testing.T) {
 			}
 		}
 		if stopped < MaxQueuedPairs/8*7-2 {
-			t.Errorf("%d were told that the node stops", stopped)
+			t.Errorf("%d were told that the node stops; want at least %d", stopped, MaxQueuedPairs/8*7-2)
 		}
 	})
 }
@@ -111,7 +112,7 @@ func TestPairsThatCannotBeMade(t *testing.T) {
 		_, _, err := s.askForPair("a")
 		time.Sleep(time.Hour)
 		if !errors.Is(err, failure) || made.Load() != 2 {
-			t.Errorf("%v, after %d tries", err, made.Load())
+			t.Errorf("%v, after %d tries; want the error %v and 2", err, made.Load(), failure)
 		}
 	})
 }

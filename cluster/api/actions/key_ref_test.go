@@ -49,7 +49,7 @@ func TestParseKeyName(t *testing.T) {
 			t.Errorf("parseKeyName(%q): kind %d alias %q id %s, want kind %d alias %q", tt.text, got.Kind, got.Alias, got.ID, tt.kind, tt.alias)
 		}
 		if form := isAlias(tt.text); form != (tt.alias != "" || tt.kind == RefOtherRegion && strings.HasSuffix(tt.text, "/x") || tt.text == "acs:kms:"+testRegionID+"::alias/x") {
-			t.Errorf("isAlias(%q) is %v", tt.text, form)
+			t.Errorf("isAlias(%q) = %v; want the opposite", tt.text, form)
 		}
 	}
 }
@@ -67,11 +67,12 @@ func FuzzParseKeyName(f *testing.F) {
 		switch name.Kind {
 		case RefID:
 			if !strings.HasSuffix(strings.ToLower(text), name.ID.String()) {
-				t.Errorf("%q names key %s", text, name.ID)
+				t.Errorf("%q names key %s; want strings.ToLower(text) to end with %q", text, name.ID, name.ID.String())
 			}
 		case RefAlias:
 			if !strings.HasSuffix(text, name.Alias) || !strings.HasPrefix(name.Alias, AliasPrefix) || !isAlias(text) {
-				t.Errorf("%q names alias %q", text, name.Alias)
+				t.Errorf("%q names alias %q; want text to end with %q, Alias to start with AliasPrefix and "+
+					"isAlias(text) = true", text, name.Alias, name.Alias)
 			}
 		}
 	})

@@ -32,7 +32,7 @@ func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
 			c.Action, _ = table.Lookup(protocol.MeridianVersion, name)
 			c.ReadOptions.MinIndex = index
 			if err := c.Action.Handle(t.Context(), c); !errors.Is(err, want) {
-				t.Errorf("%s from index %d: %v", name, index, err)
+				t.Errorf("%s from index %d: %v; want the error %v", name, index, err, want)
 			}
 		}
 	}

@@ -99,7 +99,7 @@ func TestNonceFileLeavesNothing(t *testing.T) {
 	}
 	g := mustOpenNonces(t, settings)
 	if left, err := os.ReadDir(filepath.Dir(settings.Path)); err != nil || len(left) != 0 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("left: %v, %v; want none and no error", left, err)
 	}
 	g.Close(nonceStart, false)
 	if info, err := os.Stat(settings.Path); err != nil || info.Mode() != 0o600 {
@@ -109,7 +109,7 @@ func TestNonceFileLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenNonces(settings); err == nil || !strings.Contains(err.Error(), settings.Path) {
-		t.Errorf("with a file that cannot be removed: %v", err)
+		t.Errorf("with a file that cannot be removed: %v; want an error that contains %q", err, settings.Path)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestNoncesUnsaved(t *testing.T) {
 	}
 	g.Close(nonceStart, false)
 	if !strings.Contains(log.String(), "api.nonces_unsaved") {
-		t.Errorf("the log says %q", log.String())
+		t.Errorf(`the log says %q; want it to contain "api.nonces_unsaved"`, log.String())
 	}
 }
 
@@ -141,7 +141,7 @@ func FuzzNonceFile(f *testing.F) {
 	settings := testNonceConfig("", nonceStart)
 	f.Fuzz(func(t *testing.T, content []byte) {
 		if err := newNonces(&settings).decode(content); err != nil && !errors.Is(err, errNonceFile) {
-			t.Fatal(err)
+			t.Fatalf("decode() returned %v; want no error or the error %v", err, errNonceFile)
 		}
 		content = withSum(content)
 		g := newNonces(&settings)

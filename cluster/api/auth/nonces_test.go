@@ -46,7 +46,7 @@ func fillNonces(t testing.TB, g *Nonces, now time.Time) {
 	t.Helper()
 	for i := range 50 * len(g.tables) {
 		if got := g.record("key", "key", now.String()+strconv.Itoa(i), now, now, true); got != nonceFresh {
-			t.Fatalf("nonce %d: %d", i, got)
+			t.Fatalf("nonce %d: record() returned %d; want %d", i, got, nonceFresh)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestNonceTables(t *testing.T) {
 	}
 	full := size()
 	if full > 3*n {
-		t.Errorf("%d slots for %d nonces", full, n)
+		t.Errorf("%d slots for %d nonces; want full <= %d", full, n, 3*n)
 	}
 	fillNonces(t, g, last.Add(time.Second))
 	if now := size(); now > full {
@@ -179,10 +179,10 @@ func TestNonceFloor(t *testing.T) {
 	wantNonce(t, g, nonceBeforeFloor, "a", nonceStart, next)
 	wantNonce(t, g, nonceFresh, "a", next, next) // refusing it did not take it
 	if got := g.record("key", "key", "write", nonceStart, opened, true); got != nonceFresh {
-		t.Errorf("a write, whose nonce is in the state: %d", got)
+		t.Errorf("a write, whose nonce is in the state: %d; want %d", got, nonceFresh)
 	}
 	if !strings.Contains(log.String(), "api.nonces_lost") {
-		t.Errorf("the log says %q", log.String())
+		t.Errorf(`the log says %q; want it to contain "api.nonces_lost"`, log.String())
 	}
 
 	g.Close(next, false) // the floor outlives a clean stop
@@ -284,7 +284,7 @@ func TestNonceClockFarAhead(t *testing.T) {
 		fillNonces(t, g, year)
 		wantNonce(t, g, nonceBeforeFloor, "a", ahead, nonceStart)
 		if got := g.record("key", "key", "write", soon, soon, true); got != nonceFresh {
-			t.Errorf("a write: %d", got)
+			t.Errorf("a write: %d; want %d", got, nonceFresh)
 		}
 		good := ahead.Add(time.Second)
 		if since := g.Since(soon); !since.Equal(good) {
@@ -292,7 +292,7 @@ func TestNonceClockFarAhead(t *testing.T) {
 		}
 		wantNonce(t, g, nonceFresh, "b", good, good)
 		if n := strings.Count(log.String(), "api.nonces_clock"); n != 1 {
-			t.Errorf("%d lines:\n%s", n, log.String())
+			t.Errorf("%d lines:\n%s\nwant 1", n, log.String())
 		}
 	})
 }
@@ -343,7 +343,7 @@ func BenchmarkNonce(b *testing.B) {
 		nonce = strconv.AppendInt(nonce[:0], int64(i), 10)
 		now := nonceStart.Add(time.Duration(i) * 50 * time.Microsecond)
 		if got := g.record("key", "key", wire.UnsafeString(nonce), now, now, false); got != nonceFresh {
-			b.Fatal(got)
+			b.Fatalf("record() returned %+v; want %+v", got, nonceFresh)
 		}
 	}
 }

@@ -88,6 +88,6 @@ func TestSignerIsWiped(t *testing.T) {
 	e.flush()
 	e.writeRaw("and not")
 	if e.wipe(); e.buf != [len(e.buf)]byte{} {
-		t.Errorf("left: %.20q", e.buf)
+		t.Errorf("the buffer still holds %.20q; want it wiped", e.buf)
 	}
 }

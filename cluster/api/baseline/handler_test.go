@@ -33,12 +33,15 @@ func TestSealsForTheRightSignature(t *testing.T) {
 		var out struct{ KeyId, CiphertextBlob, RequestId string }
 		_, err = c.Call(t.Context(), "Encrypt", map[string]string{"KeyId": "alias/a", "Plaintext": base64.StdEncoding.EncodeToString([]byte(strings.Repeat("+/x", 100)))}, &out)
 		if (err == nil) != (tc.status == http.StatusOK) {
-			t.Errorf("secret %q: %v", tc.secret, err)
+			t.Errorf("secret %q: got the error %v; want no error exactly for status 200, and this case has %d",
+				tc.secret, err, tc.status)
 		}
 		if err == nil {
 			blob, err := base64.StdEncoding.DecodeString(out.CiphertextBlob)
 			if err != nil || len(blob) != 300+crypto.Overhead || out.KeyId != "alias/a" || out.RequestId == "" {
-				t.Errorf("answer %+v: %v", out, err)
+				t.Errorf("answer %+v: DecodeString returned %v; "+
+					`want len(blob) = %v, KeyId = "alias/a", RequestId != "" and no error`,
+					out, err, 300+crypto.Overhead)
 			}
 		}
 	}

@@ -20,22 +20,22 @@ func TestForms(t *testing.T) {
 
 	r := NewReader(b)
 	if got := r.Message(); string(got) != "message" {
-		t.Errorf("message %q", got)
+		t.Errorf(`message %q; want "message"`, got)
 	}
 	if got := r.KeyID(); got != id {
-		t.Errorf("key id %x", got)
+		t.Errorf("key id %x; want %x", got, id)
 	}
 	if got := r.Bytes(); string(got) != "context" {
-		t.Errorf("bytes %q", got)
+		t.Errorf(`bytes %q; want "context"`, got)
 	}
 	if got, why := r.Outcome(); !bytes.Equal(got, tag) || why != nil {
-		t.Errorf("outcome %x, %v", got, why)
+		t.Errorf("outcome %x, %v; want %x and why = nil", got, why, tag)
 	}
 	if _, why := r.Outcome(); why == nil || *why != (RowError{"Code", "why"}) {
-		t.Errorf("refusal %v", why)
+		t.Errorf(`refusal %v; want *why = RowError{"Code", "why"}`, why)
 	}
 	if r.More() || r.Err() != nil {
-		t.Errorf("more %v, error %v", r.More(), r.Err())
+		t.Errorf("more %v, error %v; want r.More() = false and no error", r.More(), r.Err())
 	}
 }
 

@@ -99,7 +99,9 @@ func TestCall(t *testing.T) {
 	var out struct{ KeyId string }
 	resp, err := c.Call(t.Context(), "Encrypt", map[string]string{"KeyId": "k"}, &out)
 	if err != nil || out.KeyId != "k" || resp.RequestID != "11111111-2222-4333-8444-555555555555" || resp.Region != "r1" || resp.Node != "n1" || resp.Index != 42 || resp.Endpoint != n.URL {
-		t.Errorf("%+v %+v %v", resp, out, err)
+		t.Errorf("Encrypt returned %+v %+v %v; "+
+			`want KeyId = "k", RequestID = "11111111-2222-4333-8444-555555555555", Region = "r1", Node = "n1", `+
+			"Index = 42, Endpoint = %v and no error", resp, out, err, n.URL)
 	}
 }
 
@@ -142,19 +144,20 @@ func TestFailover(t *testing.T) {
 			}
 			if !tc.wantNext {
 				if unknown := errors.Is(err, ErrOutcomeUnknown); unknown != (tc.action == "CreateKey") {
-					t.Errorf("%v", err)
+					t.Errorf("%s returned %v; want ErrOutcomeUnknown only for CreateKey", tc.action, err)
 				}
 				return
 			}
 			if resp.Endpoint != second.URL {
-				t.Errorf("answered by %s", resp.Endpoint)
+				t.Errorf("answered by %s; want %s", resp.Endpoint, second.URL)
 			}
 			if first != nil && <-first.nonces == <-second.nonces {
 				t.Error("both requests had one nonce")
 			}
 			// The next call begins with the endpoint that answered.
 			if _, err := c.Call(t.Context(), tc.action, nil, nil); err != nil || second.requests.Load() != 2 || first != nil && first.requests.Load() != 1 {
-				t.Errorf("second call: %v", err)
+				t.Errorf("second call: %v; want second.requests.Load() = 2, either first = nil or "+
+					"first.requests.Load() = 1 and no error", err)
 			}
 		})
 	}
@@ -166,7 +169,9 @@ func TestNoEndpointLeft(t *testing.T) {
 	_, err := c.Call(t.Context(), "ListKeys", nil, nil)
 	var answer *Error
 	if !errors.As(err, &answer) || answer.Code != "ServiceUnavailableTemporary" || answer.Status != 503 || !strings.Contains(err.Error(), "refused") {
-		t.Errorf("%v", err)
+		t.Errorf("ListKeys returned %v; "+
+			`want an error of type %T, answer.Code = "ServiceUnavailableTemporary", answer.Status = 503 and an `+
+			`error that contains "refused"`, err, answer)
 	}
 }
 
@@ -175,7 +180,7 @@ func TestErrorAnswer(t *testing.T) {
 	_, err := newClient(t, nil, n.URL).Call(t.Context(), "DescribeKey", nil, nil)
 	var answer *Error
 	if !errors.As(err, &answer) {
-		t.Fatal(err)
+		t.Fatalf("Call returned %v; want an error of type %T", err, answer)
 	}
 	want := Error{Code: "Forbidden.KeyNotFound", Message: "There is no key x.", Recommend: "look", RequestID: "r-404", HostID: "h", Status: 404, Endpoint: n.URL}
 	if *answer != want {
@@ -183,7 +188,7 @@ func TestErrorAnswer(t *testing.T) {
 	}
 	n = newFakeNode(t, respondWith(502, "bad gateway"))
 	if _, err := newClient(t, nil, n.URL).Call(t.Context(), "DescribeKey", nil, nil); !errors.As(err, &answer) || answer.Status != 502 {
-		t.Errorf("%v", err)
+		t.Errorf("Call returned %v; want an error of type %T and answer.Status = 502", err, answer)
 	}
 }
 
@@ -192,13 +197,15 @@ func TestSignatureRefusalCarriesBothTexts(t *testing.T) {
 	_, err := newClient(t, func(c *Config) { c.Signature = V1 }, n.URL).Call(t.Context(), "Encrypt", map[string]string{"Plaintext": "x"}, nil)
 	var answer *Error
 	if !errors.As(err, &answer) {
-		t.Fatal(err)
+		t.Fatalf("Call returned %v; want an error of type %T", err, answer)
 	}
 	if text, ok := answer.ServerText(); !ok || text != "POST&secret-plaintext" {
-		t.Errorf("server text %q", text)
+		t.Errorf(`server text %q; want ok = true and text = "POST&secret-plaintext"`, text)
 	}
 	if !strings.HasPrefix(answer.Signed, "POST&%2F&AccessKeyId%3Dak") || strings.Contains(err.Error(), "secret-plaintext") {
-		t.Errorf("%q, %v", answer.Signed, err)
+		t.Errorf("answer.Signed, err = %q, %v; "+
+			`want Signed to start with "POST&%%2F&AccessKeyId%%3Dak" and the error not to contain "secret-plaintext"`,
+			answer.Signed, err)
 	}
 }
 
@@ -210,7 +217,7 @@ func TestCanceledCallIsNotRepeated(t *testing.T) {
 		<-r.Context().Done()
 	})
 	if _, err := newClient(t, nil, first.URL, second.URL).Call(ctx, "ListKeys", nil, nil); !errors.Is(err, context.Canceled) || second.requests.Load() != 0 {
-		t.Errorf("%v, second asked %d times", err, second.requests.Load())
+		t.Errorf("%v, second asked %d times; want context.Canceled and 0", err, second.requests.Load())
 	}
 }
 
@@ -239,7 +246,8 @@ func TestProxyThatRefuses(t *testing.T) {
 	c.http.Transport.(*http.Transport).Proxy = http.ProxyURL(at)
 	_, err = c.Call(t.Context(), "ListKeys", nil, nil)
 	if err == nil || !strings.Contains(err.Error(), "proxy http://somebody:xxxxx@"+at.Host) || !strings.Contains(err.Error(), "407") || strings.Contains(err.Error(), "geheim") {
-		t.Error(err)
+		t.Errorf(`ListKeys returned %v; want an error that contains %q and "407" and not to contain "geheim"`,
+			err, "proxy http://somebody:xxxxx@"+at.Host)
 	}
 }
 
@@ -261,7 +269,7 @@ func TestFIPSOnly(t *testing.T) {
 		child := exec.Command(os.Args[0], "-test.run=^TestFIPSOnly$", "-test.v")
 		child.Env = append(os.Environ(), "GODEBUG=fips140=only", "MERIDIAN_TEST_FIPS=1")
 		if out, err := child.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("err, out = %v\n%s\nwant it to contain \"--- PASS\" and no error", err, out)
 		}
 		return
 	}
@@ -272,7 +280,7 @@ func TestFIPSOnly(t *testing.T) {
 		switch {
 		case scheme == V1:
 			if err == nil || !strings.Contains(err.Error(), "HMAC-SHA1") {
-				t.Errorf("V1: %v", err)
+				t.Errorf("New with V1 signatures returned %v; want an error that names HMAC-SHA1", err)
 			}
 		case err != nil:
 			t.Errorf("scheme %d: %v", scheme, err)
@@ -339,7 +347,8 @@ func TestSignaturesAgainstVectors(t *testing.T) {
 			delete(params, "Signature")
 			got := string(stringToSignV1(v.Method, params))
 			if signature := macBase64(newHash, append(slices.Clone(secret), '&'), got); got != v.Server.StringToSign || signature != v.Given {
-				t.Errorf("%s: %q, %s", v.ID, got, signature)
+				t.Errorf("%s: got %q, %s; want %q and signature = %s",
+					v.ID, got, signature, v.Server.StringToSign, v.Given)
 			}
 			continue
 		}
@@ -347,7 +356,9 @@ func TestSignaturesAgainstVectors(t *testing.T) {
 		canonical, _ := canonicalRequestV3(v.Method, string(encodeParams(decodeVector(t, rawQuery))), headers, bodyHash)
 		got := stringToSignV3(canonical)
 		if signature := macHex(secret, got); canonical != v.Server.Canonical || got != v.Server.StringToSign || !strings.EqualFold(signature, v.Given) {
-			t.Errorf("%s: %q, %s", v.ID, canonical, signature)
+			t.Errorf("%s: canonicalRequestV3() returned %q, %s; "+
+				"want canonical = %q, v.Server.StringToSign = %v and strings.EqualFold(signature, v.Given) = true",
+				v.ID, canonical, signature, v.Server.Canonical, got)
 		}
 	}
 	if checked != 48 {
@@ -369,10 +380,13 @@ func TestFresherAnswersAreAskedFor(t *testing.T) {
 		}
 		h := <-headers
 		if h.Get("X-Meridian-Consistency") != "linearizable" || h.Get("X-Meridian-Min-Index") != "42" {
-			t.Errorf("signature %d: %v", signature, h)
+			t.Errorf("signature %d: h = %v; "+
+				`want h.Get("X-Meridian-Consistency") = "linearizable" and h.Get("X-Meridian-Min-Index") = "42"`,
+				signature, h)
 		}
 		if signature == V3 && !strings.Contains(h.Get("Authorization"), "x-meridian-consistency;x-meridian-min-index") {
-			t.Errorf("not signed: %s", h.Get("Authorization"))
+			t.Errorf("the consistency headers are not signed: %s; want them in the signed headers",
+				h.Get("Authorization"))
 		}
 	}
 	if _, err := newClient(t, nil, n.URL).Call(t.Context(), "DescribeKey", nil, nil); err != nil {

@@ -67,7 +67,7 @@ func TestResetConnections(t *testing.T) {
 			_, err = c.Call(t.Context(), tc.action, map[string]string{"Marker": "private"}, nil)
 			if tc.passed {
 				if err != nil || answered != 1 {
-					t.Errorf("%d answers, %v", answered, err)
+					t.Errorf("got %d answers, %v; want 1 and no error", answered, err)
 				}
 				return
 			}

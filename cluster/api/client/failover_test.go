@@ -108,7 +108,8 @@ func TestOnlyAnOutageOfEveryEndpointFailsOver(t *testing.T) {
 			for range 2 {
 				_, err := c.Call(t.Context(), protocol.ActionDecrypt, nil, nil)
 				if err == nil || errors.Is(err, ErrUnreachable) || second.requests.Load() != 0 {
-					t.Fatalf("got %v and %d requests in the second region", err, second.requests.Load())
+					t.Fatalf("got %v and %d requests in the second region; want any error but ErrUnreachable and 0",
+						err, second.requests.Load())
 				}
 			}
 		})

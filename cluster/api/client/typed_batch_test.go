@@ -31,7 +31,8 @@ func TestFullBatchUnderEachSignature(t *testing.T) {
 		}
 		for i, item := range must(c.BatchDecrypt(t.Context(), back)).Items {
 			if item.Err != nil || !bytes.Equal(item.Response.Plaintext, request.Items[i].Plaintext) {
-				t.Fatalf("signature %d, item %d: got %+v, %v", signature, i, item.Response, item.Err)
+				t.Fatalf("signature %d, item %d: got %+v, %v; want item.Response.Plaintext = %x and no error",
+					signature, i, item.Response, item.Err, request.Items[i].Plaintext)
 			}
 		}
 
@@ -60,7 +61,8 @@ func TestBatchItemsOverrideDefaults(t *testing.T) {
 	})).Items
 	failed := generated[3]
 	if failed.Response != nil || failed.Err == nil || failed.Err.RequestID == "" || failed.Err.Message == "" {
-		t.Errorf("an item with an invalid key: got %+v", failed)
+		t.Errorf("an item with an invalid key: got %+v; "+
+			`want Response = nil, Err.RequestID != "" and Err.Message != ""`, failed)
 	}
 
 	moved := client.BatchReEncryptRequest{DestinationKeyID: second, DestinationEncryptionContext: own}
@@ -78,12 +80,13 @@ func TestBatchItemsOverrideDefaults(t *testing.T) {
 	}
 	for i, item := range must(c.BatchReEncrypt(t.Context(), moved)).Items {
 		if item.Err != nil {
-			t.Fatalf("item %d: %v", i, item.Err)
+			t.Fatalf("item %d: the error is %v; want no error", i, item.Err)
 		}
 		decrypted := must(c.Decrypt(t.Context(),
 			client.DecryptRequest{CiphertextBlob: item.Response.CiphertextBlob, EncryptionContext: own}))
 		if decrypted.KeyID != second || !bytes.Equal(decrypted.Plaintext, generated[i].Response.Plaintext) {
-			t.Errorf("item %d: got %+v after BatchReEncrypt", i, decrypted)
+			t.Errorf("item %d: got %+v after BatchReEncrypt; want KeyID = %v and Plaintext = %x",
+				i, decrypted, second, generated[i].Response.Plaintext)
 		}
 	}
 }

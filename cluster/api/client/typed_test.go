@@ -86,7 +86,8 @@ func TestEncryptAndDecrypt(t *testing.T) {
 			_, err := c.Decrypt(t.Context(), client.DecryptRequest{CiphertextBlob: encrypted.CiphertextBlob})
 			details := wantCode(t, err, protocol.CodeInvalidParameter).Details
 			if details.Reason != protocol.ReasonInvalidCiphertext || details.Parameter != "CiphertextBlob" {
-				t.Errorf("without the encryption context: got details %+v", details)
+				t.Errorf("without the encryption context: got details %+v; "+
+					`want Reason = ReasonInvalidCiphertext and Parameter = "CiphertextBlob"`, details)
 			}
 		})
 	}
@@ -202,7 +203,9 @@ func TestReEncrypt(t *testing.T) {
 	}))
 	if string(decrypted.Plaintext) != "secret" || moved.KeyID != destination ||
 		moved.KeyVersionID != decrypted.KeyVersionID {
-		t.Errorf("ReEncrypt returned %+v, which decrypts to %+v", moved, decrypted)
+		t.Errorf("ReEncrypt returned %+v, which decrypts to %+v; "+
+			`want Plaintext = "secret", KeyID = %v and KeyVersionID = %v`,
+			moved, decrypted, destination, decrypted.KeyVersionID)
 	}
 
 	req.SourceKeyID = destination
@@ -253,7 +256,9 @@ func TestCreateKeyAndDescribeKey(t *testing.T) {
 	key := created.KeyMetadata
 	if key.Description != "orders" || key.KeyState != "Enabled" || key.RotationInterval != "604800s" ||
 		key.ARN != "acs:kms:"+regionID+":"+clustertest.Account+":key/"+key.KeyID || created.Index == 0 {
-		t.Errorf("created %+v", created)
+		t.Errorf(`created %+v; want key.Description = "orders", key.KeyState = "Enabled", key.RotationInterval = `+
+			`"604800s", key.ARN = %q and Index != 0`,
+			created, "acs:kms:"+regionID+":"+clustertest.Account+":key/"+key.KeyID)
 	}
 
 	described := must(c.DescribeKey(t.Context(), client.DescribeKeyRequest{KeyID: key.KeyID}))
@@ -269,7 +274,7 @@ func TestCreateKeyAndDescribeKey(t *testing.T) {
 	}
 	must(c.Call(t.Context(), protocol.ActionListResourceTags, map[string]string{"KeyId": key.KeyID}, &tags))
 	if got := fmt.Sprint(tags.Tags.Tag); got != "[{env test} {team shop}]" {
-		t.Errorf("got tags %s", got)
+		t.Errorf(`got tags %s; want "[{env test} {team shop}]"`, got)
 	}
 }
 
@@ -349,12 +354,14 @@ func TestNodeListsAreDecoded(t *testing.T) {
 		ID: "n2", Problem: "slow", PendingChange: "removal", CertificateExpiry: "a", APICertificateExpiry: "b",
 	}
 	if err != nil || fmt.Sprint(cluster.RemovedNodes) != "[n4]" || len(cluster.Nodes) != 1 || cluster.Nodes[0] != want {
-		t.Errorf("got %+v, %v", cluster, err)
+		t.Errorf(`got %+v, %v; want fmt.Sprint(cluster.RemovedNodes) = "[n4]", len(cluster.Nodes) = 1, `+
+			"cluster.Nodes[0] = %v and no error", cluster, err, want)
 	}
 	var level client.DescribeFeatureLevelResponse
 	err = level.UnmarshalJSON([]byte(`{"OlderNodes":{"NodeId":["n2"]},"SilentNodes":{"NodeId":["n3"]}}`))
 	if err != nil || fmt.Sprint(level.OlderNodes, level.UnreachableNodes) != "[n2] [n3]" {
-		t.Errorf("got %+v, %v", level, err)
+		t.Errorf(`got %+v, %v; want fmt.Sprint(level.OlderNodes, level.UnreachableNodes) = "[n2] [n3]" and no error`,
+			level, err)
 	}
 }
 

@@ -24,7 +24,7 @@ func decodeVector(t *testing.T, encoded string) map[string]string {
 		n, err1 := url.QueryUnescape(name)
 		v, err2 := url.QueryUnescape(value)
 		if err1 != nil || err2 != nil {
-			t.Fatalf("%q: %v %v", pair, err1, err2)
+			t.Fatalf("%q: QueryUnescape returned %v %v; want no error", pair, err1, err2)
 		}
 		params[n] = v
 	}

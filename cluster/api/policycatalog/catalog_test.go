@@ -107,7 +107,7 @@ func TestSystemPoliciesHaveNoFindings(t *testing.T) {
 			t.Fatal(err)
 		}
 		if findings := lintCatalog().Lint(p); len(findings) > 0 {
-			t.Errorf("%s: %v", system.Name, findings)
+			t.Errorf("%s: Lint returned %v; want none", system.Name, findings)
 		}
 	}
 }

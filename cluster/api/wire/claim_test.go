@@ -24,7 +24,8 @@ func TestParseAuthorization(t *testing.T) {
 			t.Errorf("%q: %q %q, want %q", header, algorithm, reason, want)
 		}
 		if want == "" && (c.AccessKeyID != "a" || c.SignedHeaders != "b;c" || c.Signature != "d") {
-			t.Errorf("%q: %+v", header, c)
+			t.Errorf(`%q was parsed as %+v; want the access key "a", the signed headers "b;c" and the signature "d"`,
+				header, c)
 		}
 	}
 }

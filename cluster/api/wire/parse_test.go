@@ -108,10 +108,11 @@ func FuzzDecoding(f *testing.F) {
 		want, ok := naiveDecode(query)
 		got, err := parseQuery(query)
 		if ok != (err == nil) {
-			t.Fatalf("%q: %v, naively %v", query, err, ok)
+			t.Fatalf("decoding %q returned %v; want it to agree with the naive decoder, for which ok = %v",
+				query, err, ok)
 		}
 		if ok && fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Fatalf("%q: %v, naively %v", query, got, want)
+			t.Fatalf("%q was decoded as %v; want %v, as the naive decoder has it", query, got, want)
 		}
 	})
 }
@@ -129,7 +130,8 @@ func TestParameterLimit(t *testing.T) {
 		t.Errorf("%d parameters: %d, %v", MaxParams, len(got), err)
 	}
 	if _, err := parseQuery(pairs(MaxParams + 1)); err == nil || err.Code != protocol.CodeParseRequestParameterException {
-		t.Errorf("%d parameters: %v", MaxParams+1, err)
+		t.Errorf("%d parameters: parseQuery() returned %v; want Code = ParseRequestParameterException",
+			MaxParams+1, err)
 	}
 }
 
@@ -179,14 +181,14 @@ func TestBodyTypes(t *testing.T) {
 			r.Header["Content-Type"] = tc.types
 			x := new(Request)
 			if err := x.parse(r); (err == nil) != tc.ok {
-				t.Errorf("%s %v %q: %v", method, tc.types, tc.body, err)
+				t.Errorf("%s %v %q: parsing returned %v; want accepted = %t", method, tc.types, tc.body, err, tc.ok)
 			}
 		}
 	}
 	r := httptest.NewRequest(http.MethodPost, "/", nil)
 	r.Header.Set("Content-Encoding", "gzip")
 	if err := new(Request).parse(r); err == nil || err.Code != protocol.CodeParseRequestParameterException {
-		t.Errorf("Content-Encoding: %v", err)
+		t.Errorf("Content-Encoding: %v; want Code = ParseRequestParameterException", err)
 	}
 }
 

@@ -25,11 +25,13 @@ func TestCheckpointsComeToRest(t *testing.T) {
 		}
 		// Each has those of b's beginning and of a's rounds.
 		if ofA, ofB := a.events(Uses, EventCheckpoint), b.events(Uses, EventCheckpoint); len(ofA) != round+1 || len(ofB) != round+1 {
-			t.Fatalf("round %d: %d and %d lines of checkpoints", round, len(ofA), len(ofB))
+			t.Fatalf("round %d: %d and %d lines of checkpoints; want len(ofA) = %d and len(ofB) = %d",
+				round, len(ofA), len(ofB), round+1, round+1)
 		}
 		saved, err := ReadCheckpoints(b.chainDir())
 		if lines := a.records(Uses); err != nil || len(saved) != 4 || saved[1].Hash != lines[len(lines)-1].Hash {
-			t.Errorf("round %d: b has %+v, %v", round, saved, err)
+			t.Errorf("round %d: b has %+v, %v; "+
+				"want len(saved) = 4, saved[1].Hash = lines[len(lines)-1].Hash and no error", round, saved, err)
 		}
 	}
 }
@@ -38,11 +40,12 @@ func TestOnlyTheRegionsCheckpointsAreHeld(t *testing.T) {
 	a, b := newNode(t, "a"), newNode(t, "b", func(c *Config) { c.Key = func() *SigningKey { return testKey(t, 2) } })
 	must(t, b.Checkpoint())
 	if err := a.AddCheckpoints(b.ownCheckpoints()); !errors.Is(err, ErrInvalidCheckpoint) {
-		t.Error(err)
+		t.Errorf("AddCheckpoints returned %v; want ErrInvalidCheckpoint", err)
 	}
 	a.sealed.Store(true)
 	if err := errors.Join(a.Checkpoint(), a.AddCheckpoints(b.ownCheckpoints())); !errors.Is(err, ErrSealed) || len(a.LatestCheckpoints()) > 0 {
-		t.Errorf("sealed: %v, %d held", err, len(a.LatestCheckpoints()))
+		t.Errorf("sealed: %v, %d held; want ErrSealed and a.LatestCheckpoints() to be empty",
+			err, len(a.LatestCheckpoints()))
 	}
 }
 
@@ -80,12 +83,12 @@ func TestANewDiskNamesWhatOthersHold(t *testing.T) {
 		})
 		must(t, next.AddCheckpoints(b.LatestCheckpoints()))
 		if want := []string{a.Chain() + "/changes/2", a.Chain() + "/uses/1"}; !slices.Equal(next.follows(), want) {
-			t.Errorf("%s follows %q", id, next.follows())
+			t.Errorf("%s follows %q; want %q", id, next.follows(), want)
 		}
 		for age, want := range []int{4, 2} { // b's stay, however old
 			must(t, next.Trim(next.now().Add(DefaultKeepChanges+time.Duration(age))))
 			if len(next.LatestCheckpoints()) != want {
-				t.Errorf("%s holds %d", id, len(next.LatestCheckpoints()))
+				t.Errorf("%s holds %d; want %d", id, len(next.LatestCheckpoints()), want)
 			}
 		}
 	}

@@ -104,13 +104,14 @@ func (n *node) records(kind Kind) (all []Record) {
 		text, err := f.Read()
 		must(n.tb, err)
 		if f.First != number+1 {
-			n.tb.Fatalf("%s follows line %d", f.Path, number)
+			n.tb.Fatalf("%s follows line %d; want f.First = %v", f.Path, number, number+1)
 		}
 		group, at := 0, 0
 		for raw := range bytes.Lines(text) {
 			l, err := ParseRecord(raw)
 			if number++; err != nil || l.Number != number || l.HashedBytes > 0 && l.Hash != GroupHash(hash, text[group:at+l.HashedBytes]) {
-				n.tb.Fatalf("line %d is %q: %v", number, raw, err)
+				n.tb.Fatalf("line %d is %q: %v; want number = %d, either l.HashedBytes = 0 or l.Hash = "+
+					"GroupHash(hash, text[group:at+l.HashedBytes]) and no error", number, raw, err, l.Number)
 			}
 			if at += len(raw); l.HashedBytes > 0 {
 				hash, group = l.Hash, at

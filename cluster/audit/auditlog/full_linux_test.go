@@ -39,6 +39,7 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 	}
 	must(t, errors.Join(n.Err(), other.Truncate(0), n.Checkpoint(), n.Maintain()))
 	if said := n.events(Uses, EventRemoved); len(said) == 0 || said[0].Why != RemovedDiskFull || len(n.events(Changes, "use")) != 50 {
-		t.Errorf("%+v", said)
+		t.Errorf("events() returned %+v; "+
+			`want said not to be empty, said[0].Why = RemovedDiskFull and len(n.events(Changes, "use")) = 50`, said)
 	}
 }

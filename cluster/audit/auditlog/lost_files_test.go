@@ -34,7 +34,9 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 			n.fill(Uses, 1)
 			must(t, n.Checkpoint())
 			if n.Chain() == before || n.Stats(Uses).Lost != 1 || len(n.events(Uses, "use")) != 1 {
-				t.Fatalf("chain %s after %s, %+v", n.Chain(), before, n.Stats(Uses))
+				t.Fatalf("chain %s after %s, %+v; "+
+					`want n.Chain() != %s, n.Stats(Uses).Lost = 1 and len(n.events(Uses, "use")) = 1`,
+					n.Chain(), before, n.Stats(Uses), before)
 			}
 			var gap struct {
 				First string
@@ -46,7 +48,7 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 				}
 			}
 			if gap.First != before+"/uses/1" || gap.Last < 4 {
-				t.Errorf("the recorded gap is %+v", gap)
+				t.Errorf("the recorded gap is %+v; want First = %q and Last >= 4", gap, before+"/uses/1")
 			}
 			must(t, n.Close())
 			n.open()
@@ -59,7 +61,7 @@ func TestAgeOfTheOldestRecord(t *testing.T) {
 	n.clock.Add(int64(time.Hour))
 	must(t, n.Trim(n.now()))
 	if age := n.Stats(Uses).OldestAge; age != time.Hour {
-		t.Errorf("the age is %v", age)
+		t.Errorf("the age is %v; want %v", age, time.Hour)
 	}
 }
 

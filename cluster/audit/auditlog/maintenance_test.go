@@ -40,11 +40,14 @@ func TestUsesAreKeptBySizeAndPushNoChangeOut(t *testing.T) {
 	n.flood(300)
 	files, removals := n.files(Uses), n.events(Uses, EventRemoved)
 	if size := n.bytesOf(Uses) + n.config.FileBytes; size > keep || size < keep/2 || slices.IndexFunc(files, func(f File) bool { return !f.IsCompressed() }) < len(files)-1 {
-		t.Errorf("%d bytes in %v", size, files)
+		t.Errorf("the uses take %d bytes in %v; "+
+			"want between half of %d and all of it, with only the last file uncompressed", size, files, keep)
 	}
 	last, err := ParseCheckpoint(removals[len(removals)-1].Note)
 	if err != nil || last.RemovalReason != RemovedByKeep || last.LastRecord != files[0].First-1 || len(n.events(Changes, "use")) != 30 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("ParseCheckpoint returned %+v, %v; "+
+			`want RemovalReason = RemovedByKeep, LastRecord = %v, len(n.events(Changes, "use")) = 30 and no error`,
+			last, err, files[0].First-1)
 	}
 	must(t, n.Abort())
 	if n.open(); n.events(Changes, EventBegan)[0].Why != BeganNew || len(n.records(Uses)) == 0 {
@@ -68,7 +71,7 @@ func TestChangesAreKeptByTime(t *testing.T) {
 	n.sealed.Store(false)
 	must(t, n.Trim(began.Add(keep+maxFileAge+time.Second)))
 	if said := n.events(Changes, EventRemoved); len(n.events(Changes, "use")) != 1 || len(said) != 1 {
-		t.Errorf("%+v", said)
+		t.Errorf(`events() returned %+v; want len(n.events(Changes, "use")) = 1 and len(said) = 1`, said)
 	}
 }
 
@@ -82,11 +85,11 @@ func TestAFormerChainGoesFirst(t *testing.T) {
 	n.flood(200)
 	uses, _ := ListFiles(former, Uses)
 	if changes, _ := ListFiles(former, Changes); len(uses) > 0 || len(changes) == 0 {
-		t.Errorf("it has %v and %v", uses, changes)
+		t.Errorf("it has %v and %v; want uses to be empty and changes not to be empty", uses, changes)
 	}
 	must(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
 	if _, err := os.Stat(former); !errors.Is(err, os.ErrNotExist) {
-		t.Error(err)
+		t.Errorf("Stat returned %v; want os.ErrNotExist", err)
 	}
 }
 
@@ -104,7 +107,8 @@ func TestUsesGiveWayBeforeWritesAreRefused(t *testing.T) {
 		}
 	}
 	if said := n.events(Uses, EventRemoved); said[len(said)-1].Why != RemovedDiskFull || n.Stats(Uses).EvictedDiskFull == 0 {
-		t.Errorf("%+v", said)
+		t.Errorf("events() returned %+v; "+
+			"want said[len(said)-1].Why = RemovedDiskFull and n.Stats(Uses).EvictedDiskFull != 0", said)
 	}
 }
 
@@ -114,7 +118,8 @@ func TestPackingLeavesOutTheZerosAtTheEnd(t *testing.T) {
 		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
 		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.compress(f)))
 		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%+v: %d bytes, %v", c, len(got), err)
+			t.Errorf("%+v: Read returned %d bytes, %v; want the %d bytes that were written and no error",
+				c, len(got), err, len(want))
 		}
 	}
 }

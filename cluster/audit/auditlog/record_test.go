@@ -22,11 +22,11 @@ func TestLineIsAsSpecified(t *testing.T) {
 	hashed, hash := len(text), GroupHash(Hash{}, text)
 	text = appendHash(text, hash)
 	if text = appendCRC(text, text); string(text) != goldenLine {
-		t.Fatalf("%s", text)
+		t.Fatalf("appendCRC() returned %s; want %v", text, goldenLine)
 	}
 	l, err := ParseRecord(text)
 	if want := (Record{s, 1, at, useEvent("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
-		t.Errorf("%+v, %v", l, err)
+		t.Errorf(`ParseRecord returned %+v, %v; want l = %+v, NodeOf(s.Chain) = "hz.1" and no error`, l, err, want)
 	}
 	for i := range text {
 		changed := slices.Clone(text)
@@ -35,7 +35,7 @@ func TestLineIsAsSpecified(t *testing.T) {
 			t.Errorf("byte %d is changed unseen", i)
 		}
 		if _, err := ParseRecord(text[:i]); !errors.Is(err, ErrTruncated) {
-			t.Errorf("cut at %d: %v", i, err)
+			t.Errorf("cut at %d: %v; want ErrTruncated", i, err)
 		}
 	}
 }
@@ -59,17 +59,17 @@ func TestCheckpointsAreReadAsPeopleKeepThem(t *testing.T) {
 	file := string(FormatCheckpoints(want))
 	for _, text := range []string{file, "\ufeff" + strings.ReplaceAll(file, "\n", "\r\n"), "\n" + strings.TrimSpace(file), strings.ReplaceAll(file, "\n", " \n  ")} {
 		if got, err := ParseCheckpoints([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%q: %+v, %v", text, got, err)
+			t.Errorf("%q: ParseCheckpoints returned %+v, %v; want %+v and no error", text, got, err, want)
 		}
 	}
 	note := want[0].Note
 	for i := range strings.Index(note, "\n\n") {
 		if _, err := ParseCheckpoint(note[:i] + string(note[i]^1) + note[i+1:]); !errors.Is(err, ErrInvalidCheckpoint) {
-			t.Errorf("byte %d changed: %v", i, err)
+			t.Errorf("byte %d changed: %v; want ErrInvalidCheckpoint", i, err)
 		}
 	}
 	if got, err := ParseCheckpoints([]byte(file[:len(file)-120])); len(got) != 1 || !errors.Is(err, ErrInvalidCheckpoint) {
-		t.Errorf("cut: %d, %v", len(got), err)
+		t.Errorf("cut: %d, %v; want 1 and ErrInvalidCheckpoint", len(got), err)
 	}
 }
 
@@ -79,7 +79,7 @@ func FuzzTrail(f *testing.F) {
 	f.Add("\"\\\n\x00\x1b[2J\x7f\u0085\u2028\u202e\xff é 😀")
 	f.Fuzz(func(t *testing.T, text string) {
 		if l, err := ParseRecord([]byte(text)); err == nil && (l.Number == 0 || l.HashedBytes > len(text)) {
-			t.Errorf("%+v", l)
+			t.Errorf("ParseRecord accepted %+v; want a number above 0, and HashedBytes within the record", l)
 		}
 		all, _ := ParseCheckpoints([]byte(text))
 		if again, err := ParseCheckpoints(FormatCheckpoints(all)); err != nil || len(again) != len(all) {

@@ -17,11 +17,13 @@ func TestAStartGoesOnWithTheChain(t *testing.T) {
 		must(t, errors.Join(n.Maintain(), end(n.Log)))
 		n.open()
 		if started := n.events(Changes, EventStarted); n.Chain() != chain || started[round+1].AfterCrash != (round == 1) {
-			t.Errorf("round %d: chain %s, %+v", round, n.Chain(), started)
+			t.Errorf("round %d: got the chain %s and the start events %+v; "+
+				"want the chain %s, and AfterCrash only after round 1", round, n.Chain(), started, chain)
 		}
 	}
 	if len(n.events(Uses, "use")) != 90 || len(n.events(Uses, EventLost)) > 0 {
-		t.Errorf("%d lines, lost: %+v", len(n.events(Uses, "use")), n.events(Uses, EventLost))
+		t.Errorf(`%d lines, lost: %+v; want len(n.events(Uses, "use")) = 90 and len(n.events(Uses, EventLost)) = 0`,
+			len(n.events(Uses, "use")), n.events(Uses, EventLost))
 	}
 }
 
@@ -48,7 +50,7 @@ func unsynced(t *testing.T) (*node, []File) {
 	must(t, n.Abort())
 	files := n.files(Uses)
 	if len(files) != 2 {
-		t.Fatalf("%d files", len(files))
+		t.Fatalf("%d files; want 2", len(files))
 	}
 	return n, files
 }
@@ -81,7 +83,8 @@ func TestWhatPowerHasTakenIsSaid(t *testing.T) {
 			n.config.BootID = c.boot
 			n.open()
 			if lost := n.events(Uses, EventLost); n.Chain() != chain || !slices.Equal(lost, []eventFields{c.want}) {
-				t.Errorf("chain %s: %+v", n.Chain(), lost)
+				t.Errorf("chain %s: events() returned %+v; want n.Chain() = %s and lost = []eventFields{c.want}",
+					n.Chain(), lost, chain)
 			}
 			must(t, n.Abort())
 			if n.open(); len(n.events(Uses, EventLost)) != 1 {
@@ -104,11 +107,13 @@ func TestAStartHidesNoDamageOfWhatWasSigned(t *testing.T) {
 		for _, f := range files {
 			was, _ := os.ReadFile(filepath.Join(before, filepath.Base(f.Path)))
 			if is, err := os.ReadFile(f.Path); err != nil || !bytes.Equal(is, was) {
-				t.Errorf("%s: %s was touched: %v", name, f.Path, err)
+				t.Errorf("%s: %s was touched: %v; want is = %x and no error", name, f.Path, err, was)
 			}
 		}
 		if n.chainDir() == old || n.events(Changes, EventBegan)[0].Why != BeganCorrupt || !slices.Contains(n.follows(), filepath.Base(old)+"/uses/4") {
-			t.Errorf("%s: chain %s follows %q", name, n.Chain(), n.follows())
+			t.Errorf("%s: chain %s follows %q; "+
+				"want n.chainDir() != %v, n.events(Changes, EventBegan)[0].Why = BeganCorrupt and n.follows() to "+
+				`contain filepath.Base(old)+"/uses/4"`, name, n.Chain(), n.follows(), old)
 		}
 	}
 }
@@ -133,7 +138,9 @@ func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
 		n.open()
 		chains, err := ListChains(n.config.Dir)
 		if err != nil || n.Chain() == old || chains[len(chains)-1] != n.Chain() || n.events(Changes, EventBegan)[0].Why != BeganNew {
-			t.Errorf("after %s: %s of %q, %v", old, n.Chain(), chains, err)
+			t.Errorf("after %s: %s of %q, %v; "+
+				"want n.Chain() != %s, chains[len(chains)-1] = n.Chain(), n.events(Changes, EventBegan)[0].Why = "+
+				"BeganNew and no error", old, n.Chain(), chains, err, old)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
 	wg.Wait()
 	must(t, n.Maintain())
 	if got := len(n.events(Uses, "use")); got != writers*each {
-		t.Errorf("%d lines", got)
+		t.Errorf("%d lines; want %d", got, writers*each)
 	}
 }
 
@@ -114,12 +114,12 @@ func TestALoneLineCostsNoSyncAndNoAllocation(t *testing.T) {
 	onSync(t, func() error { syncs.Add(1); return nil })
 	n, body := newNode(t, "a", func(c *Config) { c.FileBytes = 1 << 20 }), useEvent("x")
 	if allocations := testing.AllocsPerRun(100, func() { must(t, n.Write(Uses, body)) }); allocations > 0 || syncs.Load() > 0 {
-		t.Errorf("%v allocations, %d syncs", allocations, syncs.Load())
+		t.Errorf("got %v allocations, %d syncs; want allocations = 0 and syncs.Load() = 0", allocations, syncs.Load())
 	}
 	always := newNode(t, "a", func(c *Config) { c.SyncAlways = true })
 	syncs.Store(0)
 	if always.fill(Uses, 3); syncs.Load() != 3 {
-		t.Errorf("%d syncs for three lines that are synced always", syncs.Load())
+		t.Errorf("%d syncs for three lines that are synced always; want 3", syncs.Load())
 	}
 }
 
@@ -136,7 +136,7 @@ func TestAnErrorOfTheDiskRefusesUntilItIsOver(t *testing.T) {
 	broken.Store(true)
 	for _, err := range []error{n.Checkpoint(), n.Write(Changes, useEvent("refused")), n.WriteOrQueue(Changes, useEvent("owed")), n.Maintain(), n.Err()} {
 		if !errors.Is(err, syscall.EIO) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v; want syscall.EIO", err)
 		}
 	}
 	if len(n.LatestCheckpoints()) > 0 {
@@ -152,7 +152,7 @@ func TestAnErrorOfTheDiskRefusesUntilItIsOver(t *testing.T) {
 		t.Errorf("after the error: %s", got)
 	}
 	if said := n.events(Changes, EventResumed)[0]; said.After != 4 || said.Refused != 1 {
-		t.Errorf("%+v", said)
+		t.Errorf("said = %+v; want After = 4 and Refused = 1", said)
 	}
 }
 
@@ -168,7 +168,8 @@ func TestAGroupThatFailedIsWrittenLater(t *testing.T) {
 	file.fd, readOnly = readOnly, file.fd
 	must(t, errors.Join(readOnly.Close(), n.Maintain()))
 	if n.fill(Uses, 1); len(n.events(Uses, "use")) != 2 || n.events(Uses, EventResumed)[0].After != 1 {
-		t.Errorf("%d lines", len(n.records(Uses)))
+		t.Errorf(`%d lines; want len(n.events(Uses, "use")) = 2 and n.events(Uses, EventResumed)[0].After = 1`,
+			len(n.records(Uses)))
 	}
 }
 
@@ -179,6 +180,6 @@ func TestOneNodeWritesToAFolder(t *testing.T) {
 	}
 	must(t, n.Close())
 	if err := n.WriteOrQueue(Uses, useEvent("x")); !errors.Is(err, ErrClosed) {
-		t.Error(err)
+		t.Errorf("WriteOrQueue returned %v; want ErrClosed", err)
 	}
 }

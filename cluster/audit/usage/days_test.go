@@ -86,7 +86,8 @@ func TestDaysOfTheMostPrincipalsFitIntoAMessage(t *testing.T) {
 	report := r.gather(Query{Key: &key, WithDays: true})
 	days := report.Days(0)
 	if !report.Truncated || len(days) != Days+1 || days[0].Calls != MaxRows*calls {
-		t.Errorf("truncated: %v, days: %v", report.Truncated, days)
+		t.Errorf("truncated: %v, days: %v; want Truncated = true, len(days) = %v and days[0].Calls = %v",
+			report.Truncated, days, Days+1, MaxRows*calls)
 	}
 	clear(r.nodes[0].unsaved) // saving them on Close would only take time
 }

@@ -77,7 +77,7 @@ func (r *region) apply(c *storepb.Command) {
 	must(r.tb, err)
 	results, err := r.store.Apply([]store.Entry{{Index: r.index, Term: 1, Kind: store.Command, Data: data}})
 	if err != nil || results[0].Code != storepb.Code_OK {
-		r.tb.Fatal(results, err)
+		r.tb.Fatalf("Apply returned %+v, %v; want results[0].Code = OK and no error", results, err)
 	}
 }
 
@@ -128,7 +128,7 @@ func (r *region) QueryPeers(ctx context.Context, _ cluster.Topic, question []byt
 	for i, n := range r.nodes {
 		answer, err := n.HandleQuery(ctx, question)
 		if len(answer) >= 1<<20 {
-			r.tb.Errorf("an answer of %d bytes", len(answer))
+			r.tb.Errorf("an answer of %d bytes; want less than %d", len(answer), 1<<20)
 		}
 		if n.silent {
 			answer, err = nil, errors.New("away")
@@ -177,15 +177,16 @@ func TestSavedAndUnsavedOfAllNodesAddUp(t *testing.T) {
 	b.Count(key, v2, "app2", 1, began.Add(time.Minute))
 	report := r.want("app2:1 app:503", always)
 	if !report.LastUse(v1).Equal(began) || !report.LastUse(v2).Equal(began.Add(time.Minute)) || !report.Last.Equal(report.LastUse(v2)) || !report.IsCompleteSince(began) {
-		t.Errorf("%+v", report)
+		t.Errorf("report = %+v; want report.LastUse(v1) = %v, report.LastUse(v2) = %v, Last = report.LastUse(v2) and "+
+			"report.IsCompleteSince(began) = true", report, began, began.Add(time.Minute))
 	}
 	want := []KeyUsage{{"app", key, 503, began.Unix() + 1}, {"app", other, 14, began.Unix()}}
 	if got := r.gather(Query{Who: []string{"app"}}).Uses; !slices.Equal(got, want) {
-		t.Errorf("by user: %v", got)
+		t.Errorf("by user: %v; want %v", got, want)
 	}
 	b.silent = true
 	if report := r.want("app:502", always); report.IsCompleteSince(began) || !slices.Equal(report.Unreachable, []string{"n1"}) {
-		t.Errorf("%+v", report)
+		t.Errorf(`report = %+v; want report.IsCompleteSince(began) = false and Unreachable = {"n1"}`, report)
 	}
 }
 
@@ -221,7 +222,8 @@ func TestWhatLeavesAGap(t *testing.T) {
 			tt.happens(r, n)
 			since := map[bool]time.Time{true: r.now}[tt.gap]
 			if report := r.want(tt.callers, since); report.IsCompleteSince(began.Add(-time.Second)) == tt.gap || !report.IsCompleteSince(r.now) {
-				t.Errorf("%+v", report)
+				t.Errorf("report = %+v; want report.IsCompleteSince(began.Add(-time.Second)) != %v and "+
+					"report.IsCompleteSince(r.now) = true", report, tt.gap)
 			}
 			n.Close()
 			r.restart(n, 1)
@@ -234,7 +236,7 @@ func TestANodeThatLeavesTakesItsCounts(t *testing.T) {
 	r := newRegion(t, 1)
 	r.setMemberRole(1, storepb.Seat_LEAVING)
 	if report := r.want("", always); !slices.Equal(report.Unreachable, []string{"old"}) {
-		t.Errorf("%+v", report)
+		t.Errorf(`report = %+v; want Unreachable = {"old"}`, report)
 	}
 	r.asked = func() { r.asked = nil; r.setMemberRole(2, storepb.Seat_REMOVED) }
 	r.want("", began)
@@ -304,7 +306,9 @@ func TestBounds(t *testing.T) {
 	}
 	count(key, 0, MaxRows)
 	if report := r.gather(Query{Key: &key}); len(report.Uses) != MaxRows || report.Truncated || !report.Since.IsZero() {
-		t.Errorf("%d uses, truncated %v, since %v", len(report.Uses), report.Truncated, report.Since)
+		t.Errorf("%d uses, truncated %v, since %v; "+
+			"want len(report.Uses) = MaxRows, Truncated = false and a zero Since",
+			len(report.Uses), report.Truncated, report.Since)
 	}
 	count(key, MaxRows, MaxRows+1)
 	if report := r.gather(Query{Key: &key}); len(report.Uses) != MaxRows || !report.Truncated || report.IsCompleteSince(began.Add(-MaxRows*time.Second)) {
@@ -312,18 +316,20 @@ func TestBounds(t *testing.T) {
 	}
 	count(other, MaxRows+1, MaxUnsaved)
 	if since := r.gather(Query{}).Since; !since.IsZero() || len(n.saveEarly) != 1 {
-		t.Errorf("since %v; saves brought forward: %d", since, len(n.saveEarly))
+		t.Errorf("since %v; saves brought forward: %d; want a zero since and len(n.saveEarly) = 1",
+			since, len(n.saveEarly))
 	}
 	count(other, MaxUnsaved, MaxUnsaved+1)
 	if since := r.gather(Query{}).Since; !since.Equal(began) || len(n.unsaved) != MaxUnsaved {
-		t.Errorf("since %v, with %d counts", since, len(n.unsaved))
+		t.Errorf("since %v, with %d counts; want since = %v and len(n.unsaved) = MaxUnsaved",
+			since, len(n.unsaved), began)
 	}
 }
 
 func TestCountAllocatesNothing(t *testing.T) {
 	c := Open(Config{First: true})
 	if n := testing.AllocsPerRun(100, func() { c.Count(key, v1, "app", 1, began) }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations; want 0", n)
 	}
 }
 

@@ -34,14 +34,14 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	}
 	archive := with(old...).verify(0, 4)
 	if wantFaults(t, archive); archive.stream(changes).First != 1 {
-		t.Errorf("an archive: %+v", archive.stream(changes))
+		t.Errorf("an archive: %+v; want archive.stream(changes).First = 1", archive.stream(changes))
 	}
 	wantFaults(t, with(slices.Concat(old[:1], old[2:])...).verify(4), brief(Missing, changes, old[1].First, old[2].First-1))
 	for _, left := range [][]auditlog.File{old[1:], old[:2]} {
 		c := with(left...)
 		got := c.verify(4)
 		if wantFaults(t, got); got.stream(changes).First != removed+1 {
-			t.Errorf("%+v", got.stream(changes))
+			t.Errorf("verify() returned %+v; want got.stream(changes).First = %v", got.stream(changes), removed+1)
 		}
 		wantNote(t, got, brief(Leftover, changes, left[0].First, removed), "cannot be proved")
 		wantFaults(t, c.verify(1, 4), brief(Unproved, changes, 1, r.kept[1][0].LastRecord))
@@ -88,7 +88,9 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 			faults = append(faults, f.Kind)
 		}
 		if !slices.Equal(faults, c.want) || !got.Trimmed || !slices.ContainsFunc(got.Findings, func(f Finding) bool { return f.Kind == Removed }) {
-			t.Errorf("%+v: %v", c, got.Findings[:got.Faults+2])
+			t.Errorf("%+v: got the findings %v; "+
+				"want the faults of this case, Trimmed, and a finding of the kind Removed",
+				c, got.Findings[:got.Faults+2])
 		}
 	}
 }

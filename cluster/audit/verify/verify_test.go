@@ -179,7 +179,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 		writeRecords(f, lines...)
 	})
 	if packed < len(nodes) {
-		t.Errorf("%d files are packed", packed)
+		t.Errorf("%d files are packed; want at least %d", packed, len(nodes))
 	}
 }
 
@@ -208,13 +208,18 @@ func TestActs(t *testing.T) {
 			wantFaults(t, got)
 			wantNote(t, got, brief(Removed, trimmed, 1, removed), "until 2026-12-01T08:01:00Z, removed at 2026-12-04T08:02:00Z (keep)")
 			if s := got.stream(trimmed); s.First != removed+1 || s.Proved != lineIn(2, trimmed) || s.Covered != s.Last || s.Since.Day() != 4 {
-				t.Errorf("%+v", s)
+				t.Errorf("stream() returned %+v; "+
+					"want First = %v, Proved = lineIn(2, trimmed), Covered = %v and s.Since.Day() = 4",
+					s, removed+1, s.Last)
 			}
 			if len(got.Records) != 1 || got.Records[0].Who != "dora" || !got.Records[0].Proved {
-				t.Errorf("records %+v", got.Records)
+				t.Errorf(`records %+v; want len(got.Records) = 1, got.Records[0].Who = "dora" and `+
+					"got.Records[0].Proved = true", got.Records)
 			}
 			if got := r.verify(); got.Checkpoint || got.Key != r.key.Public() || !got.Records[0].Covered || got.Records[0].Proved {
-				t.Errorf("without a checkpoint: %+v", got)
+				t.Errorf("without a checkpoint: %+v; "+
+					"want Checkpoint = false, Key = r.key.Public(), got.Records[0].Covered = true and "+
+					"got.Records[0].Proved = false", got)
 			}
 		},
 		"a checkpoint of what is removed": func(t *testing.T, r *region) {
@@ -229,7 +234,7 @@ func TestActs(t *testing.T) {
 			})
 			wantFaults(t, r.verify(), between)
 			if s := r.verify(2).stream(changes); s.Proved != 0 {
-				t.Errorf("proved up to %d", s.Proved)
+				t.Errorf("proved up to %d; want 0", s.Proved)
 			}
 		},
 		"hashes anew with the key on one node": func(t *testing.T, r *region) {
@@ -251,10 +256,12 @@ func TestActs(t *testing.T) {
 			other := writeSampleRegion(t, dir, 2, "alice")
 			got := verifyDirs(Options{Checkpoints: r.kept[2]}, other.dir)
 			if !slices.Contains(briefs(got.faults()), brief(OtherKey, r.logs["n1"].Chain(), 0, 0)) || got.Key != r.key.Public() {
-				t.Errorf("%+v", got)
+				t.Errorf("verifyDirs() returned %+v; "+
+					`want briefs(got.faults()) to contain brief(OtherKey, r.logs["n1"].Chain(), 0, 0) and Key = `+
+					"r.key.Public()", got)
 			}
 			if _, err := Dirs(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept[2], other.kept[2])}); !errors.Is(err, ErrMixedKeys) {
-				t.Error(err)
+				t.Errorf("Dirs returned %v; want ErrMixedKeys", err)
 			}
 		},
 		"a removal signed by another key": func(t *testing.T, r *region) {
@@ -325,15 +332,15 @@ func TestActs(t *testing.T) {
 			}
 			addToUses(r, line)
 			if got := r.verify().Findings[0]; got.Kind != Disorder {
-				t.Error(got)
+				t.Errorf("got %+v; want Kind = Disorder", got)
 			}
 		},
 		"folders": func(t *testing.T, r *region) {
 			if _, err := Dirs(t.Context(), []string{r.dir, t.TempDir()}, Options{}); !errors.Is(err, ErrNoAuditLog) {
-				t.Error(err)
+				t.Errorf("Dirs returned %v; want ErrNoAuditLog", err)
 			}
 			if _, err := Dirs(t.Context(), []string{r.dir, r.chainDir("n2")}, Options{}); !errors.Is(err, ErrDuplicateChain) {
-				t.Error(err)
+				t.Errorf("Dirs returned %v; want ErrDuplicateChain", err)
 			}
 			check(os.Rename(r.chainDir("n2"), filepath.Join(r.dir, "copy")))
 			check(os.WriteFile(filepath.Join(r.dir, "copy", "\x1b[2J"), nil, 0o600))
@@ -342,7 +349,7 @@ func TestActs(t *testing.T) {
 			got := verifyDirs(Options{Checkpoints: r.kept[2]}, link)
 			wantFaults(t, got)
 			if text := fmt.Sprint(got.Findings); !strings.Contains(text, `\x1b[2J`) {
-				t.Errorf("%q", text)
+				t.Errorf("text = %q; want it to contain %q", text, `\x1b[2J`)
 			}
 		},
 	} {
@@ -363,7 +370,7 @@ func TestFoldersCopiedInTurn(t *testing.T) {
 	wantFaults(t, got)
 	wantNote(t, got, brief(Later, uses, 6, 6), "known only to other nodes")
 	if s := got.stream(uses); s.Uncovered() != 3 {
-		t.Errorf("%+v", s)
+		t.Errorf("stream() returned %+v; want s.Uncovered() = 3", s)
 	}
 	for _, o := range []Options{{}, {Checkpoints: r.kept[1]}} {
 		wantFaults(t, verifyDirs(o, folders...), brief(Missing, changes, 7, 7), brief(Missing, uses, 6, 6))
@@ -396,7 +403,8 @@ func TestLossesAreNotes(t *testing.T) {
 	wantNote(t, got, brief(Lost, uses, 4, 4), "after record 3, between 2026-12-01T08:01:00Z and 2026-12-01T09:01:00Z, may be lost; definitely lost: the original lines 4-5")
 	wantNote(t, got, brief(Absent, lostChain, 1, 2), "this chain has ended")
 	if lost := got.stream(uses).Lost; len(lost) != 1 || lost[0].Cause != auditlog.LostPower || lost[0].After != 3 || lost[0].Seen != 5 {
-		t.Errorf("%+v", lost)
+		t.Errorf("lost = %+v; want len(lost) = 1, lost[0].Cause = auditlog.LostPower, lost[0].After = 3 and "+
+			"lost[0].Seen = 5", lost)
 	}
 }
 
@@ -439,7 +447,7 @@ func TestGoldenTrail(t *testing.T) {
 	}
 	got := verifyDirs(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
 	if wantFaults(t, got); len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, func(s StreamResult) bool { return s.Proved == 0 || s.Uncovered() > 0 }) {
-		t.Errorf("%+v", got.Streams)
+		t.Errorf("got the streams %+v; want 6, each of them proved and fully covered", got.Streams)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestNowIsTheBootClock(t *testing.T) {
 	_, told, found := strings.Cut(string(out), "now ")
 	var mapped, asked time.Duration
 	if _, err := fmt.Sscan(told, &mapped, &asked); err != nil || !found {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("%v: out = %s; want found = true and no error", err, out)
 	}
 	for _, at := range []time.Duration{mapped, asked} {
 		if gain := at - before; gain < ahead || gain > ahead+time.Hour {

@@ -56,7 +56,7 @@ func TestNowNeverGoesBack(t *testing.T) {
 
 func TestNowAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { Now() }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations; want 0", n)
 	}
 }
 

@@ -23,7 +23,7 @@ func TestStampsNeverFall(t *testing.T) {
 	}
 	s.Raise(time.UnixMilli(9_000)) // of an earlier leader
 	if got := s.unlimited(); got != 9_000 {
-		t.Errorf("stamp %d below one in the state", got)
+		t.Errorf("stamp %d below one in the state; want 9_000", got)
 	}
 }
 

@@ -77,20 +77,21 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	}
 	again := openIdentity(t, dir)
 	if first, later := !id.StartedBefore, !again.StartedBefore; !first || later {
-		t.Errorf("first start: %v, and after a restart %v", first, later)
+		t.Errorf("first start: %v, and after a restart %v; want first = true and later = false", first, later)
 	}
 	if !again.IsFormed() || !bytes.Equal(again.Incarnation, id.Incarnation) {
 		t.Errorf("formed %v, incarnation %x; was %x", again.IsFormed(), again.Incarnation, id.Incarnation)
 	}
 	if bound, err := again.Stable.Bytes(KeyCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
-		t.Errorf("bound to %x, %v", bound, err)
+		t.Errorf("bound to %x, %v; want append(cluster, epoch...) and no error", bound, err)
 	}
 	if err := again.BindCluster(bytes.Repeat([]byte{9}, 16), epoch); !errors.Is(err, keys.ErrForeign) {
-		t.Errorf("bound to another cluster: %v", err)
+		t.Errorf("bound to another cluster: %v; want keys.ErrForeign", err)
 	}
 	info, err := os.Stat(filepath.Join(dir, raftlog.File))
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%s: %v, %v", raftlog.File, info.Mode(), err)
+		t.Errorf("%s: Stat returned %v, %v; want info.Mode().Perm() = 0o600 and no error",
+			raftlog.File, info.Mode(), err)
 	}
 }
 

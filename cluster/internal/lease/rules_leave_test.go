@@ -20,7 +20,7 @@ func TestRule13StopIsClean(t *testing.T) {
 	s.servers[0].lease.Await(1, index, func(err error) { *outcome = err })
 	s.servers[0].lease.OnAck(simID(2), Ack{index})
 	if *outcome != nil {
-		t.Errorf("a write waits for a server that has left: %v", *outcome)
+		t.Errorf("a write waits for a server that has left: %v; want nil", *outcome)
 	}
 }
 
@@ -86,10 +86,10 @@ func TestRule15RemovalWaits(t *testing.T) {
 	s := leased(t)
 	l := s.servers[0].lease
 	if err := l.MarkLeaving(simID(0)); !errors.Is(err, ErrOwnRemoval) {
-		t.Errorf("a leader that removes itself: %v", err)
+		t.Errorf("a leader that removes itself: %v; want ErrOwnRemoval", err)
 	}
 	if ok, err := l.Removable(simID(1)); ok || err != nil {
-		t.Errorf("removable without having been marked: %v, %v", ok, err)
+		t.Errorf("removable without having been marked: %v, %v; want false and no error", ok, err)
 	}
 	if err := l.MarkLeaving(simID(1)); err != nil {
 		t.Fatal(err)

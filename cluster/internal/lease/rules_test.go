@@ -178,7 +178,7 @@ func TestRule7EmptyGrantIsOnlyEchoed(t *testing.T) {
 	m, _ := s.servers[1].lease.Renew()
 	g, ok := s.servers[0].lease.OnRenew(simID(1), m)
 	if !ok || g.Length != 0 {
-		t.Fatalf("a leaving server gets %+v, %v", g, ok)
+		t.Fatalf("a leaving server gets %+v, %v; want ok = true and Length = 0", g, ok)
 	}
 	s.servers[1].lease.OnGrant(g)
 	s.tick(1)
@@ -263,14 +263,14 @@ func TestRule10WritesOfAnotherTermAreUnknown(t *testing.T) {
 	var err error
 	s.servers[0].lease.Await(2, 9, func(e error) { err = e })
 	if !errors.Is(err, ErrUnknown) {
-		t.Errorf("a write of a term without a table ends with %v", err)
+		t.Errorf("a write of a term without a table ends with %v; want ErrUnknown", err)
 	}
 	index, outcome := s.wait(0)
 	s.servers[0].lease.Await(1, index, func(err error) { *outcome = err })
 	s.servers[0].role = follower
 	s.lead(0, 1)
 	if !errors.Is(*outcome, ErrUnknown) {
-		t.Errorf("a write that waits in a table that is replaced ends with %v", *outcome)
+		t.Errorf("a write that waits in a table that is replaced ends with %v; want ErrUnknown", *outcome)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestRule10SingleServerNeverWaits(t *testing.T) {
 		s.applyAll(0)
 		s.servers[0].lease.Await(s.servers[0].term, index, func(err error) { *outcome = err })
 		if *outcome != nil {
-			t.Fatalf("the write of a single server waits: %v", *outcome)
+			t.Fatalf("the write of a single server waits: %v; want nil", *outcome)
 		}
 		s.servers[0].lease.SelfGrant()
 		if !s.servers[0].lease.MayServe(s.servers[0].fsm) {
@@ -311,7 +311,7 @@ func TestRule11NewLeaderWaitsForOldHolders(t *testing.T) {
 	s.tick(1)
 	s.servers[1].lease.Release()
 	if *outcome != nil {
-		t.Fatalf("not released after D + m: %v", *outcome)
+		t.Fatalf("not released after D + m: %v; want nil", *outcome)
 	}
 }
 

@@ -62,6 +62,6 @@ func TestCalmMemoryIsBounded(t *testing.T) {
 		m.allow(fmt.Sprint(i), 1)
 	}
 	if len(m.seen) > maxTrackedMessages {
-		t.Errorf("%d lines are remembered", len(m.seen))
+		t.Errorf("%d lines are remembered; want at most %d", len(m.seen), maxTrackedMessages)
 	}
 }

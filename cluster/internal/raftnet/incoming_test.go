@@ -43,11 +43,14 @@ func TestEntriesAsRaftGetsThem(t *testing.T) {
 		}
 		answer, err := tr.handleAppendEntries(t.Context(), m)
 		if err != nil || answer.Success != c.taken {
-			t.Fatalf("%+v: %+v, %v", c, answer, err)
+			t.Fatalf("%+v: handleAppendEntries() returned %+v, %v; want Success = %v and no error",
+				c, answer, err, c.taken)
 		}
 		if got.PrevLogEntry != c.wantPrevious || got.PrevLogTerm != c.wantTerm || got.LeaderCommitIndex != c.last ||
 			uint64(len(got.Entries)) != c.wantEntries || c.wantEntries > 0 && got.Entries[0].Index != c.wantPrevious+1 {
-			t.Errorf("%+v: Raft gets %+v", c, got)
+			t.Errorf("%+v: Raft gets %+v; want PrevLogEntry = %v, PrevLogTerm = %v, LeaderCommitIndex = %v, "+
+				"uint64(len(got.Entries)) = %v and either wantEntries = 0 or got.Entries[0].Index = %v",
+				c, got, c.wantPrevious, c.wantTerm, c.last, c.wantEntries, c.wantPrevious+1)
 		}
 	}
 }
@@ -66,7 +69,7 @@ func TestForks(t *testing.T) {
 			{Term: c.leader, Entries: []*raft.Log{{Term: c.term, Index: c.index}}},
 		} {
 			if _, err := tr.handleAppendEntries(stopped, m); errors.Is(err, ErrForked) != c.fork {
-				t.Errorf("%+v: %v", c, err)
+				t.Errorf("%+v: handleAppendEntries returned %v; want ErrForked = %t", c, err, c.fork)
 			}
 		}
 	}

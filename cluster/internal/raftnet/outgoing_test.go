@@ -49,7 +49,8 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryInterval {
-			t.Errorf("the peer came back after 20s, it was reached after %v", waited)
+			t.Errorf("the peer came back after 20s, it was reached after %v; want waited >= %v and waited <= %v",
+				waited, 20*time.Second, 20*time.Second+2*retryInterval)
 		}
 		failing.Store(true)
 		sent = 0
@@ -59,16 +60,16 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		started = time.Now()
 		go func() { time.Sleep(time.Second); leads.Store(false) }()
 		if err := p.retry(7, send); err == nil || time.Since(started) > 2*time.Second {
-			t.Errorf("deposed: %v after %v", err, time.Since(started))
+			t.Errorf("deposed: %v after %v; want an error and at most %v", err, time.Since(started), 2*time.Second)
 		}
 		leads.Store(true)
 		started = time.Now()
 		if err := p.retry(7, send); err == nil || time.Since(started) > 2*retryTimeout {
-			t.Errorf("for ever: %v after %v", err, time.Since(started))
+			t.Errorf("for ever: %v after %v; want an error and at most %v", err, time.Since(started), 2*retryTimeout)
 		}
 		broken := errors.New("connection reset")
 		if err := p.retry(7, func() error { return broken }); !errors.Is(err, broken) {
-			t.Errorf("an error of a request that was sent: %v", err)
+			t.Errorf("an error of a request that was sent: %v; want the error %v", err, broken)
 		}
 	})
 }

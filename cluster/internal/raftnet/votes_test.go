@@ -54,7 +54,7 @@ func TestVotesGetPastDeadStreams(t *testing.T) {
 					go func() { errs <- ask(candidate) }()
 				}
 				if synctest.Wait(); len(errs) > 0 {
-					t.Fatalf("%s: %v", name, <-errs)
+					t.Fatalf("%s: got %v; want errs to be empty", name, <-errs)
 				}
 				for range atOnce {
 					rpc := <-network.Consumer()

@@ -44,7 +44,8 @@ func TestCopies(t *testing.T) {
 					}
 					r.write(original)
 					if s := third.status().Strays; len(s) != 1 || !s[0].Copy || s[0].Address != twin.address {
-						r.Errorf("%s has turned away %v", third.id, s)
+						r.Errorf("%s has turned away %v; want len(s) = 1, s[0].Copy = true and s[0].Address = %v",
+							third.id, s, twin.address)
 					}
 				})
 			})
@@ -93,7 +94,8 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 		}
 		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "advertises elsewhere:1, but is unreachable both there and at its previous address "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
-			r.Errorf("%s has turned away %v", third.id, s)
+			r.Errorf("%s has turned away %v; want len(s) = 1, s[0].Copy = false and s[0].Address = %v",
+				third.id, s, moved.address)
 		}
 		r.unblock(moved, second, third)
 		r.write(moved)

@@ -143,7 +143,8 @@ func TestRestoreAfterACancelledDeletionWasDue(t *testing.T) {
 		n, told := r.restoreOn("new", b)
 		r.checkNoLostWrites(n)
 		if due := r.key(n, kept).DeleteAt; len(told.Deletions) != 2 || !told.Deletions[0].Due.Equal(due) || due.Sub(told.At) != 7*day {
-			r.Errorf("due %v; told %+v", due, told)
+			r.Errorf("due %v; told %+v; want len(told.Deletions) = 2, told.Deletions[0].Due = %v and "+
+				"due.Sub(told.At) = %v", due, told, due, 7*day)
 		}
 		r.stopAllFor(7*day - time.Minute)
 		r.advance(2 * severalElections)
@@ -179,7 +180,7 @@ func TestRestoreByTheListOfDestroyedKeys(t *testing.T) {
 		r.kill(old)
 		n, _ := r.restoreOn("new", r.check(b.file, r.lists()))
 		if k := r.key(n, putOff); k.State != store.Disabled || !k.DeleteAt.IsZero() {
-			r.Errorf("its deletion was put off: %+v", k)
+			r.Errorf("its deletion was put off: %+v; want State = Disabled and a zero DeleteAt", k)
 		}
 		if r.key(n, gone) != nil || r.key(n, off).State != store.Disabled || r.key(n, again).State != store.Enabled {
 			r.Errorf("destroyed: %v\ndisabled: %v\nenabled again: %v", r.key(n, gone), r.key(n, off), r.key(n, again))
@@ -208,7 +209,7 @@ func TestOldNodesComeBackAfterARestore(t *testing.T) {
 		heir := r.newHost("heir")
 		heir.address = n3.address
 		if r.joinAndStart(heir, r.token(n)); !heir.open.Load().Restored().Equal(told.At) {
-			r.Errorf("a joiner takes requests from %v on", heir.open.Load().Restored())
+			r.Errorf("a joiner takes requests from %v on; want %v", heir.open.Load().Restored(), told.At)
 		}
 		term := n.status().Term
 		r.start(n1, n2)
@@ -228,7 +229,7 @@ func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 		r.cut(third, leader, second)
 		cut := time.Now()
 		if _, err := third.backups().Open(r.Context(), false); !errors.Is(err, cluster.ErrUnavailable) {
-			r.Fatalf("with a lease, but without a leader: %v", err)
+			r.Fatalf("with a lease, but without a leader: %v; want cluster.ErrUnavailable", err)
 		}
 		r.write(leader)
 		if b := r.backUp(third, true); b.Keys != 1 || b.CompleteUntil().After(cut) {
@@ -236,7 +237,7 @@ func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 		}
 		r.unblock(third, leader, second)
 		if b := r.backUp(second, true); b.Keys != 2 || !b.StaleSince.IsZero() {
-			r.Errorf("%+v", b.Manifest)
+			r.Errorf("backUp() returned %+v; want b.Keys = 2 and a zero b.StaleSince", b.Manifest)
 		}
 	})
 }
@@ -288,7 +289,7 @@ func TestNodesTakeTurnsAtBackups(t *testing.T) {
 			return slices.Sorted(slices.Values(by))
 		}
 		if by := strings.Join(turns(3), " "); by != "n1 n2 n3" {
-			r.Errorf("made by %s", by)
+			r.Errorf(`made by %s; want "n1 n2 n3"`, by)
 		}
 		r.kill(r.nodes[2])
 		r.must(errors.Join(os.RemoveAll(r.file("n2-backups")), os.WriteFile(r.file("n2-backups"), nil, 0o600)))

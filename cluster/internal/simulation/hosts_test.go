@@ -124,7 +124,8 @@ func (r *region) awaitRemoval(n *node) {
 	r.Helper()
 	r.await(n.id+" ends as removed", func() bool { return errors.Is(n.exitError(), cluster.ErrRemoved) })
 	if r.restart(n); !errors.Is(n.exitError(), cluster.ErrRemoved) || n.listening.Load() != nil {
-		r.Errorf("%s starts again: %v", n.id, n.exitError())
+		r.Errorf("%s starts again: %v; want n.exitError() = cluster.ErrRemoved and n.listening.Load() = nil",
+			n.id, n.exitError())
 	}
 	r.forget(n)
 }

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cluster/roster"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
@@ -144,9 +145,9 @@ func TestJoinsThatAreRefused(t *testing.T) {
 		r.kill(n2)
 		refuses(n2, token, "has already used the token")
 		wiped := r.copyOf(n2)
-		wiped.dir = r.TempDir()
+		wiped.dir = memdir.New(r.T)
 		if r.start(wiped); !errors.Is(wiped.exitError(), cluster.ErrNoLog) {
-			r.Errorf("a node without its disk: %v", wiped.exitError())
+			r.Errorf("a node without its disk: %v; want cluster.ErrNoLog", wiped.exitError())
 		}
 	})
 }
@@ -203,7 +204,7 @@ func TestReplacements(t *testing.T) {
 		r.joinAndStart(r.newHost("n5"), r.token(n4), replacing(n1)) // which leads
 		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.NotReadyRemoved) })
 		if err := r.tryWrite(n1, awaitTimeout); !errors.Is(err, cluster.ErrStopped) {
-			r.Errorf("a write at a node that leaves: %v", err)
+			r.Errorf("a write at a node that leaves: %v; want cluster.ErrStopped", err)
 		}
 		r.checkNoLostWrites(n1)
 		r.awaitRemoval(n1)
@@ -291,7 +292,7 @@ func TestAnotherIdentityIsNotBelieved(t *testing.T) {
 		r.must(r.importCA(n1, r.externalCA()))
 		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 		own := r.save(n1)
-		r.restore(n1, r.TempDir())
+		r.restore(n1, memdir.New(r.T))
 		clear(r.leaders) // the terms of another region
 		r.start(n1)
 		r.await("both tell of the other", func() bool {

@@ -97,7 +97,8 @@ func (r *region) awaitRotation(at *node) {
 	r.Helper()
 	r.await("the rotation ends", func() bool { return at.serves() && at.step() == "" })
 	if k := r.describe(at); k.Rotation != nil || k.OldestKEK != k.CurrentKEK || k.CurrentKEK == 1 {
-		r.Fatalf("after the rotation, the keyring is %+v", k)
+		r.Fatalf("after the rotation, the keyring is %+v; want Rotation = nil, OldestKEK = %v and CurrentKEK != 1",
+			k, k.CurrentKEK)
 	}
 }
 

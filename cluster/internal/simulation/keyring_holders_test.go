@@ -50,7 +50,7 @@ func TestRemovedNodeOpensNothingLater(t *testing.T) {
 				wrapped, err := n1.open.Load().Wrap(crypto.Binding{}, []byte("later"))
 				r.must(err)
 				if _, err := before.OpenedKeyring().Unwrap(crypto.Binding{}, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
-					r.Errorf("the KEKs of the removed node unwrap a later secret: %v", err)
+					r.Errorf("the KEKs of the removed node unwrap a later secret: %v; want crypto.ErrUnwrap", err)
 				}
 				r.awaitRotation(n1)
 				r.checkClosed(r.backupFile(n1), stolen, "the removed node's key")
@@ -109,7 +109,7 @@ func TestRulesForHolders(t *testing.T) {
 		r.checkRejected(r.tryRemove(n, r.seal, r.seal), "--keep must be another")
 		r.checkRejected(r.tryAdd(n, "node/n1", stranger, r.seal), "name must be")
 		if generation := r.describe(n).Generation; generation != 0 {
-			r.Fatalf("rejected requests have led to generation %d", generation)
+			r.Fatalf("rejected requests have led to generation %d; want 0", generation)
 		}
 
 		recovery := r.addRecoveryKey(n, "recovery", r.seal)
@@ -188,7 +188,7 @@ func TestStolenCertificateCannotReplaceTheKeyring(t *testing.T) {
 		for _, n := range r.nodes {
 			r.await(n.id+" is sealed", func() bool { return n.status().Sealed })
 			if _, err := n.open.Load().Wrap(crypto.Binding{}, nil); !errors.Is(err, keys.ErrSealed) {
-				r.Errorf("%s wraps with the thief's keyring: %v", n.id, err)
+				r.Errorf("%s wraps with the thief's keyring: %v; want keys.ErrSealed", n.id, err)
 			}
 		}
 		r.kill(r.nodes...)

@@ -306,7 +306,7 @@ func TestErasure(t *testing.T) {
 		r.stopAllFor(7*day + time.Hour)
 		r.await("the deletion", func() bool { return r.deleted(n) == 1 })
 		if e := erasure(); e != nil {
-			r.Fatalf("a key that can be undeleted has the erasure %+v", e)
+			r.Fatalf("a key that can be undeleted has the erasure %+v; want nil", e)
 		}
 		r.stopAllFor(store.UndeleteWindow + time.Hour)
 		r.await("the destruction", func() bool { return erasure() != nil && r.deleted(n) == 1 })

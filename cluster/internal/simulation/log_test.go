@@ -99,7 +99,7 @@ func TestSnapshotAgainstALostLeadersLog(t *testing.T) {
 		r.start(lost)
 		r.await("the process ends", func() bool { return lost.exitError() != nil || strings.Count(r.log(), "Installed remote snapshot") > 1 })
 		if err := lost.exitError(); !errors.Is(err, cluster.ErrLogReplaced) {
-			r.Fatalf("the snapshot is sent again: %v", err)
+			r.Fatalf("the snapshot is sent again: %v; want cluster.ErrLogReplaced", err)
 		}
 		r.restart(lost)
 	})

@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/crypto/seal"
+	"meridian/store/storetest/memdir"
 )
 
 // node is a host with a data directory.
@@ -138,7 +139,7 @@ func (r *region) restart(nodes ...*node) {
 // save copies a node's disk as it is at this instant.
 func (r *region) save(n *node) string {
 	synctest.Wait()
-	saved := filepath.Join(r.TempDir(), n.id)
+	saved := filepath.Join(memdir.New(r.T), n.id)
 	r.must(os.CopyFS(saved, os.DirFS(n.dir)))
 	return saved
 }

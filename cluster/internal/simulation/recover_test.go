@@ -132,7 +132,7 @@ func TestRecoverTakesAllThatTheSurvivorHas(t *testing.T) {
 				if name != "neither" {
 					r.recover(n, leader, second)
 				} else if err := r.tryRecover(n, leader, second); err == nil || !strings.Contains(err.Error(), "restore a backup") {
-					r.Error(err)
+					r.Errorf(`tryRecover() returned %v; want an error that contains "restore a backup"`, err)
 				}
 			})
 		})

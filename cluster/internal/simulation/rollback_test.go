@@ -80,7 +80,7 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 				r.must(errors.Join(s.Recover(r.Context(), nil, r.lists()), s.Close()))
 				r.continueWith(n)
 				if state := r.key(n, r.keys[0]).State; state != store.Disabled {
-					r.Errorf("after recover the key is %s", state)
+					r.Errorf("after recover the key is %s; want Disabled", state)
 				}
 			})
 		})
@@ -129,7 +129,7 @@ func TestNewKeyMaterialIsBackedUpWithinAMinute(t *testing.T) {
 		r.advance(time.Until(first.Time.Add(time.Minute)))
 		second := n.status().Backups
 		if second.Newest == first || second.Unbacked != 0 {
-			r.Fatalf("after a minute: %+v", second)
+			r.Fatalf("after a minute: %+v; want Newest != %v and Unbacked = 0", second, first)
 		}
 		r.advance(time.Minute)
 		if n.status().Backups.Newest != second.Newest {

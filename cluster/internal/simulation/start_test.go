@@ -31,7 +31,8 @@ func TestStartFormsARegion(t *testing.T) {
 		first := f.hosts[0].node.open.Load()
 		voters := slices.DeleteFunc(first.Status().Peers, func(p protocol.Peer) bool { return !p.Voter })
 		if len(voters) != 3 || len(f.steps) != startSteps {
-			f.Errorf("the region serves with the voters %v, after the steps %q", voters, f.steps)
+			f.Errorf("the region serves with the voters %v, after the steps %q; "+
+				"want len(voters) = 3 and len(f.steps) = %v", voters, f.steps, startSteps)
 		}
 		f.checkFirstKey()
 		f.awaitRegion(f.hosts...)

@@ -101,7 +101,7 @@ func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
 		purge := &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: [][]byte{key[:]}}}}
 		for i, c := range []*storepb.Command{deletion(key, 1), deletion(key, 7), destroy, purge, {Body: cluster.RaiseTo(99)}} {
 			if applied := thief.forward(leader, c); applied != (i == 1) {
-				r.Errorf("%v: applied %v", c.Body, applied)
+				r.Errorf("%v: applied = %v; want only the second command to be applied", c.Body, applied)
 			}
 		}
 		net := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: thief.Raft(), Timeout: time.Minute, MsgpackUseNewTimeFormat: true})

@@ -102,7 +102,8 @@ func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
 					told = r.continueWith(n)
 				}
 				if len(told.Deletions) != 1 || !told.Deletions[0].Deleted || r.key(n, key) != nil {
-					r.Errorf("told %+v", told)
+					r.Errorf("told %+v; want len(told.Deletions) = 1, told.Deletions[0].Deleted = true and r.key(n, "+
+						"key) = nil", told)
 				}
 				r.stopAllFor(store.UndeleteWindow + day)
 				r.advance(2 * severalElections)

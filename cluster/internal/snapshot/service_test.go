@@ -49,7 +49,7 @@ func TestSnapshotFolderThatCannotBeReadIsNamed(t *testing.T) {
 	})
 	meta, err := n.snapshotCovering(t.Context(), 1)
 	if err != nil || meta.Index != 1 {
-		t.Fatalf("snapshot %+v, %v", meta, err)
+		t.Fatalf("snapshot %+v, %v; want Index = 1 and no error", meta, err)
 	}
 	folder := filepath.Dir(raftLog.Snapshots.Path("any"))
 	if err := os.Rename(folder, folder+".gone"); err != nil {

@@ -14,10 +14,10 @@ func TestSealIsFixed(t *testing.T) {
 	value, d := AppendChecksum(Keys, []byte("key"), []byte("message"))
 	const want = "ff588a2c68825dea"
 	if got := hex.EncodeToString(value); got != hex.EncodeToString([]byte("message"))+want {
-		t.Errorf("value %s", got)
+		t.Errorf(`value %s; want hex.EncodeToString([]byte("message"))+want`, got)
 	}
 	if !bytes.Equal(value[7:], d[:ChecksumBytes]) {
-		t.Errorf("checksum %x, digest %x", value[7:], d)
+		t.Errorf("checksum %x, digest %x; want value[7:] = %x", value[7:], d, d[:ChecksumBytes])
 	}
 }
 
@@ -25,7 +25,7 @@ func TestOpenRefusesWhatIsNotSealed(t *testing.T) {
 	key, message := []byte("key"), []byte("message")
 	value, d := AppendChecksum(Keys, key, bytes.Clone(message))
 	if got, gotDigest, ok := VerifyChecksum(Keys, key, value); !ok || !bytes.Equal(got, message) || gotDigest != d {
-		t.Fatalf("%q, %v", got, ok)
+		t.Fatalf("VerifyChecksum returned %q, %v; want ok = true, %q and gotDigest = %v", got, ok, message, d)
 	}
 	for i := range value {
 		for bit := range 8 {
@@ -70,11 +70,12 @@ func TestTimedKeysSortByTime(t *testing.T) {
 		keys = append(keys, string(key))
 		kind, gotMs, gotID, ok := ParseTimedKey(key)
 		if kind != ExpireNonce || gotMs != ms || gotID != id || !ok {
-			t.Errorf("%d: %d, %d, %x, %v", ms, kind, gotMs, gotID, ok)
+			t.Errorf("%d: ParseTimedKey returned %d, %d, %x, %v; "+
+				"want kind = ExpireNonce, gotMs = %d, gotID = %x and ok = true", ms, kind, gotMs, gotID, ok, ms, id)
 		}
 	}
 	if !sort.StringsAreSorted(keys) {
-		t.Errorf("%x", keys)
+		t.Errorf("keys = %x; want sort.StringsAreSorted(keys) = true", keys)
 	}
 	if _, _, _, ok := ParseTimedKey([]byte("short")); ok {
 		t.Error("a short key is taken")
@@ -84,7 +85,7 @@ func TestTimedKeysSortByTime(t *testing.T) {
 		created = append(created, string(CreatedKey(ms, crypto.KeyID{byte(-ms)})))
 	}
 	if !sort.StringsAreSorted(created) {
-		t.Errorf("%x", created)
+		t.Errorf("created = %x; want sort.StringsAreSorted(created) = true", created)
 	}
 }
 

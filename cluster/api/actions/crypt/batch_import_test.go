@@ -52,14 +52,14 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	const place = 3
 	var none crypto.Context
 	if rejection, err := b.importRow(place, id, none.Canonical(), dataKey); rejection != nil || err != nil {
-		t.Fatal(rejection, err)
+		t.Fatalf("importRow() returned %+v, %v; want nil and no error", rejection, err)
 	}
 	r := batch.NewReader(b.Response.Bytes())
 	tag, why := r.Outcome()
 	raw := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)
 	if why != nil || r.Err() != nil || r.More() || err != nil {
-		t.Fatal(why, r.Err(), err)
+		t.Fatalf("Outcome returned %+v, %v, %v; want why = nil, r.More() = false and no error", why, r.Err(), err)
 	}
 	if got, err := blob.Open(nil, cipher, none); err != nil || !bytes.Equal(got, sealed) || bytes.Equal(got, dataKey) {
 		t.Fatalf("sealed is %q, %v, of %q: the test does not do what it should", got, err, dataKey)

@@ -21,11 +21,12 @@ func FuzzTags(f *testing.F) {
 			return
 		}
 		if len(tags) > maxTags {
-			t.Errorf("%d tags", len(tags))
+			t.Errorf("parseTags(): got %d tags; want at most %d", len(tags), maxTags)
 		}
 		for _, tag := range tags {
 			if tag.Key == "" || actions.TextProblem(tag.Key+tag.Value, 0) != "" {
-				t.Errorf("tag %q = %q", tag.Key, tag.Value)
+				t.Errorf(`tag %q = %q; want Key != "" and actions.TextProblem(tag.Key+tag.Value, 0) = ""`,
+					tag.Key, tag.Value)
 			}
 		}
 	})
@@ -39,11 +40,13 @@ func FuzzFilters(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		list, err := parseFilters(text)
 		if err == nil && len(list) > maxFilters {
-			t.Errorf("%d filters", len(list))
+			t.Errorf("parseFilters accepted %d filters; want at most %d", len(list), maxFilters)
 		}
 		for _, one := range list {
 			if one.property == "" || len(one.values) == 0 || len(one.values) > maxFilterValues {
-				t.Errorf("%q: a filter of %d values", text, len(one.values))
+				t.Errorf("%q: a filter of %d values; "+
+					`want one.property != "", one.values not to be empty and len(one.values) <= %d`,
+					text, len(one.values), maxFilterValues)
 			}
 		}
 	})
@@ -70,7 +73,8 @@ func FuzzNumberedTags(f *testing.F) {
 		named := 0
 		for i, tag := range tags {
 			if tagProblem(tag.Key, tag.Value) != "" || p.Value("Tag."+actions.Decimal(int64(i+1))+".Key") != tag.Key {
-				t.Errorf("%q gives tag %q=%q", text, tag.Key, tag.Value)
+				t.Errorf(`%q gives tag %q=%q; want tagProblem(tag.Key, tag.Value) = "" and Key = `+
+					`p.Value("Tag."+actions.Decimal(int64(i+1))+".Key")`, text, tag.Key, tag.Value)
 			}
 			named++
 			if _, sent := p.Get("Tag." + actions.Decimal(int64(i+1)) + ".Value"); sent {
@@ -99,7 +103,8 @@ func FuzzNumberedList(f *testing.F) {
 		}
 		values, err := parseNumberedList(p, "TagKey", maxTags)
 		if err == nil && (len(values) != len(p.Prefix("TagKey.")) || slices.Contains(values, "") || len(values) > maxTags) {
-			t.Errorf("%q gives %q", text, values)
+			t.Errorf("%q was accepted as %q; want one non-empty value for each parameter, and at most maxTags",
+				text, values)
 		}
 	})
 }
@@ -111,7 +116,7 @@ func FuzzTagKeys(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		keys, err := parseTagKeys(text)
 		if err == nil && (len(keys) == 0 || len(keys) > maxTags || slices.ContainsFunc(keys, func(key string) bool { return tagKeyProblem(key) != "" })) {
-			t.Errorf("%q gives %q", text, keys)
+			t.Errorf("%q was accepted as %q; want between 1 and maxTags valid tag keys", text, keys)
 		}
 	})
 }

@@ -41,10 +41,10 @@ func TestTagTokensHaveOneLength(t *testing.T) {
 	for _, tagKey := range []string{"a", strings.Repeat("𠀀", maxTagKeyChars)} {
 		token, err := newTagToken(c, store.TagPosition{TagKey: tagKey})
 		if lengths[len(token)] = true; err != nil || len(lengths) != 1 {
-			t.Errorf("lengths %v: %v", lengths, err)
+			t.Errorf("lengths %v: newTagToken() returned %v; want length 1 and no error", lengths, err)
 		}
 		if at, err := parseTagToken(c, token); err != nil || at.TagKey != tagKey {
-			t.Errorf("%v, %v", at, err)
+			t.Errorf("parseTagToken() returned %v, %v; want TagKey = %v and no error", at, err, tagKey)
 		}
 	}
 }
@@ -76,7 +76,9 @@ func FuzzTagToken(f *testing.F) {
 		}
 		again, err := appendTagPosition(nil, at)
 		if err != nil || len(again) != len(text) || string(again[:tagPositionHeaderBytes+len(at.TagKey)]) != text[:tagPositionHeaderBytes+len(at.TagKey)] {
-			t.Errorf("%q is written %q, %v", text, again, err)
+			t.Errorf("%q is written %q, %v; "+
+				"want len(again) = %v, string(again[:tagPositionHeaderBytes+len(at.TagKey)]) = "+
+				"text[:tagPositionHeaderBytes+len(at.TagKey)] and no error", text, again, err, len(text))
 		}
 	})
 }

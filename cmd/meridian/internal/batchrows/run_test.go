@@ -83,7 +83,7 @@ func TestBatchReadsFilesAsPeopleSaveThem(t *testing.T) {
 		in := rowfile.Decompress(strings.NewReader(text), "")
 		err := newTestRun(echoRows, io.Discard).stream(t.Context(), in, &out)
 		if err != nil || out.String() != numberedRows(2, fieldCiphertext) {
-			t.Errorf("%s: got %q, %v", name, &out, err)
+			t.Errorf("%s: got %q, %v; want out = numberedRows(2, fieldCiphertext) and no error", name, &out, err)
 		}
 	}
 }
@@ -105,7 +105,8 @@ func TestSlowProducerGetsEachRowBack(t *testing.T) {
 		}
 		producer.Close()
 		if err := <-done; err != nil || lines.Text() != `{"ciphertext":"AAAA"}` {
-			t.Errorf("the last row is %s, and the error %v", lines.Text(), err)
+			t.Errorf("the last row is %s, and the error %v; want %q and no error",
+				lines.Text(), err, `{"ciphertext":"AAAA"}`)
 		}
 	})
 }
@@ -138,7 +139,8 @@ func TestThrottledRowsAreSentAgainInOrder(t *testing.T) {
 			t.Fatalf("got %v and the output %.200s", err, &out)
 		}
 		if elapsed := time.Since(start); sent > 5*rows || elapsed > (rows/perSecond+5)*time.Second {
-			t.Errorf("%d rows took %d items and %s", rows, sent, elapsed)
+			t.Errorf("%d rows took %d items and %s; want sent <= %d and elapsed <= %s",
+				rows, sent, elapsed, 5*rows, (rows/perSecond+5)*time.Second)
 		}
 	})
 }
@@ -163,7 +165,8 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 		connectRun(t, b, func(w http.ResponseWriter, r *http.Request) {
 			items := strings.Count(r.PostFormValue(protocol.ParamItems), `"Plaintext"`)
 			if items > protocol.MaxBatchItems || r.ContentLength > limit {
-				t.Errorf("%s: a request has %d items and %d bytes", name, items, r.ContentLength)
+				t.Errorf("%s: a request has %d items and %d bytes; "+
+					"want items <= MaxBatchItems and ContentLength <= %d", name, items, r.ContentLength, limit)
 			}
 			limit = protocol.MaxBatchBytes
 			const item = `{"CiphertextBlob":"AAAA"}`
@@ -171,7 +174,8 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 		})
 		err := b.stream(t.Context(), strings.NewReader(test.rows), io.Discard)
 		if err != nil || b.rows != uint64(test.count) || b.failed > 0 {
-			t.Errorf("%s: got %v after %d rows, of which %d failed", name, err, b.rows, b.failed)
+			t.Errorf("%s: got %v after %d rows, of which %d failed; want rows = %d, failed = 0 and no error",
+				name, err, b.rows, b.failed, uint64(test.count))
 		}
 	}
 }

@@ -40,6 +40,7 @@ func TestBooleanSettingIsReadWrittenAndShared(t *testing.T) {
 	}
 	_, err := loadText(t, good+"aws: {enabled: maybe}\n", Options{})
 	if err == nil || !strings.Contains(err.Error(), `aws.enabled: "maybe" is neither true nor false`) {
-		t.Errorf("an invalid value: %v", err)
+		t.Errorf("an invalid value: %v; want an error that contains %q",
+			err, `aws.enabled: "maybe" is neither true nor false`)
 	}
 }

@@ -54,7 +54,9 @@ func FuzzPeerAddress(f *testing.F) {
 		again, errAgain := PeerAddress(address, "2")
 		_, _, errSplit := net.SplitHostPort(address)
 		if errAgain != nil || errSplit != nil || again != address || strings.ContainsAny(peer, `"\, `) {
-			t.Errorf("%q becomes %q, then %q: %v, %v", peer, address, again, errAgain, errSplit)
+			t.Errorf("%q becomes %q, then %q, with the errors %v, %v; "+
+				"want a stable host:port without quotes, backslashes, commas or spaces",
+				peer, address, again, errAgain, errSplit)
 		}
 	})
 }

@@ -70,7 +70,9 @@ func TestOutsideAddress(t *testing.T) {
 		}
 		c := &l.Config
 		if c.AdvertisedEndpoint() != "https://"+tt.address || c.Endpoint() != "https://hz-1.internal:9410" {
-			t.Errorf("%s: advertised %s, local %s", tt.address, c.AdvertisedEndpoint(), c.Endpoint())
+			t.Errorf("%s: advertised %s, local %s; "+
+				`want c.AdvertisedEndpoint() = %q and c.Endpoint() = "https://hz-1.internal:9410"`,
+				tt.address, c.AdvertisedEndpoint(), c.Endpoint(), "https://"+tt.address)
 		}
 		if !slices.Contains(c.Hosts(), tt.host) || !slices.Contains(c.Hosts(), "hz-1.internal") {
 			t.Errorf("%s: the certificate covers only %v", tt.address, c.Hosts())
@@ -78,6 +80,7 @@ func TestOutsideAddress(t *testing.T) {
 	}
 	_, err := loadText(t, good, Options{Set: []string{"listen.api.advertise=kms:1", "listen.api.address="}})
 	if err == nil || !strings.Contains(err.Error(), "listen.api.address is empty") {
-		t.Errorf("an outside address without a listener: got %v", err)
+		t.Errorf("an outside address without a listener: got %v; "+
+			`want an error that contains "listen.api.address is empty"`, err)
 	}
 }

@@ -307,7 +307,8 @@ func TestDefaultsReadBack(t *testing.T) {
 	r.readDocument(text.Bytes())
 	for _, p := range r.problems {
 		if !strings.Contains(p.Text, "secrets cannot be written in the configuration") { // it has no default
-			t.Errorf("%s\n%s", p, text.String())
+			t.Errorf("got the problem %s and the report\n%s\nwant \"secrets cannot be written in the configuration\"",
+				p, text.String())
 		}
 	}
 	walkLeaves(schema(), func(f *field) {
@@ -379,7 +380,7 @@ func TestSocketSparesFiles(t *testing.T) {
 		c := &checker{l: &Loaded{}, file: "meridian.yaml"}
 		c.checkSocket("listen.pprof.socket", path)
 		if (len(c.problems) == 0) != good {
-			t.Errorf("%q: %v", path, c.problems)
+			t.Errorf("the socket path %q has the problems %v; want accepted = %t", path, c.problems, good)
 		}
 	}
 }
@@ -387,6 +388,6 @@ func TestSocketSparesFiles(t *testing.T) {
 // TestPlaintextInHelp: a struct tag cannot name a constant.
 func TestPlaintextInHelp(t *testing.T) {
 	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(protocol.MaxPlaintextBytes)) {
-		t.Errorf("help says %q", help)
+		t.Errorf("help says %q; want it to end with %q", help, "at most "+strconv.Itoa(protocol.MaxPlaintextBytes))
 	}
 }

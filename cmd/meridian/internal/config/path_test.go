@@ -15,7 +15,7 @@ func TestCheckPath(t *testing.T) {
 		"backups": true, "/srv/s3://x": true, "./~/x": true, "c:d": true,
 	} {
 		if err := CheckPath(path); (err == nil) != accepted {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("CheckPath(%q) returned %v; want accepted = %t", path, err, accepted)
 		}
 	}
 }
@@ -34,7 +34,8 @@ func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
 	}
 	var written bytes.Buffer
 	if err := l.WriteExplicit(&written); err != nil || strings.Contains(written.String(), original) {
-		t.Fatalf("%v; the configuration names its directory:\n%s", err, &written)
+		t.Fatalf("%v; the configuration names its directory:\n%s\nwant written not to contain %q and no error",
+			err, &written, original)
 	}
 	load := func(dir, text string) (*Loaded, error) {
 		file := filepath.Join(dir, "a.yaml")
@@ -45,7 +46,8 @@ func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
 		return Load(Options{File: file})
 	}
 	if l, err = load(copied, written.String()); err != nil || l.Config.Node.Data != copied+"/data/a" || l.Config.Backups.To != "/srv/backups" {
-		t.Errorf("the copy has %+v, %v", l, err)
+		t.Errorf(`the copy has %+v, %v; want Config.Node.Data = %q, Config.Backups.To = "/srv/backups" and no error`,
+			l, err, copied+"/data/a")
 	}
 
 	released := strings.NewReplacer("data/a", original+"/data/a", "root.key", original+"/root.key").Replace(written.String())
@@ -53,6 +55,6 @@ func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
 		t.Errorf("the original, with absolute paths: %v", err)
 	}
 	if _, err := load(copied, released); err == nil || !strings.Contains(err.Error(), "is in a copy of "+original) {
-		t.Errorf("the copy, with absolute paths: %v", err)
+		t.Errorf("the copy, with absolute paths: %v; want an error that contains %q", err, "is in a copy of "+original)
 	}
 }

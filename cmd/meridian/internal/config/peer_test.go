@@ -13,11 +13,11 @@ func TestTransportKeyHashes(t *testing.T) {
 	for text, want := range map[string][][sha256.Size]byte{"": nil, first: {one}, second + " " + first: {two, one}, " " + first + "\n": {one}} {
 		got, ok := (Peer{TransportKey: text}).TransportKeyHashes()
 		if !ok || len(got) != len(want) {
-			t.Fatalf("%q: %x, %v", text, got, ok)
+			t.Fatalf("%q: TransportKeyHashes returned %x, %v; want ok = true and length %v", text, got, ok, len(want))
 		}
 		for i := range want {
 			if got[i] != want[i] {
-				t.Errorf("%q: hash %d is %x", text, i, got[i])
+				t.Errorf("%q: hash %d is %x; want got[i] = %x", text, i, got[i], want[i])
 			}
 		}
 	}

@@ -79,7 +79,8 @@ func TestSwitchesAreSharedAsOnAndOff(t *testing.T) {
 	}
 	shared, err := l.Config.SharedSettings()
 	if err != nil || !slices.Contains(shared, "export.keys=on") || !slices.Contains(shared, "audit.trail=off") {
-		t.Errorf("shared as %q: %v", shared, err)
+		t.Errorf(`shared as %q: %v; want shared to contain "export.keys=on" and "audit.trail=off" and no error`,
+			shared, err)
 	}
 }
 

@@ -99,7 +99,7 @@ func TestNoProgramOrTokenIsInherited(t *testing.T) {
 			t.Errorf("the settings that a new node accepts (-want +got):\n%s", diff)
 		}
 		if got := Inherited(append(all, "log.level=warn"), true); !slices.Equal(got, []string{"log.level=warn"}) {
-			t.Errorf("a node with its own provider accepts %q", got)
+			t.Errorf(`a node with its own provider accepts %q; want {"log.level=warn"}`, got)
 		}
 	}
 }

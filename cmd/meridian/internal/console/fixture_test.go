@@ -155,7 +155,7 @@ func logIn(t *testing.T, c *Console) browser {
 	check(t, err)
 	check(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusOK {
-		t.Fatalf("the one-time URL led to status %d", resp.StatusCode)
+		t.Fatalf("the one-time URL led to status %d; want http.StatusOK", resp.StatusCode)
 	}
 	b.home = resp.Request.URL.String()
 	return b

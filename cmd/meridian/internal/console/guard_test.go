@@ -78,7 +78,8 @@ func TestGuardAdmitsOnlyTheBrowserThatUsedTheURL(t *testing.T) {
 		}
 		policy := resp.Header.Get("Content-Security-Policy")
 		if !strings.HasPrefix(policy, "default-src 'none';") || strings.Contains(policy, "unsafe") {
-			t.Errorf("%s: got the content security policy %q", c.name, policy)
+			t.Errorf("%s: got the content security policy %q; "+
+				`want it to start with "default-src 'none';" and not to contain "unsafe"`, c.name, policy)
 		}
 	}
 }

@@ -33,10 +33,10 @@ func TestLinksShowDirectionAndKind(t *testing.T) {
 		"d to a: linked on one side only, mutual: false",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("Diff returned %+v; want an empty string", diff)
 	}
 	if got := m.Boxes[3].Health.Label; got != "Not in this console" {
-		t.Errorf("a region that is only trusted is shown as %q", got)
+		t.Errorf(`a region that is only trusted is shown as %q; want "Not in this console"`, got)
 	}
 }
 
@@ -58,7 +58,7 @@ func TestRegionsDoNotOverlap(t *testing.T) {
 				}
 				for _, other := range drawn {
 					if area.Overlaps(other) {
-						t.Errorf("%d regions: %v overlaps %v", count, area, other)
+						t.Errorf("%d regions: %v overlaps %v; want separate areas", count, area, other)
 					}
 				}
 				drawn = append(drawn, area)
@@ -87,7 +87,7 @@ func TestChartStacksUsersOnEachDay(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s %s: x %s, y %s, height %s", bar.Date, bar.Series.Name, bar.X, bar.Y, bar.Height))
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("at %v: %s", now, diff)
+			t.Errorf("at %v: Diff returned %s; want an empty string", now, diff)
 		}
 		if top := chart.Grid[len(chart.Grid)-1]; top != (chartLabel{At: "0.00%", Text: "2 k"}) {
 			t.Errorf("the top line is %+v, want 2 k", top)

@@ -58,10 +58,11 @@ func TestOverviewDoesNotWaitForASlowRegion(t *testing.T) {
 			start := time.Now()
 			got := r.report(t.Context())
 			if got.Status.Leader != step.report || got.Slow != step.slow {
-				t.Errorf("%s: got report %q, slow: %v", step.name, got.Status.Leader, got.Slow)
+				t.Errorf("%s: got report %q, slow: %v; want got.Status.Leader = %q and got.Slow = %v",
+					step.name, got.Status.Leader, got.Slow, step.report, step.slow)
 			}
 			if waited := time.Since(start); waited != min(step.delay, regionWait) {
-				t.Errorf("%s: the page waited %v", step.name, waited)
+				t.Errorf("%s: the page waited %v; want waited = %v", step.name, waited, min(step.delay, regionWait))
 			}
 		}
 	})
@@ -75,7 +76,8 @@ func TestConcurrentOverviewsShareTheirCalls(t *testing.T) {
 		for range 3 {
 			pages.Go(func() {
 				if got := r.report(t.Context()); got.Status.Leader != "1" || got.Slow {
-					t.Errorf("got report %q, slow: %v", got.Status.Leader, got.Slow)
+					t.Errorf(`got report %q, slow: %v; want Status.Leader = "1" and Slow = false`,
+						got.Status.Leader, got.Slow)
 				}
 			})
 		}
@@ -97,7 +99,7 @@ func TestSlowRegionIsNeverShownAsHealthy(t *testing.T) {
 		}
 		m := drawRegions([]regionOverview{trusting("a", "b"), slow}, wideLayout)
 		if got := m.Boxes[1].Health; got != want {
-			t.Errorf("a slow region in state %q is shown as %v", state, got)
+			t.Errorf("a slow region in state %q is shown as %v; want %v", state, got, want)
 		}
 		if got := m.Links[0].Troubled; got != (state != regionstatus.StateOK) {
 			t.Errorf("the link to a slow region in state %q has problems: %v", state, got)

@@ -24,7 +24,7 @@ func TestShellReadsBackEachWord(t *testing.T) {
 	out, err := exec.Command(bash, "-c", `meridian() { shift; printf '%s\0' "$@"; }; `+line).Output()
 	check(t, err)
 	if got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"); !slices.Equal(got, awkwardTexts) {
-		t.Errorf("bash read %s as %q", line, got)
+		t.Errorf("bash read %s as %q; want %q", line, got, awkwardTexts)
 	}
 }
 

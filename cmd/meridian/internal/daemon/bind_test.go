@@ -24,7 +24,9 @@ func TestBindErrorsNameTheSetting(t *testing.T) {
 	} {
 		_, err := bindTCP("listen.cluster.address", tt.address)
 		if !errors.Is(err, tt.cause) || !strings.HasPrefix(err.Error(), "listen.cluster.address: ") || !strings.Contains(err.Error(), tt.next) {
-			t.Errorf("%s: %v", tt.address, err)
+			t.Errorf("%s: bindTCP() returned %v; "+
+				`want the error %v and an error that starts with "listen.cluster.address: " and contains %q`,
+				tt.address, err, tt.cause, tt.next)
 		}
 	}
 }

@@ -102,7 +102,7 @@ func checkSettings(t *testing.T, settings ...string) config.Problems {
 		err = CheckFiles(l)
 	}
 	if err != nil && !errors.As(err, &problems) {
-		t.Fatal(err)
+		t.Fatalf("CheckFiles returned %v; want no error or an error of type %T", err, problems)
 	}
 	return problems
 }

@@ -28,7 +28,9 @@ func TestEachAccessKeyHasItsLeastSignature(t *testing.T) {
 	for previous, want := range map[string]protocol.Signature{"": protocol.SignatureV3, "v1": protocol.SignatureV1} {
 		keys, err := readRootAccessKeys(&config.RootKey{ID: "new", Secret: "env://SECRET", MinSignature: "v3", Previous: config.PreviousKey{ID: "old", Secret: "env://SECRET", MinSignature: previous}})
 		if err != nil || keys[0].MinSignature != protocol.SignatureV3 || keys[1].MinSignature != want {
-			t.Errorf("previous %q: %+v, %v", previous, keys, err)
+			t.Errorf("previous %q: readRootAccessKeys() returned %+v, %v; "+
+				"want keys[0].MinSignature = SignatureV3, keys[1].MinSignature = %v and no error",
+				previous, keys, err, want)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func TestLogIsWholeWhenItIsRead(t *testing.T) {
 	q.Close()
 	q.Write([]byte("late\n"))
 	if out.String() != "one\nthree\n" {
-		t.Errorf("log %q", out.String())
+		t.Errorf("log %q; want %q", out.String(), "one\nthree\n")
 	}
 }
 

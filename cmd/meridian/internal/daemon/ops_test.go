@@ -85,11 +85,11 @@ func TestOpsStatus(t *testing.T) {
 		return answer
 	}
 	if a := ask(); a.Ready || a.NotReady == "" || a.Status != nil || a.Members == nil {
-		t.Errorf("before the node is open: %+v", a)
+		t.Errorf(`before the node is open: %+v; want Ready = false, NotReady != "", Status = nil and Members != nil`, a)
 	}
 	o.setOpenNode(&fakeNode{status: protocol.NodeStatus{NodeID: "n1", Role: "leader", Healthy: true}})
 	if a := ask(); !a.Ready || a.Status == nil || a.Status.Role != "leader" || a.Error != "nobody answers" {
-		t.Errorf("with a node: %+v", a)
+		t.Errorf(`with a node: %+v; want Ready = true, Status.Role = "leader" and Error = "nobody answers"`, a)
 	}
 }
 
@@ -120,9 +120,9 @@ func TestPprofSocketReplacesOnlySockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := start(file); err == nil || !strings.Contains(err.Error(), "listen.pprof") {
-		t.Errorf("over a file: %v", err)
+		t.Errorf(`over a file: %v; want an error that contains "listen.pprof"`, err)
 	}
 	if text, err := os.ReadFile(file); err != nil || string(text) != "precious" {
-		t.Errorf("the file now holds %q, %v", text, err)
+		t.Errorf(`the file now holds %q, %v; want "precious" and no error`, text, err)
 	}
 }

@@ -39,7 +39,7 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 				}
 				got, err := io.ReadAll(conn)
 				if string(got) != "x" || err != nil {
-					t.Errorf("a connection was answered %q, %v", got, err)
+					t.Errorf(`a connection was answered %q, %v; want "x" and no error`, got, err)
 				}
 				served.Add(1)
 				_ = conn.Close()
@@ -67,7 +67,7 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 	}()
 	clients.Wait()
 	if served.Load() < 4 {
-		t.Errorf("%d connections were served", served.Load())
+		t.Errorf("%d connections were served; want at least 4", served.Load())
 	}
 }
 
@@ -89,7 +89,7 @@ func reserveTestPort(t *testing.T, address string) (*reservedPort, string) {
 	case *unix.SockaddrInet6:
 		return g, netip.AddrPortFrom(netip.AddrFrom16(at.Addr), uint16(at.Port)).String()
 	}
-	t.Fatalf("bound to %T", at)
+	t.Fatalf("the socket is bound to a %T; want an IPv4 address", at)
 	return nil, ""
 }
 
@@ -161,7 +161,9 @@ func TestGateIsTaken(t *testing.T) {
 	_, later := reservePort("listen.api.address", address)
 	for _, err := range []error{late, later} {
 		if !errors.Is(err, syscall.EADDRINUSE) || !strings.HasPrefix(err.Error(), "listen.api.address: "+address) || !strings.Contains(err.Error(), "choose another port") {
-			t.Errorf("of a taken port the error is %v", err)
+			t.Errorf("of a taken port the error is %v; "+
+				`want syscall.EADDRINUSE and an error that starts with %q and contains "choose another port"`,
+				err, "listen.api.address: "+address)
 		}
 	}
 }

@@ -30,10 +30,10 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 	}
 	want := &cli.RootKeyUsage{LastUsed: at(5), KnownSince: at(2), UnreachableNodes: []string{"n4"}}
 	if diff := cmp.Diff(want, queryRootUse(t.Context(), recall, []string{"root"})); diff != "" {
-		t.Error(diff)
+		t.Errorf("Diff returned %+v; want an empty string", diff)
 	}
 	memories = nil
 	if got := queryRootUse(t.Context(), recall, []string{"root"}); got != nil {
-		t.Errorf("nobody answered, and it says %+v", got)
+		t.Errorf("nobody answered, and it says %+v; want nil", got)
 	}
 }

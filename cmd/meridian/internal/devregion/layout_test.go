@@ -31,10 +31,13 @@ func TestPrepareWritesWhatServersRead(t *testing.T) {
 				t.Fatalf("configuration of %s: %v", n.ID, err)
 			}
 			if c.Config.Node.Data != n.DataDir || c.Config.Region.ID != r.ID || len(c.Config.Bootstrap.Voters) != 3 {
-				t.Errorf("%s: data %s, region %s, %d voters", n.ID, c.Config.Node.Data, c.Config.Region.ID, len(c.Config.Bootstrap.Voters))
+				t.Errorf("%s: data %s, region %s, %d voters; "+
+					"want c.Config.Node.Data = %s, c.Config.Region.ID = %s and len(c.Config.Bootstrap.Voters) = 3",
+					n.ID, c.Config.Node.Data, c.Config.Region.ID, len(c.Config.Bootstrap.Voters), n.DataDir, r.ID)
 			}
 			if len(c.Config.Peers) != 1 || c.Config.Peers[0].Region == r.ID {
-				t.Errorf("%s: peers %+v", n.ID, c.Config.Peers)
+				t.Errorf("%s: peers %+v; want len(c.Config.Peers) = 1 and c.Config.Peers[0].Region != %v",
+					n.ID, c.Config.Peers, r.ID)
 			}
 			for _, a := range []string{n.API, n.Cluster, n.Ops, n.HTTP} {
 				if addresses[a] {
@@ -65,7 +68,7 @@ func TestEverythingIsPrivate(t *testing.T) {
 			return err
 		}
 		if perm := info.Mode().Perm(); perm&0o077 != 0 {
-			t.Errorf("%s has mode %04o", path, perm)
+			t.Errorf("%s has mode %04o; want perm&0o077 = 0", path, perm)
 		}
 		return nil
 	})
@@ -85,7 +88,7 @@ func TestPrepareTakesUpWhatIsThere(t *testing.T) {
 		kept[name] = readFile(t, filepath.Join(first.Regions[0].Dir, name))
 	}
 	if _, err := Prepare(Options{Dir: dir, Regions: 1, Nodes: 3}); !errors.Is(err, ErrInUse) {
-		t.Errorf("a folder in use: %v", err)
+		t.Errorf("a folder in use: %v; want ErrInUse", err)
 	}
 	first.Close()
 	second, err := Prepare(Options{Dir: dir, Regions: 1, Nodes: 3})
@@ -157,7 +160,7 @@ func TestFreePortsDiffer(t *testing.T) {
 	seen := map[int]bool{}
 	for _, p := range ports {
 		if seen[p] || p < lowestFreePort || p >= highestFreePort {
-			t.Errorf("port %d", p)
+			t.Errorf("port %d; want seen[p] = false, p >= %d and p < %d", p, lowestFreePort, highestFreePort)
 		}
 		seen[p] = true
 	}

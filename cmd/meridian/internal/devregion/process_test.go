@@ -103,11 +103,12 @@ func TestServersStartAndStop(t *testing.T) {
 		t.Fatal(err)
 	}
 	if killed := StopAll(all, 20*time.Second); killed != nil {
-		t.Errorf("killed %v", killed)
+		t.Errorf("killed %v; want nil", killed)
 	}
 	for _, p := range all {
 		if p.Running() || p.ExitStatus() != "exit status 0" {
-			t.Errorf("%s: running %v, %s", p.Node.ID, p.Running(), p.ExitStatus())
+			t.Errorf(`%s: running %v, %s; want p.Running() = false and p.ExitStatus() = "exit status 0"`,
+				p.Node.ID, p.Running(), p.ExitStatus())
 		}
 	}
 }
@@ -124,7 +125,7 @@ func TestServersThatDoNotStopAreKilledAndNamed(t *testing.T) {
 		t.Errorf("killed %v, want the deaf one", killed)
 	}
 	if all[0].ExitStatus() != "signal: killed" {
-		t.Errorf("ended with %q", all[0].ExitStatus())
+		t.Errorf(`ended with %q; want "signal: killed"`, all[0].ExitStatus())
 	}
 }
 
@@ -148,7 +149,7 @@ func TestWaitReadyNamesWhoIsLate(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if err := WaitReady(ctx, all); err == nil || !strings.Contains(err.Error(), "late: no response yet") {
-		t.Errorf("error is %v", err)
+		t.Errorf(`error is %v; want an error that contains "late: no response yet"`, err)
 	}
 }
 

@@ -117,7 +117,7 @@ func TestKeyIDIsNotIssuedUnlessItIsRecorded(t *testing.T) {
 	h := &history{path: filepath.Join(dir, "history")}
 	for range 2 {
 		if keyID, err := h.keyID(firstVersion); !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("without a directory, got the key_id %q and the error %v", keyID, err)
+			t.Fatalf("without a directory, got the key_id %q and the error %v; want os.ErrNotExist", keyID, err)
 		}
 	}
 	check(t, os.Mkdir(dir, 0o700))

@@ -29,7 +29,7 @@ func TestCPUOfThisProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if took := statAfter - statBefore; took < 70*time.Millisecond {
-		t.Errorf("/proc says %v where the clock says over 100ms", took)
+		t.Errorf("/proc says %v where the clock says over 100ms; want at least %v", took, 70*time.Millisecond)
 	}
 	for _, pid := range []int{-1, 0, 1<<22 + 1, 1 << 29} {
 		if took, err := ProcessCPUTime(pid); err == nil {

@@ -100,7 +100,7 @@ func TestMixFollowsTheWeights(t *testing.T) {
 	a.Weight, b.Weight = 3, 1
 	r := run(t, Config{Endpoints: []Endpoint{endpoint}, Cases: []Case{a, b}, Connections: 2, Count: 4000})
 	if n := r.Cases[0].Latency.Count(); n < 2800 || n > 3200 {
-		t.Errorf("%d of 4000 calls are of the case with weight 3 of 4", n)
+		t.Errorf("%d of 4000 calls are of the case with weight 3 of 4; want n >= 2800 and n <= 3200", n)
 	}
 }
 
@@ -114,7 +114,9 @@ func TestDeadEndpoint(t *testing.T) {
 	cfg := Config{Endpoints: []Endpoint{alive, {Address: u.Host}}, Cases: []Case{c}, Connections: 2, Roaming: true, Count: 10}
 	r := run(t, cfg)
 	if r.Cases[0].Latency.Count() == 0 || r.Cases[0].Errors["connection refused"] == 0 {
-		t.Errorf("%d answers, errors %v", r.Cases[0].Latency.Count(), r.Cases[0].Errors)
+		t.Errorf("run(): got %d answers, errors %v; "+
+			`want r.Cases[0].Latency.Count() != 0 and r.Cases[0].Errors["connection refused"] != 0`,
+			r.Cases[0].Latency.Count(), r.Cases[0].Errors)
 	}
 	cfg.Endpoints = []Endpoint{{Address: u.Host}}
 	if _, err := Run(t.Context(), cfg); err == nil {
@@ -137,7 +139,9 @@ func TestInterruptedRun(t *testing.T) {
 	defer close(release)
 	r, err := Run(ctx, Config{Endpoints: []Endpoint{endpoint}, Cases: []Case{c}, Connections: 1, Duration: time.Hour, Timeout: time.Hour})
 	if err != nil || r.Cases[0].Latency.Count() != 10 || r.Cases[0].Failed() != 0 {
-		t.Errorf("%v; %d answers, errors %v", err, r.Cases[0].Latency.Count(), r.Cases[0].Errors)
+		t.Errorf("%v; %d answers, errors %v; "+
+			"want r.Cases[0].Latency.Count() = 10, r.Cases[0].Failed() = 0 and no error",
+			err, r.Cases[0].Latency.Count(), r.Cases[0].Errors)
 	}
 }
 
@@ -151,7 +155,7 @@ func TestRoamingCallerAsksEachEndpointInTurn(t *testing.T) {
 	run(t, cfg)
 	for i := range calls {
 		if got := calls[i].Load(); got != 100 {
-			t.Errorf("endpoint %d got %d calls of 300", i, got)
+			t.Errorf("endpoint %d got %d calls of 300; want 100", i, got)
 		}
 	}
 }

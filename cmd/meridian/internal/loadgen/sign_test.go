@@ -36,7 +36,8 @@ func parse(t *testing.T, request []byte) (*http.Request, []byte) {
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil || r.ContentLength != int64(len(body)) {
-		t.Fatalf("body of %d bytes, Content-Length %d: %v", len(body), r.ContentLength, err)
+		t.Fatalf("body of %d bytes, Content-Length %d: %v; want ContentLength = %d and no error",
+			len(body), r.ContentLength, err, int64(len(body)))
 	}
 	head, _, _ := bytes.Cut(request, []byte("\r\n\r\n"))
 	if len(head)+4+len(body) != len(request) {
@@ -75,7 +76,8 @@ func TestV1RequestsVerify(t *testing.T) {
 				t.Errorf("signature %s, want %s", given, want)
 			}
 			if params["SignatureMethod"] != tc.method || params["Plaintext"] != "+/8=" || params["EncryptionContext"] != `{"~":"ä*"}` || r.Host != "127.0.0.1:80" {
-				t.Errorf("parameters %v", params)
+				t.Errorf(`parameters %v; want params["SignatureMethod"] = %v, params["Plaintext"] = "+/8=", `+
+					`params["EncryptionContext"] = %q and r.Host = "127.0.0.1:80"`, params, tc.method, `{"~":"ä*"}`)
 			}
 		}
 	}
@@ -115,7 +117,8 @@ func TestV3RequestsVerify(t *testing.T) {
 				t.Errorf("signature %s, want %s", auth["Signature"], want)
 			}
 			if auth["Credential"] != key.ID || r.Header.Get("x-acs-action") != call.Action || string(body) != encodeParams(call.Params) {
-				t.Errorf("request %v %s", r.Header, body)
+				t.Errorf(`request %v %s; want auth["Credential"] = %v, r.Header.Get("x-acs-action") = %v and body = `+
+					"encodeParams(call.Params)", r.Header, body, key.ID, call.Action)
 			}
 		}
 	}
@@ -144,7 +147,7 @@ func TestNoncesAreUnique(t *testing.T) {
 	}
 	takers.Wait()
 	if len(seen) != 800 {
-		t.Errorf("%d nonces in 800 requests", len(seen))
+		t.Errorf("%d nonces in 800 requests; want 800", len(seen))
 	}
 }
 

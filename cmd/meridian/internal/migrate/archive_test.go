@@ -22,7 +22,7 @@ func TestSetAside(t *testing.T) {
 		}
 	}
 	if names, err := ArchiveRun(at("journal"), at("out")); err != nil || len(names) != 0 {
-		t.Errorf("of nothing: %v, %v", names, err)
+		t.Errorf("of nothing: %v, %v; want none and no error", names, err)
 	}
 	write("out.1") // of somebody else
 	for _, n := range []string{"2", "3"} {
@@ -31,12 +31,13 @@ func TestSetAside(t *testing.T) {
 		}
 		names, err := ArchiveRun(at("journal"), at("out"))
 		if err != nil || !slices.Equal(names, []string{at("out." + n), at("journal." + n + ".undo"), at("journal." + n)}) {
-			t.Fatalf("%v, %v", names, err)
+			t.Fatalf("got the names %v, %v; "+
+				"want the output, the undo log and the journal with the number %s, and no error", names, err, n)
 		}
 	}
 	for name, want := range map[string]string{"out.1": "out.1", "out.2": "out", "journal.2": "journal", "journal.3.undo": "journal.undo"} {
 		if got, err := os.ReadFile(at(name)); err != nil || string(got) != want {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("%s: ReadFile returned %q, %v; want %v and no error", name, got, err, want)
 		}
 	}
 	if err := os.Mkdir(at("moved"), 0o700); err != nil {
@@ -56,7 +57,7 @@ func TestSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ArchiveRun(at("journal"), at("out")); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("of a run that goes on: %v", err)
+		t.Errorf("of a run that goes on: %v; want runfile.ErrInUse", err)
 	}
 	if err := j.Close(); err != nil {
 		t.Error(err)

@@ -49,7 +49,7 @@ func BenchmarkFiles(b *testing.B) {
 					Store: NewFiles(bytes.NewReader(c.input), filepath.Join(dir, "out"), c.format),
 				})
 				if err != nil || last.Rows != rows {
-					b.Fatal(last, err)
+					b.Fatalf("Run returned %+v, %v; want Rows = %v and no error", last, err, rows)
 				}
 			}
 			b.ReportMetric(float64(processTime(b)-started)/float64(b.N)/rows, "cpu-ns/row")
@@ -88,7 +88,7 @@ func BenchmarkSlowBatches(b *testing.B) {
 					Store: NewStream(bytes.NewReader(input), io.Discard, jsonLines),
 				})
 				if err != nil || last.Rows != batches*size {
-					b.Fatal(last, err)
+					b.Fatalf("Run returned %+v, %v; want Rows = %v and no error", last, err, batches*size)
 				}
 			}
 			b.ReportMetric(float64(b.N)*batches*size/b.Elapsed().Seconds(), "rows/s")

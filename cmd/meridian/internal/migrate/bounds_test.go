@@ -40,7 +40,8 @@ func TestTooHighARate(t *testing.T) {
 		cfg := testConfig(t, t.TempDir(), input(c.rows, c.broken), &migratetest.Mirror{Size: 1})
 		cfg.MaxFailureRate, cfg.CheckpointInterval = c.rate, time.Hour
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, c.err) || last.Rows != c.seen {
-			t.Errorf("%d of %d, at most %g: %+v, %v", c.broken, c.rows, c.rate, last, err)
+			t.Errorf("%d of %d, at most %g: %+v, %v; want the error %v and Rows = %v",
+				c.broken, c.rows, c.rate, last, err, c.err, c.seen)
 		}
 	}
 }
@@ -127,13 +128,13 @@ func TestMemoryIsConstant(t *testing.T) {
 			cfg.Store, cfg.CheckpointInterval = files, 100*time.Millisecond
 			last, err := Run(t.Context(), cfg)
 			if err != nil || last.Rows != int64(rows) {
-				t.Fatalf("%+v, %v", last, err)
+				t.Fatalf("Run returned %+v, %v; want Rows = %v and no error", last, err, int64(rows))
 			}
 			if err := unique.Close(); err != nil {
 				t.Error(err)
 			}
 			if most > first+16<<20 {
-				t.Errorf("the heap grew from %d KiB to %d", first>>10, most>>10)
+				t.Errorf("the heap grew from %d KiB to %d; want most <= %v", first>>10, most>>10, first+16<<20)
 			}
 			t.Logf("%d KiB to %d", first>>10, most>>10)
 			checkListed(t, cfg.Journal, last.Counts.Failed)
@@ -155,7 +156,7 @@ func checkListed(t *testing.T, journalPath string, failed int64) {
 	}
 	for line := range bytes.Lines(text) {
 		if n := bytes.Count(line, []byte(`"row":`)); n > journal.MaxPendingFailures+500 {
-			t.Errorf("a checkpoint names %d rows", n)
+			t.Errorf("a checkpoint names %d rows; want at most %d", n, journal.MaxPendingFailures+500)
 		}
 	}
 }

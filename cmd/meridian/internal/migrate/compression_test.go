@@ -75,12 +75,12 @@ func TestUnpack(t *testing.T) {
 			}
 		}
 		if got, inner := rowfile.CompressionOf("a/keys.csv" + end); got != c || inner != "a/keys.csv" {
-			t.Errorf("%s: %s, %s", end, got, inner)
+			t.Errorf(`%s: CompressionOf returned %s, %s; want %s and inner = "a/keys.csv"`, end, got, inner, c)
 		}
 	}
 	for _, plain := range []string{"", "x", "{}\n", "\x1f"} {
 		if got, err := io.ReadAll(rowfile.Decompress(strings.NewReader(plain), "keys.jsonl")); err != nil || string(got) != plain {
-			t.Errorf("%q: %q, %v", plain, got, err)
+			t.Errorf("%q: ReadAll returned %q, %v; want %v and no error", plain, got, err, plain)
 		}
 	}
 }
@@ -97,7 +97,8 @@ func TestUnpackRefusesDamage(t *testing.T) {
 		data := packed(t, c, text)
 		for n := range len(data) {
 			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(data[:n]), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), fmt.Sprint("truncated at byte ", n)) {
-				t.Fatalf("%s cut at byte %d: %v", c, n, err)
+				t.Fatalf("%s cut at byte %d: %v; want rowfile.ErrInputCorrupt that contains %q",
+					c, n, err, fmt.Sprint("truncated at byte ", n))
 			}
 		}
 		for at := range len(data) {
@@ -113,12 +114,13 @@ func TestUnpackRefusesDamage(t *testing.T) {
 		}
 		for what, bad := range map[string][]byte{"other bytes": []byte("{}\n"), "garbage behind it": append(bytes.Clone(data), "{}\n"...)} {
 			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(bad), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), " byte ") {
-				t.Errorf("%s, %s: %v", c, what, err)
+				t.Errorf(`%s, %s: ReadAll returned %v; want rowfile.ErrInputCorrupt that contains " byte "`,
+					c, what, err)
 			}
 		}
 		broken := errors.New("broken disk")
 		if _, err := io.ReadAll(rowfile.Decompress(io.MultiReader(bytes.NewReader(data[:100]), iotest.ErrReader(broken)), "keys"+end)); !errors.Is(err, broken) || errors.Is(err, rowfile.ErrInputCorrupt) {
-			t.Errorf("%s on a broken disk: %v", c, err)
+			t.Errorf("%s on a broken disk: %v; want the error %v and not rowfile.ErrInputCorrupt", c, err, broken)
 		}
 	}
 }
@@ -131,7 +133,7 @@ func windowed(exponent byte) []byte {
 // A frame may ask for the window that is allowed, and not for one step more.
 func TestUnpackBoundsTheWindow(t *testing.T) {
 	if got, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(windowed(25)), "-")); err != nil || string(got) != "abc" {
-		t.Errorf("32 MiB: %q, %v", got, err)
+		t.Errorf(`32 MiB: %q, %v; want "abc" and no error`, got, err)
 	}
 	next := windowed(25)
 	next[5] |= 1 // and an eighth
@@ -140,7 +142,8 @@ func TestUnpackBoundsTheWindow(t *testing.T) {
 		"one segment of 1 TiB": append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0, 1, 0, 0}, 0x19, 0, 0, 'a', 'b', 'c'),
 	} {
 		if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(frame), "-")); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "more than 32 MiB") {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf(`%s: ReadAll returned %v; want rowfile.ErrInputCorrupt that contains "more than 32 MiB"`,
+				what, err)
 		}
 	}
 }
@@ -176,7 +179,8 @@ func TestKilledRunOfPackedFiles(t *testing.T) {
 				last, err := Run(t.Context(), cfg)
 				got, readErr := os.ReadFile(filepath.Join(dir, "out"))
 				if readErr != nil || int64(len(got)) < last.Output {
-					t.Fatalf("seed %d: %d bytes, %v", seed, len(got), readErr)
+					t.Fatalf("seed %d: %d bytes, %v; want int64(len(got)) >= %v and no error",
+						seed, len(got), readErr, last.Output)
 				}
 				if last.Rows > 0 {
 					text := unpacked(t, c, got[:last.Output])
@@ -191,7 +195,7 @@ func TestKilledRunOfPackedFiles(t *testing.T) {
 					break
 				}
 				if !errors.Is(err, killed) {
-					t.Fatal(err)
+					t.Fatalf("Run returned %v; want the error %v", err, killed)
 				}
 				tearFiles(t, random, dir)
 			}
@@ -210,10 +214,12 @@ func TestRunOfDamagedInput(t *testing.T) {
 		dir := memdir.New(t)
 		last, err := Run(t.Context(), packedConfig(t, dir, data[:cut], c, &migratetest.Mirror{Size: 7}))
 		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("truncated at byte ", cut)) || last.Rows != 200 {
-			t.Errorf("%s: %+v, %v", c, last, err)
+			t.Errorf("%s: Run returned %+v, %v; "+
+				`want rowfile.ErrInputCorrupt, an error that contains "after row 200: " and %q and Rows = 200`,
+				c, last, err, fmt.Sprint("truncated at byte ", cut))
 		}
 		if last, err := Run(t.Context(), packedConfig(t, dir, data, c, &migratetest.Mirror{Size: 7})); err != nil || last.Rows != 300 {
-			t.Errorf("%s: %+v, %v", c, last, err)
+			t.Errorf("%s: Run returned %+v, %v; want Rows = 300 and no error", c, last, err)
 		}
 		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(unpacked(t, c, got), want) {
 			t.Errorf("%s: the output differs, %v", c, err)
@@ -226,11 +232,12 @@ func TestPackedOutputOfNoRows(t *testing.T) {
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
 		dir := memdir.New(t)
 		if last, err := Run(t.Context(), packedConfig(t, dir, nil, c, &migratetest.Mirror{})); err != nil || !last.Done {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want Done = true and no error", last, err)
 		}
 		got, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil || len(got) == 0 || len(unpacked(t, c, got)) != 0 {
-			t.Errorf("%s: %x, %v", c, got, err)
+			t.Errorf("%s: ReadFile returned %x, %v; want at least one, len(unpacked(t, c, got)) = 0 and no error",
+				c, got, err)
 		}
 	}
 }
@@ -245,7 +252,7 @@ func FuzzUnpack(f *testing.F) {
 		for _, name := range []string{"-", "x.gz", "x.zst"} {
 			n, err := io.Copy(io.Discard, io.LimitReader(rowfile.Decompress(bytes.NewReader(data), name), 16<<20))
 			if err != nil && !errors.Is(err, rowfile.ErrInputCorrupt) {
-				t.Errorf("%s: %d bytes, %v", name, n, err)
+				t.Errorf("%s: %d bytes, %v; want no error or rowfile.ErrInputCorrupt", name, n, err)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ func TestNoteOpened(t *testing.T) {
 		return nil
 	}})
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, killed) {
-		t.Fatal(err)
+		t.Fatalf("Run returned %v; want the error %v", err, killed)
 	}
 	journalPath, err := os.OpenFile(cfg.Journal, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
@@ -56,7 +56,7 @@ func TestNoteOpened(t *testing.T) {
 	}
 	cfg = testConfig(t, dir, input, &migratetest.Mirror{Size: 7})
 	if last, err := Run(t.Context(), cfg); err != nil || !last.Done || last.Rows != 100 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Done = true, Rows = 100 and no error", last, err)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the output is another one, %v", err)
@@ -68,26 +68,28 @@ func TestNoteOpened(t *testing.T) {
 	}
 	rep, err := report.New(t.Context(), cfg.Journal, header, h, 10)
 	if err != nil || !rep.Plaintext || rep.Exposures != h.Exposures || !rep.Done {
-		t.Errorf("%+v, %v", rep, err)
+		t.Errorf("rep, err = %+v, %v; want Plaintext = true, Exposures = %v, Done = true and no error",
+			rep, err, h.Exposures)
 	}
 	var page strings.Builder
 	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | no: in this run, data keys left the source region only encrypted for the destination; yes during verify --open, which held them in plaintext in its memory: started 2 times, most recently at 20") {
-		t.Errorf("%v\n%s", err, page.String())
+		t.Errorf("Markdown returned %v; want no error, and a row about the plaintext that verify --open held, in:\n%s",
+			err, page.String())
 	}
 	if last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {
-		t.Errorf("a run that is done: %+v, %v", last, err)
+		t.Errorf("a run that is done: %+v, %v; want Done = true and no error", last, err)
 	}
 	at, _, err := journal.Open(cfg.Journal, header)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := journal.RecordExposure(cfg.Journal); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("while the run is at work: %v", err)
+		t.Errorf("while the run is at work: %v; want runfile.ErrInUse", err)
 	}
 	if err := at.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := journal.RecordExposure(filepath.Join(dir, "none")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("without a journal: %v", err)
+		t.Errorf("without a journal: %v; want os.ErrNotExist", err)
 	}
 }

@@ -23,7 +23,7 @@ func standstill(t *testing.T, rows int64, first *blockingMethod, cfg Config, loo
 	go func() {
 		defer close(ended)
 		if last, err := Run(t.Context(), cfg); err != nil || last.Counts.Moved != rows {
-			t.Errorf("%+v, %v", last, err)
+			t.Errorf("Run returned %+v, %v; want Counts.Moved = %v and no error", last, err, rows)
 		}
 	}()
 	synctest.Wait()
@@ -54,7 +54,8 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 			}
 		})
 		if w.most > bound || w.now != 0 {
-			t.Errorf("%d bytes were under way at the most, and %d are in the end", w.most, w.now)
+			t.Errorf("%d bytes were under way at the most, and %d are in the end; want most <= %d and now = 0",
+				w.most, w.now, bound)
 		}
 	})
 }

@@ -49,7 +49,7 @@ func TestPace(t *testing.T) {
 			step(false)
 		}
 		if p.limit != 32 {
-			t.Errorf("it ends at %d", p.limit)
+			t.Errorf("it ends at %d; want 32", p.limit)
 		}
 	})
 }
@@ -67,7 +67,7 @@ func TestPaceWaits(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if err := p.acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a third one: %v", err)
+			t.Errorf("a third one: %v; want context.DeadlineExceeded", err)
 		}
 		taken := make(chan error, 1)
 		go func() { taken <- p.acquire(t.Context()) }()
@@ -88,7 +88,8 @@ func TestPaceWaits(t *testing.T) {
 		}
 		started := time.Now()
 		if err := <-taken; err != nil || time.Since(started) > 2*adaptInterval {
-			t.Errorf("it waited %v for the pace to grow, %v", time.Since(started), err)
+			t.Errorf("it waited %v for the pace to grow, %v; want at most %v and no error",
+				time.Since(started), err, 2*adaptInterval)
 		}
 	})
 }
@@ -120,10 +121,10 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 		cfg := testConfig(t, t.TempDir(), testInput(600), method)
 		cfg.Parallel, cfg.Regions, cfg.CheckpointInterval = 16, []TrafficSource{r}, time.Second
 		if last, err := Run(t.Context(), cfg); err != nil || !last.Done {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want Done = true and no error", last, err)
 		}
 		if most != 16 || late != 1 {
-			t.Errorf("%d at once at first, %d at the end", most, late)
+			t.Errorf("%d at once at first, %d at the end; want most = 16 and late = 1", most, late)
 		}
 	})
 }
@@ -143,10 +144,11 @@ func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 		cfg.Parallel, cfg.CheckpointInterval = 1, time.Second
 		cfg.Progress = func(c journal.Checkpoint) { seen = append(seen, time.Since(started)) }
 		if last, err := Run(t.Context(), cfg); err != nil || last.Rows != 6 {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want Rows = 6 and no error", last, err)
 		}
 		if len(seen) != 3 || seen[0] != time.Second || seen[1] != time.Hour { // and the end of the input
-			t.Errorf("checkpoints after %v", seen)
+			t.Errorf("checkpoints after %v; want len(seen) = 3, seen[0] = %v and seen[1] = %v",
+				seen, time.Second, time.Hour)
 		}
 	})
 }

@@ -47,7 +47,8 @@ func TestPairNumbered(t *testing.T) {
 				continue
 			}
 			if c.fault == "" && err != nil || c.fault != "" && (!errors.Is(err, ErrRowMismatch) || !strings.Contains(err.Error(), c.fault)) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got the error %v; want ErrRowMismatch with %q, or no error if that is empty",
+					name, err, c.fault)
 			}
 			break
 		}
@@ -65,7 +66,7 @@ func TestPairNumberedHoldsSoManyRows(t *testing.T) {
 	}
 	pairs := PairNumbered(rowfile.NewJSONLines(strings.NewReader(input.String()), numbered), rowfile.NewJSONLines(strings.NewReader(output.String()), numbered))
 	if _, _, err := pairs.Next(t.Context()); !errors.Is(err, ErrRowMismatch) || !strings.Contains(err.Error(), "from row 1 on") {
-		t.Error(err)
+		t.Errorf(`Next returned %v; want ErrRowMismatch that contains "from row 1 on"`, err)
 	}
 }
 
@@ -94,11 +95,12 @@ func TestPairsOfRowsThatTheOutputCompletes(t *testing.T) {
 		for err == nil {
 			if before, after, err := pairs.Next(t.Context()); err == nil {
 				if rows++; (before == after) != (rows != 2) {
-					t.Errorf("row %d: %+v beside %+v", rows, before, after)
+					t.Errorf("row %d: got %+v and %+v; want them to differ only in row 2", rows, before, after)
 				}
 				continue
 			} else if (err == io.EOF) != c.ok || c.ok && rows != 3 {
-				t.Errorf("%q: %d rows, %v", c.output, rows, err)
+				t.Errorf("%q: got %d rows, %v; want accepted = %t, which means 3 rows and io.EOF",
+					c.output, rows, err, c.ok)
 			}
 			break
 		}
@@ -131,7 +133,7 @@ func TestNumberedCSV(t *testing.T) {
 			t.Fatal(err)
 		}
 		if row, err := back.Next(); err != nil || row.InputRow != 1 {
-			t.Errorf("read again: %+v, %v", row, err)
+			t.Errorf("read again: %+v, %v; want InputRow = 1 and no error", row, err)
 		}
 	}
 }

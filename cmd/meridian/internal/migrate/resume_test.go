@@ -27,7 +27,7 @@ func tornRun(t *testing.T, dir string, input []byte, rows int64) Config {
 	cfg.Parallel = 1
 	last, err := Run(t.Context(), cfg)
 	if !errors.Is(err, killed) || last.Rows != rows {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want the error %v and Rows = %v", last, err, killed, rows)
 	}
 	out, err := os.OpenFile(filepath.Join(dir, "out"), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
@@ -48,7 +48,7 @@ func TestTornOutputIsCutBack(t *testing.T) {
 		dir := t.TempDir()
 		cfg := tornRun(t, dir, input, rows)
 		if last, err := Run(t.Context(), cfg); err != nil || last.Output != int64(len(want)) {
-			t.Fatalf("torn behind row %d: %+v, %v", rows, last, err)
+			t.Fatalf("torn behind row %d: %+v, %v; want Output = %v and no error", rows, last, err, int64(len(want)))
 		}
 		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("torn behind row %d: the output has %d bytes, not %d, %v", rows, len(got), len(want), err)
@@ -73,7 +73,7 @@ func TestRefusedStartLeavesTheOutput(t *testing.T) {
 		before := migratetest.ReadFiles(t, dir)
 		cfg.Store = testConfig(t, dir, bytes.Join(now, nil), nil).Store
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, journal.ErrInputChanged) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Run returned %v; want journal.ErrInputChanged", what, err)
 		}
 		after := migratetest.ReadFiles(t, dir)
 		for _, name := range []string{"out", "journal"} {

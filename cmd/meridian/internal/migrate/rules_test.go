@@ -82,7 +82,7 @@ func TestNewContextsOfCSV(t *testing.T) {
 		}
 		row, err := RuledFormat{c, Rules{Contexts: rules}}.Next()
 		if err != nil || row.Err != nil {
-			t.Fatal(row, err)
+			t.Fatalf("row, err = %+v, %v; want no error", row, err)
 		}
 		got := string(c.AppendRow(c.Header(), row, &rowfile.Outcome{Status: rowfile.Moved, Blob: []byte("BBB"), From: "a/k/v"}))
 		if got != want {
@@ -101,7 +101,7 @@ func TestNewContextsNeedAPlace(t *testing.T) {
 	}
 	cfg.Store = struct{ RowStore }{cfg.Store} // one that says nothing of contexts
 	if last, err := Run(t.Context(), cfg); !errors.Is(err, ErrNoContexts) || last.Rows != 0 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want ErrNoContexts and Rows = 0", last, err)
 	}
 	if _, err := os.Stat(cfg.Journal); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a run that was refused has a journal: %v", err)

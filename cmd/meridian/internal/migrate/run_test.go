@@ -62,7 +62,7 @@ func referenceRun(t *testing.T, input []byte) (output []byte, last journal.Check
 	dir := memdir.New(t)
 	last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7}))
 	if err != nil || !last.Done {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Done = true and no error", last, err)
 	}
 	output, err = os.ReadFile(filepath.Join(dir, "out"))
 	if err != nil {
@@ -76,15 +76,17 @@ func TestRun(t *testing.T) {
 	input := testInput(1000)
 	output, last := referenceRun(t, input)
 	if last.Rows != 1000 || last.Counts.Moved+last.Counts.Kept+last.Counts.Failed != 1000 || last.Counts.Kept == 0 || last.Input != int64(len(input)) {
-		t.Errorf("%+v", last)
+		t.Errorf("referenceRun() returned %+v; "+
+			"want Rows = 1000, last.Counts.Moved+last.Counts.Kept+last.Counts.Failed = 1000, Counts.Kept != 0 and "+
+			"Input = %v", last, int64(len(input)))
 	}
 	lines := strings.Split(strings.TrimSuffix(string(output), "\n"), "\n")
 	if len(lines) != 1000 {
-		t.Fatalf("%d rows", len(lines))
+		t.Fatalf("got %d rows; want 1000", len(lines))
 	}
 	for i, line := range lines {
 		if line != "broken" && (!strings.HasPrefix(line, fmt.Sprintf(`{"id":%d,`, i)) || !strings.Contains(line, `"status":"`)) {
-			t.Errorf("row %d is %s", i, line)
+			t.Errorf("row %d is %s; want a JSON object that starts with its id and has a status", i, line)
 		}
 	}
 	if len(output) != int(last.Output) {
@@ -129,12 +131,12 @@ func runWithKills(t *testing.T, random *rand.Rand, dir string, kills int, calls 
 		}}))
 		if err == nil {
 			if !last.Done || last.Rows != 400 {
-				t.Fatalf("%s: %+v", dir, last)
+				t.Fatalf("%s: Run returned %+v; want Done = true and Rows = 400", dir, last)
 			}
 			return
 		}
 		if !errors.Is(err, killed) {
-			t.Fatalf("%s, start %d: %v", dir, starts, err)
+			t.Fatalf("%s, start %d: Run returned %v; want the error %v", dir, starts, err, killed)
 		}
 		tearFiles(t, random, dir)
 	}
@@ -179,11 +181,11 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	cfg := testConfig(t, dir, input, method)
 	last, err := Run(ctx, cfg)
 	if !errors.Is(err, ErrStopped) || last.Done || last.Rows == 0 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want ErrStopped, Done = false and Rows != 0", last, err)
 	}
 	cfg.Store = testConfig(t, dir, input, method).Store
 	if last, err = Run(t.Context(), cfg); err != nil || !last.Done {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Done = true and no error", last, err)
 	}
 	calls, told := method.Calls.Load(), 0
 	cfg.AlreadyDone = func(h journal.History) { told += len(h.Starts) }
@@ -197,7 +199,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 		}
 	}
 	if told != 2 { // starts, of one run that was done
-		t.Errorf("told of runs with %d starts that were done", told)
+		t.Errorf("told of runs with %d starts that were done; want 2", told)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the output differs, %v", err)
@@ -217,7 +219,7 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		}})
 		cfg.Parallel = 1
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, broken) || last.Rows != 140 {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want the error %v and Rows = 140", last, err, broken)
 		}
 		cfg.Method = &migratetest.Mirror{Size: 10}
 		return cfg
@@ -250,7 +252,8 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		}
 		_, err = Run(t.Context(), cfg)
 		if err == nil || c.err != nil && !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.text) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Run returned %v; want either no error or the error %v and an error that contains %q",
+				what, err, c.err, c.text)
 		}
 		if after, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.HasPrefix(before, after) {
 			t.Errorf("%s: the output was changed, %v", what, err)
@@ -276,11 +279,12 @@ func TestKilledRunOfCSV(t *testing.T) {
 	undisturbed := memdir.New(t)
 	whole := config(undisturbed, input.Bytes(), &migratetest.Mirror{Size: 7})
 	if last, err := Run(t.Context(), whole); err != nil || last.Counts.Moved != 100 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 100 and no error", last, err)
 	}
 	want, err := os.ReadFile(filepath.Join(undisturbed, "out"))
 	if err != nil || !bytes.HasPrefix(want, []byte("id,ciphertext,note,from,status\r\n0,")) || bytes.Count(want, []byte("\"a, b\nc\",a/k/v,moved\r\n")) != 100 {
-		t.Fatalf("%s, %v", want, err)
+		t.Fatalf("the output is %s, %v; want the header with from and status, and 100 moved rows with their notes",
+			want, err)
 	}
 	for seed := range uint64(migratetest.Seeds(20)) {
 		random := rand.New(rand.NewPCG(seed, 2))
@@ -298,7 +302,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 				break
 			}
 			if !errors.Is(err, killed) {
-				t.Fatal(err)
+				t.Fatalf("Run returned %v; want the error %v", err, killed)
 			}
 			tearFiles(t, random, dir)
 		}
@@ -309,7 +313,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 	dir := memdir.New(t)
 	cfg := config(dir, []byte("id,blob\n"), &migratetest.Mirror{Size: 1})
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, rowfile.ErrHeader) {
-		t.Errorf("without a column of ciphertexts: %v", err)
+		t.Errorf("without a column of ciphertexts: %v; want rowfile.ErrHeader", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "out")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a run that was refused made its output: %v", err)
@@ -323,7 +327,7 @@ func TestTooManyFailures(t *testing.T) {
 		cfg := testConfig(t, memdir.New(t), input, &migratetest.Mirror{Size: 1})
 		cfg.MaxFailures = most
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, want) || last.Counts.Failed != 30 {
-			t.Errorf("at most %d: %+v, %v", most, last, err)
+			t.Errorf("at most %d: %+v, %v; want the error %v and Counts.Failed = 30", most, last, err, want)
 		}
 	}
 }
@@ -340,7 +344,7 @@ func TestRunToAStream(t *testing.T) {
 	cfg.Failed = func(failures []journal.Failure) {
 		for _, f := range failures {
 			if failed++; f.Row == 0 || f.Line == 0 || f.Code == "" || f.Reason == "" {
-				t.Errorf("%+v", f)
+				t.Errorf(`f = %+v; want Row != 0, Line != 0, Code != "" and Reason != ""`, f)
 			}
 		}
 	}
@@ -349,7 +353,7 @@ func TestRunToAStream(t *testing.T) {
 		t.Errorf("%+v, %d failed, %v; want %+v", got, failed, err, last)
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 0 {
-		t.Errorf("it left %v, %v", files, err)
+		t.Errorf("it left %v, %v; want none and no error", files, err)
 	}
 }
 
@@ -380,7 +384,7 @@ func TestStoppedRunThatWaits(t *testing.T) {
 	}})
 	cfg.Store = NewFiles(&endless{bytes.NewReader(testInput(120)), ctx.Done()}, filepath.Join(dir, "out"), jsonLines)
 	if last, err := Run(ctx, cfg); !errors.Is(err, ErrStopped) || last.Rows < 100 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want ErrStopped and Rows >= 100", last, err)
 	}
 }
 
@@ -401,7 +405,7 @@ func TestOutputIsOneRuns(t *testing.T) {
 	second := testConfig(t, dir, testInput(20), &migratetest.Mirror{Size: 10})
 	second.Journal += "2"
 	if last, err := Run(t.Context(), second); !errors.Is(err, runfile.ErrOutputInUse) {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want runfile.ErrOutputInUse", last, err)
 	}
 	close(release)
 	if err := <-done; err != nil {

@@ -144,11 +144,11 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 			}}
 			last, err := Run(t.Context(), cfg)
 			if !errors.Is(err, want) {
-				t.Fatal(err)
+				t.Fatalf("Run returned %v; want the error %v", err, want)
 			}
 			if want == nil {
 				if !last.Done || last.Rows != 100 || written != 100 {
-					t.Errorf("%+v, %d rows written", last, written)
+					t.Errorf("%+v, %d rows written; want Done = true, Rows = 100 and written = 100", last, written)
 				}
 				return
 			}
@@ -156,11 +156,11 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 				t.Errorf("%d rows count, %d were written, and the first was not moved", last.Rows, written)
 			}
 			if last, err = Run(t.Context(), unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 10})); err != nil || !last.Done || last.Rows != 100 {
-				t.Fatalf("%+v, %v", last, err)
+				t.Fatalf("Run returned %+v, %v; want Done = true, Rows = 100 and no error", last, err)
 			}
 			output, err := os.ReadFile(filepath.Join(dir, "out"))
 			if n := bytes.Count(output, []byte("\n")); err != nil || n != 100 {
-				t.Errorf("%d rows, %v", n, err)
+				t.Errorf("got %d rows, %v; want 100 and no error", n, err)
 			}
 		})
 	}
@@ -200,14 +200,15 @@ func TestUnorderedRunEndsEarly(t *testing.T) {
 		last, err := Run(ctx, cfg)
 		cancel()
 		if !errors.Is(err, ErrTooManyFailures) && !errors.Is(err, ErrStopped) || last.Done || last.Rows == 0 {
-			t.Fatalf("%s: %+v, %v", name, last, err)
+			t.Fatalf("%s: Run returned %+v, %v; "+
+				"want either ErrTooManyFailures or ErrStopped, Done = false and Rows != 0", name, last, err)
 		}
 		if last, err = Run(t.Context(), unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 5})); err != nil || !last.Done || last.Rows != 300 {
-			t.Fatalf("%s: %+v, %v", name, last, err)
+			t.Fatalf("%s: Run returned %+v, %v; want Done = true, Rows = 300 and no error", name, last, err)
 		}
 		output, err := os.ReadFile(filepath.Join(dir, "out"))
 		if n := bytes.Count(output, []byte("\n")); err != nil || n != 300 {
-			t.Errorf("%s: %d rows, %v", name, n, err)
+			t.Errorf("%s: got %d rows, %v; want n = 300 and no error", name, n, err)
 		}
 	}
 }
@@ -231,7 +232,7 @@ func TestOrderBoundsHowFarRowsGetApart(t *testing.T) {
 		written++
 	}
 	if got := o.rows; got != maxAhead || written != maxAhead/size-2 {
-		t.Errorf("%d rows taken, %d batches written", got, written)
+		t.Errorf("%d rows taken, %d batches written; want %d and written = %d", got, written, maxAhead, maxAhead/size-2)
 	}
 	for range 3 {
 		if b := o.next(due); b != nil && o.rows > maxAhead {
@@ -278,7 +279,8 @@ func TestOrderJoinsBatches(t *testing.T) {
 		o := newSequencer(queue, unordered)
 		b := o.next(nil)
 		if o.mergeFinished(b, 5); len(b.rows) != 6 || b.others != 3 || b.seq != 3 || b.position.Input != 3 {
-			t.Errorf("unordered %t: the first are %+v", unordered, b)
+			t.Errorf("unordered %t: the first are %+v; "+
+				"want len(b.rows) = 6, others = 3, seq = 3 and position.Input = 3", unordered, b)
 		}
 		b = o.next(nil)
 		o.mergeFinished(b, 100)
@@ -338,14 +340,16 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 		cfg.Journal = ""
 		cfg.Stop = func() { _ = reader.CloseWithError(io.ErrClosedPipe) }
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, ErrTooManyFailures) || last.Counts.Failed < 4 {
-			t.Errorf("unordered %t: %+v, %v", unordered, last, err)
+			t.Errorf("unordered %t: Run returned %+v, %v; want ErrTooManyFailures and Counts.Failed >= 4",
+				unordered, last, err)
 		}
 
 		lost := errors.New("no node answers")
 		cfg = unorderedConfig(t, memdir.New(t), testInput(3000), &migratetest.Mirror{Size: 5, Before: func(int64) error { return lost }})
 		cfg.Unordered, cfg.Parallel = unordered, 16
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, lost) || strings.Count(err.Error(), lost.Error()) != 1 {
-			t.Errorf("unordered %t: %v", unordered, err)
+			t.Errorf("unordered %t: Run returned %v; "+
+				"want the error %v and strings.Count(err.Error(), lost.Error()) = 1", unordered, err, lost)
 		}
 	}
 }
@@ -364,7 +368,9 @@ func TestUnorderedStreamCountsWhatItWrote(t *testing.T) {
 	}}
 	last, err := Run(t.Context(), cfg)
 	if !errors.Is(err, method.err) || last.Done || last.Rows != 90 || bytes.Count(out.Bytes(), []byte("\n")) != 90 {
-		t.Errorf("%+v, %d written, %v", last, written, err)
+		t.Errorf("%+v, %d written, %v; "+
+			"want the error %v, Done = false, Rows = 90 and bytes.Count(out.Bytes(), []byte(\"\n\")) = 90",
+			last, written, err, method.err)
 	}
 }
 
@@ -391,7 +397,7 @@ func TestOrderPauses(t *testing.T) {
 	due := make(chan time.Time)
 	close(due)
 	if b := o.next(due); b != nil {
-		t.Errorf("batch %d was written though a checkpoint is due", b.seq)
+		t.Errorf("batch %d was written though a checkpoint is due; want b = nil", b.seq)
 	}
 	close(batches[0].done)
 	if b := o.next(nil); b != batches[0] || !o.isContiguous() {

@@ -19,12 +19,12 @@ import (
 func TestParseShard(t *testing.T) {
 	for text, want := range map[string]Shard{"1/1": {1, 1}, "3/3": {3, 3}, "4096/4096": {4096, 4096}} {
 		if got, err := ParseShard(text); err != nil || got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
+			t.Errorf("%s: ParseShard returned %v, %v; want %v and no error", text, got, err, want)
 		}
 	}
 	for _, bad := range []string{"", "1", "0/3", "4/3", "-1/3", "1/0", "1/4097", "1/2/3", "a/b", "1/"} {
 		if got, err := ParseShard(bad); err == nil {
-			t.Errorf("%q is %v", bad, got)
+			t.Errorf("%q is %v; want an error", bad, got)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestShards(t *testing.T) {
 				}})
 				cfg.Shard = Shard{i, count}
 				if last, err = Run(t.Context(), cfg); err != nil && !errors.Is(err, killed) {
-					t.Fatal(err)
+					t.Fatalf("Run returned %v; want no error or the error %v", err, killed)
 				}
 			}
 			got, err := os.ReadFile(filepath.Join(dir, "out"))
@@ -67,7 +67,9 @@ func TestShards(t *testing.T) {
 			}
 			own[len(own)-1] += "\n"
 			if c := last.Counts; last.Rows != rows+5 || c.InShard() != int64(len(own)) || c.InShard()+c.Others != last.Rows || len(own) < rows/count/2 {
-				t.Errorf("shard %d/%d: %+v, %d rows", i, count, last, len(own))
+				t.Errorf("shard %d/%d: %+v, %d rows; "+
+					"want last.Rows = %v, int64(len(own)) = c.InShard(), last.Rows = c.InShard()+c.Others and "+
+					"len(own) >= %d", i, count, last, len(own), rows+5, rows/count/2)
 			}
 			lines = append(lines, own...)
 			before, after := rowfile.NewJSONLines(bytes.NewReader(input), rowfile.DefaultColumns), rowfile.NewJSONLines(bytes.NewReader(got), rowfile.DefaultColumns)
@@ -85,7 +87,7 @@ func TestShards(t *testing.T) {
 			t.Errorf("%d shards have %d rows of %d", count, len(lines), len(all))
 		}
 		if len(sevens) != 1 {
-			t.Errorf("rows with one id are in the shards %v of %d", sevens, count)
+			t.Errorf("rows with one id are in the shards %v of %d; want length 1", sevens, count)
 		}
 	}
 }
@@ -101,6 +103,6 @@ func TestShardsStayWhatTheyAre(t *testing.T) {
 		got = append(got, fmt.Sprint(shardHash(row)%1000))
 	}
 	if text := strings.Join(got, " "); text != "1 15 3 201 5 491 7 789" {
-		t.Errorf("the places are %s", text)
+		t.Errorf(`the places are %s; want "1 15 3 201 5 491 7 789"`, text)
 	}
 }

@@ -66,13 +66,13 @@ func TestDuplicatesAreFound(t *testing.T) {
 				}
 				for _, f := range history.Failures {
 					if f.Code != rowfile.CodeDuplicate || f.Line != f.Row || f.ID == "" {
-						t.Errorf("%+v", f)
+						t.Errorf(`f = %+v; want Code = rowfile.CodeDuplicate, Line = %v and ID != ""`, f, f.Row)
 					}
 				}
 				break
 			}
 			if !errors.Is(err, killed) {
-				t.Fatal(err)
+				t.Fatalf("Read returned %v; want the error %v", err, killed)
 			}
 			tearFiles(t, random, dir)
 		}
@@ -99,7 +99,8 @@ func TestIDsBeyondTheLimit(t *testing.T) {
 		faults = append(faults, row.Err != nil)
 	}
 	if fmt.Sprint(faults) != "[false false false true true false]" || u.Untracked != 2 {
-		t.Errorf("%v, %d forgotten", faults, u.Untracked)
+		t.Errorf(`%v, %d forgotten; want fmt.Sprint(faults) = "[false false false true true false]" and Untracked = 2`,
+			faults, u.Untracked)
 	}
 	if err := u.Close(); err != nil {
 		t.Error(err)
@@ -115,7 +116,7 @@ func TestHashSet(t *testing.T) {
 	for i := range hashes {
 		hashes[i] = random.Uint64()
 		if got, err := s.add(hashes[i], true); err != nil || got != idNew {
-			t.Fatalf("hash %d: %d, %v", i, got, err)
+			t.Fatalf("hash %d: add() returned %d, %v; want %d and no error", i, got, err, idNew)
 		}
 	}
 	size := 0
@@ -123,14 +124,14 @@ func TestHashSet(t *testing.T) {
 		size += len(s.parts[i].mapped)
 	}
 	if s.size != n || size > 12*n+4<<20 {
-		t.Errorf("%d hashes take %d bytes", s.size, size)
+		t.Errorf("%d hashes take %d bytes; want size = %d and size <= %d", s.size, size, n, 12*n+4<<20)
 	}
 	for i, h := range hashes {
 		if got, err := s.add(h, false); err != nil || got != idDuplicate {
-			t.Fatalf("hash %d: %d, %v", i, got, err)
+			t.Fatalf("hash %d: add() returned %d, %v; want %d and no error", i, got, err, idDuplicate)
 		}
 		if got, err := s.add(random.Uint64(), false); err != nil || got != idUntracked {
-			t.Fatalf("another hash: %d, %v", got, err)
+			t.Fatalf("another hash: %d, %v; want %d and no error", got, err, idUntracked)
 		}
 	}
 	if err := s.close(); err != nil {
@@ -150,9 +151,10 @@ func TestUniqueCSV(t *testing.T) {
 		return NewUnique(rows, Shard{}, 10), nil
 	})
 	if last, err := Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1, Failed: 1}) {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1, Failed: 1} and no error", last, err)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !strings.HasPrefix(string(got), "id,ciphertext,from,status\n1,QUFB,a/k/v,moved\n1,QUFB,,failed\n") {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("ReadFile returned %s, %v; want it to start with %q and no error",
+			got, err, "id,ciphertext,from,status\n1,QUFB,a/k/v,moved\n1,QUFB,,failed\n")
 	}
 }

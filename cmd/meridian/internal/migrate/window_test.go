@@ -45,7 +45,7 @@ func TestWindow(t *testing.T) {
 	}
 	for _, bad := range []string{"", "22:00", "22:00-", "22-06", "24:00-06:00", "22:60-06:00", "22:00-22:00", "2:00-06:00", "22:00-06:00-07:00", "-1:00-06:00"} {
 		if w, err := ParseWindow(bad); err == nil {
-			t.Errorf("%q is %+v", bad, w)
+			t.Errorf("%q is %+v; want an error", bad, w)
 		}
 	}
 }
@@ -99,10 +99,11 @@ func TestRunInAWindow(t *testing.T) {
 		cfg.Progress = func(c journal.Checkpoint) { checkpoints = append(checkpoints, c) }
 		last, err := Run(t.Context(), cfg)
 		if err != nil || !last.Done || last.Rows != 600 {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want Done = true, Rows = 600 and no error", last, err)
 		}
 		if took := time.Since(started); waits != 1 || took < 24*time.Hour || took > 26*time.Hour {
-			t.Errorf("it waited %d times and took %v", waits, took)
+			t.Errorf("it waited %d times and took %v; want waits = 1, took >= %v and took <= %v",
+				waits, took, 24*time.Hour, 26*time.Hour)
 		}
 		for _, at := range outside {
 			if at.Sub(started) > 6*time.Hour+2*time.Minute { // what was under way is finished
@@ -110,7 +111,7 @@ func TestRunInAWindow(t *testing.T) {
 			}
 		}
 		if len(checkpoints) < 3 {
-			t.Errorf("%d checkpoints", len(checkpoints))
+			t.Errorf("got %d checkpoints; want at least 3", len(checkpoints))
 		}
 	})
 }
@@ -128,7 +129,8 @@ func TestWaitingRunStops(t *testing.T) {
 		started := time.Now()
 		last, err := Run(ctx, cfg)
 		if !errors.Is(err, ErrStopped) || last.Rows != 0 || time.Since(started) != time.Hour {
-			t.Errorf("%+v, %v after %v", last, err, time.Since(started))
+			t.Errorf("%+v, %v after %v; want ErrStopped, Rows = 0 and time.Since(started) = %v",
+				last, err, time.Since(started), time.Hour)
 		}
 	})
 }

@@ -26,7 +26,9 @@ func TestConflictsTakeARegionBelowFullStrength(t *testing.T) {
 		c.edit(all[2].Status)
 		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 		if view.State != c.state || !strings.Contains(view.CheckSummary(false), c.problem) {
-			t.Errorf("%s: %s", name, view.CheckSummary(false))
+			t.Errorf("%s: statusFromOps() returned %s; "+
+				"want view.State = %v and view.CheckSummary(false) to contain %q",
+				name, view.CheckSummary(false), c.state, c.problem)
 		}
 	}
 }

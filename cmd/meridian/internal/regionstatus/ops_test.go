@@ -40,7 +40,7 @@ func TestNodesAreAskedAtOnce(t *testing.T) {
 		}))
 	}
 	if view := region.Fetch(t.Context()); view.State != StateOK || len(view.Problems) != 0 {
-		t.Errorf("%+v", view)
+		t.Errorf("Fetch returned %+v; want State = StateOK and Problems to be empty", view)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestElectionIsWaitedFor(t *testing.T) {
 	})
 	view := Target{OpsURLs: []string{url}}.Fetch(t.Context())
 	if view.State != StateOK || view.Leader != "c" || asked.Load() != 3 {
-		t.Errorf("asked %d times: %+v", asked.Load(), view)
+		t.Errorf(`asked %d times: %+v; want State = StateOK, Leader = "c" and asked.Load() = 3`, asked.Load(), view)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestAddressesThatDoNotAnswer(t *testing.T) {
 		})
 		view := Target{OpsURLs: []string{gone.URL, url}}.Fetch(t.Context())
 		if told := strings.Contains(problemLines(view), gone.URL); told != tc.told {
-			t.Errorf("%s: %q", tc.name, view.Problems)
+			t.Errorf("%s: view.Problems = %q; want tc.told = %v", tc.name, view.Problems, told)
 		}
 	}
 }

@@ -146,13 +146,15 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 			first = view.Problems[0].Text
 		}
 		if view.State != tc.state || view.Reads != tc.reads || view.Writes != tc.writes || *view.FailureTolerance != tc.mayFail {
-			t.Errorf("%s: %s, reads %s, writes %s, may fail %+v\n%q", tc.name, view.State, view.Reads, view.Writes, *view.FailureTolerance, view.Problems)
+			t.Errorf("%s: %s, reads %s, writes %s, may fail %+v\n%q\nwant view.State = %s, view.Reads = %s, "+
+				"view.Writes = %s and *view.FailureTolerance = %+v",
+				tc.name, view.State, view.Reads, view.Writes, *view.FailureTolerance, view.Problems, tc.state, tc.reads, tc.writes, tc.mayFail)
 		}
 		if !strings.HasPrefix(first, tc.problem) || tc.problem == "" && first != "" {
 			t.Errorf("%s: says %q, want %q", tc.name, first, tc.problem)
 		}
 		if view.Healthy != (tc.state != "refused") {
-			t.Errorf("%s: healthy is %t", tc.name, view.Healthy)
+			t.Errorf(`%s: Healthy = %t; want true unless the state is "refused"`, tc.name, view.Healthy)
 		}
 	}
 }
@@ -161,7 +163,9 @@ func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 	a, b := serving("a", "leader", 10), serving("b", "follower", 8)
 	view := statusFromOps(&cli.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
 	if view.Leader != "a" || view.Nodes[0].Role != "leader" || view.Nodes[1].Lag != 2 || view.Nodes[1].Role != "voter" {
-		t.Errorf("%+v", view)
+		t.Errorf("statusFromOps() returned %+v; "+
+			`want view.Leader = "a", view.Nodes[0].Role = "leader", view.Nodes[1].Lag = 2 and view.Nodes[1].Role = `+
+			`"voter"`, view)
 	}
 	// One that led before the others elected another still thinks that it does.
 	past := serving("b", "leader", 8)
@@ -188,7 +192,7 @@ func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 	fromC := &cli.OpsStatus{Status: cut.Status, NotReady: "no lease", Members: []protocol.MemberStatus{down("a", "x"), down("b", "x"), cut}}
 	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: []protocol.MemberStatus{a, b, down("c", "x")}}
 	if view := statusFromOps(fromC); view.State != StateUnavailable {
-		t.Errorf("a node that reaches nobody: %+v", view)
+		t.Errorf("a node that reaches nobody: %+v; want State = StateUnavailable", view)
 	}
 	view := statusFromOps(fromC, fromA)
 	if view.State != StateDegraded || view.Nodes[2].NotServing != protocol.NotReadyNoLease || view.Nodes[2].Error != "" {
@@ -215,7 +219,9 @@ func TestRegionThatIsNotFormed(t *testing.T) {
 	m := formingMember("a", "forming: waits for b (connection refused)")
 	view := statusFromOps(&cli.OpsStatus{Status: m.Status})
 	if view.State != StateUnavailable || view.Nodes[0].Role != "forming" || !strings.Contains(problemLines(view), "still bootstrapping") || !strings.Contains(problemLines(view), "a is forming: waits for b") {
-		t.Errorf("%+v", view)
+		t.Errorf("statusFromOps() returned %+v; "+
+			`want State = StateUnavailable, view.Nodes[0].Role = "forming" and problemLines(view) to contain "still `+
+			`bootstrapping" and "a is forming: waits for b"`, view)
 	}
 }
 

@@ -58,9 +58,10 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 		case r.Annotations["summary"] == "":
 			t.Errorf("%s has no summary", r.Alert)
 		case r.Labels["severity"] != "page" && r.Labels["severity"] != "ticket":
-			t.Errorf("%s has severity %q", r.Alert, r.Labels["severity"])
+			t.Errorf(`%s has severity %q; want r.Labels["severity"] = "page" or r.Labels["severity"] = "ticket"`,
+				r.Alert, r.Labels["severity"])
 		case filepath.Dir(page) != pages:
-			t.Errorf("%s has runbook %q", r.Alert, page)
+			t.Errorf("%s has runbook %q; want filepath.Dir(page) = %v", r.Alert, page, pages)
 		}
 		seen[r.Alert] = true
 		if _, err := os.Stat(filepath.Join("../../../..", page)); err != nil {

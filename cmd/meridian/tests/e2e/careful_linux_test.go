@@ -46,7 +46,7 @@ func TestVerbsDumpNoCore(t *testing.T) {
 	// The files of an undumpable process are root's.
 	var file syscall.Stat_t
 	if err := syscall.Stat(path, &file); err != nil || file.Uid != 0 || file.Gid != 0 {
-		t.Errorf("its memory is open to %d:%d, %v", file.Uid, file.Gid, err)
+		t.Errorf("its memory is open to %d:%d, %v; want Uid = 0, Gid = 0 and no error", file.Uid, file.Gid, err)
 	}
 }
 
@@ -82,7 +82,8 @@ func TestVerbsWipePlaintext(t *testing.T) {
 			t.Fatal(err)
 		}
 		if raw, text := bytes.Count(memory, plain), bytes.Count(memory, base64.RawStdEncoding.AppendEncode(nil, plain)); raw > 0 || text > connections {
-			t.Errorf("%s leaves %d copies, and %d of the Base64", line, raw, text)
+			t.Errorf("%s leaves %d copies, and %d of the Base64; want raw = 0 and text <= %d",
+				line, raw, text, connections)
 		}
 	}
 }

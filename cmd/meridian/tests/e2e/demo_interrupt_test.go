@@ -42,9 +42,9 @@ func TestDemoInterrupted(t *testing.T) {
 		t.Error("the demo ran to its end")
 	}
 	if left := harness.ProcessesWith(temp); len(left) > 0 {
-		t.Errorf("left running: %v", left)
+		t.Errorf("left running: %v; want none", left)
 	}
 	if left, _ := os.ReadDir(temp); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("left behind: %v; want none", left)
 	}
 }

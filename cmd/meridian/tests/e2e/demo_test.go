@@ -30,12 +30,12 @@ func TestDemo(t *testing.T) {
 		}
 	}
 	if errOut.Len() > 0 {
-		t.Errorf("errors: %s", errOut.String())
+		t.Errorf("errors: %s; want errOut.Len() = 0", errOut.String())
 	}
 	if left := harness.ProcessesWith(temp); len(left) > 0 {
-		t.Errorf("left running: %v", left)
+		t.Errorf("left running: %v; want none", left)
 	}
 	if left, _ := os.ReadDir(temp); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("left behind: %v; want none", left)
 	}
 }

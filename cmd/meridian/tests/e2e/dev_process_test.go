@@ -116,7 +116,7 @@ func (d *devProcess) stop() {
 		d.t.Fatal("dev does not stop")
 	}
 	if d.err != nil {
-		d.t.Errorf("dev ended with %v", d.err)
+		d.t.Errorf("dev ended with %v; want no error", d.err)
 	}
 }
 

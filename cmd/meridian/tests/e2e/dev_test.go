@@ -23,7 +23,8 @@ func TestDevNamesTheDeadAndBringsThemBack(t *testing.T) {
 	d := startDev(t, "--nodes", "3", "--restart", "300ms")
 	before := d.ready().Regions[0]
 	if len(before.Nodes) != 3 || len(before.Endpoints) != 3 || len(before.HTTPEndpoints) != 3 {
-		t.Fatalf("the ready file has %+v", before)
+		t.Fatalf("the ready file has %+v; "+
+			"want len(before.Nodes) = 3, len(before.Endpoints) = 3 and len(before.HTTPEndpoints) = 3", before)
 	}
 	victim := before.Nodes[1]
 	if err := syscall.Kill(victim.PID, syscall.SIGKILL); err != nil {
@@ -36,10 +37,10 @@ func TestDevNamesTheDeadAndBringsThemBack(t *testing.T) {
 	}
 	d.stop()
 	if left := harness.ProcessesWith(d.temp); len(left) > 0 {
-		t.Errorf("left running: %v", left)
+		t.Errorf("left running: %v; want none", left)
 	}
 	if left, _ := os.ReadDir(d.temp); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("left behind: %v; want none", left)
 	}
 }
 
@@ -51,7 +52,7 @@ func TestDevKilledLeavesNoServer(t *testing.T) {
 	}
 	<-d.done
 	if !clitest.Eventually(func() bool { return len(harness.ProcessesWith(d.temp)) == 0 }) {
-		t.Errorf("left running: %v", harness.ProcessesWith(d.temp))
+		t.Errorf("these processes are still running: %v; want none", harness.ProcessesWith(d.temp))
 	}
 }
 

@@ -153,7 +153,7 @@ func TestExplainSendsNothing(t *testing.T) {
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "someone")
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "the-secret-of-someone")
 	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		t.Errorf("%s was sent", r.Header.Get("x-acs-action"))
+		t.Errorf("the command sent %s; want no request", r.Header.Get("x-acs-action"))
 	}))
 	defer node.Close()
 	files := explainFiles(t)

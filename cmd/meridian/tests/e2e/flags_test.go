@@ -200,7 +200,8 @@ func TestOnlyPathsCompleteFileNames(t *testing.T) {
 		_, directive := complete(c, nil, "")
 		isPath := slices.Contains([]string{"FILE", "PATH", "PROGRAM"}, placeholder)
 		if offersFiles := directive == cobra.ShellCompDirectiveDefault; offersFiles != isPath {
-			t.Errorf("%s --%s %s: offers file names: %v", c.CommandPath(), f.Name, placeholder, offersFiles)
+			t.Errorf("%s --%s %s: offers file names: %v; want %v",
+				c.CommandPath(), f.Name, placeholder, offersFiles, isPath)
 		}
 	})
 	for _, line := range []string{

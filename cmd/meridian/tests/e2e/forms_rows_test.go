@@ -215,6 +215,6 @@ func (u user) isRefused(f refusedFile) {
 		u.types(verb+" "+f.place, 2, f.says)
 	}
 	if left, err := os.ReadDir(u.dir); len(left) != 1 { // a journal would be in the way of the next try
-		u.Errorf("left behind: %v, %v", left, err)
+		u.Errorf("left behind: %v, %v; want length 1", left, err)
 	}
 }

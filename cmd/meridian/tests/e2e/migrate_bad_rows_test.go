@@ -40,7 +40,7 @@ func TestEveryBadRow(t *testing.T) {
 	call := func(c *client.Client, action string, params map[string]string, out any) {
 		t.Helper()
 		if _, err := c.Call(t.Context(), action, params, out); err != nil {
-			t.Fatal(action, err)
+			t.Fatalf("Call returned %+v, %v; want no error", action, err)
 		}
 	}
 	key := func(c *client.Client, params map[string]string) string {
@@ -149,7 +149,8 @@ func TestEveryBadRow(t *testing.T) {
 					}
 				}
 				if plan.Failing < 7 || plan.Failing > len(wants) {
-					t.Errorf("the plan has %d rows that would fail", plan.Failing)
+					t.Errorf("the plan has %d rows that would fail; want Failing >= 7 and Failing <= %d",
+						plan.Failing, len(wants))
 				}
 				text, err := os.ReadFile(out)
 				if err != nil {

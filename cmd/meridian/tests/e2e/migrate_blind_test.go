@@ -128,7 +128,7 @@ func memoryOf(t *testing.T, pid int) []byte {
 	t.Helper()
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
-		t.Fatal(err)
+		t.Fatalf("ReadFile returned %v; want no error or fs.ErrPermission", err)
 	}
 	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if errors.Is(err, fs.ErrPermission) {
@@ -257,7 +257,7 @@ func TestBlindWays(t *testing.T) {
 				}
 			}
 			if n := searchFiles(t, folder, []secret{needle}, func(string) bool { return false }); n < 4 {
-				t.Errorf("%d files were searched", n)
+				t.Errorf("%d files were searched; want at least 4", n)
 			}
 		})
 	}

@@ -62,7 +62,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 		return string(out), err
 	}
 	if out, err := run("plan"); err != nil || !strings.Contains(out, "rows 5: to move 5,") {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf(`%v: run() returned %s; want it to contain "rows 5: to move 5," and no error`, err, out)
 	}
 	lists := map[string]string{"before": filepath.Join(folder, "before.jsonl"), "after": filepath.Join(folder, "after.jsonl")}
 	list := func(when string) {
@@ -75,12 +75,13 @@ func TestProgramOfTheDocs(t *testing.T) {
 	list("before")
 	for range 2 { // the second does nothing
 		if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, "rows 5: moved 5, kept 0, failed 0, with the plaintext method; done\n") {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("%v: run() returned %s; want it to contain %q and no error",
+				err, out, "rows 5: moved 5, kept 0, failed 0, with the plaintext method; done\n")
 		}
 	}
 	list("after")
 	if out, err := exec.Command(harness.Binary, "migrate", "verify", lists["before"], "--out", lists["after"], "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID).CombinedOutput(); err != nil || string(out) != "rows 5: moved 5, compared 5, equal 5\n" {
-		t.Errorf("verify: %v: %s", err, out)
+		t.Errorf("verify: %v: %s; want %q and no error", err, out, "rows 5: moved 5, compared 5, equal 5\n")
 	}
 	for id, want := range wants {
 		text, err := os.ReadFile(filepath.Join(rows, id+".json"))
@@ -89,13 +90,15 @@ func TestProgramOfTheDocs(t *testing.T) {
 		must(json.Unmarshal(text, &row))
 		var opened struct{ Plaintext string }
 		if _, err := to.Call(t.Context(), "Decrypt", map[string]string{"CiphertextBlob": row.Ciphertext}, &opened); err != nil || opened.Plaintext != want || row.ID != id || row.Status != "moved" {
-			t.Errorf("row %s: %s, %v", id, text, err)
+			t.Errorf("row %s: Decrypt returned %s, %v; "+
+				`want opened.Plaintext = %v, id = %s, row.Status = "moved" and no error`, id, text, err, want, row.ID)
 		}
 	}
 	// A row with the id of another one fails.
 	must(os.WriteFile(filepath.Join(rows, "twice.json"), fmt.Appendf(nil, `{"id":"row-3","ciphertext":"%s"}`+"\n", wants["row-3"]), 0o600))
 	if out, err := run("run", "--journal", journal+"3", "--compare-ids", "5"); err == nil || !strings.Contains(out, "row-3 DuplicateID: ") || strings.Contains(out, "not checked against") {
-		t.Errorf("an id twice: %v: %s", err, out)
+		t.Errorf("an id twice: %v: %s; "+
+			`want an error and it to contain "row-3 DuplicateID: " and not to contain "not checked against"`, err, out)
 	}
 	if out, err := run("run", "--journal", journal+"4", "--compare-ids", "2"); err == nil || !strings.Contains(out, "4 ids were not checked against each other for duplicates") {
 		t.Errorf("ids that are not compared: %v: %s", err, out)
@@ -108,18 +111,18 @@ func TestProgramOfTheDocs(t *testing.T) {
 	cut.Env = append(os.Environ(), "ROWS="+rows)
 	cut.Stdin = strings.NewReader(`{"id":"row-0","status":"cut"}` + "\n" + `{"id":"row-1","status":"cut"`)
 	if out, err := cut.Output(); err != nil || string(out) != "row-0\n" {
-		t.Errorf("a line that is cut off: %q, %v", out, err)
+		t.Errorf("a line that is cut off: %q, %v; want %q and no error", out, err, "row-0\n")
 	}
 	if after, err := os.ReadFile(filepath.Join(rows, "row-1.json")); err != nil || string(after) != string(before) {
-		t.Errorf("a line that is cut off was written: %s, %v", after, err)
+		t.Errorf("a line that is cut off was written: %s, %v; want %q and no error", after, err, string(before))
 	}
 	must(os.Rename(rows, rows+".away"))
 	if out, err := run("run", "--journal", journal+"2"); err == nil || !strings.Contains(out, "exit status 1") {
-		t.Errorf("a program that fails: %v: %s", err, out)
+		t.Errorf(`a program that fails: %v: %s; want an error and it to contain "exit status 1"`, err, out)
 	}
 	for _, args := range [][]string{{}, {"--journal", journal, "--out", "x"}, {"--journal", journal, "keys.jsonl"}, {"--journal", journal, "--format", "csv"}} {
 		if out, err := run("run", args...); err == nil || !strings.Contains(err.Error(), "exit status 2") {
-			t.Errorf("%v: %v: %s", args, err, out)
+			t.Errorf(`%v: run() returned %v: %s; want an error that contains "exit status 2"`, args, err, out)
 		}
 	}
 }

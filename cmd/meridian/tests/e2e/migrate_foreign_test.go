@@ -145,14 +145,15 @@ func TestMigrateAnotherService(t *testing.T) {
 				t.Errorf("the plan says\n%s", plan)
 			}
 			if out := meridian(7, "run", input, "--out", output); !strings.Contains(out, "rows 21: moved 20, kept 0, failed 1; done") {
-				t.Errorf("the run says\n%s", out)
+				t.Errorf("the run says\n%s\nwant it to contain \"rows 21: moved 20, kept 0, failed 1; done\"", out)
 			}
 			if out := meridian(0, "verify", input, "--out", output, "--sample", "20", "--open"); !strings.Contains(out, "rows 21: moved 20, compared 20, equal 20") {
-				t.Errorf("verify says\n%s", out)
+				t.Errorf("verify says\n%s\nwant it to contain \"rows 21: moved 20, compared 20, equal 20\"", out)
 			}
 			again := output + ".again"
 			if out := meridian(7, "run", output, "--out", again, "--way", "standard"); !strings.Contains(out, "rows 21: moved 0, kept 20, failed 1; done") {
-				t.Errorf("once more the run says\n%s", out)
+				t.Errorf("once more the run says\n%s\nwant it to contain \"rows 21: moved 0, kept 20, failed 1; done\"",
+					out)
 			}
 			c := exec.Command(harness.Binary, "migrate", "report", output+".journal")
 			page, err := c.CombinedOutput()

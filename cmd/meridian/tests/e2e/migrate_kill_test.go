@@ -78,7 +78,8 @@ func TestKilledMigration(t *testing.T) {
 		}
 		var exit *exec.ExitError
 		if start == kills || !errors.As(err, &exit) || exit.ExitCode() != -1 {
-			t.Fatalf("start %d: %v: %s", start, err, said.String())
+			t.Fatalf("start %d: Wait returned %v: %s; want start != %d, an error of type %T and exit.ExitCode() = -1",
+				start, err, said.String(), kills, exit)
 		}
 	}
 	file, err := os.Open(output)
@@ -96,7 +97,7 @@ func TestKilledMigration(t *testing.T) {
 		}
 		must(json.Unmarshal(lines.Bytes(), &row))
 		if i >= rows || row.ID != i || row.Status != "moved" {
-			t.Fatalf("row %d is %s", i, lines.Text())
+			t.Fatalf(`row %d is %s; want i < %d, i = %d and row.Status = "moved"`, i, lines.Text(), rows, row.ID)
 		}
 		var opened struct{ Plaintext string }
 		_, err := to.Call(t.Context(), "Decrypt", map[string]string{"CiphertextBlob": row.Ciphertext, "EncryptionContext": string(row.Context)}, &opened)

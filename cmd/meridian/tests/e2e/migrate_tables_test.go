@@ -60,14 +60,15 @@ func TestTablesAreMoved(t *testing.T) {
 			moveTable(t, app, folder, slices.Concat(args, columns))
 			app.check(d.client(ready.Regions[1]), ready.Regions[1].ID)
 			if out := says(t, clierr.ExitOK, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
-				t.Errorf("the census: %s", out)
+				t.Errorf("the census: %s; want it to contain %q and not to contain %q",
+					out, ready.Regions[1].ID, ready.Regions[0].ID)
 			}
 			verify := slices.Concat([]string{"migrate", "verify", "--journal", filepath.Join(folder, "first"), "--sample", "200"}, args, db)
 			if *movedWay == "standard" {
 				verify = append(verify, "--open")
 			}
 			if said := says(t, clierr.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run used --column "wrapped"`) {
-				t.Errorf("verify of another column: %s", said)
+				t.Errorf("verify of another column: %s; want it to contain %q", said, `the run used --column "wrapped"`)
 			}
 			t.Logf("verify: %s", strings.TrimSpace(says(t, clierr.ExitOK, verify...)))
 			app.rollBack(folder, db)
@@ -109,7 +110,8 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 			continue
 		}
 		if code != clierr.ExitOK && code != clierr.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
-			t.Fatalf("start %d: %d: %s", start, code, said)
+			t.Fatalf("start %d: runMover() returned %d: %s; want code clierr.ExitOK or code clierr.ExitFailedRows",
+				start, code, said)
 		}
 		first, _, _ := strings.Cut(said, `"failures"`)
 		t.Logf("killed %d times, done after %s: %s", kills, time.Since(began).Round(time.Second), strings.Join(strings.Fields(first), " "))
@@ -121,14 +123,15 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 	stop()
 	code, said := runMover(t, filepath.Join(folder, "second"), args, nil)
 	if code != clierr.ExitOK {
-		t.Fatalf("the second run: %d: %s", code, said)
+		t.Fatalf("the second run: %d: %s; want clierr.ExitOK", code, said)
 	}
 	var v struct {
 		Rows int64
 		Done bool
 	}
 	if err := json.Unmarshal([]byte(said), &v); err != nil || int(v.Rows) != len(app.holds) || !v.Done {
-		t.Errorf("the second run: %+v, %v; %d rows are there", v, err, len(app.holds))
+		t.Errorf("the second run: %+v, %v; %d rows are there; want Rows = %v, Done = true and no error",
+			v, err, len(app.holds), len(app.holds))
 	}
 }
 
@@ -167,7 +170,7 @@ func runMover(t *testing.T, journal string, args []string, killNow func() bool) 
 	case err == nil:
 		return clierr.ExitOK, out.String()
 	case !errors.As(err, &exit):
-		t.Fatal(err)
+		t.Fatalf("the error is %v; want an error of type %T", err, exit)
 	}
 	return exit.ExitCode(), out.String() + errs.String()
 }

@@ -143,7 +143,7 @@ func scrapeNode(t *testing.T) metricSet {
 	harness.CreateKey(t, r.Client(region))
 	status, text := r.Get(region.Nodes[0], "/metrics")
 	if status != http.StatusOK {
-		t.Fatalf("GET /metrics: %d %s", status, text)
+		t.Fatalf("GET /metrics: %d %s; want http.StatusOK", status, text)
 	}
 	metrics := metricSet{}
 	for _, m := range promSample.FindAllStringSubmatch(text, -1) {

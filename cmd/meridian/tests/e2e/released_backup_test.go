@@ -22,7 +22,7 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 	n, rootKey := region.Nodes[0], filepath.Join(region.Dir, "root.key")
 	r.says("was saved", "backup", "save", "one", "--regions", r.file, "--region", region.ID)
 	if level := r.featureLevel(n); level != store.FirstFeatureLevel {
-		t.Fatalf("the backup is of feature level %d", level)
+		t.Fatalf("the backup is of feature level %d; want FirstFeatureLevel", level)
 	}
 	r.Stop(n)
 	r.says("is intact and can be decrypted", "backup", "check", "one", "--root-key", rootKey)
@@ -30,7 +30,7 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 
 	// The fixture is a region of one, which has no majority to lose.
 	if code, _, said := r.run("recover", "--config", n.ConfigFile); code == 0 || !strings.Contains(said, "1 of 1 voters") {
-		t.Errorf("recover: exit code %d: %s", code, said)
+		t.Errorf(`recover: exit code %d: %s; want code != 0 and said to contain "1 of 1 voters"`, code, said)
 	}
 
 	r.restore("one", rootKey)
@@ -73,7 +73,7 @@ func (r *releasedRegions) succeeds(args ...string) string {
 	r.T.Helper()
 	code, out, stderr := r.run(args...)
 	if code != 0 {
-		r.T.Fatalf("%q: exit code %d: %s%s", args, code, out, stderr)
+		r.T.Fatalf("%q: exit code %d: %s%s; want 0", args, code, out, stderr)
 	}
 	return out
 }

@@ -192,7 +192,7 @@ func (r *releasedRegions) rememberNonces() {
 	r.Start(region.Nodes...)
 	r.WaitReady(region.Nodes...)
 	if code := captured.send(r.T); code != "SignatureNonceUsed" {
-		r.T.Errorf("a request that was answered before a clean stop is answered %q", code)
+		r.T.Errorf(`a request that was answered before a clean stop is answered %q; want "SignatureNonceUsed"`, code)
 	}
 }
 
@@ -216,7 +216,8 @@ func (r *releasedRegions) rotateFirstKeyring() {
 	target := []string{"--regions", r.file, "--region", r.Layout.Regions[0].ID}
 	code, out, said := r.run(append([]string{"seal", "status"}, target...)...)
 	if code != 0 || !strings.Contains(out, "only the root key opens it") {
-		r.T.Errorf("seal status: exit code %d\n%s%s", code, out, said)
+		r.T.Errorf("seal status: exit code %d\n%s%s\nwant code 0 and out to contain \"only the root key opens it\"",
+			code, out, said)
 	}
 	rotate := append([]string{"seal", "rotate"}, target...)
 	if r.featureLevel(r.Layout.Regions[0].Nodes[0]) >= store.KeyringLevel {
@@ -226,7 +227,8 @@ func (r *releasedRegions) rotateFirstKeyring() {
 	}
 	code, out, said = r.run(rotate...)
 	if code != 1 || !strings.Contains(said, "meridian cluster upgrade") {
-		r.T.Errorf("seal rotate: exit code %d\n%s%s", code, out, said)
+		r.T.Errorf("seal rotate: exit code %d\n%s%s\nwant code 1 and said to contain \"meridian cluster upgrade\"",
+			code, out, said)
 	}
 }
 
@@ -256,7 +258,7 @@ func (r *releasedRegions) compareAnswers(only ...string) {
 		code, out, said := r.run(args...)
 		var now map[string]any
 		if err := json.Unmarshal([]byte(out), &now); code != 0 || err != nil {
-			r.T.Errorf("%q: exit code %d, %v: %s", before.Run, code, err, said)
+			r.T.Errorf("%q: exit code %d, %v: %s; want code 0 and no error", before.Run, code, err, said)
 		} else if !holds(now, before.Answer) {
 			r.T.Errorf("%q: answered\n%v\nwant\n%v", before.Run, now, before.Answer)
 		}

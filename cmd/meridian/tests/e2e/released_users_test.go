@@ -93,7 +93,9 @@ func TestReleasedJoinToken(t *testing.T) {
 		text := readTrimmed(t, filepath.Join(release, "join-token"))
 		token, err := join.ParseToken(text)
 		if err != nil || token.Region != "cn-local-1" || !strings.HasPrefix(token.Address, "127.0.0.1:") {
-			t.Errorf("region %q, address %q: %v", token.Region, token.Address, err)
+			t.Errorf("region %q, address %q: %v; "+
+				`want Region = "cn-local-1", Address to start with "127.0.0.1:" and no error`,
+				token.Region, token.Address, err)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func batchesSay(t *testing.T, r *harness.Regions, key string, plant func(string,
 	row := fmt.Sprintf(`{"plaintext":%q,"context":{"app":%q}}`+"\n", plaintext, context)
 	moved := run(run(row, clierr.ExitOK, "encrypt", key), clierr.ExitOK, "reencrypt", key)
 	if got := run(moved, clierr.ExitOK, "decrypt"); got != row {
-		t.Errorf("the row came back as %s", got)
+		t.Errorf("the row came back as %s; want %s", got, row)
 	}
 
 	var bad strings.Builder

@@ -104,7 +104,7 @@ func TestNoKeyOfTheKeyringLeaks(t *testing.T) {
 		t.Errorf("the request to join holds %q, want only %s", inRequest, want)
 	}
 	if files := searchFiles(t, h.Dir, secrets, func(string) bool { return false }); files < 20 {
-		t.Errorf("only %d files were searched", files)
+		t.Errorf("only %d files were searched; want at least 20", files)
 	}
 }
 
@@ -118,7 +118,7 @@ func readKeyFile(t *testing.T, path string) []byte {
 	encoded, _, _ := strings.Cut(rest, "\n")
 	key, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil || len(key) != crypto.KeyBytes {
-		t.Fatalf("%s has a key of %d bytes: %v", path, len(key), err)
+		t.Fatalf("%s has a key of %d bytes: %v; want crypto.KeyBytes and no error", path, len(key), err)
 	}
 	return key
 }
@@ -203,7 +203,7 @@ func joinThroughProxy(t *testing.T, h *harness.Hosts) (request, response []byte)
 	h.Join(h.Token(), "--via", listener.Addr().String())
 	listener.Close()
 	if err := <-relayed; !errors.Is(err, net.ErrClosed) {
-		t.Fatal(err)
+		t.Fatalf("the error is %v; want net.ErrClosed", err)
 	}
 	if !bytes.Contains(received.Bytes(), []byte(`"node_key_added":true`)) {
 		t.Fatal("the proxy has not seen a join with a node key")

@@ -99,7 +99,7 @@ func TestNoSecretTravelsBetweenRegions(t *testing.T) {
 		return name == "root.key" || name == "root.secret"
 	})
 	if files < 20 {
-		t.Errorf("only %d files were searched", files)
+		t.Errorf("only %d files were searched; want at least 20", files)
 	}
 	wantInTrail(t, primary, `"action":"LinkRegion"`, `"action":"ReplicateKey"`)
 	wantInTrail(t, replica, `"action":"LinkRegion"`, `"action":"SyncKeys"`)

@@ -121,10 +121,10 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		return name == "root.key" || name == "root.secret"
 	})
 	if files < 20 {
-		t.Errorf("only %d files were searched", files)
+		t.Errorf("only %d files were searched; want at least 20", files)
 	}
 	if len(secrets) < 15 {
-		t.Errorf("only %d secrets were looked for", len(secrets))
+		t.Errorf("only %d secrets were looked for; want at least 15", len(secrets))
 	}
 }
 
@@ -141,7 +141,7 @@ func plantEncoded(t *testing.T, plant func(string, []byte) string, name, encoded
 	t.Helper()
 	value, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil || len(value) < 16 {
-		t.Fatalf("%s: %d bytes, %v", name, len(value), err)
+		t.Fatalf("%s: %d bytes, %v; want len(value) >= 16 and no error", name, len(value), err)
 	}
 	plant(name, value)
 }
@@ -192,7 +192,8 @@ func strangers(t *testing.T, region *devregion.Region, plant func(string, []byte
 		text, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if err != nil || resp.StatusCode == http.StatusOK {
-			t.Errorf("an unsigned request: status %d, %v", resp.StatusCode, err)
+			t.Errorf("an unsigned request: status %d, %v; want anything but http.StatusOK and no error",
+				resp.StatusCode, err)
 		}
 		said.Write(text)
 	}
@@ -236,7 +237,7 @@ func regionKeys(t *testing.T, region *devregion.Region) []secret {
 	defer ring.Close()
 	all, _, err := view.Keys(0, 100, nil)
 	if err != nil || len(all) == 0 {
-		t.Fatalf("%d keys, %v", len(all), err)
+		t.Fatalf("Keys: got %d keys, %v; want all not to be empty and no error", len(all), err)
 	}
 	for _, k := range all {
 		versions, err := view.Versions(k.ID)

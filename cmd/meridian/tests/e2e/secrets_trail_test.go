@@ -85,7 +85,8 @@ func auditSays(t *testing.T, r *harness.Regions, args ...string) string {
 	t.Helper()
 	out, err := commandAsRoot(t, r, append([]string{"audit"}, args...)...).CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte(`"action":"Encrypt"`)) {
-		t.Errorf("audit %s: %v: %.500s", args[0], err, out)
+		t.Errorf("audit %s: CombinedOutput returned %v: %.500s; want it to contain %q and no error",
+			args[0], err, out, []byte(`"action":"Encrypt"`))
 	}
 	return string(out)
 }

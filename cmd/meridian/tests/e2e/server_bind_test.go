@@ -70,7 +70,7 @@ func TestFormingServer(t *testing.T) {
 	r.Start(second)
 	<-r.Running[second].Done()
 	if tail := second.LogTail(); !strings.Contains(tail, "access.root.secret") {
-		t.Errorf("without its secret the server says %s", tail)
+		t.Errorf(`without its secret the server says %s; want it to contain "access.root.secret"`, tail)
 	}
 	if err := os.Rename(secret+".away", secret); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestFormingServer(t *testing.T) {
 		}
 		for line := range strings.Lines(string(text)) {
 			if strings.Contains(line, `"level":"ERROR"`) && !strings.Contains(line, "access.root.secret") {
-				t.Errorf("%s: %s", n.ID, line)
+				t.Errorf("%s logged %s; want no error record, except about access.root.secret", n.ID, line)
 			}
 		}
 	}

@@ -52,10 +52,11 @@ func TestServerEndsTheWaitForKeyPairs(t *testing.T) {
 	c.Close()
 	<-r.Running[node].Done()
 	if ending := r.Running[node].ExitStatus(); ending != "exit status 0" {
-		t.Errorf("the server ended with %s", ending)
+		t.Errorf(`the server ended with %s; want "exit status 0"`, ending)
 	}
 	// On a busy machine the first have waited for too long before the last is there.
 	if stopped := codes["ServiceUnavailableTemporary"]; stopped == 0 || stopped+codes["made"]+codes["Rejected.Throttling"] != asked {
-		t.Errorf("%v", codes)
+		t.Errorf(`codes = %v; want stopped != 0 and stopped+codes["made"]+codes["Rejected.Throttling"] = %v`,
+			codes, asked)
 	}
 }

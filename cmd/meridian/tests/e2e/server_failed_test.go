@@ -55,6 +55,6 @@ func TestServerFailureIsSaidOnce(t *testing.T) {
 		}
 	}
 	if said != 1 {
-		t.Errorf("the failure is said %d times:\n%s", said, out.String())
+		t.Errorf("the failure is said %d times:\n%s\nwant 1", said, out.String())
 	}
 }

@@ -47,7 +47,7 @@ func TestNoncesSurviveKill(t *testing.T) {
 		r.Start(node)
 		r.WaitReady(node)
 		if left, err := filepath.Glob(file + "*"); err != nil || len(left) > 0 {
-			t.Errorf("beside a server that runs lie %v, %v", left, err)
+			t.Errorf("beside a server that runs lie %v, %v; want none and no error", left, err)
 		}
 		harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}) // dated now
 	}

@@ -120,14 +120,16 @@ func TestNodesStartedInARow(t *testing.T) {
 	startUnder(r, t, nodes[1]).wait(t, "READY=1")
 	third := startUnder(r, t, nodes[2])
 	if before := third.wait(t, "READY=1"); !strings.HasPrefix(before[len(before)-2], "STATUS=ready, ") {
-		t.Errorf("with all nodes there the last one counts as started before it can decrypt: %q", before)
+		t.Errorf("with all nodes there the last one counts as started before it can decrypt: %q; "+
+			`want before[len(before)-2] to start with "STATUS=ready, "`, before)
 	}
 	first.wait(t, "STATUS=ready, ")
 
 	r.Stop(nodes...)
 	first.wait(t, "STATUS=stopping")
 	if told := first.told(); !slices.Equal(told[len(told)-2:], []string{"STOPPING=1", "STATUS=stopping"}) {
-		t.Errorf("the last words of a node that stops: %q", told)
+		t.Errorf("the last words of a node that stops: %q; "+
+			`want told[len(told)-2:] = {"STOPPING=1", "STATUS=stopping"}`, told)
 	}
 }
 
@@ -147,7 +149,7 @@ func TestSealedNodeCountsAsStarted(t *testing.T) {
 	s := startUnder(r, t, node)
 	before := s.wait(t, "READY=1")
 	if last := before[len(before)-2]; !strings.Contains(last, "sealed") || !strings.Contains(last, rootKey) {
-		t.Errorf("a sealed node counts as started with %q", last)
+		t.Errorf(`a sealed node counts as started with %q; want it to contain "sealed" and %q`, last, rootKey)
 	}
 	if err := os.Rename(rootKey+".away", rootKey); err != nil {
 		t.Fatal(err)

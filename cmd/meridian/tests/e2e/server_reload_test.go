@@ -61,7 +61,7 @@ func TestHangupDuringAStart(t *testing.T) {
 		pipe, err = os.OpenFile(node.ConfigFile, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails while nobody reads
 		return err == nil
 	}) {
-		t.Fatal(err)
+		t.Fatalf("opening the configuration pipe still fails with %v; want the node to read it", err)
 	}
 	defer pipe.Close()
 	r.Running[node].Signal(syscall.SIGHUP)

@@ -42,7 +42,7 @@ func TestServerRefusesWeakAndOldRequests(t *testing.T) {
 		_, err = c.Call(t.Context(), "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}, nil)
 		var answer *client.Error
 		if err != nil && !errors.As(err, &answer) {
-			t.Fatal(err)
+			t.Fatalf("Encrypt returned %v; want no error or an error of type %T", err, answer)
 		}
 		if answer == nil {
 			return ""
@@ -52,7 +52,7 @@ func TestServerRefusesWeakAndOldRequests(t *testing.T) {
 	key := harness.CreateKey(t, r.Client(region))
 	for _, scheme := range []client.Signature{client.V1, client.V1SHA256} {
 		if code := encrypt(key, scheme, 0); code != "InvalidSignatureMethod" {
-			t.Errorf("scheme %d is answered %q", scheme, code)
+			t.Errorf(`scheme %d is answered %q; want "InvalidSignatureMethod"`, scheme, code)
 		}
 	}
 	const behind = 10 * time.Minute
@@ -74,6 +74,7 @@ func TestServerRefusesWeakAndOldRequests(t *testing.T) {
 		t.Errorf("a server that was killed is ready and refuses a request of now: %s", code)
 	}
 	if code := encrypt(key, client.V3, behind); code != "ServiceUnavailableTemporary" {
-		t.Errorf("a server that was killed answers %q to a request that may have been used", code)
+		t.Errorf("a server that was killed answers %q to a request that may have been used; "+
+			`want "ServiceUnavailableTemporary"`, code)
 	}
 }

@@ -98,7 +98,7 @@ func TestServerLifecycle(t *testing.T) {
 		t.Fatalf("readiness without a root key: %q", last)
 	}
 	if status, body := r.Get(node, "/healthz"); status != http.StatusOK {
-		t.Errorf("health without a root key: %d %s", status, body)
+		t.Errorf("health without a root key: %d %s; want http.StatusOK", status, body)
 	}
 	if !clitest.Eventually(func() bool {
 		_, err := c.Call(t.Context(), "Decrypt", map[string]string{"CiphertextBlob": blob}, nil)
@@ -125,7 +125,7 @@ func TestServerLifecycle(t *testing.T) {
 	r.Start(node)
 	<-r.Running[node].Done()
 	if got := r.Running[node].ExitStatus(); got != "exit status 1" {
-		t.Errorf("with a root key open to others the server ended with %s", got)
+		t.Errorf(`with a root key open to others the server ended with %s; want "exit status 1"`, got)
 	}
 }
 
@@ -182,7 +182,8 @@ func TestServersOfARegion(t *testing.T) {
 				}
 				info, err := d.Info()
 				if err == nil && info.Mode().Perm()&0o077 != 0 {
-					t.Errorf("%s has mode %04o", path, info.Mode().Perm())
+					t.Errorf("%s has the mode %04o; want no permissions for the group or others",
+						path, info.Mode().Perm())
 				}
 				return err
 			})
@@ -251,7 +252,7 @@ func TestServersOfARegion(t *testing.T) {
 		}
 		r.Stop(survivors[0])
 		if o := <-answered; o.err != nil {
-			t.Errorf("the call that was running failed after %s: %v", o.took, o.err)
+			t.Errorf("the call that was running failed after %s: %v; want no error", o.took, o.err)
 		}
 	})
 }

@@ -194,10 +194,11 @@ func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
 	why := "cannot create the region: wrapping the keyring under the root key: root key file " + rootKey + ": does not exist"
 	shown(r, node, 5, "writes REJECTED", node.ID+" is forming: "+why)
 	if code, text := r.Get(node, "/readyz"); code != 503 || !strings.Contains(text, why) {
-		t.Errorf("/readyz answers %d %s", code, text)
+		t.Errorf("/readyz answers %d %s; want code 503 and text to contain %q", code, text, why)
 	}
 	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been initialized yet") {
-		t.Errorf("through the API, with code %d: %s", code, out)
+		t.Errorf(`through the API, with code %d: %s; want code 5 and out to contain "has not been initialized yet"`,
+			code, out)
 	}
 	if err := os.Rename(rootKey+".away", rootKey); err != nil {
 		t.Fatal(err)

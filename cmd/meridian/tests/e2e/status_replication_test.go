@@ -62,7 +62,7 @@ func addReplica(t *testing.T, c *client.Client, key string, to *devregion.Region
 		return err == nil
 	}
 	if !clitest.Eventually(succeeds) {
-		t.Fatal(err)
+		t.Fatalf("adding the replica still fails with %v; want success", err)
 	}
 }
 

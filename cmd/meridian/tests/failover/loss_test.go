@@ -58,7 +58,8 @@ func TestLossPromotionAndReturn(t *testing.T) {
 		p.wantOrderInForce(p.a, disabledBeforeLoss)
 		for _, k := range []*key{rotated, replicatedAfterBackup} {
 			if err := p.rotate(a, k); errorCode(err) != protocol.CodeRejectedReplication {
-				t.Errorf("a rotation of key %s in the restored region returns %v", k.id, err)
+				t.Errorf("a rotation of key %s in the restored region returns %v; want code RejectedReplication",
+					k.id, err)
 			}
 			p.versionInUse(p.a, k) // this ciphertext must open in the other region too
 		}

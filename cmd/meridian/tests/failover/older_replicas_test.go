@@ -109,6 +109,6 @@ func (o *operator) change(key string, primary, replica *devregion.Region) {
 		}
 	}
 	if got := o.run(replica, "decrypt", ciphertext); got != "hello" {
-		o.t.Errorf("%s decrypts a ciphertext of %s to %q", replica.ID, primary.ID, got)
+		o.t.Errorf(`%s decrypts a ciphertext of %s to %q; want "hello"`, replica.ID, primary.ID, got)
 	}
 }

@@ -91,7 +91,7 @@ func TestLinkWithAnOlderRelease(t *testing.T) {
 	wantSuccess(addReplica())
 	request := params{"CiphertextBlob": encrypted.CiphertextBlob}
 	if got := harness.Must[harness.CryptResponse](t, atOlder, "Decrypt", request).Plaintext; got != "aGk=" {
-		t.Errorf("the upgraded region decrypts the ciphertext to %q", got)
+		t.Errorf(`the upgraded region decrypts the ciphertext to %q; want "aGk="`, got)
 	}
 }
 
@@ -120,7 +120,7 @@ func transportKey(t *testing.T, c *client.Client) (key *client.GetTransportKeyRe
 		return err == nil
 	}
 	if !clitest.Eventually(exists) {
-		t.Fatal(err)
+		t.Fatalf("fetching the transport key still fails with %v; want success", err)
 	}
 	return key
 }

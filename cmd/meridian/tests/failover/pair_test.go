@@ -123,7 +123,7 @@ func (p *pair) retry(what string, operation func() error) {
 		return err == nil
 	}
 	if !clitest.Eventually(succeeds) {
-		p.T.Fatalf("%s: %v", what, err)
+		p.T.Fatalf("%s still fails with %v; want success", what, err)
 	}
 }
 

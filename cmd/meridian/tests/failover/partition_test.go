@@ -29,7 +29,7 @@ func TestPartition(t *testing.T) {
 		p.load.waitForProgress()
 		for _, s := range []*site{p.a, p.b} {
 			if version := p.versionInUse(s, rotated); version != old {
-				t.Errorf("%s encrypts under the pending version %s", s.ID, version)
+				t.Errorf("%s encrypts under the pending version %s; want %s", s.ID, version, old)
 			}
 		}
 

@@ -157,7 +157,8 @@ func (r *run) mustRefuseOrBeDown(n *node) {
 	defer c.close()
 	o := c.try(r.load.ctx, n, op{Action: "GenerateDataKey", Object: r.load.stable}, map[string]string{"KeyId": r.load.stable}, nil)
 	if o.Outcome != unreachable && o.Outcome != unavailable {
-		r.Errorf("%s answered: %s %s", n.id, o.Outcome, o.Code)
+		r.Errorf("%s answered: try() returned %s %s; want o.Outcome = %s or o.Outcome = %s",
+			n.id, o.Outcome, o.Code, unreachable, unavailable)
 	}
 }
 

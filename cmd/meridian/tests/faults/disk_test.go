@@ -105,7 +105,9 @@ func failDisk(r *run) {
 					select {
 					case <-n.proc.done:
 						if ending := n.proc.ending(); !strings.HasPrefix(ending, "exit status") || ending == "exit status 0" {
-							r.Errorf("%s ended with %s after EIO at %s %d%s", n.id, ending, call, step, n.logTail())
+							r.Errorf("%s ended with %s after EIO at %s %d%s; "+
+								`want ending to start with "exit status" and ending != "exit status 0"`,
+								n.id, ending, call, step, n.logTail())
 						}
 					case <-time.After(20 * time.Second):
 						r.Errorf("%s goes on after EIO at %s %d; %d calls failed%s", n.id, call, step, t.injected(), n.logTail())

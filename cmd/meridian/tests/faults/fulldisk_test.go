@@ -88,7 +88,8 @@ func fullDisk(r *run) {
 			refusal = append(refusal, time.Since(began))
 			// What takes a key out of use goes through.
 			if o := c.try(context.Background(), leader, op{Action: "DisableKey", Object: key}, map[string]string{"KeyId": key}, nil); o.Outcome != done {
-				r.Errorf("DisableKey on a nearly full disk: %s %s %s", o.Outcome, o.Code, o.Error)
+				r.Errorf("DisableKey on a nearly full disk: %s %s %s; want Outcome = %s",
+					o.Outcome, o.Code, o.Error, done)
 			}
 			r.load.judgeEverywhere(c, expectation{after: "DisableKey", use: key, code: "Rejected.Disabled"})
 			r.settle(time.Second)

@@ -133,7 +133,8 @@ func (r *run) mustRefuse(n *node) {
 	for range 5 {
 		o := c.try(context.Background(), n, op{Action: "GenerateDataKey", Object: r.load.stable}, map[string]string{"KeyId": r.load.stable}, nil)
 		if o.Outcome != unavailable {
-			r.Errorf("%s, left alone for longer than a lease, answered: %s %s", n.id, o.Outcome, o.Code)
+			r.Errorf("%s, left alone for longer than a lease, answered: %s %s; want o.Outcome = %s",
+				n.id, o.Outcome, o.Code, unavailable)
 		}
 	}
 }

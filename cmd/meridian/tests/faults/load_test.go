@@ -76,7 +76,7 @@ func (l *load) begin(s sizes) {
 	out := answer{}
 	sealed := setup.anywhere(l.ctx, setup.any(), op{Action: "Encrypt", Object: l.stable}, map[string]string{"KeyId": l.stable, "Plaintext": plaintext}, &out)
 	if sealed.Outcome != done {
-		l.t.Fatalf("Encrypt: %+v", sealed)
+		l.t.Fatalf("Encrypt: %+v; want Outcome = %v", sealed, done)
 	}
 	l.blob = out.CiphertextBlob
 

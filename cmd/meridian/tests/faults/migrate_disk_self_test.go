@@ -50,7 +50,8 @@ func TestMoveDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d.checkpoints != 1 || d.placed("keys", 2) != 1 {
-			t.Fatalf("%d checkpoints, renames %v", d.checkpoints, d.renames)
+			t.Fatalf(`got %d checkpoints, renames %v; want checkpoints = 1 and d.placed("keys", 2) = 1`,
+				d.checkpoints, d.renames)
 		}
 		return d.wrong
 	}
@@ -74,6 +75,6 @@ func TestMoveDisk(t *testing.T) {
 		}
 	}
 	if syncs != 11 {
-		t.Errorf("%d syncs", syncs)
+		t.Errorf("got %d syncs; want 11", syncs)
 	}
 }

@@ -77,7 +77,8 @@ func TestMigrationSyncs(t *testing.T) {
 				t.Error(text)
 			}
 			if files := d.placed(c.folder, c.times); d.checkpoints < 2 || files != c.files {
-				t.Errorf("it has %d checkpoints, and %d files in %s got their names", d.checkpoints, files, c.folder)
+				t.Errorf("it has %d checkpoints, and %d files in %s got their names; "+
+					"want d.checkpoints >= 2 and files = %d", d.checkpoints, files, c.folder, c.files)
 			}
 			if out := d.file(m.at("moved", "rows")); c.files == 0 && (len(out.changes) < 3 || out.cuts != 1) {
 				t.Errorf("the output was written %d times and cut back %d times", len(out.changes), out.cuts)

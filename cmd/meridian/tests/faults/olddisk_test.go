@@ -89,7 +89,7 @@ func (r *run) statusSays(at *node, text string) {
 func (r *run) metricSays(n *node, name string) {
 	r.Helper()
 	if value, _ := n.metric(name); value <= 0 {
-		r.Errorf("%s of %s is %v", name, n.id, value)
+		r.Errorf("%s of %s is %v; want more than 0", name, n.id, value)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestReplay(t *testing.T) {
 	}
 	f := files["/d/a"]
 	if f == nil || len(f.changes) != 4 || f.durable != 2 {
-		t.Fatalf("recorded %+v", f)
+		t.Fatalf("recorded %+v; want len(f.changes) = 4 and durable = 2", f)
 	}
 	seen := map[string]bool{}
 	for i := range uint64(32) {
@@ -43,6 +43,6 @@ func TestReplay(t *testing.T) {
 		seen[string(b)] = true
 	}
 	if !seen["AB\x00\x00"] || !seen["ABC\x00"] || len(seen) != 2 {
-		t.Errorf("rebuilt as %v", seen)
+		t.Errorf("rebuilt as %v; want seen[\"AB\x00\x00\"] = true, seen[\"ABC\x00\"] = true and len(seen) = 2", seen)
 	}
 }

@@ -196,7 +196,7 @@ func (r *region) stop(nodes ...*node) {
 			r.t.Fatalf("%s did not stop%s", n.id, n.logTail())
 		}
 		if n.proc.ending() != "exit status 0" {
-			r.t.Errorf("%s ended with %s%s", n.id, n.proc.ending(), n.logTail())
+			r.t.Errorf(`%s ended with %s%s; want n.proc.ending() = "exit status 0"`, n.id, n.proc.ending(), n.logTail())
 		}
 	}
 }

@@ -200,11 +200,12 @@ func (g *rights) askAsStrangers(alone *node, othersAccessKey string) {
 		for range 5 {
 			o := ask(alone)
 			if quickest = min(quickest, time.Duration(o.End-o.Start)); o.Code != "ServiceUnavailableTemporary" {
-				g.Errorf("%s, alone for longer than a lease, answered a stranger: %s %s", alone.id, o.Outcome, o.Code)
+				g.Errorf("%s, alone for longer than a lease, answered a stranger: %s %s; "+
+					`want o.Code = "ServiceUnavailableTemporary"`, alone.id, o.Outcome, o.Code)
 			}
 		}
 		if quickest >= leaseWait {
-			g.Errorf("%s held a stranger for %v", alone.id, quickest)
+			g.Errorf("%s held a stranger for %v; want less than %v", alone.id, quickest, leaseWait)
 		}
 	}
 }

@@ -211,7 +211,8 @@ func (r *run) readAll(into *history) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		for _, n := range r.region.nodes {
 			if o := r.load.readCounter(context.Background(), c, n, key); o.Outcome != done {
-				r.Errorf("after all was repaired, DescribeKey of counter %s at %s: %s %s %s", key, n.id, o.Outcome, o.Code, o.Error)
+				r.Errorf("after all was repaired, DescribeKey of counter %s at %s: %s %s %s; want o.Outcome = %s",
+					key, n.id, o.Outcome, o.Code, o.Error, done)
 			}
 		}
 	}

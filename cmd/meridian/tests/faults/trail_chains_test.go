@@ -108,7 +108,8 @@ func (r *run) judgeVerdict(t *trails, verdict *verifier.Result) {
 	}
 	for _, f := range verdict.Findings {
 		if (f.Fault || f.Kind == verifier.Began) && !wentBack(f.Stream) {
-			r.Errorf("verify: %s", f)
+			r.Errorf("verifying the audit log found %s; "+
+				"want no fault and no new chain, except on a node whose disk was rolled back", f)
 		}
 	}
 	lacking := map[string]bool{}

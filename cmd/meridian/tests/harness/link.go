@@ -149,7 +149,7 @@ func (r *Regions) transportKey(region *devregion.Region) (key *client.GetTranspo
 		return err == nil
 	}
 	if !clitest.Eventually(exists) {
-		r.T.Fatal(err)
+		r.T.Fatalf("fetching the transport key still fails with %v; want success", err)
 	}
 	return key
 }

@@ -27,7 +27,8 @@ func TestErasureWhileNodeIsAway(t *testing.T) {
 			e.addHolder("second", "early")
 			e.addHolder("third", "early")
 			if generation := r.keyring().Generation; generation < lastSeen+2 {
-				t.Fatalf("the keyring has only gone from generation %d to %d", lastSeen, generation)
+				t.Fatalf("the keyring has only gone from generation %d to %d; want generation >= %d",
+					lastSeen, generation, lastSeen+2)
 			}
 
 			r.Providers[rotation.victim].Repair() // the search needs it for the dead node's key

@@ -189,7 +189,7 @@ func (e *erasure) openedBy(stage string) (found, named []string, needsRotation b
 	keyring, fate, err := harness.DescribeKeyring(e.T.Context(), e.client, e.doomedID)
 	must(e.T, err)
 	if fate.Erasure == nil {
-		e.T.Fatalf("%s, the destroyed key is reported as %s", stage, fate.Stage)
+		e.T.Fatalf("%s, the destroyed key is reported as %s; want fate.Erasure != nil", stage, fate.Stage)
 	}
 	for _, h := range fate.Erasure.Holders {
 		named = append(named, h.Name)

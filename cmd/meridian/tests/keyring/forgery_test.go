@@ -119,7 +119,8 @@ func (r *region) wantSealed(earlier *load, nodes ...*node) {
 		_, errWrap := c.CreateKey(r.T.Context(), client.CreateKeyRequest{})
 		errUnwrap := earlier.ciphertexts.pick().open(r.T.Context(), c)
 		if errWrap == nil || errUnwrap == nil {
-			r.T.Errorf("at the sealed node %s, CreateKey returns %v and Decrypt returns %v", n.ID, errWrap, errUnwrap)
+			r.T.Errorf("at the sealed node %s, CreateKey returns %v and Decrypt returns %v; want both to fail",
+				n.ID, errWrap, errUnwrap)
 		}
 	}
 }
@@ -181,7 +182,8 @@ func (r *region) rejectForgedBackups(saved string, spare *node, restoreFlags []s
 		for _, args := range [][]string{{"backup", "check"}, append([]string{"backup", "restore"}, restoreFlags...)} {
 			_, err := r.Run(spare, append(args, path, "--root-key", r.recoveryKey)...)
 			if err == nil || !strings.Contains(err.Error(), "was modified after the region wrote it") {
-				r.T.Fatalf("%q of a backup with a forged %s returns %v", args[:2], what, err)
+				r.T.Fatalf("%q of a backup with a forged %s returns %v; "+
+					`want an error that contains "was modified after the region wrote it"`, args[:2], what, err)
 			}
 		}
 	}

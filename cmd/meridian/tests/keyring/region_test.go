@@ -92,7 +92,7 @@ func eventually(t testing.TB, what string, try func() error) {
 		return err == nil
 	}
 	if !clitest.Eventually(succeeds) {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s still fails with %v; want success", what, err)
 	}
 }
 

@@ -61,7 +61,7 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 		n, flags := r.on(t).TakeSpare()
 		args := append([]string{"backup", "restore", oldBackup, "--destroyed", list, "--root-key", oldKey}, flags...)
 		if _, err := r.Run(n, args...); err == nil || !strings.Contains(err.Error(), "--recovery-key") {
-			t.Fatalf("a restore with only a removed key returns %v", err)
+			t.Fatalf(`a restore with only a removed key returns %v; want an error that contains "--recovery-key"`, err)
 		}
 		args = append(args, "--recovery-key", r.recoveryKey)
 		restore{region: r, host: n, args: args, removedKey: oldKey, contents: inOldBackup}.killAtEachStep()
@@ -215,7 +215,7 @@ func readRawKey(t testing.TB, path string) []byte {
 	_, encoded, _ := strings.Cut(string(text), "\nkey: ")
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(encoded))
 	if err != nil || len(key) != crypto.KeyBytes {
-		t.Fatalf("%s has a key of %d bytes: %v", path, len(key), err)
+		t.Fatalf("%s has a key of %d bytes: %v; want crypto.KeyBytes and no error", path, len(key), err)
 	}
 	return key
 }

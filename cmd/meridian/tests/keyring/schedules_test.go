@@ -84,7 +84,8 @@ func TestNodeAwayForGenerations(t *testing.T) {
 		return isWaitingFor(k, protocol.StepReplaceNodeKeys, away) && len(k.Rotation.WaitingFor) == 1
 	})
 	if k.Generation < before.Generation+4 || k.CurrentKEK == before.CurrentKEK || k.OldestKEK != before.OldestKEK {
-		t.Errorf("the keyring has gone from %+v to %+v", before, k)
+		t.Errorf("the keyring has gone from %+v to %+v; want Generation >= %v, CurrentKEK != %v and OldestKEK = %v",
+			before, k, before.Generation+4, before.CurrentKEK, before.OldestKEK)
 	}
 	r.load.waitForProgress(t)
 	r.revive(away)

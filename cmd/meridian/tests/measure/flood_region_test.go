@@ -83,7 +83,8 @@ func (f *flooded) capMemory(p *devregion.Process) {
 		stop()
 		look()
 		if _, test := f.T.(*testing.T); peak == 0 || peak > memoryBound {
-			f.T.Errorf("%s took %.0f MB, of %.0f that it may", p.Node.ID, peak/1e6, memoryBound/1e6)
+			f.T.Errorf("%s took %.0f MB, of %.0f that it may; want peak != 0 and peak <= %v",
+				p.Node.ID, peak/1e6, memoryBound/1e6, memoryBound)
 		} else if test {
 			f.T.Logf("%s took %.0f MB", p.Node.ID, peak/1e6)
 		}

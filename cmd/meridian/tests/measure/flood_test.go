@@ -109,7 +109,7 @@ func TestFloodOfOpsPort(t *testing.T) {
 				crowd(t, 1, 20*time.Millisecond, func(context.Context) {
 					http.DefaultClient.CloseIdleConnections()
 					if status, body := harness.TryGet(f.node.OpsURL() + "/readyz"); status != http.StatusOK {
-						t.Errorf("/readyz: %d %s", status, body)
+						t.Errorf("/readyz: %d %s; want http.StatusOK", status, body)
 					}
 				})
 			})
@@ -161,7 +161,7 @@ func TestFloodOfWritesIsAnswered(t *testing.T) {
 				t.Error("no call was beyond the limit")
 			}
 			if made := f.metric(`requests_total{action="CreateKey",code="OK"}`) - 1; int(made) != calls.done {
-				t.Errorf("%v keys were made", made)
+				t.Errorf("%v keys were made; want %v", made, calls.done)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func pin(tb testing.TB, pid, processor int) {
 			err = unix.SchedSetaffinity(id, only(processor))
 		}
 		if err != nil {
-			tb.Fatal(fmt.Errorf("thread %s: %w", thread.Name(), err))
+			tb.Fatalf("got %+v; want no error", fmt.Errorf("thread %s: %w", thread.Name(), err))
 		}
 	}
 }

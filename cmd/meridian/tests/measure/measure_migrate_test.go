@@ -80,7 +80,7 @@ func migrate(r *harness.Regions, rows int, args ...string) migrated {
 	m.peakMemory = c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10
 	var view struct{ Moved int64 }
 	if err := json.Unmarshal(out.Bytes(), &view); err != nil || view.Moved != int64(rows) {
-		r.T.Fatalf("%s, %v", out.String(), err)
+		r.T.Fatalf("out, err = %s, %v; want view.Moved = %v and no error", out.String(), err, int64(rows))
 	}
 	return m
 }
@@ -155,7 +155,7 @@ func ceilingCall(b *testing.B, s *loadgen.Baseline) float64 {
 	}
 	used := cpuOf(b, s.PID()) - before
 	if n := result.Cases[0].Failed(); n > 0 {
-		b.Fatalf("%d calls failed: %v", n, result.Cases[0].Errors)
+		b.Fatalf("%d calls failed: %v; want 0", n, result.Cases[0].Errors)
 	}
 	return result.CPUPerCall(used)
 }

@@ -121,7 +121,7 @@ func measureDisable(b *testing.B, delay time.Duration) {
 		response := harness.Must[harness.OrderResponse](b, c, action, params)
 		took := time.Since(began)
 		if params["Scope"] == "all" && response.Result(replica) != protocol.OrderDone {
-			b.Fatalf("%s: %+v", action, response)
+			b.Fatalf("%s returned %+v; want the replica to have applied the change", action, response)
 		}
 		return took.Seconds() * 1e3
 	}

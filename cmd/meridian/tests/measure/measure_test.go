@@ -73,7 +73,7 @@ func runRound(t testing.TB, cfg loadgen.Config, c loadgen.Case, serverCPU func()
 	}
 	used := serverCPU() - before
 	if n := result.Cases[0].Failed(); n > 0 {
-		t.Errorf("%d calls failed: %v", n, result.Cases[0].Errors)
+		t.Errorf("%d calls failed: %v; want 0", n, result.Cases[0].Errors)
 	}
 	return measured{
 		cpu:   used / time.Duration(result.Calls()),

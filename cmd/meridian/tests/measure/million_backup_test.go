@@ -71,7 +71,8 @@ func measureVerb(b *testing.B, verb string, args ...string) span {
 	}
 	defer watchMemory(b, verb, c.Process.Pid)()
 	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cliout.FormatNumber(manyKeys+1)+" keys")) {
-		b.Fatalf("%s: %v\n%s", verb, err, &out)
+		b.Fatalf("%s: Wait returned %v\n%s\nwant out.Bytes() to contain []byte(cliout.FormatNumber(manyKeys+1)+\" "+
+			`keys") and no error`, verb, err, &out)
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "s-"+verb)
 	return span{began, time.Now()}

@@ -52,14 +52,16 @@ func TestMillionRows(t *testing.T) {
 		millionRows/m.took.Seconds(), millionRows/(m.mover+m.from+m.to).Seconds(), m.peakMemory>>20)
 	peak := max(m.peakMemory, migrateDisturbed(r, input, file, disturbed))
 	if peak > moverMemory {
-		t.Errorf("the mover took %d MiB", peak>>20)
+		t.Errorf("the mover took %d MiB; want peak <= %v", peak>>20, moverMemory)
 	}
 	sameButForBlobs(t, input, quiet, disturbed)
 	for _, output := range []string{quiet, disturbed} {
 		out := meridian(r, "migrate", "verify", input, "--regions", file, "--out", output, "--from", r.Layout.Regions[0].ID, "--to", r.Layout.Regions[1].ID, "--output", "json")
 		var v struct{ Rows, Moved, Checked, Equal int64 }
 		if err := json.Unmarshal(out, &v); err != nil || v.Rows != millionRows || v.Moved != millionRows || v.Checked != millionRows || v.Equal != millionRows {
-			t.Errorf("%s: %s, %v", output, out, err)
+			t.Errorf("%s: out, err = %s, %v; "+
+				"want v.Rows = %v, v.Moved = %v, v.Checked = %v, v.Equal = %v and no error",
+				output, out, err, millionRows, millionRows, millionRows, millionRows)
 		}
 	}
 }
@@ -84,7 +86,7 @@ func makeRows(r *harness.Regions, path string, rows int) {
 	}
 	var err error
 	if !clitest.Eventually(func() bool { _, err = c.CallMeridian(r.T.Context(), "GetTransportKey", nil, &k); return err == nil }) {
-		r.T.Fatal(err)
+		r.T.Fatalf("GetTransportKey still fails with %v; want success", err)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)
 	if err != nil {
@@ -120,7 +122,7 @@ func makeRows(r *harness.Regions, path string, rows int) {
 		read := batch.NewReader(answer.Body)
 		for i := range batch.MaxRows {
 			if _, why := read.Outcome(); why != nil {
-				r.T.Fatal(why)
+				r.T.Fatalf("Outcome returned %+v; want nil", why)
 			}
 			fmt.Fprintf(w, `{"id":"%d","ciphertext":"%s","context":{"app":"pay"},"note":"carried through"}`+"\n", at+i, base64.StdEncoding.EncodeToString(read.Bytes()))
 		}
@@ -217,7 +219,8 @@ func migrateDisturbed(r *harness.Regions, input, file, output string) (peak int6
 			r.WaitReady(slices.Concat(r.Layout.Regions[0].Nodes, r.Layout.Regions[1].Nodes)...)
 			return peak
 		case !errors.As(err, &exit) || exit.ExitCode() != -1:
-			r.T.Fatalf("start %d: %v: %s", start, err, said.String())
+			r.T.Fatalf("start %d: got %v: %s; want an error of type %T and exit.ExitCode() = -1",
+				start, err, said.String(), exit)
 		}
 	}
 }
@@ -254,7 +257,8 @@ func sameButForBlobs(t *testing.T, input, one, other string) {
 			ids[i], around[i] = row.ID, string(bytes.Replace(lines[i].Bytes(), []byte(row.Ciphertext), nil, 1))
 		}
 		if ids[1] != ids[0] || ids[2] != ids[0] || around[1] != around[2] {
-			t.Fatalf("row %d: %q and %q", rows, around[1], around[2])
+			t.Fatalf("row %d: %q and %q; want ids[1] = %v, ids[2] = %v and around[1] = %q",
+				rows, around[1], around[2], ids[0], ids[0], around[2])
 		}
 		rows++
 	}

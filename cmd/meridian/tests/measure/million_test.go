@@ -94,7 +94,7 @@ func firstEncrypt(r *harness.Regions, b *testing.B, n *devregion.Node, key strin
 				break
 			}
 			if time.Since(began) > clitest.Timeout {
-				b.Fatal(err)
+				b.Fatalf("Encrypt still fails with %v; want success within %v", err, clitest.Timeout)
 			}
 			time.Sleep(2 * time.Millisecond)
 		}
@@ -119,7 +119,7 @@ func fillState(b *testing.B, rootKey, state string, keys int) {
 	region, ok := v.Region()
 	v.Close()
 	if err := s.Close(); err != nil || !ok {
-		b.Fatal(ok, err)
+		b.Fatalf("Region returned %+v, %v; want true and no error", ok, err)
 	}
 	provider, err := seal.OpenFile(rootKey)
 	if err != nil {

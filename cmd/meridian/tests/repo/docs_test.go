@@ -50,7 +50,7 @@ func TestConfigurationPageIsComplete(t *testing.T) {
 	before, rest, opened := strings.Cut(readFile(t, path), "```yaml\n")
 	_, after, closed := strings.Cut(rest, "```\n")
 	if !opened || !closed {
-		t.Fatal(path, "has no yaml block")
+		t.Fatalf("%s has no yaml block", path)
 	}
 	var defaults bytes.Buffer
 	if err := config.WriteDefaults(&defaults); err != nil {
@@ -138,7 +138,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 		var page strings.Builder
 		err := doc.GenMan(c, &doc.GenManHeader{Section: "1"}, &page)
 		if err != nil || !strings.Contains(page.String(), ".SH NAME") {
-			t.Errorf("%s: manual page: %v", c.CommandPath(), err)
+			t.Errorf(`%s: manual page: %v; want page to contain ".SH NAME" and no error`, c.CommandPath(), err)
 		}
 	})
 }

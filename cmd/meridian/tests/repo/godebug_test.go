@@ -52,6 +52,6 @@ func TestEveryDocumentedServerCommandSetsGODEBUG(t *testing.T) {
 		return err
 	})
 	if err != nil || found == 0 {
-		t.Errorf("found %d commands: %v", found, err)
+		t.Errorf("found %d commands: %v; want at least 1 and no error", found, err)
 	}
 }

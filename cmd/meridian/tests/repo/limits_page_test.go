@@ -21,7 +21,7 @@ func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
 	page := read("limits.md")
 	figures := regexp.MustCompile(`\[([^]]+)\]\((\S+\.go) "(\w+)"\)`).FindAllStringSubmatch(page, -1)
 	if len(figures) < 40 {
-		t.Errorf("only %d figures", len(figures))
+		t.Errorf("only %d figures; want at least 40", len(figures))
 	}
 	for _, figure := range figures {
 		value := regexp.MustCompile(`\b` + figure[3] + `(?: +=|:) +([^,}/\n]+)`).FindStringSubmatch(read(figure[2]))

@@ -19,7 +19,7 @@ const runbooksDir = "docs/runbooks"
 func TestConsoleHasTheRunbooks(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(repoRoot, runbooksDir, "*.md"))
 	if err != nil || len(files) == 0 {
-		t.Fatalf("found %d runbooks: %v", len(files), err)
+		t.Fatalf("found %d runbooks: %v; want files not to be empty and no error", len(files), err)
 	}
 	var sections bytes.Buffer
 	for _, file := range files {

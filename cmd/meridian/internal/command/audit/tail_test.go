@@ -98,7 +98,7 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	for text := range strings.Lines(stdout.String()) {
 		number++
 		if cursor, err := parseAfterFlag("-", strings.NewReader(text)); cursor != fmt.Sprintf("%s::%d", tailedChain, number) {
-			t.Errorf("%s: cursor %q, %v", text, cursor, err)
+			t.Errorf("%s: cursor %q, %v; want %q", text, cursor, err, fmt.Sprintf("%s::%d", tailedChain, number))
 		}
 	}
 	said := strings.Split(stderr.String(), "\n")
@@ -133,7 +133,8 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 	} {
 		got, err := parseAfterFlag("-", strings.NewReader(after))
 		if want == "" && got != cursor || want != "" && (clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%.60q: %q, %v", after, got, err)
+			t.Errorf("%.60q: got %q, %v; want the cursor, or a usage error if the case names one: %q",
+				after, got, err, want)
 		}
 	}
 }
@@ -171,7 +172,9 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 2026-12-25 08:00:00  ann  a     DisableKey  -    begun    r2
 `
 	if said := stderr.String(); stdout.String() != want || !strings.Contains(said, "a/uses, record 3: corrupt") || !strings.Contains(said, "only the first 2") {
-		t.Errorf("%s%s", stdout, stderr)
+		t.Errorf("stdout, stderr = %s%s; "+
+			`want stdout = %v and said to contain "a/uses, record 3: corrupt" and "only the first 2"`,
+			stdout, stderr, want)
 	}
 }
 

@@ -28,11 +28,11 @@ func TestBenchCases(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	if len(notes) != 1 || !strings.Contains(notes[0], "at most 1024 bytes") {
-		t.Errorf("notes %q", notes)
+		t.Errorf(`notes %q; want len(notes) = 1 and notes[0] to contain "at most 1024 bytes"`, notes)
 	}
 	for _, actions := range [][]string{{"encrypt"}, {"Encrypt=x"}, {"Encrypt", "Encrypt=2"}, {""}} {
 		if _, err := parseCases(actions, []int{32}, nil); clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%v: %v", actions, err)
+			t.Errorf("%v: parseCases() returned %v; want exit code clierr.ExitUsage", actions, err)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestBenchActionsHaveParameters(t *testing.T) {
 	for _, a := range benchActions {
 		for name, value := range a.params("alias/k", 16, "YmxvYg==") {
 			if name == "" || value == "" {
-				t.Errorf("%s: parameter %q is %q", a.name, name, value)
+				t.Errorf(`%s: parameter %q is %q; want name != "" and value != ""`, a.name, name, value)
 			}
 		}
 	}
@@ -64,7 +64,9 @@ func TestBenchReportArithmetic(t *testing.T) {
 	r.finish()
 	c := r.Cases[0]
 	if r.Calls != 2010 || r.Failed != 10 || c.Errors["timeout"] != 10 || r.Rate != 250 || c.Rate != 250 || r.Seconds != 8 {
-		t.Errorf("%d calls, %d failed, %v/s, %v s", r.Calls, r.Failed, r.Rate, r.Seconds)
+		t.Errorf("got %d calls, %d failed, %v/s, %v s; "+
+			`want Calls = 2010, Failed = 10, c.Errors["timeout"] = 10, Rate = 250, c.Rate = 250 and Seconds = 8`,
+			r.Calls, r.Failed, r.Rate, r.Seconds)
 	}
 	for name, pair := range map[string][2]float64{"p50": {c.P50, 500_000}, "p99": {c.P99, 990_000}, "p99.9": {c.P999, 999_000}, "max": {c.Max, 1_000_000}} {
 		if math.Abs(pair[0]-pair[1])/pair[1] > 0.01 {
@@ -88,10 +90,12 @@ func TestBatchReportCountsItems(t *testing.T) {
 	r.finishItems(100 * time.Microsecond)
 	want := itemReport{Count: 50, Failed: 14, Rate: 18}
 	if *r.Items != want || *r.Cases[0].Items != want || r.CPUPerItem != 2 {
-		t.Errorf("items: %+v, of the case: %+v, %v µs each", *r.Items, *r.Cases[0].Items, r.CPUPerItem)
+		t.Errorf("items: %+v, of the case: %+v, %v µs each; "+
+			"want *r.Items = %+v, *r.Cases[0].Items = %+v and CPUPerItem = 2",
+			*r.Items, *r.Cases[0].Items, r.CPUPerItem, want, want)
 	}
 	if r.Calls != 5 || r.Failed != 2 || r.Rate != 1.5 {
-		t.Errorf("%d calls, %d failed, %v/s", r.Calls, r.Failed, r.Rate)
+		t.Errorf("got %d calls, %d failed, %v/s; want Calls = 5, Failed = 2 and Rate = 1.5", r.Calls, r.Failed, r.Rate)
 	}
 }
 
@@ -102,6 +106,6 @@ func TestPerCall(t *testing.T) {
 		t.Errorf("%v µs a call, want 10", got)
 	}
 	if got := new(loadgen.Result).CPUPerCall(time.Second); got != 0 {
-		t.Errorf("%v µs a call without a call", got)
+		t.Errorf("%v µs a call without a call; want 0", got)
 	}
 }

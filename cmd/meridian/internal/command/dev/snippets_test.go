@@ -23,7 +23,8 @@ func TestSnippetsAreThoseOfThePage(t *testing.T) {
 		want, _, closed := strings.Cut(rest, "```\n")
 		got, err := snippetFiles.ReadFile("snippets/" + file + ".txt")
 		if err != nil || !opened || !closed {
-			t.Fatalf("%s: %v, block found: %t", file, err, opened && closed)
+			t.Fatalf("%s: %v, block found: %t; want opened = true, closed = true and no error",
+				file, err, opened && closed)
 		}
 		if diff := cmp.Diff(want, string(got)); diff != "" {
 			t.Errorf("snippets/%s.txt differs from block %s of docs/guides/clients.md (-page +snippet):\n%s", file, block, diff)

@@ -50,7 +50,7 @@ func TestEveryBase64InputMayBeInLines(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := input.read(text); err != nil || !bytes.Equal(got, want) {
-				t.Errorf("%s from %s: got %.8x, %v", input.name, tool, got, err)
+				t.Errorf("%s from %s: got %.8x, %v; want %.8x and no error", input.name, tool, got, err, want)
 			}
 		}
 	}

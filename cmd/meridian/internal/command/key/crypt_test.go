@@ -23,7 +23,7 @@ func TestBlobOf(t *testing.T) {
 		"for URLs": []byte(base64.RawURLEncoding.EncodeToString(blob)), "hexadecimal": []byte(`\x` + hex.EncodeToString(blob)),
 	} {
 		if got, err := decodeBlob(data); err != nil || !bytes.Equal(got, blob) {
-			t.Errorf("%s: %x %v", name, got, err)
+			t.Errorf("%s: decodeBlob() returned %x %v; want %x and no error", name, got, err, blob)
 		}
 	}
 	for data, want := range map[string]string{
@@ -63,7 +63,7 @@ func TestFormsOfWrappedMaterial(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := readWrapped(path); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%.20q: %.10x, %v", form, got, err)
+			t.Errorf("%.20q: readWrapped() returned %.10x, %v; want %.10x and no error", form, got, err, want)
 		}
 	}
 }

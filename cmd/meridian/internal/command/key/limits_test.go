@@ -55,10 +55,11 @@ func TestWordsOfTheAPI(t *testing.T) {
 		}
 	}
 	if p := apiParam(t, "UpdateRotationPolicy", "RotationInterval"); p.Min != int64(minRotationInterval/time.Second) || p.Max != int64(maxRotationInterval/time.Second) {
-		t.Errorf("rotation is from %d s to %d s there", p.Min, p.Max)
+		t.Errorf("rotation is from %d s to %d s there; want Min = %d and Max = %d",
+			p.Min, p.Max, int64(minRotationInterval/time.Second), int64(maxRotationInterval/time.Second))
 	}
 	if p := apiParam(t, "SetKeyPolicy", "Policy"); p.Max != maxPolicyBytes {
-		t.Errorf("a policy has up to %d bytes there", p.Max)
+		t.Errorf("a policy has up to %d bytes there; want %d", p.Max, maxPolicyBytes)
 	}
 }
 
@@ -76,7 +77,8 @@ func TestCheckRotation(t *testing.T) {
 		"": false, "d": false, "30": false, "07d": false, "-7d": false, "7.5d": false, "7 d": false, "7w": false, "99999999999d": false, "2147483647d": false,
 	} {
 		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("checkRotationInterval(%q) returned %v; want accepted = %t, and otherwise a usage error",
+				text, err, good)
 		}
 	}
 }
@@ -99,7 +101,7 @@ func TestParseExpiry(t *testing.T) {
 	}
 	for _, text := range []string{"2026-11-27", "2026-11-28T12:00:00Z", "0d", "0s", "-1h", "soon", "d", "1.5d", "99999d", "2027-02-30", "2027-12-31 12:00"} {
 		if at, err := parseExpiry(text, now); clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%q: %s, %v", text, at, err)
+			t.Errorf("%q: parseExpiry() returned %s, %v; want exit code clierr.ExitUsage", text, at, err)
 		}
 	}
 }
@@ -120,7 +122,7 @@ func TestGivenDigest(t *testing.T) {
 		"hex in a file": {digestFile: write(text)}, "with a line end": {digestFile: write(text + "\n")}, "of sha256sum": {digestFile: write(text + "  app.tar.gz\n")},
 	} {
 		if got, err := f.explicitDigest(); err != nil || string(got) != string(digest) {
-			t.Errorf("%s: %x, %v", name, got, err)
+			t.Errorf("%s: explicitDigest() returned %x, %v; want %q and no error", name, got, err, string(digest))
 		}
 	}
 	for name, f := range map[string]messageFlags{
@@ -129,7 +131,7 @@ func TestGivenDigest(t *testing.T) {
 		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
 	} {
 		if got, err := f.explicitDigest(); clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%s: %x, %v", name, got, err)
+			t.Errorf("%s: explicitDigest() returned %x, %v; want exit code clierr.ExitUsage", name, got, err)
 		}
 	}
 }
@@ -151,7 +153,8 @@ func TestInputLimits(t *testing.T) {
 	material := materialFlags{format: "hex"}
 	text := strings.Repeat(" ", maxMaterialText-64) + strings.Repeat("ab", 32)
 	if got, err := material.read(s(text), "Aliyun_AES_256"); err != nil || len(got) != 32 {
-		t.Errorf("material in a text of %d bytes: %d bytes, %v", len(text), len(got), err)
+		t.Errorf("material in a text of %d bytes: %d bytes, %v; want len(got) = 32 and no error",
+			len(text), len(got), err)
 	}
 	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("material in a text of %d bytes: %v", len(text)+1, err)
@@ -179,7 +182,8 @@ func TestHexadecimalDigitsAreNoMaterial(t *testing.T) {
 	}
 	for spec, digits := range map[string]string{"Aliyun_AES_256": strings.Repeat("0aF9", 8), "Aliyun_SM4": strings.Repeat("ab", 8)} {
 		if _, err := read("raw", digits, spec); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--format hex") {
-			t.Errorf("%s: %d digits: %v", spec, len(digits), err)
+			t.Errorf(`%s: %d digits: %v; want exit code clierr.ExitUsage and an error that contains "--format hex"`,
+				spec, len(digits), err)
 		}
 		if got, err := read("raw", digits[1:]+"g", spec); err != nil || len(got) != len(digits) {
 			t.Errorf("%s: %d bytes that are no digits: %v", spec, len(digits), err)
@@ -194,7 +198,9 @@ func TestMaterialIsNotRepeated(t *testing.T) {
 		f := materialFlags{format: format}
 		_, err := f.read(&cli.Session{In: strings.NewReader(text), Printer: &cliout.Printer{Err: os.Stderr}}, "Aliyun_AES_256")
 		if clierr.ExitCode(err) != clierr.ExitUsage || strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "'g'") {
-			t.Errorf("%s: %v", format, err)
+			t.Errorf("%s: read() returned %v; "+
+				`want exit code clierr.ExitUsage and the error not to contain "geheim" and not to contain "'g'"`,
+				format, err)
 		}
 	}
 }
@@ -212,7 +218,7 @@ func TestWrap(t *testing.T) {
 		p := kms.ImportParameters{PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
 		wrapped, err := wrapMaterial(material, p, scheme)
 		if err != nil || len(wrapped) != wrappedBytes {
-			t.Errorf("%s: %d bytes, %v", w.flagValue, len(wrapped), err)
+			t.Errorf("%s: %d bytes, %v; want %d and no error", w.flagValue, len(wrapped), err, wrappedBytes)
 			continue
 		}
 		if got, err := pair.DecryptImport(scheme, wrapped, len(material)); err != nil || !got.Equal(material) {

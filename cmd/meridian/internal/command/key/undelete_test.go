@@ -34,7 +34,7 @@ func TestUndeleteDisabledChangesNothingOnAnOlderNode(t *testing.T) {
 		root.SilenceUsage = true
 		root.SetArgs([]string{"undelete", id, "--disabled", scope, "--endpoint", node.URL})
 		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), "nothing was changed: upgrade") {
-			t.Errorf("%s: got %v", scope, err)
+			t.Errorf(`%s: got %v; want an error that contains "nothing was changed: upgrade"`, scope, err)
 		}
 	}
 }

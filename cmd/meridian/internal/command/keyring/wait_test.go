@@ -27,7 +27,8 @@ func TestAnErrorIsShownButIsNoProgress(t *testing.T) {
 	before := rotationProgress(k)
 	k.Rotation.Error = "the disk is full"
 	if p := rotationProgress(k); p.stage != before.stage || !strings.Contains(p.text, k.Rotation.Error) {
-		t.Errorf("after an error: %+v, before: %+v", p, before)
+		t.Errorf("after an error: %+v, before: %+v; want stage = %v and text to contain %q",
+			p, before, before.stage, k.Rotation.Error)
 	}
 	k.Rotation.Done++
 	if rotationProgress(k).stage == before.stage {

@@ -47,7 +47,9 @@ func TestMigrateWithoutARegion(t *testing.T) {
 		}
 		_, err := f.open(t.Context(), &cobra.Command{}, &cliout.Printer{Err: io.Discard})
 		if err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable || !strings.Contains(err.Error(), "region cn-a did not respond") || !strings.Contains(err.Error(), "tried "+address) {
-			t.Errorf("%s: %v", way, err)
+			t.Errorf("%s: open() returned %v; "+
+				`want exit code clierr.ExitUnavailable and an error that contains "region cn-a did not respond" and `+
+				"%q", way, err, "tried "+address)
 		}
 	}
 }
@@ -61,15 +63,18 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 		t.Errorf("%v, want %s", err, want)
 	}
 	if err := f.callError(&remote.RegionError{Region: "cn-a", Err: context.Canceled}); clierr.ExitCode(err) != clierr.ExitInterrupted {
-		t.Errorf("%v", err)
+		t.Errorf("callError() returned %v; want exit code clierr.ExitInterrupted", err)
 	}
 	noResponse := &remote.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
 	if err := f.callError(noResponse); clierr.ExitCode(err) != clierr.ExitUnavailable || strings.Contains(err.Error(), "last error") {
-		t.Errorf("%v", err)
+		t.Errorf("callError() returned %v; "+
+			`want exit code clierr.ExitUnavailable and the error not to contain "last error"`, err)
 	}
 	noResponse.Last = &client.TransportError{Endpoint: "https://h", Err: errors.New("connection refused")}
 	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "the endpoint has no port") {
-		t.Errorf("%v", err)
+		t.Errorf("callError() returned %v; "+
+			`want an error that contains "; last error: https://h: connection refused. Check" and "the endpoint has `+
+			`no port"`, err)
 	}
 }
 
@@ -80,7 +85,7 @@ func TestTellOfSilence(t *testing.T) {
 	tell(&remote.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
 	tell(&remote.NoResponseError{Region: "cn-b"})
 	if want := "region cn-a is not responding, retrying: https://h:1: refused\\u001b\nregion cn-b is not responding, retrying\n"; said.String() != want {
-		t.Errorf("%q", said.String())
+		t.Errorf("said = %q; want %q", said.String(), want)
 	}
 	if warnUnresponsive(&cliout.Printer{Err: &said, PrinterFlags: cliout.PrinterFlags{Quiet: true}}) != nil {
 		t.Error("it is told where nothing is to be")
@@ -101,7 +106,7 @@ func TestMigrateWithoutAnAnswerAtTheStart(t *testing.T) {
 		regionsFile: writeRegions(t, node.URL), from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Minute, startTimeout: 500 * time.Millisecond,
 	}}
 	if _, err := f.open(t.Context(), &cobra.Command{}, &cliout.Printer{Err: io.Discard}); err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable {
-		t.Errorf("%v", err)
+		t.Errorf("open() returned %v; want an error and exit code clierr.ExitUnavailable", err)
 	}
 }
 
@@ -111,11 +116,12 @@ func TestRunInUse(t *testing.T) {
 	for _, in := range []error{runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse} {
 		err := f.report(f.output.Printer(&cobra.Command{}), journal.MethodNative, journal.Checkpoint{Rows: 5}, fmt.Errorf("out.journal: %w", in))
 		if clierr.ExitCode(err) != clierr.ExitUsage || err.Error() != "out.journal: "+in.Error() {
-			t.Errorf("%v, exit code %d", err, clierr.ExitCode(err))
+			t.Errorf(`%v, exit code %d; want exit code clierr.ExitUsage and the error "out.journal: "+in.Error()`,
+				err, clierr.ExitCode(err))
 		}
 	}
 	if err := rollbackError(&undo.Result{}, runfile.ErrInUse); clierr.ExitCode(err) != clierr.ExitUsage {
-		t.Errorf("rollback: %v, exit code %d", err, clierr.ExitCode(err))
+		t.Errorf("rollback: %v, exit code %d; want exit code clierr.ExitUsage", err, clierr.ExitCode(err))
 	}
 }
 

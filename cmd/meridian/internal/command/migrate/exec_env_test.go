@@ -45,7 +45,8 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 	}
 	f := execFlags{} // nil would be all of this process
 	if env, _, err := f.environment([]string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET=s3cret"}, nil); err != nil || env == nil || len(env) != 0 {
-		t.Errorf("where only a secret is there the program gets %#v, %v", env, err)
+		t.Errorf("where only a secret is there the program gets %#v, %v; "+
+			"want env != nil, env to be empty and no error", env, err)
 	}
 	f = execFlags{pass: []string{"NOT_THERE"}}
 	if _, _, err := f.environment(all, nil); err == nil || !strings.Contains(err.Error(), "NOT_THERE") {

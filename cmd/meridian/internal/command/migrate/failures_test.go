@@ -42,7 +42,7 @@ func migrateSays(t *testing.T, args ...string) string {
 	c.SetOut(&out)
 	c.SetArgs(args)
 	if err := c.Execute(); err != nil {
-		t.Fatal(args, err)
+		t.Fatalf("Execute returned %+v, %v; want no error", args, err)
 	}
 	return out.String()
 }
@@ -73,7 +73,8 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 
 		lines := strings.Split(strings.TrimSuffix(migrateSays(t, "status", journalPath, "--list-failed"), "\n"), "\n")
 		if len(lines) != failed+1 || !strings.HasPrefix(lines[failed], "rows ") {
-			t.Fatalf("%d lines, the last %q", len(lines), lines[len(lines)-1])
+			t.Fatalf(`%d lines, the last %q; want len(lines) = %d and lines[failed] to start with "rows "`,
+				len(lines), lines[len(lines)-1], failed+1)
 		}
 		for i, line := range lines[:failed] {
 			if want := fmt.Sprintf("line %d id%d Code: a reason", i+2, i); line != want {
@@ -85,7 +86,8 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 		for i := range failed {
 			var f journal.Failure
 			if err := objects.Decode(&f); err != nil || f != (journal.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}) {
-				t.Fatalf("object %d is %+v, %v", i, f, err)
+				t.Fatalf("object %d is %+v, %v; want the row, line, id, code and reason of that failure, and no error",
+					i, f, err)
 			}
 		}
 		var v runView
@@ -108,7 +110,9 @@ func TestFailedRowsThatCannotBeWritten(t *testing.T) {
 		for _, format := range []string{"table", "jsonl"} {
 			s := &failureStream{out: bufio.NewWriter(full{}), json: format == "jsonl"}
 			if err := writeStatus(&cliout.Printer{PrinterFlags: cliout.PrinterFlags{Format: format}, Out: full{}}, journalOf(t, failed), s); !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
-				t.Errorf("%d rows, %s: %v", failed, format, err)
+				t.Errorf("%d rows, %s: writeStatus() returned %v; "+
+					"want the error %v and errors.As(err, new(interface{ ExitCode() int })) = false",
+					failed, format, err, errFull)
 			}
 		}
 	}
@@ -122,7 +126,7 @@ func TestListFailedIsNoObject(t *testing.T) {
 		c.SetErr(&bytes.Buffer{})
 		c.SetArgs([]string{"status", journalOf(t, 1), "--list-failed", "--output", format})
 		if err := c.Execute(); clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%s: %v", format, err)
+			t.Errorf("%s: Execute returned %v; want exit code clierr.ExitUsage", format, err)
 		}
 	}
 }

@@ -22,12 +22,12 @@ func TestPatientReader(t *testing.T) {
 	text := bytes.Repeat([]byte("rows\n"), 50_000)
 	got, err := io.ReadAll(newInterruptibleReader(t.Context(), iotest.HalfReader(bytes.NewReader(text))))
 	if err != nil || !bytes.Equal(got, text) {
-		t.Errorf("%d bytes of %d, %v", len(got), len(text), err)
+		t.Errorf("read %d bytes, %v; want the %d bytes of the input and no error", len(got), err, len(text))
 	}
 	broken := errors.New("broken")
 	got, err = io.ReadAll(newInterruptibleReader(t.Context(), io.MultiReader(bytes.NewReader(text), iotest.ErrReader(broken))))
 	if !errors.Is(err, broken) || !bytes.Equal(got, text) {
-		t.Errorf("%d bytes of %d, %v", len(got), len(text), err)
+		t.Errorf("read %d bytes, %v; want the %d bytes of the input and the reader's error", len(got), err, len(text))
 	}
 }
 
@@ -48,7 +48,7 @@ func TestInputEndsWithItsContext(t *testing.T) {
 	}
 	cancel()
 	if n, err := in.Read(make([]byte, 2)); n != 0 || !errors.Is(err, context.Canceled) {
-		t.Errorf("%d bytes, %v", n, err)
+		t.Errorf("%d bytes, %v; want 0 and context.Canceled", n, err)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := openInput(ctx, &cobra.Command{}, fifo); err == nil || clierr.ExitCode(err) != clierr.ExitInterrupted {
-		t.Errorf("nobody writes: %v", err)
+		t.Errorf("nobody writes: %v; want an error and exit code clierr.ExitInterrupted", err)
 	}
 	writer, err := os.OpenFile(fifo, os.O_RDWR, 0) // also for what is left behind
 	if err != nil {
@@ -82,7 +82,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	}
 	time.AfterFunc(10*time.Millisecond, cancel)
 	if _, err := in.Read(make([]byte, 1)); !errors.Is(err, context.Canceled) {
-		t.Errorf("a silent writer: %v", err)
+		t.Errorf("a silent writer: %v; want context.Canceled", err)
 	}
 	if _, err := openInput(t.Context(), &cobra.Command{}, fifo+".none"); err == nil || clierr.ExitCode(err) != clierr.ExitUsage {
 		t.Errorf("no file: %v", err)
@@ -101,9 +101,9 @@ func TestPatientReaderIsInterrupted(t *testing.T) {
 	}()
 	got, err := io.ReadAll(p)
 	if !errors.Is(err, context.Canceled) || len(got) > 1 {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("ReadAll returned %q, %v; want context.Canceled and len(got) <= 1", got, err)
 	}
 	if n, err := p.Read(make([]byte, 1)); n != 0 || !errors.Is(err, context.Canceled) {
-		t.Errorf("once more: %d, %v", n, err)
+		t.Errorf("once more: %d, %v; want 0 and context.Canceled", n, err)
 	}
 }

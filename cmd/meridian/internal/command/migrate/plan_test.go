@@ -26,7 +26,8 @@ func TestPlanTableTellsOthers(t *testing.T) {
 	v.Others, v.Kept = 0, 50_001
 	text.Reset()
 	if v.table(&text); strings.Contains(text.String(), "others") || strings.Contains(text.String(), "not checked") {
-		t.Errorf("without others:\n%s", text.String())
+		t.Errorf("without others:\n%s\nwant it not to contain \"others\" and not to contain \"not checked\"",
+			text.String())
 	}
 }
 
@@ -37,7 +38,8 @@ func TestPlanTableNamesSomeAliases(t *testing.T) {
 		var text strings.Builder
 		planView{Plan: remote.Plan{Groups: []remote.Group{{Source: "a", Names: names[:n]}}}}.table(&text)
 		if !strings.Contains(text.String(), "\n"+want) || strings.Count(text.String(), "alias/a") != min(n, 5) {
-			t.Errorf("%d aliases:\n%s", n, text.String())
+			t.Errorf("%d aliases:\n%s\nwant text to contain %q and strings.Count(text.String(), \"alias/a\") = %v",
+				n, text.String(), "\n"+want, min(n, 5))
 		}
 	}
 }

@@ -27,19 +27,19 @@ func TestMigrateRate(t *testing.T) {
 	}
 	point(1, 1_012_000, 51_000)
 	if text := r.text(100_000); text != "12 000/s, 49s left" {
-		t.Error(text)
+		t.Errorf(`text() returned %+v; want "12 000/s, 49s left"`, text)
 	}
 	if text := r.text(0); text != "12 000/s" {
-		t.Errorf("of a table: %q", text)
+		t.Errorf(`of a table: %q; want "12 000/s"`, text)
 	}
 	for i := range 60 { // a tenth as fast
 		point(2+i, 1_012_000+int64(i+1)*1200, 51_000+int64(i+1)*100)
 	}
 	if text := r.text(100_000); text != "1 200/s, 7m10s left" {
-		t.Error(text)
+		t.Errorf(`text() returned %+v; want "1 200/s, 7m10s left"`, text)
 	}
 	if len(r.points) > 25 {
-		t.Errorf("%d points are kept", len(r.points))
+		t.Errorf("%d points are kept; want at most 25", len(r.points))
 	}
 	point(61, 1_012_000+60*1200, 57_000) // at the same moment
 	if r.text(0) == "" {
@@ -62,7 +62,8 @@ func TestPlainProgress(t *testing.T) {
 		bar.Stop()
 		lines := strings.Split(strings.TrimSpace(said.String()), "\n")
 		if len(lines) != 2 || lines[1] != "rows 400, 20 % of the input, 20/s, 1m20s left, failed 3, throttled 0" {
-			t.Errorf("%q", lines)
+			t.Errorf(`lines = %q; want len(lines) = 2 and lines[1] = "rows 400, 20 %% of the input, 20/s, 1m20s `+
+				`left, failed 3, throttled 0"`, lines)
 		}
 	})
 	var said bytes.Buffer
@@ -79,15 +80,15 @@ func TestProgressOfATable(t *testing.T) {
 	input := &rowInput{}
 	input.countRows(200)
 	if input.progress(50) != 50 || input.progress(300) != 200 {
-		t.Errorf("at %d", input.read.Load())
+		t.Errorf("at %d; want input.progress(50) = 50 and input.progress(300) = 200", input.read.Load())
 	}
 	input.progress(50)
 	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &rateTracker{}); !strings.HasPrefix(line, "rows 50, 25 % of the input") {
-		t.Error(line)
+		t.Errorf(`progressLine() returned %+v; want it to start with "rows 50, 25 %% of the input"`, line)
 	}
 	input.countRows(-1) // the database does not know
 	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &rateTracker{}); strings.Contains(line, "%") {
-		t.Error(line)
+		t.Errorf(`progressLine() returned %+v; want it not to contain "%%"`, line)
 	}
 }
 
@@ -114,7 +115,7 @@ func TestChanceOfASample(t *testing.T) {
 		want   float64
 	}{{10, false, 0.25}, {10, true, 1}, {0, false, 1}, {41, false, 1}} {
 		if got, err := f.sampleRate(c.sample, c.all); err != nil || got != c.want {
-			t.Errorf("%+v: %v, %v", c, got, err)
+			t.Errorf("%+v: sampleRate() returned %v, %v; want %v and no error", c, got, err, c.want)
 		}
 	}
 }

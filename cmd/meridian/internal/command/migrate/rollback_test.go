@@ -34,7 +34,8 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 		f := &rollbackFlags{}
 		_, _, err := f.openRestorer(t.Context(), c.header)
 		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: openRestorer() returned %v; want exit code clierr.ExitUsage and an error that contains %q",
+				c.what, err, c.says)
 		}
 	}
 	f := &rollbackFlags{}
@@ -60,7 +61,9 @@ func TestFolderInUse(t *testing.T) {
 		"a run that begins again": restartInUse(t, p),
 	} {
 		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "try again when it has finished") {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: the error is %v; "+
+				`want exit code clierr.ExitUsage and an error that contains "try again when it has finished"`,
+				what, err)
 		}
 	}
 }

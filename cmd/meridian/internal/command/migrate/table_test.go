@@ -14,7 +14,7 @@ import (
 // Who ends a command while it waits for a table has interrupted it, and the database has not failed.
 func TestTableInterrupted(t *testing.T) {
 	if err := tableError(fmt.Errorf("reading: %w", context.Canceled)); clierr.ExitCode(err) != clierr.ExitInterrupted {
-		t.Errorf("%v", err)
+		t.Errorf("tableError() returned %v; want exit code clierr.ExitInterrupted", err)
 	}
 }
 
@@ -24,7 +24,9 @@ func TestTableHeader(t *testing.T) {
 	f.table.spec.Table = "keys"
 	h := f.tableHeader("postgres://host/db keys", "text in collation C", &transfer{name: "native", options: map[string]string{"map": "* => *"}})
 	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" || !journal.IsTableRun(h) {
-		t.Errorf("%+v", h)
+		t.Errorf("tableHeader() returned %+v; "+
+			`want h.Options["order of keys"] = "text in collation C", h.Options["map"] = "* => *" and `+
+			"journal.IsTableRun(h) = true", h)
 	}
 }
 
@@ -36,7 +38,7 @@ func TestTableOfAJournal(t *testing.T) {
 	for _, given := range []table.Spec{{}, ran.spec, {Blob: "wrapped"}} {
 		f := tableFlags{spec: given}
 		if err := f.applyHeader(h); err != nil || f.spec != want {
-			t.Errorf("%+v: %+v, %v", given, f.spec, err)
+			t.Errorf("%+v: f.spec, err = %+v, %v; want %+v and no error", given, f.spec, err, want)
 		}
 	}
 	for says, given := range map[string]table.Spec{

@@ -36,6 +36,7 @@ func TestRotateDryRunSaysThatNothingWasRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(stderr.String(), "nothing was rotated") || !strings.Contains(stdout.String(), "sha256:ab") {
-		t.Errorf("stdout %q, stderr %q", &stdout, &stderr)
+		t.Errorf("stdout %q, stderr %q; "+
+			`want an error that contains "nothing was rotated" and stdout to contain "sha256:ab"`, &stdout, &stderr)
 	}
 }

@@ -55,7 +55,8 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 			want = append(want, groupsOf(n)[1])
 		}
 		if found, history, err := Read(path); err != nil || found.Version != version || !reflect.DeepEqual(history.Groups, want) {
-			t.Errorf("format %d tells %+v, %v", version, history.Groups, err)
+			t.Errorf("format %d tells %+v, %v; want version = %d, Groups = %+v and no error",
+				version, history.Groups, err, found.Version, want)
 		}
 	}
 }
@@ -75,7 +76,7 @@ func TestCountsOfNoGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("group %d: %v", number, err)
+			t.Errorf("group %d: Read returned %v; want ErrCorrupt", number, err)
 		}
 	}
 }

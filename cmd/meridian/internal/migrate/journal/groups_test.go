@@ -31,13 +31,13 @@ func TestTallyByHeader(t *testing.T) {
 		blobs[i], names[i] = sealed(i)
 		counted.CountRow(&rowfile.Row{Blob: blobs[i]}, &rowfile.Outcome{Status: rowfile.Failed})
 		if len(counted.names) > MaxGroups {
-			t.Fatalf("%d names are kept", len(counted.names))
+			t.Fatalf("%d names are kept; want at most MaxGroups", len(counted.names))
 		}
 	}
 	counted.CountRow(&rowfile.Row{}, &rowfile.Outcome{Status: rowfile.Failed}) // no blob, and one too many
 	groups := counted.Flush()
 	if len(groups) != MaxGroups+1 {
-		t.Fatalf("%d groups", len(groups))
+		t.Fatalf("Flush: got %d groups; want %d", len(groups), MaxGroups+1)
 	}
 	for i, g := range groups {
 		want := GroupCount{Source: otherGroups, Counts: Counts{Failed: beyond + 1}}
@@ -61,6 +61,6 @@ func TestTallyByHeader(t *testing.T) {
 	var fresh GroupCounter
 	fresh.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
 	if got := fresh.Flush(); len(got) != 1 || got[0] != (GroupCount{Source: "as said", Target: names[2], Counts: Counts{Moved: 1}}) {
-		t.Errorf("%+v", got)
+		t.Errorf(`Flush returned %+v; want one group from "as said" to %s with one moved row`, got, names[2])
 	}
 }

@@ -21,13 +21,17 @@ func TestGroupsOfAHistoryAreBounded(t *testing.T) {
 	}
 	h.add(Delta{Groups: []GroupCount{{Source: "7", Counts: Counts{Moved: 1}}}})
 	if n := len(h.groups.counts); n != MaxGroups+1 || h.groups.counts[groupKey{source: otherGroups}].Moved != 5 || h.groups.counts[groupKey{source: "7"}].Moved != 2 {
-		t.Errorf("%d groups, others %+v", n, h.groups.counts[groupKey{source: otherGroups}])
+		t.Errorf("got %d groups, others %+v; "+
+			"want n = %d, h.groups.counts[groupKey{source: otherGroups}].Moved = 5 and "+
+			`h.groups.counts[groupKey{source: "7"}].Moved = 2`,
+			n, h.groups.counts[groupKey{source: otherGroups}], MaxGroups+1)
 	}
 	half := make([]Failure, MaxListed/2)
 	for i, want := range []int{MaxListed / 2, MaxListed, MaxListed, MaxListed} {
 		h.add(Delta{Failures: half})
 		if len(h.Failures) != want || h.Codes[""] != int64((i+1)*len(half)) {
-			t.Errorf("%d failures of %v", len(h.Failures), h.Codes)
+			t.Errorf(`%d failures of %v; want len(h.Failures) = %d and h.Codes[""] = %v`,
+				len(h.Failures), h.Codes, want, int64((i+1)*len(half)))
 		}
 	}
 }
@@ -43,7 +47,7 @@ func TestJournalLinesOutOfPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a start behind the end: %v", err)
+		t.Errorf("a start behind the end: %v; want ErrCorrupt", err)
 	}
 	for _, e := range []entry{{Start: &Start{}, Checkpoint: &Checkpoint{}}, {Header: &Header{Version: 1}}, {}} {
 		path := filepath.Join(t.TempDir(), "journal")
@@ -55,7 +59,7 @@ func TestJournalLinesOutOfPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%+v: %v", e, err)
+			t.Errorf("%+v: Read returned %v; want ErrCorrupt", e, err)
 		}
 	}
 }
@@ -86,7 +90,9 @@ func FuzzJournalLines(f *testing.F) {
 			failures += n
 		}
 		if header.Version < 1 || header.Version > formatVersion || int64(len(h.Failures)) > failures || len(h.Groups) > MaxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
-			t.Errorf("%+v of %q", h, text)
+			t.Errorf("%+v of %q; want header.Version >= 1, header.Version <= %v, int64(len(h.Failures)) <= %v, "+
+				"len(h.Groups) <= %v and either h.Traffic() to be empty or Starts not to be empty",
+				h, text, formatVersion, failures, MaxGroups+1)
 		}
 	})
 }

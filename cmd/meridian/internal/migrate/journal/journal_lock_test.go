@@ -17,10 +17,10 @@ func TestNewJournalIsLocked(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := Open(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("while it is written: %v", err)
+		t.Errorf("while it is written: %v; want runfile.ErrInUse", err)
 	}
 	if _, err := Create(path, testHeader); !errors.Is(err, os.ErrExist) {
-		t.Errorf("created once more: %v", err)
+		t.Errorf("created once more: %v; want os.ErrExist", err)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)

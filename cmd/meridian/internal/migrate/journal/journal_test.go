@@ -57,7 +57,7 @@ func TestJournalIsCutAnywhere(t *testing.T) {
 		j, history, err := Open(path, testHeader)
 		if n < ends[0] {
 			if !errors.Is(err, ErrCorrupt) {
-				t.Errorf("cut at byte %d, in its header: %v", n, err)
+				t.Errorf("cut at byte %d, in its header: %v; want ErrCorrupt", n, err)
 			}
 			continue
 		}
@@ -108,7 +108,7 @@ func TestDamagedJournal(t *testing.T) {
 			t.Errorf("byte %d, in the last line: %+v, %v", at, history, err)
 		case at == last-1: // the end of the line before: both are one last line then
 		case at < last && !errors.Is(err, ErrCorrupt):
-			t.Errorf("byte %d: %v", at, err)
+			t.Errorf("byte %d: Read returned %v; want ErrCorrupt for any byte before the last record", at, err)
 		}
 	}
 	if ends[3] != int64(len(data)) {
@@ -128,16 +128,16 @@ func TestJournalOfAnotherRun(t *testing.T) {
 		header := testHeader
 		edit(&header)
 		if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) || !strings.Contains(err.Error(), change+" was ") {
-			t.Errorf("%s: %v", change, err)
+			t.Errorf("%s: Open returned %v; want ErrOtherRun that contains %q", change, err, change+" was ")
 		}
 	}
 	header := testHeader
 	header.Options = nil
 	if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) {
-		t.Errorf("without its mapping: %v", err)
+		t.Errorf("without its mapping: %v; want ErrOtherRun", err)
 	}
 	if _, err := Create(path, testHeader); !errors.Is(err, os.ErrExist) {
-		t.Errorf("made over one that is there: %v", err)
+		t.Errorf("made over one that is there: %v; want os.ErrExist", err)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestJournalIsOneProcesss(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := Open(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("opened twice: %v", err)
+		t.Errorf("opened twice: %v; want runfile.ErrInUse", err)
 	}
 	if _, history, err := Read(path); err != nil || !history.Last().Done {
-		t.Errorf("read meanwhile: %v", err)
+		t.Errorf("read meanwhile: %v; want history.Last().Done = true and no error", err)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestJournalRefusesToGoBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: Read returned %v; want ErrCorrupt", c, err)
 		}
 	}
 }
@@ -209,11 +209,13 @@ func TestFailuresAreShort(t *testing.T) {
 	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
 		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.CodeSyntax, "%s", strings.Repeat("y", 5000)))
 		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
-			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
+			t.Errorf("%d bytes: len(f.ID), len(f.Reason) = %d, %d; "+
+				"want utf8.ValidString(f.ID) = true, len(f.ID) <= %d, len(f.Reason) <= %d and f.Reason to end with "+
+				`"y…"`, size, len(f.ID), len(f.Reason), maxFailureIDBytes+len("…"), maxFailureReasonBytes+len("…"))
 		}
 	}
 	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.CodeSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
-		t.Errorf("%+v", f)
+		t.Errorf(`f = %+v; want len(f.ID) = %v and Reason = "y"`, f, maxFailureIDBytes)
 	}
 }
 
@@ -231,7 +233,8 @@ func TestHistoryIsBounded(t *testing.T) {
 		}
 		for at, c := range h.Checkpoints[:len(h.Checkpoints)-1] {
 			if c.Rows != int64(at+1)*kept.stride {
-				t.Fatalf("checkpoint %d is at row %d, in steps of %d", at, c.Rows, kept.stride)
+				t.Fatalf("checkpoint %d is at row %d, in steps of %d; want c.Rows = %d",
+					at, c.Rows, kept.stride, int64(at+1)*kept.stride)
 			}
 		}
 	}

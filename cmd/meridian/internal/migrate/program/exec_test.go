@@ -105,7 +105,8 @@ func (s *store) check(rows int) {
 			N                int
 		}
 		if err := json.Unmarshal(text, &row); err != nil || row.Status != "moved" || row.From != "a/k/v" || row.N != i || string(row.Ciphertext) != reversed(fmt.Sprintf("blob %d", i)) {
-			s.t.Errorf("row %d is %s, %v", i, text, err)
+			s.t.Errorf(`row %d is %s, %v; want row.Status = "moved", row.From = "a/k/v", i = %d, row.Ciphertext = `+
+				`reversed(fmt.Sprintf("blob %%d", i)) and no error`, i, text, err, row.N)
 		}
 	}
 	// Nothing that was started is left.
@@ -143,17 +144,19 @@ func TestExec(t *testing.T) {
 		}))
 		if err == nil {
 			if last.Rows != rows || last.Counts.Moved+last.Counts.Kept != rows || !last.Done || starts < 3 {
-				t.Errorf("%+v after %d starts", last, starts)
+				t.Errorf("%+v after %d starts; "+
+					"want Rows = %v, last.Counts.Moved+last.Counts.Kept = %v, Done = true and starts >= 3",
+					last, starts, rows, rows)
 			}
 			break
 		}
 		if !errors.Is(err, killed) {
-			t.Fatal(err)
+			t.Fatalf("Run returned %v; want the error %v", err, killed)
 		}
 	}
 	s.check(rows)
 	if s.said.Len() > 0 {
-		t.Errorf("it said %s", s.said.String())
+		t.Errorf("it said %s; want s.said.Len() = 0", s.said.String())
 	}
 }
 
@@ -186,15 +189,18 @@ func TestExecFailures(t *testing.T) {
 			if c.err == "" {
 				_, h, readErr := journal.Read(filepath.Join(s.folder, "journal"))
 				if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (journal.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
-					t.Errorf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
+					t.Errorf("Run returned %+v, %v, and the journal has %+v, %v; "+
+						"want 11 moved rows, row 6 failed with CodeNotWritten, and no errors",
+						last, err, h.Failures, readErr)
 				}
 				return
 			}
 			if err == nil || !strings.Contains(err.Error(), c.err) || last.Counts.Moved < c.moved {
-				t.Errorf("%+v, %v", last, err)
+				t.Errorf("Run returned %+v, %v; want an error that contains %q and Counts.Moved >= %v",
+					last, err, c.err, c.moved)
 			}
 			if strings.Contains(c.bad, "oh no") && s.said.String() != "oh no\n" {
-				t.Errorf("it said %q", s.said.String())
+				t.Errorf(`the program wrote %q; want "oh no"`, s.said.String())
 			}
 			if last.Done {
 				return
@@ -202,7 +208,7 @@ func TestExecFailures(t *testing.T) {
 			s.put("bad", "")
 			_ = os.Remove(filepath.Join(s.folder, "read-fails"))
 			if last, err := migrate.Run(t.Context(), s.config(nil)); err != nil || last.Rows != rows {
-				t.Errorf("gone on: %+v, %v", last, err)
+				t.Errorf("gone on: %+v, %v; want Rows = %v and no error", last, err, rows)
 			}
 			s.check(rows)
 		})
@@ -215,7 +221,7 @@ func TestExecEndsAtOnce(t *testing.T) {
 		s := newStore(t, 3)
 		s.put("program", "#!/bin/sh\n[ $1 = write ] || exec cat "+s.folder+"/store/*\nexit 3")
 		if last, err := migrate.Run(t.Context(), s.config(nil)); err == nil || !strings.Contains(err.Error(), "exit status 3") || last.Rows != 0 {
-			t.Errorf("%+v, %v", last, err)
+			t.Errorf(`Run returned %+v, %v; want an error that contains "exit status 3" and Rows = 0`, last, err)
 		}
 	}
 }
@@ -233,7 +239,7 @@ func TestExecHangs(t *testing.T) {
 			}
 			last, err := migrate.Run(s.cancelledBy("hangs"), s.config(nil))
 			if !errors.Is(err, migrate.ErrStopped) || last.Done {
-				t.Errorf("%+v, %v", last, err)
+				t.Errorf("Run returned %+v, %v; want migrate.ErrStopped and Done = false", last, err)
 			}
 			if _, err := os.Stat(filepath.Join(s.folder, "woke")); err == nil {
 				t.Error("the run waited for the program instead of ending it")
@@ -267,7 +273,8 @@ func TestExecLeavesAProcess(t *testing.T) {
 			}
 			last, err := migrate.Run(ctx, s.config(nil))
 			if name == "writing" && (err != nil || !last.Done) || name == "reading" && !errors.Is(err, migrate.ErrStopped) {
-				t.Errorf("%+v, %v", last, err)
+				t.Errorf(`Run returned %+v, %v; want a finished run for "writing", and ErrStopped for "reading"`,
+					last, err)
 			}
 		})
 	}
@@ -324,13 +331,15 @@ func TestExecDuplicates(t *testing.T) {
 		last, err := migrate.Run(t.Context(), cfg)
 		if starts == 0 {
 			if !errors.Is(err, stop) || last.Rows != 3 {
-				t.Fatalf("%+v, %v", last, err)
+				t.Fatalf("Run returned %+v, %v; want the error %v and Rows = 3", last, err, stop)
 			}
 			continue
 		}
 		_, h, readErr := journal.Read(cfg.Journal)
 		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.CodeDuplicate || h.Failures[1].ID != "004" {
-			t.Fatalf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
+			t.Fatalf("Run returned %+v, %v, %+v, %v; "+
+				"want Counts = journal.Counts{Moved: rows, Failed: 2}, len(h.Failures) = 2, h.Failures[0].Code = "+
+				`rowfile.CodeDuplicate, h.Failures[1].ID = "004" and no error`, last, err, h.Failures, readErr)
 		}
 		break
 	}
@@ -352,7 +361,8 @@ func TestExecLongIDs(t *testing.T) {
 	for i, fails := range []bool{false, true, true, false} {
 		row, err := rows.Next()
 		if err != nil || fails != (row.ID == "") || fails != (row.Err != nil && row.Err.Code == CodeNoID) {
-			t.Errorf("row %d: %v, %v", i, row.Err, err)
+			t.Errorf("row %d: got the row error %v and the error %v; "+
+				"want no error, and an empty id with CodeNoID = %t", i, row.Err, err, fails)
 		}
 	}
 }
@@ -381,7 +391,7 @@ func TestExecKill(t *testing.T) {
 	}
 	s.check(0)
 	if _, err := e.launcher.start("read", false); !errors.Is(err, migrate.ErrStopped) {
-		t.Errorf("one more: %v", err)
+		t.Errorf("one more: %v; want migrate.ErrStopped", err)
 	}
 }
 
@@ -401,7 +411,7 @@ func TestExecIDs(t *testing.T) {
 	cfg.Parallel = 1
 	last, err := migrate.Run(t.Context(), cfg)
 	if !errors.Is(err, stop) || last.Rows < 3 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want the error %v and Rows >= 3", last, err, stop)
 	}
 	before, err := os.ReadFile(filepath.Join(s.folder, "store/000.json"))
 	if err != nil {
@@ -409,15 +419,17 @@ func TestExecIDs(t *testing.T) {
 	}
 	s.put("store/000.json", strings.Replace(string(before), `"000"`, `"00x"`, 1))
 	if _, err := migrate.Run(t.Context(), s.config(nil)); !errors.Is(err, journal.ErrInputChanged) {
-		t.Errorf("another row: %v", err)
+		t.Errorf("another row: %v; want journal.ErrInputChanged", err)
 	}
 	s.put("store/000.json", string(before))
 	if last, err = migrate.Run(t.Context(), s.config(nil)); err != nil || last.Counts.Failed != 3 || last.Counts.Moved+last.Counts.Kept != 3 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want Counts.Failed = 3, last.Counts.Moved+last.Counts.Kept = 3 and no error",
+			last, err)
 	}
 	_, h, err := journal.Read(filepath.Join(s.folder, "journal"))
 	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.CodeSyntax] != 1 {
-		t.Errorf("%v, %v", h.Codes, err)
+		t.Errorf("Read returned %v, %v; want h.Codes[CodeNoID] = 2, h.Codes[rowfile.CodeSyntax] = 1 and no error",
+			h.Codes, err)
 	}
 	if _, err := migrate.Run(t.Context(), migrate.Config{Header: testHeader, Journal: filepath.Join(s.folder, "other"), Method: &migratetest.Mirror{Size: 1}, Store: New("/none", nil, rowfile.DefaultColumns, &s.said)}); err == nil || !strings.Contains(err.Error(), "exit status 127") {
 		t.Errorf("no program: %v", err)

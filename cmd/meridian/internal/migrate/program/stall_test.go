@@ -25,10 +25,11 @@ func TestExecSilent(t *testing.T) {
 	}
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts.Moved != rows {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want Counts.Moved = %v and no error", last, err, rows)
 	}
 	if len(told) != 1 || told[0].Row != 1 || !strings.Contains(told[0].Program, filepath.Join(s.folder, "program")) || !strings.HasSuffix(told[0].Program, " write") || told[0].Waited < e.stallDelay {
-		t.Errorf("told %+v", told)
+		t.Errorf("told %+v; want len(told) = 1, told[0].Row = 1, told[0].Program to contain filepath.Join(s.folder, "+
+			`"program") and to end with " write" and told[0].Waited >= %v`, told, e.stallDelay)
 	}
 	s.check(rows)
 }
@@ -39,7 +40,7 @@ func TestAnswerWatch(t *testing.T) {
 	w := &stallWatch{program: "p", delay: time.Millisecond, report: func(p Stall) { told <- p }}
 	w.waitFor(1)
 	if p := <-told; p.Row != 1 {
-		t.Errorf("told %+v", p)
+		t.Errorf("told %+v; want Row = 1", p)
 	}
 	w.waitFor(2)
 	w.check() // as the timer does
@@ -51,7 +52,7 @@ func TestAnswerWatch(t *testing.T) {
 	w.lastReport = time.Now().Add(-remote.WarningInterval)
 	w.waitFor(3)
 	if p := <-told; p.Row != 3 {
-		t.Errorf("told %+v", p)
+		t.Errorf("told %+v; want Row = 3", p)
 	}
 	w.stop()
 }

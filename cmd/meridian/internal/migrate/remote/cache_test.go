@@ -36,11 +36,11 @@ func TestMemory(t *testing.T) {
 					})
 					switch {
 					case errors.Is(err, down) != (test.err == down):
-						t.Errorf("error %v", err)
+						t.Errorf("got the error %v; want the outage only if the case has it: %v", err, test.err)
 					case (rowErr != nil) != test.refuse:
-						t.Errorf("refused %v", rowErr)
+						t.Errorf("got the row error %v; want a rejection = %t", rowErr, test.refuse)
 					case test.err == nil && value != "value":
-						t.Errorf("value %q", value)
+						t.Errorf(`got the value %q; want "value"`, value)
 					}
 				}
 				var all sync.WaitGroup
@@ -49,11 +49,11 @@ func TestMemory(t *testing.T) {
 				}
 				all.Wait()
 				if n := asked.Load(); n != 1 {
-					t.Errorf("asked %d times at once", n)
+					t.Errorf("asked %d times at once; want 1", n)
 				}
 				ask()
 				if n := asked.Load(); n != test.again {
-					t.Errorf("asked %d times", n)
+					t.Errorf("asked %d times; want %d", n, test.again)
 				}
 			})
 		})
@@ -69,10 +69,10 @@ func TestMemoryForgetsSingly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if want := int64(min(i+1, maxCacheEntries)); m.count() != want {
-			t.Fatalf("%d are kept of %d", m.count(), i+1)
+			t.Fatalf("%d are kept of %d; want %d", m.count(), i+1, want)
 		}
 	}
 	if a, ok := m.get(strconv.Itoa(maxCacheEntries + more - 1)); !ok || a.value != maxCacheEntries+more-1 {
-		t.Errorf("the last is %v, %v", a, ok)
+		t.Errorf("the last is %v, %v; want ok = true and value = %v", a, ok, maxCacheEntries+more-1)
 	}
 }

@@ -135,7 +135,7 @@ func TestFromAnotherService(t *testing.T) {
 					Plan(context.Context, rowfile.Format, func(journal.Failure) error) (*Plan, error)
 				}).Plan(t.Context(), jsonRows, nil)
 				if err != nil || plan.Rows != 9 || plan.Kept != 1 {
-					t.Fatalf("the plan is %+v, %v", plan, err)
+					t.Fatalf("the plan is %+v, %v; want Rows = 9, Kept = 1 and no error", plan, err)
 				}
 				var planned string
 				for _, g := range plan.Groups {
@@ -147,7 +147,8 @@ func TestFromAnotherService(t *testing.T) {
 					t.Errorf("the plan has groups of %q", planned)
 				}
 				if n := source.calls["Encrypt"] + to.calls["Encrypt"] + to.calls["ReEncrypt"]; n > 2*len(plan.Groups) {
-					t.Errorf("the plan made %d calls for %d groups", n, len(plan.Groups))
+					t.Errorf("the plan made %d calls for %d groups; want n <= %d",
+						n, len(plan.Groups), 2*len(plan.Groups))
 				}
 
 				rows, history := moveAll(t, method, lines...)
@@ -155,7 +156,7 @@ func TestFromAnotherService(t *testing.T) {
 				for i, want := range []string{"one", "two", "three", "four"} {
 					if !from.moved[i] {
 						if rows[i].Status != rowfile.Failed {
-							t.Errorf("row %d is %s", i, rows[i].Status)
+							t.Errorf("row %d is %s; want rows[i].Status = rowfile.Failed", i, rows[i].Status)
 						}
 						continue
 					}
@@ -172,11 +173,11 @@ func TestFromAnotherService(t *testing.T) {
 						t.Fatal(err)
 					}
 					if plaintext, err := blob.Open(nil, to.xaes, in); err != nil || string(plaintext) != want {
-						t.Errorf("row %d opens to %q, %v", i, plaintext, err)
+						t.Errorf("row %d opens to %q, %v; want %v and no error", i, plaintext, err, want)
 					}
 				}
 				if rows[4].Status != rowfile.Kept {
-					t.Errorf("a row that was moved before is %s", rows[4].Status)
+					t.Errorf("a row that was moved before is %s; want rowfile.Kept", rows[4].Status)
 				}
 				for _, f := range history.Failures {
 					want := map[int64]string{6: "Forbidden.KeyNotFound", 7: "InvalidParameter", 8: "InvalidParameter", 9: "InvalidParameter"}[f.Row]
@@ -204,18 +205,23 @@ func TestToAnotherService(t *testing.T) {
 			method := newWay(t, from.identified(t), to.identified(t))
 			rows, history := moveAll(t, method, from.row(t, "one", ""), from.row(t, "two", ""), `{"ciphertext":"AAAA"}`)
 			if rows[0].Status != rowfile.Moved || rows[1].Status != rowfile.Moved || !bytes.HasPrefix(rows[0].Ciphertext, []byte(to.foreign)) {
-				t.Fatalf("%s: %+v", name, rows)
+				t.Fatalf("%s: moveAll() returned %+v; "+
+					"want rows[0].Status = rowfile.Moved, rows[1].Status = rowfile.Moved and rows[0].Ciphertext to "+
+					"start with %q", name, rows, []byte(to.foreign))
 			}
 			target := "cn-b/" + to.key.String() + "/" + to.version.String()
 			group := journal.GroupCount{Source: "cn-a/" + from.key.String() + "/" + from.version.String(), Target: target, Counts: journal.Counts{Moved: 2}}
 			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.CodeNoBlob || !slices.Contains(history.Groups, group) {
-				t.Errorf("%s: %+v, %+v", name, history.Failures, history.Groups)
+				t.Errorf("%s: moveAll() returned %+v, %+v; "+
+					"want len(history.Failures) = 1, history.Failures[0].Code = rowfile.CodeNoBlob and Groups to "+
+					"contain %v", name, history.Failures, history.Groups, group)
 			}
 			calls := from.calls["ExportDataKey"] + from.calls["Decrypt"]
 			again, _ := moveAll(t, method, `{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[0].Ciphertext)+`"}`, named(`{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[1].Ciphertext)+`"}`, "alias/pay"))
 			want := map[bool]rowfile.Status{true: rowfile.Kept, false: rowfile.Failed}[hinted]
 			if again[0].Status != want || again[1].Status != want {
-				t.Errorf("%s, hinted %v: once more %+v", name, hinted, again)
+				t.Errorf("%s, hinted %v: once more %+v; want again[0].Status = %v and again[1].Status = %v",
+					name, hinted, again, want, want)
 			}
 			if from.calls["ExportDataKey"]+from.calls["Decrypt"] != calls {
 				t.Errorf("%s: the source was asked for what it cannot open", name)
@@ -235,11 +241,11 @@ func TestSkipKeyOfAnotherService(t *testing.T) {
 		}
 		row := &rowfile.Row{Blob: blob}
 		if (migrate.Rules{Skip: map[string]bool{skip: true}}).Apply(row); row.Skip != want {
-			t.Errorf("--skip-key %s skips a row of %s: %v", skip, from.key, row.Skip)
+			t.Errorf("--skip-key %s skips a row of %s: %v; want %v", skip, from.key, row.Skip, want)
 		}
 		row = &rowfile.Row{Blob: blob[len(from.foreign):]} // with its header
 		if (migrate.Rules{Skip: map[string]bool{skip: true}}).Apply(row); row.Skip != want {
-			t.Errorf("--skip-key %s skips a Meridian row of %s: %v", skip, from.key, row.Skip)
+			t.Errorf("--skip-key %s skips a Meridian row of %s: %v; want %v", skip, from.key, row.Skip, want)
 		}
 	}
 }
@@ -260,7 +266,9 @@ func TestPlanOfUnknownKeys(t *testing.T) {
 		}
 		plan, err := method.Plan(t.Context(), rows, nil)
 		if err != nil || len(plan.Groups) != 1 || len(plan.Failures) != maxUnknownKeyFailures || plan.Failures[0].Code != "InvalidParameter" {
-			t.Fatalf("%d bad rows: %+v, %v", bad, plan, err)
+			t.Fatalf("%d bad rows: %+v, %v; "+
+				`want len(plan.Groups) = 1, len(plan.Failures) = %v, plan.Failures[0].Code = "InvalidParameter" and `+
+				"no error", bad, plan, err, maxUnknownKeyFailures)
 		}
 		group, failing := plan.Groups[0], int64(bad)
 		if bad > maxUnknownKeyFailures { // the last row that was asked about speaks for all others
@@ -277,10 +285,10 @@ func TestClaimedIDs(t *testing.T) {
 	for extra, want := range []string{"cn-a/" + strings.Repeat("k", maxReportedIDBytes) + "/" + strings.Repeat("v", maxReportedIDBytes), ""} {
 		key, version := strings.Repeat("k", maxReportedIDBytes), strings.Repeat("v", maxReportedIDBytes)
 		if got := reportedKeyRef("cn-a", key+strings.Repeat("k", extra), version).name(); got != want {
-			t.Errorf("a key id of %d bytes: %.40q", maxReportedIDBytes+extra, got)
+			t.Errorf("a key id of %d bytes: %.40q; want %.40q", maxReportedIDBytes+extra, got, want)
 		}
 		if got := reportedKeyRef("cn-a", key, version+strings.Repeat("v", extra)).name(); got != want {
-			t.Errorf("a version id of %d bytes: %.40q", maxReportedIDBytes+extra, got)
+			t.Errorf("a version id of %d bytes: %.40q; want %.40q", maxReportedIDBytes+extra, got, want)
 		}
 	}
 }
@@ -292,6 +300,8 @@ func TestNoOtherServiceInTheNativeWay(t *testing.T) {
 	stranger.foreign = stranger.key.String()
 	rows, history := moveAll(t, newTestNative(t, from, to), from.row(t, "one", ""), named(`{"ciphertext":"AAAA"}`, "alias/pay"), named(stranger.row(t, "x", ""), "alias/pay"))
 	if rows[0].Status != rowfile.Moved || len(history.Failures) != 2 || history.Failures[0].Code != rowfile.CodeNoBlob || history.Failures[1].Code != rowfile.CodeNoBlob {
-		t.Errorf("%+v, %+v", rows, history.Failures)
+		t.Errorf("moveAll() returned %+v, %+v; "+
+			"want rows[0].Status = rowfile.Moved, len(history.Failures) = 2, history.Failures[0].Code = "+
+			"rowfile.CodeNoBlob and history.Failures[1].Code = rowfile.CodeNoBlob", rows, history.Failures)
 	}
 }

@@ -33,7 +33,7 @@ func TestIdentify(t *testing.T) {
 			test.change(c)
 			r := c.region(t)
 			if err := r.Identify(t.Context()); !errors.Is(err, test.err) || r.isMeridian != test.own {
-				t.Errorf("own %v, %v", r.isMeridian, err)
+				t.Errorf("own %v, %v; want the error %v and %v", r.isMeridian, err, test.err, test.own)
 			}
 		})
 	}
@@ -45,7 +45,7 @@ func TestIdentify(t *testing.T) {
 	for _, c := range []*fakeRegion{from, to} {
 		c.native.calledSelf = "cn-other"
 		if _, err := NewNative(t.Context(), from.region(t), to.region(t), mapping); !errors.Is(err, ErrAnotherRegion) {
-			t.Errorf("%s is another region: %v", c.id, err)
+			t.Errorf("%s is another region: %v; want ErrAnotherRegion", c.id, err)
 		}
 		c.native.calledSelf = ""
 	}
@@ -101,10 +101,12 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 				t.Fatal(err)
 			case test.moved:
 				if last.Counts != (journal.Counts{Moved: 1}) {
-					t.Errorf("%+v, %+v", last.Counts, history.Failures)
+					t.Errorf("Run returned %+v, %+v; want journal.Counts{Moved: 1}", last.Counts, history.Failures)
 				}
 			case last.Counts != (journal.Counts{Failed: 1}) || history.Failures[0].Code != CodeDiffers || !strings.HasPrefix(string(output), strings.TrimSuffix(input, "}\n")):
-				t.Errorf("%+v, %+v, output %.200s", last.Counts, history.Failures, output)
+				t.Errorf("%+v, %+v, output %.200s; "+
+					"want last.Counts = journal.Counts{Failed: 1}, history.Failures[0].Code = CodeDiffers and "+
+					"output to start with %q", last.Counts, history.Failures, output, strings.TrimSuffix(input, "}\n"))
 			}
 		})
 	}
@@ -116,7 +118,8 @@ func TestAliasesWithoutEnd(t *testing.T) {
 	c := newFakeRegion(t, "cn-a", 1)
 	c.endless = true
 	if _, err := c.region(t).Key(t.Context(), "alias/pay"); err == nil || !strings.Contains(err.Error(), "too many pages") || c.calls["ListAliasesByKeyId"] != maxAliasPages {
-		t.Errorf("%v after %d pages", err, c.calls["ListAliasesByKeyId"])
+		t.Errorf(`%v after %d pages; want an error that contains "too many pages" and c.calls["ListAliasesByKeyId"] `+
+			"= %d", err, c.calls["ListAliasesByKeyId"], maxAliasPages)
 	}
 }
 
@@ -144,7 +147,7 @@ func TestTransportKeysWithoutEnd(t *testing.T) {
 	}
 	_, err = migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, "x", "")+"\n"), method))
 	if err == nil || from.native.calls["ExportDataKeys"] != maxRenewals+1 {
-		t.Errorf("%v after %d calls", err, from.native.calls["ExportDataKeys"])
+		t.Errorf("%v after %d calls; want an error and %d", err, from.native.calls["ExportDataKeys"], maxRenewals+1)
 	}
 }
 
@@ -157,7 +160,7 @@ func TestLongNamesAreForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := method.router.cache.count(); n != 0 {
-		t.Errorf("%d routes are known", n)
+		t.Errorf("%d routes are known; want 0", n)
 	}
 }
 
@@ -166,7 +169,7 @@ func TestRequestIDs(t *testing.T) {
 	var c trafficCounter
 	for _, id := range []string{"", strings.Repeat("x", 65), "a b", "a%2B", "\x1b[2J", "é"} {
 		if c.countResponse(id); c.traffic.First != "" || c.traffic.Last != "" {
-			t.Errorf("%q is kept: %+v", id, c.traffic)
+			t.Errorf(`%q is kept: %+v; want c.traffic.First = "" and c.traffic.Last = ""`, id, c.traffic)
 		}
 	}
 	for _, id := range []string{strings.Repeat("x", 64), "7021B6EC-4BE7-4D3C-8A68-1D5A2B0A9D5B"} {
@@ -175,6 +178,6 @@ func TestRequestIDs(t *testing.T) {
 		}
 	}
 	if c.traffic.Calls != 8 {
-		t.Errorf("%d calls", c.traffic.Calls)
+		t.Errorf("got %d calls; want 8", c.traffic.Calls)
 	}
 }

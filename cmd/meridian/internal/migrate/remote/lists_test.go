@@ -29,27 +29,31 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 		}
 		p, err := plan(nil)
 		if err != nil || len(p.Failures) != journal.MaxReported || p.Omitted != int64(bad-journal.MaxReported) || p.Failing != int64(bad+1) {
-			t.Errorf("%d bad rows: %d listed, %d cut, %d in all, %v", bad, len(p.Failures), p.Omitted, p.Failing, err)
+			t.Errorf("%d bad rows: %d listed, %d cut, %d in all, %v; "+
+				"want len(p.Failures) = journal.MaxReported, Omitted = %d, Failing = %d and no error",
+				bad, len(p.Failures), p.Omitted, p.Failing, err, int64(bad-journal.MaxReported), int64(bad+1))
 		}
 		named := int64(0)
 		p, err = plan(func(f journal.Failure) error {
 			if named++; f.Line != named+1 || f.Code != rowfile.CodeSyntax {
-				t.Fatalf("row %d is %+v", named, f)
+				t.Fatalf("row %d is %+v; want Line = %v and Code = rowfile.CodeSyntax", named, f, named+1)
 			}
 			return nil
 		})
 		if err != nil || named != int64(bad) || p.Failing != int64(bad+1) || len(p.Failures) != 0 || p.Omitted != 0 {
-			t.Errorf("%d bad rows: %d named, %d listed, %d cut, %v", bad, named, len(p.Failures), p.Omitted, err)
+			t.Errorf("%d bad rows: %d named, %d listed, %d cut, %v; "+
+				"want named = %d, p.Failing = %v, p.Failures to be empty, Omitted = 0 and no error",
+				bad, named, len(p.Failures), p.Omitted, err, int64(bad), int64(bad+1))
 		}
 	}
 	lost, named := errors.New("disk"), 0 // what was read before an error is named all the same
 	broken := rowfile.NewJSONLines(io.MultiReader(strings.NewReader("broken\n"), iotest.ErrReader(lost)), rowfile.DefaultColumns)
 	if _, err := method.Plan(t.Context(), broken, func(journal.Failure) error { named++; return nil }); !errors.Is(err, lost) || named != 1 {
-		t.Errorf("of an input that breaks off %d bad rows are named, %v", named, err)
+		t.Errorf("of an input that breaks off %d bad rows are named, %v; want the error %v and 1", named, err, lost)
 	}
 	full := errors.New("full")
 	if _, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader("broken\n"), rowfile.DefaultColumns), func(journal.Failure) error { return full }); !errors.Is(err, full) {
-		t.Errorf("where a row cannot be named: %v", err)
+		t.Errorf("where a row cannot be named: %v; want the error %v", err, full)
 	}
 }
 
@@ -60,7 +64,9 @@ func TestListsSayWhatTheyLack(t *testing.T) {
 		v.record(&rowfile.Row{}, errDiffers())
 		want := int64(max(rows-journal.MaxReported, 0))
 		if len(v.result.Failures) != min(rows, journal.MaxReported) || v.result.Omitted != want || v.result.Checked != int64(rows) {
-			t.Fatalf("a verification lists %d of %d rows, and %d more", len(v.result.Failures), rows, v.result.Omitted)
+			t.Fatalf("a verification lists %d of %d rows, and %d more; "+
+				"want len(v.result.Failures) = %d, result.Omitted = %d and v.result.Checked = %v",
+				len(v.result.Failures), rows, v.result.Omitted, min(rows, journal.MaxReported), want, int64(rows))
 		}
 	}
 }

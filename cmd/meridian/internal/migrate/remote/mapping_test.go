@@ -51,7 +51,8 @@ func TestMappingOfAnotherRegion(t *testing.T) {
 		t.Error(err)
 	}
 	if err := m.CheckSource("cn-b"); err == nil || err.Error() != "id is given as a key of region cn-a, but the source region is cn-b" {
-		t.Error(err)
+		t.Errorf("CheckSource returned %v; "+
+			`want the error "id is given as a key of region cn-a, but the source region is cn-b"`, err)
 	}
 }
 
@@ -63,7 +64,7 @@ func TestMappingByAlias(t *testing.T) {
 	} {
 		m, err := ParseMapping([]string{"08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a2 => alias/x", from + " => alias/y"})
 		if err != nil || m.usesAliases() != want {
-			t.Errorf("%s: %v, %v", from, m.usesAliases(), err)
+			t.Errorf("%s: ParseMapping returned %v, %v; want %v and no error", from, m.usesAliases(), err, want)
 		}
 	}
 }

@@ -259,7 +259,7 @@ func TestNativeWay(t *testing.T) {
 	folder := memdir.New(t)
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 	if err != nil || last.Counts.Moved != 1199 || last.Counts.Failed != 2 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 1199, Counts.Failed = 2 and no error", last, err)
 	}
 	if got := from.native.calls["ExportDataKeys"]; got != 3 {
 		t.Errorf("%d calls for 1,201 rows; want 3", got)
@@ -278,7 +278,7 @@ func TestNativeWay(t *testing.T) {
 			continue
 		}
 		if got := to.opened(t, row); got != fmt.Sprint("data key ", i) {
-			t.Fatalf("row %d holds %q", i, got)
+			t.Fatalf("row %d holds %q; want %q", i, got, fmt.Sprint("data key ", i))
 		}
 	}
 	verify := func(output string) *Verification {
@@ -290,12 +290,13 @@ func TestNativeWay(t *testing.T) {
 		return v
 	}
 	if v := verify(string(output)); v.Rows != 1201 || v.Moved != 1199 || v.Equal != 1199 || len(v.Failures) != 0 {
-		t.Errorf("%+v", v)
+		t.Errorf("verify() returned %+v; want Rows = 1201, Moved = 1199, Equal = 1199 and Failures to be empty", v)
 	}
 	lines := strings.SplitAfter(string(output), "\n")
 	lines[700] = nativeRows(t, to, 701, func(int) string { return "another" })[700] + "\n"
 	if v := verify(strings.Join(lines, "")); v.Equal != 1198 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers || v.Failures[0].ID != "700" {
-		t.Errorf("one differs: %+v", v)
+		t.Errorf("one differs: %+v; want Equal = 1198, len(v.Failures) = 1, v.Failures[0].Code = CodeDiffers and "+
+			`v.Failures[0].ID = "700"`, v)
 	}
 	// What cannot be read any more is not passed over, and what no request can carry spoils no other row.
 	lines[300] = `{"id":300,"ciphertext":"AA"}` + "\n"
@@ -319,10 +320,12 @@ func TestNativeWaySplitsLargeRows(t *testing.T) {
 	input := strings.Join(nativeRows(t, from, wire.MaxRows, func(int) string { return large }), "\n") + "\n"
 	last, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(input), method))
 	if err != nil || last.Counts.Moved != wire.MaxRows {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = %v and no error", last, err, wire.MaxRows)
 	}
 	if n := from.native.calls["ExportDataKeys"]; n < 3 || from.native.largest > wire.MaxBytes || to.native.largest > wire.MaxBytes {
-		t.Errorf("%d calls of up to %d and %d bytes", n, from.native.largest, to.native.largest)
+		t.Errorf("%d calls of up to %d and %d bytes; "+
+			"want n >= 3, from.native.largest <= %d and to.native.largest <= %d",
+			n, from.native.largest, to.native.largest, wire.MaxBytes, wire.MaxBytes)
 	}
 }
 
@@ -341,11 +344,13 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 		folder := memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 		if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
-			t.Fatalf("%s: %+v, %v", name, last, err)
+			t.Fatalf("%s: Run returned %+v, %v; want Counts.Moved = 2, Counts.Failed = 1 and no error", name, last, err)
 		}
 		_, history, err := journal.Read(filepath.Join(folder, "journal"))
 		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
-			t.Errorf("%s: %+v, %v", name, history.Failures, err)
+			t.Errorf("%s: Read returned %+v, %v; "+
+				"want len(history.Failures) = 1, history.Failures[0].Code = CodeDiffers, history.Failures[0].ID = "+
+				`"1" and no error`, name, history.Failures, err)
 		}
 	}
 }
@@ -360,11 +365,13 @@ func TestNativeWayComparesTags(t *testing.T) {
 	folder := memdir.New(t)
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 	if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 2, Counts.Failed = 1 and no error", last, err)
 	}
 	_, history, err := journal.Read(filepath.Join(folder, "journal"))
 	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
-		t.Errorf("%+v, %v", history.Failures, err)
+		t.Errorf("Read returned %+v, %v; "+
+			`want len(history.Failures) = 1, history.Failures[0].Code = CodeDiffers, history.Failures[0].ID = "1" `+
+			"and no error", history.Failures, err)
 	}
 }
 
@@ -381,7 +388,7 @@ func TestNativeWayAfterRotation(t *testing.T) {
 		input, folder := strings.Join(rows, "\n")+"\n", memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 		if err != nil || last.Counts.Moved != 3 {
-			t.Fatalf("%s: %+v, %v", name, last, err)
+			t.Fatalf("%s: Run returned %+v, %v; want Counts.Moved = 3 and no error", name, last, err)
 		}
 		output, err := os.ReadFile(filepath.Join(folder, "out"))
 		if err != nil {
@@ -391,7 +398,7 @@ func TestNativeWayAfterRotation(t *testing.T) {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), rowfile.NewJSONLines(bytes.NewReader(output), rowfile.DefaultColumns))
 		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 3)
 		if err != nil || v.Checked != 3 || v.Equal != 3 {
-			t.Errorf("%s: %+v, %v", name, v, err)
+			t.Errorf("%s: Verify returned %+v, %v; want Checked = 3, Equal = 3 and no error", name, v, err)
 		}
 	}
 }
@@ -432,7 +439,8 @@ func TestNativeWayNeedsMeridian(t *testing.T) {
 	native, other := newFakeNativeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	for _, sides := range [][2]*fakeRegion{{native, other}, {other, native}} {
 		if _, err := NewNative(t.Context(), sides[0].region(t), sides[1].region(t), mapping); !errors.Is(err, ErrNotMeridian) || !strings.Contains(err.Error(), "cn-b") {
-			t.Errorf("%s to %s: %v", sides[0].id, sides[1].id, err)
+			t.Errorf(`%s to %s: NewNative returned %v; want ErrNotMeridian that contains "cn-b"`,
+				sides[0].id, sides[1].id, err)
 		}
 	}
 }
@@ -443,7 +451,9 @@ func TestNativePlan(t *testing.T) {
 	rows := nativeRows(t, from, 4, func(int) string { return strings.Repeat("k", 4096) })
 	plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")+"\nbroken\n"), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Rows != 5 || plan.Failing != 1 || len(plan.Groups) != 1 || plan.Groups[0].Rows != 4 || plan.Groups[0].Problem != "" {
-		t.Fatalf("%+v, %v", plan, err)
+		t.Fatalf("Plan returned %+v, %v; "+
+			`want Rows = 5, Failing = 1, len(plan.Groups) = 1, plan.Groups[0].Rows = 4, plan.Groups[0].Problem = "" `+
+			"and no error", plan, err)
 	}
 	to.native.refuse = func(action string) (int, string) {
 		if action == "ImportDataKeys" {
@@ -453,6 +463,7 @@ func TestNativePlan(t *testing.T) {
 	}
 	plan, err = method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Failing != 4 || !strings.Contains(plan.Groups[0].Problem, "Forbidden.NoPermission") {
-		t.Errorf("%+v, %v", plan, err)
+		t.Errorf("Plan returned %+v, %v; "+
+			`want Failing = 4, plan.Groups[0].Problem to contain "Forbidden.NoPermission" and no error`, plan, err)
 	}
 }

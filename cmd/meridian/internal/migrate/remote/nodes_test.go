@@ -32,11 +32,11 @@ func TestNodesRest(t *testing.T) {
 		return c
 	}
 	if c := counts(picks(30)); c != [3]int{10, 10, 10} {
-		t.Errorf("nodes are asked %v times", c)
+		t.Errorf("nodes are asked %v times; want [3]int{10, 10, 10}", c)
 	}
 	l.markFailed(1, now, now)
 	if c := counts(picks(30)); c[1] != 0 {
-		t.Errorf("a node that failed is asked %d times", c[1])
+		t.Errorf("a node that failed is asked %d times; want 0", c[1])
 	}
 	l.markFailed(1, now.Add(-time.Second), now) // one that was under way when the rest began
 	rest := minCooldown
@@ -47,7 +47,7 @@ func TestNodesRest(t *testing.T) {
 		}
 		now = now.Add(time.Nanosecond)
 		if c := counts(picks(10)); c[1] != 1 {
-			t.Fatalf("it is asked %d times after its rest of %v", c[1], rest)
+			t.Fatalf("it is asked %d times after its rest of %v; want 1", c[1], rest)
 		}
 		l.markFailed(1, now, now)
 		rest = min(2*rest, maxCooldown)
@@ -59,7 +59,7 @@ func TestNodesRest(t *testing.T) {
 	picks(3)
 	l.markHealthy(1)
 	if c := counts(picks(30)); c != [3]int{10, 10, 10} {
-		t.Errorf("after it answered nodes are asked %v times", c)
+		t.Errorf("after it answered nodes are asked %v times; want [3]int{10, 10, 10}", c)
 	}
 	for at, after := range []time.Duration{3, 1, 2} {
 		l.markFailed(at, now.Add(after), now.Add(after))
@@ -121,10 +121,12 @@ func TestDeadNodeCostsLittle(t *testing.T) {
 		}
 		most := 2 + int64(time.Since(started)/minCooldown) // HTTP may try a connection twice
 		if n := asked.Load(); n == 0 || n > 2*most {
-			t.Errorf("%s: the node was asked %d times in %v", what, n, time.Since(started))
+			t.Errorf("%s: the node was asked %d times in %v; want n != 0 and n <= %d",
+				what, n, time.Since(started), 2*most)
 		}
 		if got := r.Traffic(); got.Calls != 400 || got.Unreached == 0 || got.Throttled != 0 || got.First != "r" {
-			t.Errorf("%s: %+v", what, got)
+			t.Errorf(`%s: Traffic returned %+v; want Calls = 400, Unreached != 0, Throttled = 0 and First = "r"`,
+				what, got)
 		}
 	}
 }
@@ -142,10 +144,10 @@ func TestHopelessRegion(t *testing.T) {
 	}
 	r := testRegion(t, time.Minute, c.servers[0].URL, c.servers[1].URL)
 	if err := r.Call(ctx, "DescribeKey", nil, nil); !errors.Is(err, context.Canceled) {
-		t.Errorf("a region that is down: %v", err)
+		t.Errorf("a region that is down: %v; want context.Canceled", err)
 	}
 	if got := r.Traffic(); got.Throttled < 2 {
-		t.Errorf("%+v", got)
+		t.Errorf("Traffic returned %+v; want Throttled >= 2", got)
 	}
 	tlsNode := httptest.NewTLSServer(http.NotFoundHandler())
 	defer tlsNode.Close()
@@ -173,7 +175,7 @@ func TestThrottling(t *testing.T) {
 			t.Errorf("%v: %v", answer, err)
 		}
 		if got := r.Traffic(); got.Throttled != 1 || got.Calls != 2 {
-			t.Errorf("%v: %+v", answer, got)
+			t.Errorf("%v: Traffic returned %+v; want Throttled = 1 and Calls = 2", answer, got)
 		}
 	}
 }
@@ -191,7 +193,7 @@ func TestNoTimeToComeLater(t *testing.T) {
 		c.refuse = func(string, int, map[string]string) (int, string) { cancel(); return answer.status, answer.code }
 		err := testRegion(t, time.Minute, c.servers[0].URL).Call(ctx, "DescribeKey", nil, nil)
 		if rowErr, rest := splitRowError(err); rowErr != nil || !errors.Is(rest, context.Canceled) {
-			t.Errorf("%v: %v, %v", answer, rowErr, rest)
+			t.Errorf("%v: splitRowError() returned %v, %v; want context.Canceled and no error", answer, rowErr, rest)
 		}
 	}
 }

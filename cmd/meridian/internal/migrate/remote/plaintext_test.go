@@ -39,11 +39,13 @@ func TestPlaintextWay(t *testing.T) {
 	method := newTestPlaintext(t, from, to)
 	plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Failing != 1 || plan.Kept != 1 || len(plan.Groups) != 1 || plan.Groups[0].Problem != "" || from.calls["Decrypt"] != 1 || to.calls["Encrypt"] != 1 {
-		t.Errorf("the plan: %+v, %v", plan, err)
+		t.Errorf(`the plan: %+v, %v; want Failing = 1, Kept = 1, len(plan.Groups) = 1, plan.Groups[0].Problem = "", `+
+			`from.calls["Decrypt"] = 1, to.calls["Encrypt"] = 1 and no error`, plan, err)
 	}
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 3}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 3, Kept: 1, Failed: 3} and no error",
+			last, err)
 	}
 	_, history, err := journal.Read(filepath.Join(folder, "journal"))
 	if err != nil {
@@ -73,11 +75,12 @@ func TestPlaintextWay(t *testing.T) {
 			continue
 		}
 		if got, err := blob.Open(nil, to.xaes, row.Context); err != nil || string(got) != want {
-			t.Errorf("row %d opens as %q, %v", i, got, err)
+			t.Errorf("row %d opens as %q, %v; want %v and no error", i, got, err, want)
 		}
 	}
 	if to.calls["Decrypt"]+from.calls["Encrypt"]+from.calls["ExportDataKey"] != 0 {
-		t.Errorf("calls %v and %v", from.calls, to.calls)
+		t.Errorf("the regions got the calls %v and %v; "+
+			"want no Decrypt in the destination, and no Encrypt or ExportDataKey in the source", from.calls, to.calls)
 	}
 }
 
@@ -97,20 +100,23 @@ func TestTexts(t *testing.T) {
 	input.WriteString(from.row(t, "data key", "") + "\n")
 	standard, err := newTestStandard(t, from, to).Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil)
 	if err != nil || standard.Failing != int64(len(texts)) || len(standard.Groups) != 1 || standard.Groups[0].Problem != "" {
-		t.Fatalf("the plan of another way: %+v, %v", standard, err)
+		t.Fatalf("the plan of another way: %+v, %v; "+
+			`want Failing = %v, len(standard.Groups) = 1, standard.Groups[0].Problem = "" and no error`,
+			standard, err, int64(len(texts)))
 	}
 	for i, f := range standard.Failures {
 		if f.Row != int64(i+1) || f.Code != rowfile.CodeText || !strings.Contains(f.Reason, "--allow-plaintext") {
-			t.Errorf("%+v", f)
+			t.Errorf(`f = %+v; want Row = %v, Code = rowfile.CodeText and Reason to contain "--allow-plaintext"`,
+				f, int64(i+1))
 		}
 	}
 	method, folder := newTestPlaintext(t, from, to), memdir.New(t)
 	if plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil); err != nil || plan.Failing != 0 {
-		t.Errorf("the plan: %+v, %v", plan, err)
+		t.Errorf("the plan: %+v, %v; want Failing = 0 and no error", plan, err)
 	}
 	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input.String()), method))
 	if err != nil || last.Counts.Moved != int64(len(texts)+1) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = %v and no error", last, err, int64(len(texts)+1))
 	}
 	file, err := os.Open(filepath.Join(folder, "out"))
 	if err != nil {
@@ -157,7 +163,8 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 		folder := memdir.New(t)
 		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to)))
 		if (err != nil) != answer.ends || !answer.ends && last.Counts.Failed != 1 {
-			t.Errorf("%v: %+v, %v", answer, last, err)
+			t.Errorf("%v: Run returned %+v, %v; "+
+				"want an error if the response ends the run, and otherwise one failed row", answer, last, err)
 		}
 		said := fmt.Sprintf("%v %+v %#v", err, err, err)
 		for _, name := range []string{"journal", "out"} {
@@ -184,6 +191,6 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 		return 0, ""
 	}
 	if _, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to))); err == nil || !strings.Contains(err.Error(), "no plaintext") {
-		t.Errorf("an answer without a plaintext: %v", err)
+		t.Errorf(`an answer without a plaintext: %v; want an error that contains "no plaintext"`, err)
 	}
 }

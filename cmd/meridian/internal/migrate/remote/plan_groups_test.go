@@ -66,12 +66,12 @@ func TestPlanGroups(t *testing.T) {
 	method := newTestStandard(t, from, to)
 	p, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
 	if err != nil || p.Rows != 10 || p.Failing != 0 {
-		t.Fatalf("%+v, %v", p, err)
+		t.Fatalf("Plan returned %+v, %v; want Rows = 10, Failing = 0 and no error", p, err)
 	}
 	var got []string
 	for _, g := range p.Groups {
 		if g.Source != from.key.String() || g.Problem != "" {
-			t.Errorf("%+v", g)
+			t.Errorf(`g = %+v; want Source = %v and Problem = ""`, g, from.key.String())
 		}
 		got = append(got, fmt.Sprint(g.Version, " ", g.Target, " ", g.Rows))
 	}
@@ -123,10 +123,10 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 			t.Errorf("a known group has %d rows, and another %d", p.Groups[7].Rows, p.Groups[8].Rows)
 		}
 		if asked := from.calls["DescribeKey"]; asked != journal.MaxGroups {
-			t.Errorf("%d keys of the source were asked for", asked)
+			t.Errorf("%d keys of the source were asked for; want journal.MaxGroups", asked)
 		}
 		if p.Estimate.Calls != 3*others { // which key alias/pay is
-			t.Errorf("about %d calls", p.Estimate.Calls)
+			t.Errorf("about %d calls; want %d", p.Estimate.Calls, 3*others)
 		}
 	}
 }
@@ -152,13 +152,13 @@ func TestPlanEstimatesWhatIsMoved(t *testing.T) {
 	}
 	p := plan(append(slices.Clone(rest), moved...)...)
 	if p.Rows != 11 || p.Kept != 2 || p.Skipped != 4 || p.Failing != 2 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("plan() returned %+v; want Rows = 11, Kept = 2, Skipped = 4 and Failing = 2", p)
 	}
 	if p.Estimate.Calls != 9 { // two a row, the aliases of a key, and which two keys of the destination are meant
 		t.Errorf("with rows that stay: %d calls, want 9", p.Estimate.Calls)
 	}
 	if p = plan(rest...); p.Estimate != (Estimate{}) {
-		t.Errorf("of no row to move: %+v", p.Estimate)
+		t.Errorf("of no row to move: %+v; want Estimate{}", p.Estimate)
 	}
 	from.refuse = func(action string, _ int, _ map[string]string) (int, string) {
 		if action == "ExportDataKey" {
@@ -167,6 +167,6 @@ func TestPlanEstimatesWhatIsMoved(t *testing.T) {
 		return 0, ""
 	}
 	if p = plan(moved...); p.Failing != 3 || p.Estimate.Calls != 0 {
-		t.Errorf("of rows that would all fail: %+v", p)
+		t.Errorf("of rows that would all fail: %+v; want Failing = 3 and Estimate.Calls = 0", p)
 	}
 }

@@ -47,24 +47,27 @@ func TestBlobsOfTheDestination(t *testing.T) {
 			cfg := testConfig(t, memdir.New(t), []byte(strings.Join(rows, "\n")+"\n"), newWay(t, from, to))
 			last, err := migrate.Run(t.Context(), cfg)
 			if err != nil || last.Counts != (journal.Counts{Kept: 4, Failed: 2}) {
-				t.Fatalf("%+v, %v", last, err)
+				t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Kept: 4, Failed: 2} and no error",
+					last, err)
 			}
 			_, history, err := journal.Read(cfg.Journal)
 			if err != nil || len(history.Failures) != 2 {
-				t.Fatalf("%+v, %v", history.Failures, err)
+				t.Fatalf("Read returned %+v, %v; want length 2 and no error", history.Failures, err)
 			}
 			for i, f := range history.Failures {
 				if f.Row != int64(i+5) || f.Code != rowfile.CodeRegion || !strings.Contains(f.Reason, "cn-b") || !strings.Contains(f.Reason, "under a different key") {
-					t.Errorf("failure %d: %+v", i, f)
+					t.Errorf("failure %d: f = %+v; "+
+						`want Row = %v, Code = rowfile.CodeRegion and Reason to contain "cn-b" and "under a `+
+						`different key"`, i, f, int64(i+5))
 				}
 			}
 			for _, action := range []string{"ExportDataKey", "ReEncrypt", "Decrypt", "Encrypt"} {
 				if n := from.calls[action] + to.calls[action]; n > 0 {
-					t.Errorf("%d calls of %s", n, action)
+					t.Errorf("got %d calls of %s; want 0", n, action)
 				}
 			}
 			if n := from.native.calls["ExportDataKeys"] + to.native.calls["ImportDataKeys"]; n > 0 {
-				t.Errorf("%d calls to export or import", n)
+				t.Errorf("%d calls to export or import; want 0", n)
 			}
 		})
 	}

@@ -17,7 +17,7 @@ func rowsOf(t *testing.T, lines ...string) (rows []*rowfile.Row) {
 	for range lines {
 		row, err := input.Next()
 		if err != nil || row.Err != nil {
-			t.Fatalf("%+v, %v", row, err)
+			t.Fatalf("Next returned %+v, %v; want no error", row, err)
 		}
 		rows = append(rows, row)
 	}
@@ -35,10 +35,13 @@ func TestSourceIsAskedForAliasesAlone(t *testing.T) {
 		clear(from.calls)
 		ways, err := newRouter(from.region(t), to.region(t), mapping).routeAll(t.Context(), rowsOf(t, from.row(t, "1", ""), from.row(t, "2", "")))
 		if err != nil || len(ways) != 2 || ways[1].rowErr != nil || ways[1].value.target != to.key.String() {
-			t.Fatalf("%s: %+v, %v", rule, ways, err)
+			t.Fatalf("%s: ways, err = %+v, %v; "+
+				"want len(ways) = 2, ways[1].rowErr = nil, ways[1].value.target = %v and no error",
+				rule, ways, err, to.key.String())
 		}
 		if from.calls["ListAliasesByKeyId"] != asked || len(from.calls) != asked {
-			t.Errorf("%s: the source was asked %v", rule, from.calls)
+			t.Errorf("%s: the source was asked %v; "+
+				`want from.calls["ListAliasesByKeyId"] = %v and len(from.calls) = %v`, rule, from.calls, asked, asked)
 		}
 	}
 }

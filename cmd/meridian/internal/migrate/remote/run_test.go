@@ -40,7 +40,8 @@ func TestRowsGetNewContexts(t *testing.T) {
 	}
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 5, Kept: 1, Failed: 2}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 5, Kept: 1, Failed: 2} and no error",
+			last, err)
 	}
 	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
 	if err != nil {
@@ -95,7 +96,8 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		cfg.Rules = rules
 		last, err := migrate.Run(t.Context(), cfg)
 		if err != nil || last.Counts != (journal.Counts{Kept: 2, Failed: 2}) {
-			t.Errorf("%s: %+v, %v", name, last, err)
+			t.Errorf("%s: Run returned %+v, %v; want Counts = journal.Counts{Kept: 2, Failed: 2} and no error",
+				name, last, err)
 		}
 		_, history, err := journal.Read(cfg.Journal)
 		if err != nil {
@@ -103,11 +105,13 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		}
 		plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
 		if err != nil || plan.Kept != 2 || plan.Failing != 2 {
-			t.Errorf("%s: %+v, %v", name, plan, err)
+			t.Errorf("%s: Plan returned %+v, %v; want Kept = 2, Failing = 2 and no error", name, plan, err)
 		}
 		for _, failures := range [][]journal.Failure{history.Failures, plan.Failures} {
 			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.CodeContext || !strings.Contains(failures[1].Reason, "already encrypted under the destination key") {
-				t.Errorf("%s: %+v", name, failures)
+				t.Errorf("%s: got the failures %+v; "+
+					"want row 2 with CodeContext, and row 4 as already encrypted under the destination key",
+					name, failures)
 			}
 		}
 	}
@@ -123,16 +127,17 @@ func TestSkippedKeys(t *testing.T) {
 	cfg := testConfig(t, memdir.New(t), []byte(input), method)
 	skip, err := method.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
 	if err != nil || len(skip) != 1 {
-		t.Fatal(skip, err)
+		t.Fatalf("KeyIDs returned %+v, %v; want length 1 and no error", skip, err)
 	}
 	cfg.Rules = migrate.Rules{Skip: skip}
 	plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: cfg.Rules}, nil)
 	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
-		t.Errorf("the plan: %+v, %v", plan, err)
+		t.Errorf("the plan: %+v, %v; want Skipped = 1, Failing = 1, len(plan.Groups) = 1 and no error", plan, err)
 	}
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 1, Skipped: 1, Failed: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1, Skipped: 1, Failed: 1} and no error",
+			last, err)
 	}
 	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
 	if err != nil {
@@ -163,7 +168,8 @@ func TestCensus(t *testing.T) {
 		}
 	}
 	if c.Rows != 6 || c.NotBlobs != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
-		t.Errorf("%+v", c)
+		t.Errorf("got the census %+v; want 6 rows, 2 of them not blobs, 3 blobs under the key of cn-a and 1 under "+
+			"another", c)
 	}
 }
 
@@ -193,7 +199,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 		cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, fmt.Sprint("v", starts)
 		if last, err := migrate.Run(t.Context(), cfg); err == nil {
 			if last.Rows != 44 {
-				t.Fatalf("%+v", last)
+				t.Fatalf("Run returned %+v; want Rows = 44", last)
 			}
 			break
 		}
@@ -264,19 +270,25 @@ func TestReport(t *testing.T) {
 	}
 	r := build()
 	if !r.Done || r.Plaintext || r.Rows != 6 || r.Counts != (journal.Counts{Moved: 3, Failed: 3}) || r.Started.IsZero() || r.Ended.Before(r.Started) || len(r.Starts) != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("build() returned %+v; "+
+			"want Done = true, Plaintext = false, Rows = 6, Counts = journal.Counts{Moved: 3, Failed: 3}, a "+
+			"non-zero Started, r.Ended.Before(r.Started) = false and len(r.Starts) = 1", r)
 	}
 	if len(r.Sources) != 2 || r.Sources[0].Failed != 3 || r.Sources[1].Key != from.key.String() || r.Sources[1].Version != from.version.String() || r.Sources[1].Moved != 3 {
-		t.Errorf("sources %+v", r.Sources)
+		t.Errorf("sources %+v; want len(r.Sources) = 2, r.Sources[0].Failed = 3, r.Sources[1].Key = %v, "+
+			"r.Sources[1].Version = %v and r.Sources[1].Moved = 3", r.Sources, from.key.String(), from.version.String())
 	}
 	if len(r.Targets) != 1 || r.Targets[0].Region != "cn-b" || r.Targets[0].Key != to.key.String() || r.Targets[0].Moved != 3 {
-		t.Errorf("targets %+v", r.Targets)
+		t.Errorf(`targets %+v; want len(r.Targets) = 1, r.Targets[0].Region = "cn-b", r.Targets[0].Key = %v and `+
+			"r.Targets[0].Moved = 3", r.Targets, to.key.String())
 	}
 	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{Code: rowfile.CodeSyntax, Rows: 2}) || len(r.Failures) != 2 {
-		t.Errorf("failures %+v, %+v", r.Codes, r.Failures)
+		t.Errorf("failures %+v, %+v; want len(r.Codes) = 2, r.Codes[0] = report.CodeCount{Code: rowfile.CodeSyntax, "+
+			"Rows: 2} and len(r.Failures) = 2", r.Codes, r.Failures)
 	}
 	if r.Output.Problem != "" || len(r.Output.Digest) != 64 || len(r.Input.Digest) != 64 || r.Output.Bytes == 0 {
-		t.Errorf("files %+v, %+v", r.Input, r.Output)
+		t.Errorf(`files %+v, %+v; want r.Output.Problem = "", len(r.Output.Digest) = 64, len(r.Input.Digest) = 64 `+
+			"and r.Output.Bytes != 0", r.Input, r.Output)
 	}
 	calls := int64(0)
 	for _, n := range from.calls {
@@ -299,13 +311,14 @@ func TestReport(t *testing.T) {
 		}
 	}
 	if text, err := json.Marshal(r); err != nil || !strings.Contains(string(text), `"plaintext_outside":false`) {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("Marshal returned %s, %v; want it to contain %q and no error", text, err, `"plaintext_outside":false`)
 	}
 	if err := os.Truncate(output, r.Output.Bytes-1); err != nil {
 		t.Fatal(err)
 	}
 	if again := build(); !strings.Contains(again.Output.Problem, "modified: ") || again.Output.Digest == r.Output.Digest {
-		t.Errorf("a cut output: %+v", again.Output)
+		t.Errorf(`a cut output: %+v; want again.Output.Problem to contain "modified: " and again.Output.Digest != %v`,
+			again.Output, r.Output.Digest)
 	}
 	if err := os.Remove(output); err != nil {
 		t.Fatal(err)

@@ -69,7 +69,8 @@ func TestStandardWay(t *testing.T) {
 	cfg := testConfig(t, folder, []byte(input), newTestStandard(t, from, to))
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 8}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 3, Kept: 1, Failed: 8} and no error",
+			last, err)
 	}
 	output, err := os.ReadFile(filepath.Join(folder, "out"))
 	if err != nil {
@@ -97,7 +98,7 @@ func TestStandardWay(t *testing.T) {
 		want, moved := map[int]string{0: "data key 1", 1: "data key 2", 2: "moved before", 6: strings.Repeat("x", 190)}[i]
 		if !moved {
 			if row.Status != rowfile.Failed {
-				t.Errorf("row %d: %s", i, line)
+				t.Errorf("row %d: line = %s; want row.Status = rowfile.Failed", i, line)
 			}
 			continue
 		}
@@ -113,12 +114,13 @@ func TestStandardWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := blob.Open(nil, to.xaes, context); err != nil || string(got) != want {
-			t.Errorf("row %d opens as %q, %v", i, got, err)
+			t.Errorf("row %d opens as %q, %v; want %v and no error", i, got, err, want)
 		}
 	}
 	// Keys are asked for once, not once a row.
 	if from.calls["DescribeKey"] > 4 || to.calls["DescribeKey"] > 8 {
-		t.Errorf("%d and %d keys described", from.calls["DescribeKey"], to.calls["DescribeKey"])
+		t.Errorf(`%d and %d keys described; want from.calls["DescribeKey"] <= 4 and to.calls["DescribeKey"] <= 8`,
+			from.calls["DescribeKey"], to.calls["DescribeKey"])
 	}
 }
 
@@ -145,7 +147,7 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 	cfg := testConfig(t, folder, []byte(input), method)
 	cfg.Parallel = 3
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 20 and no error", last, err)
 	}
 	if method.from.Traffic().Throttled == 0 {
 		t.Error("nothing was waited for")
@@ -159,7 +161,8 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 	cfg = testConfig(t, memdir.New(t), []byte(strings.Repeat(input, 3)), method)
 	last, err := migrate.Run(t.Context(), cfg)
 	if err == nil || !strings.Contains(err.Error(), "Forbidden.ExportNotAllowed") || last.Done || last.Counts.Failed != 0 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; "+
+			`want an error that contains "Forbidden.ExportNotAllowed", Done = false and Counts.Failed = 0`, last, err)
 	}
 }
 
@@ -176,10 +179,12 @@ func TestPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p.Rows != 6 || p.Kept != 1 || p.Failing != 3 || len(p.Failures) != 3 || len(p.Groups) != 1 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("Plan returned %+v; want Rows = 6, Kept = 1, Failing = 3, len(p.Failures) = 3 and len(p.Groups) = 1",
+			p)
 	}
 	if g := p.Groups[0]; g.Rows != 2 || g.State != "Enabled" || g.Problem != "" || g.Target != to.key.String() || g.Source != from.key.String() || len(g.Names) != 1 {
-		t.Errorf("%+v", g)
+		t.Errorf(`g = %+v; want Rows = 2, State = "Enabled", Problem = "", Target = %v, Source = %v and len(g.Names) `+
+			"= 1", g, to.key.String(), from.key.String())
 	}
 	for i, want := range []string{rowfile.CodeRegion, rowfile.CodeTooLarge, rowfile.CodeSyntax} {
 		if p.Failures[i].Code != want {
@@ -199,7 +204,8 @@ func TestPlan(t *testing.T) {
 		p, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 		side.refuse = nil
 		if err != nil || p.Failing != 5 || !strings.Contains(p.Groups[0].Problem, "AccessDeniedError") {
-			t.Errorf("%s refuses: %+v, %v", side.id, p, err)
+			t.Errorf("%s refuses: Plan returned %+v, %v; "+
+				`want Failing = 5, p.Groups[0].Problem to contain "AccessDeniedError" and no error`, side.id, p, err)
 		}
 	}
 }
@@ -217,7 +223,7 @@ func TestVerify(t *testing.T) {
 	folder := memdir.New(t)
 	cfg := testConfig(t, folder, []byte(input), method)
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 20 and no error", last, err)
 	}
 	output, err := os.ReadFile(filepath.Join(folder, "out"))
 	if err != nil {
@@ -229,21 +235,24 @@ func TestVerify(t *testing.T) {
 	}
 	v, err := verify(string(output), 1)
 	if err != nil || v.Rows != 21 || v.Moved != 20 || v.Checked != 20 || v.Equal != 20 || len(v.Failures) != 0 {
-		t.Fatalf("%+v, %v", v, err)
+		t.Fatalf("verify() returned %+v, %v; "+
+			"want Rows = 21, Moved = 20, Checked = 20, Equal = 20, Failures to be empty and no error", v, err)
 	}
 	if v, err := verify(string(output), 0); err != nil || v.Checked != 0 || v.Moved != 20 {
-		t.Errorf("none chosen: %+v, %v", v, err)
+		t.Errorf("none chosen: %+v, %v; want Checked = 0, Moved = 20 and no error", v, err)
 	}
 	lines := strings.SplitAfter(string(output), "\n")
 	other := strings.Replace(to.row(t, "another data key", ""), "{", `{"id":7,`, 1)
 	lines[7] = other + "\n"
 	v, err = verify(strings.Join(lines, ""), 1)
 	if err != nil || v.Equal != 19 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers || v.Failures[0].ID != "7" {
-		t.Errorf("one differs: %+v, %v", v, err)
+		t.Errorf("one differs: %+v, %v; "+
+			`want Equal = 19, len(v.Failures) = 1, v.Failures[0].Code = CodeDiffers, v.Failures[0].ID = "7" and no `+
+			"error", v, err)
 	}
 	for what, bad := range map[string]string{"a row less": strings.Join(lines[1:], ""), "cut": strings.Join(lines[:5], ""), "exchanged": lines[1] + lines[0] + strings.Join(lines[2:], "")} {
 		if _, err := verify(bad, 1); !errors.Is(err, migrate.ErrRowMismatch) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: verify() returned %v; want migrate.ErrRowMismatch", what, err)
 		}
 	}
 	to.refuse = func(action string, _ int, _ map[string]string) (int, string) {
@@ -253,6 +262,6 @@ func TestVerify(t *testing.T) {
 		return 0, ""
 	}
 	if _, err := verify(string(output), 1); err == nil || !strings.Contains(err.Error(), "Forbidden.ExportNotAllowed") {
-		t.Errorf("a region that exports to nobody: %v", err)
+		t.Errorf(`a region that exports to nobody: %v; want an error that contains "Forbidden.ExportNotAllowed"`, err)
 	}
 }

@@ -37,13 +37,14 @@ func TestRegionThatNeverAnswers(t *testing.T) {
 			var silent *NoResponseError
 			if !errors.As(err, &silent) || silent.Waited < r.StartTimeout || !strings.Contains(err.Error(), "region cn-a did not respond") ||
 				!strings.Contains(err.Error(), strings.Join(addresses, ", ")) || silent.Last != nil && !strings.Contains(err.Error(), "connection refused") {
-				t.Errorf("%v", err)
+				t.Errorf("got the error %v; want one that comes after StartTimeout and names cn-a, its addresses and "+
+					"any refused connection", err)
 			}
 		})
 	}
 	calls.Wait()
 	if e := <-told; e.Region != "cn-a" {
-		t.Errorf("told was %v", e)
+		t.Errorf(`told was %v; want Region = "cn-a"`, e)
 	}
 	if len(told) > 0 {
 		t.Errorf("and once more: %v", <-told)
@@ -62,7 +63,8 @@ func TestRegionThatAnswersNoMore(t *testing.T) {
 	r.StartTimeout, r.timeouts.row = time.Nanosecond, 200*time.Millisecond
 	var silent *NoResponseError
 	if err := r.Call(t.Context(), "DescribeKey", nil, nil); !errors.As(err, &silent) || silent.Waited < r.timeouts.row {
-		t.Errorf("%v", err)
+		t.Errorf("DescribeKey returned %v; want an error of type %T and silent.Waited >= %v",
+			err, silent, r.timeouts.row)
 	}
 	r.timeouts.row = time.Hour
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond) // of a row that waited for the other region before
@@ -81,7 +83,7 @@ func TestRegionThatSaysLater(t *testing.T) {
 	r.StartTimeout = 300 * time.Millisecond
 	err := r.Call(t.Context(), "DescribeKey", nil, nil)
 	if rowErr, rest := splitRowError(err); rowErr != nil || !errors.As(rest, new(*NoResponseError)) {
-		t.Errorf("%v, %v", rowErr, rest)
+		t.Errorf("splitRowError() returned %v, %v; want an error of type *NoResponseError and no error", rowErr, rest)
 	}
 }
 
@@ -93,7 +95,7 @@ func TestSilence(t *testing.T) {
 	tells := func(after time.Duration, want bool, again time.Duration) {
 		t.Helper()
 		if tell, at := s.shouldWarn(begin.Add(after), word); tell != want || at != again {
-			t.Errorf("after %v: %v, and again after %v", after, tell, at)
+			t.Errorf("after %v: %v, and again after %v; want tell = %v and at = %v", after, tell, at, want, again)
 		}
 	}
 	tells(word, true, 0)
@@ -115,6 +117,8 @@ func TestNativeWayWithoutASource(t *testing.T) {
 	_, err := NewNative(t.Context(), from, to.region(t), Mapping{})
 	var silent *NoResponseError
 	if !errors.As(err, &silent) || silent.Region != "cn-a" || len(to.native.calls) != 0 {
-		t.Errorf("%v, %v", err, to.native.calls)
+		t.Errorf("NewNative returned %v, %v; "+
+			`want an error of type %T, silent.Region = "cn-a" and native.calls to be empty`,
+			err, to.native.calls, silent)
 	}
 }

@@ -51,10 +51,10 @@ func TestRowsToCompareAreSmall(t *testing.T) {
 		return nil
 	})
 	if err != nil || len(waiting) != 2*rows {
-		t.Fatalf("%d rows, %v", len(waiting), err)
+		t.Fatalf("got %d rows, %v; want %d and no error", len(waiting), err, 2*rows)
 	}
 	if took := int64(heap()) - int64(before); took > 20<<20 {
-		t.Errorf("%d rows take %d MiB", len(waiting), took>>20)
+		t.Errorf("%d rows take %d MiB; want took <= %v", len(waiting), took>>20, 20<<20)
 	}
 	runtime.KeepAlive(waiting)
 }

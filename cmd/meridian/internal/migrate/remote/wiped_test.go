@@ -88,7 +88,7 @@ func TestPlaintextIsWiped(t *testing.T) {
 					want = journal.Counts{Failed: 1}
 				}
 				if err != nil || last.Counts != want {
-					t.Fatalf("%+v, %v", last, err)
+					t.Fatalf("Run returned %+v, %v; want Counts = %v and no error", last, err, want)
 				}
 			})
 			if len(given) == 0 || <-given != base64Of(dataKey) {
@@ -130,7 +130,9 @@ func TestComparedDataKeysAreWiped(t *testing.T) {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(rows[0]), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(rows[1]), rowfile.DefaultColumns))
 		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 1)
 		if err != nil || v.Checked != 1 || v.Equal != 0 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers {
-			t.Fatalf("%+v, %v", v, err)
+			t.Fatalf("Verify returned %+v, %v; "+
+				"want Checked = 1, Equal = 0, len(v.Failures) = 1, v.Failures[0].Code = CodeDiffers and no error",
+				v, err)
 		}
 	})
 	for name, dataKey := range map[string]leftover.Secret{"before": before, "after": after} {
@@ -176,10 +178,11 @@ func TestSignedTextIsLeftOut(t *testing.T) {
 	_, err := migrate.Run(t.Context(), testConfig(t, memdir.New(t), []byte(from.row(t, "data key", "")+"\n"), newTestPlaintext(t, from, to)))
 	var answer *client.Error
 	if !errors.As(err, &answer) || answer.Code != "SignatureDoesNotMatch" || answer.Status != http.StatusForbidden || !strings.Contains(answer.Message, "message is hidden") {
-		t.Fatalf("%v", err)
+		t.Fatalf(`Run returned %v; want an error of type %T, answer.Code = "SignatureDoesNotMatch", answer.Status = `+
+			`http.StatusForbidden and answer.Message to contain "message is hidden"`, err, answer)
 	}
 	if answer.Signed != "" {
-		t.Errorf("it carries %q", answer.Signed)
+		t.Errorf("it carries %q; want an empty string", answer.Signed)
 	}
 	// So it is with a scheme that signs the parameters themselves.
 	const text = "c2VjcmV0"

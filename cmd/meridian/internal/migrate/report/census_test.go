@@ -16,7 +16,7 @@ func TestCensusOfRowsWithoutTheMember(t *testing.T) {
 	} {
 		c := Census{Rows: 5} // of another file
 		if err := c.Add(rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)); err != nil || c.Unreadable != unreadable {
-			t.Errorf("%q: %+v, %v", text, c, err)
+			t.Errorf("%q: c, err = %+v, %v; want Unreadable = %v and no error", text, c, err, unreadable)
 		}
 	}
 }

@@ -13,11 +13,12 @@ import (
 func TestReportOfPlaintext(t *testing.T) {
 	r, err := New(t.Context(), "j", journal.Header{Method: journal.MethodPlaintext}, journal.History{}, 10)
 	if err != nil || !r.Plaintext || r.Done {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("r, err = %+v, %v; want Plaintext = true, Done = false and no error", r, err)
 	}
 	var page strings.Builder
 	if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | yes: ") {
-		t.Errorf("%s, %v", page.String(), err)
+		t.Errorf(`page, err = %s, %v; want it to contain "| plaintext outside the regions | yes: " and no error`,
+			page.String(), err)
 	}
 }
 
@@ -30,7 +31,8 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 		r.Input.Name, r.Output.Name = text, text
 		var page strings.Builder
 		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {
-			t.Errorf("%q: %v\n%s", text, err, &page)
+			t.Errorf("%q: Markdown returned %v\n%s\nwant strings.Count(page.String(), want) = 4 and no error",
+				text, err, &page)
 		}
 	}
 }

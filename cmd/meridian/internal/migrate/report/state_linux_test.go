@@ -52,13 +52,13 @@ func TestPulse(t *testing.T) {
 	check("at a checkpoint", true, "in progress, last checkpoint 0s ago")
 	checkpoint(false, 24*time.Hour+time.Second/2)
 	if age := check("a day later", true, "in progress, last checkpoint 24h0m0s ago").CheckpointAge; age == nil || *age != 24*60*60 {
-		t.Errorf("%v seconds", age)
+		t.Errorf("got %v seconds; want *age = %v", age, 24*60*60)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if age := check("ended", false, "stopped before it was done: run the same command to resume").CheckpointAge; age != nil {
-		t.Errorf("an age of %d seconds", *age)
+		t.Errorf("an age of %d seconds; want age = nil", *age)
 	}
 	if j, _, err = journal.Open(path, testHeader); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestPulse(t *testing.T) {
 	}
 	check("done", false, "done")
 	if state := State(false, journal.RunStatus{}, undo.Status{}); state != "not done: run the same command to resume" {
-		t.Errorf("where nobody knows: %q", state)
+		t.Errorf(`where nobody knows: %q; want "not done: run the same command to resume"`, state)
 	}
 }
 

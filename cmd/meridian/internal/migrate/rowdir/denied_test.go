@@ -86,7 +86,8 @@ func TestFolderWithoutPermission(t *testing.T) {
 			last, err = migrate.Run(t.Context(), cfg)
 		}
 		if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 6}) {
-			t.Fatalf("limit %d: %+v, %v", limit, last, err)
+			t.Fatalf("limit %d: Run returned %+v, %v; "+
+				"want Counts = journal.Counts{Moved: 3, Kept: 1, Failed: 6} and no error", limit, last, err)
 		}
 		_, history, err := journal.Read(filepath.Join(base, "journal"))
 		if err != nil {
@@ -96,7 +97,7 @@ func TestFolderWithoutPermission(t *testing.T) {
 		for _, f := range history.Failures {
 			got = append(got, f.ID)
 			if f.Code != CodeFile || !strings.Contains(f.Reason, "permission denied") {
-				t.Errorf("limit %d: %+v", limit, f)
+				t.Errorf(`limit %d: f = %+v; want Code = CodeFile and Reason to contain "permission denied"`, limit, f)
 			}
 		}
 		if want := []string{"closed/1.dek", "closed/2.dek", "hidden", "listed", "s/hidden", "secret.dek"}; !slices.Equal(got, want) {
@@ -127,7 +128,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	migratetest.WriteFiles(t, dir, files)
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 5 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 5 and no error", last, err)
 	}
 	rollBack := func() (*undo.Result, error) {
 		_, f := dirConfig(t, base, nil)
@@ -137,20 +138,20 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	open := shut(t, dir, map[string]os.FileMode{"closed": 0o500, "hidden": 0, "secret.dek": 0})
 	r, err := rollBack()
 	if err != nil || r.Restored != 2 || r.Left != 3 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("rollBack() returned %+v, %v; want Restored = 2, Left = 3 and no error", r, err)
 	}
 	for _, f := range r.Failures {
 		if f.Code != undo.CodeRejected || !strings.Contains(f.Reason, "access was denied") {
-			t.Errorf("%+v", f)
+			t.Errorf(`f = %+v; want Code = undo.CodeRejected and Reason to contain "access was denied"`, f)
 		}
 	}
 	open()
 	if r, err := rollBack(); err != nil || r.Restored != 3 || r.AsBefore != 2 || r.Left != 0 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("rollBack() returned %+v, %v; want Restored = 3, AsBefore = 2, Left = 0 and no error", r, err)
 	}
 	for name, is := range migratetest.ReadFiles(t, dir) {
 		if files[name] != is {
-			t.Errorf("%s is %q", name, is)
+			t.Errorf("%s is %q; want is = %q", name, is, files[name])
 		}
 	}
 }
@@ -163,11 +164,11 @@ func TestFolderEndsWithTheDisk(t *testing.T) {
 	cfg, f := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1}})
 	migratetest.WriteFiles(t, filepath.Join(dir, f.tempName("b.dek")), map[string]string{"in the way": ""})
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, syscall.ENOTEMPTY) || last.Done {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want syscall.ENOTEMPTY and Done = false", last, err)
 	}
 	for err, want := range map[error]bool{syscall.EACCES: true, syscall.EPERM: true, syscall.EROFS: true, syscall.ENOSPC: false, syscall.EIO: false, os.ErrNotExist: false} {
 		if got := isDenied(fmt.Errorf("x: %w", err)); got != want {
-			t.Errorf("%v: %v", err, got)
+			t.Errorf("%v: isDenied() returned %v; want %v", err, got, want)
 		}
 	}
 }

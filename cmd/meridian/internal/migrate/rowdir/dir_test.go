@@ -32,7 +32,7 @@ func TestFolderRefuses(t *testing.T) {
 			t.Errorf("%+v is taken", c)
 		}
 		if got := migratetest.ReadFiles(t, base); len(got) != 2 {
-			t.Errorf("%+v left %q", c, got)
+			t.Errorf("%+v left %q; want length 2", c, got)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestFolderTo(t *testing.T) {
 	defer f.Close()
 	for _, want := range []crypto.Context{sealing, {}} {
 		if row, err := f.Next(t.Context()); err != nil || row.To != "alias/x" || !row.Context.Equal(want) {
-			t.Errorf("%+v, %v", row, err)
+			t.Errorf(`Next returned %+v, %v; want To = "alias/x", Context = %v and no error`, row, err, want)
 		}
 	}
 }
@@ -64,9 +64,9 @@ func TestFolderWithALongName(t *testing.T) {
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{name: encoded("blob a")})
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1} and no error", last, err)
 	}
 	if got := migratetest.ReadFiles(t, filepath.Join(base, "keys")); len(got) != 1 || got[name] != encoded("kblob a") {
-		t.Errorf("%q", got)
+		t.Errorf(`ReadFiles returned %q; want length 1 and got[name] = encoded("kblob a")`, got)
 	}
 }

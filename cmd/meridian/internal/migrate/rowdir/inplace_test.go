@@ -56,18 +56,20 @@ func TestFolderInPlace(t *testing.T) {
 	cfg.Parallel = 1
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 4, Kept: 1, Failed: 8}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 4, Kept: 1, Failed: 8} and no error",
+			last, err)
 	}
 	if contexts["a.dek"] != 1 || contexts["raw.dek"] != 0 {
-		t.Errorf("contexts %v", contexts)
+		t.Errorf(`contexts %v; want contexts["a.dek"] = 1 and contexts["raw.dek"] = 0`, contexts)
 	}
 	checkFolder(t, base, before)
 	info, err := os.Stat(filepath.Join(dir, "a.dek"))
 	if err != nil || info.Mode() != 0o640 || !info.ModTime().Equal(migratetest.Past) {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() = migratetest.Past and no error",
+			info, err)
 	}
 	if s := info.Sys().(*syscall.Stat_t); owned && (s.Uid != 12345 || s.Gid != 23456) {
-		t.Errorf("owner %d, group %d", s.Uid, s.Gid)
+		t.Errorf("the file has the owner %d and the group %d; want 12345 and 23456", s.Uid, s.Gid)
 	}
 	_, history, err := journal.Read(cfg.Journal)
 	if err != nil {
@@ -119,7 +121,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	}
 	cfg, _ := dirConfig(t, base, &markingMethod{})
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, undo.ErrRolledBack) || last.Done { // it was done before
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want undo.ErrRolledBack and Done = false", last, err)
 	}
 	after := migratetest.ReadFiles(t, base)
 	for name, was := range before {
@@ -128,7 +130,8 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 		}
 	}
 	if info, err := os.Stat(filepath.Join(base, "keys/a.dek")); err != nil || info.Mode() != 0o640 || !info.ModTime().Equal(migratetest.Past) {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() = migratetest.Past and no error",
+			info, err)
 	}
 }
 
@@ -149,14 +152,17 @@ func TestReportOfARollback(t *testing.T) {
 		}
 		r, err := report.New(t.Context(), cfg.Journal, header, h, 10)
 		if err != nil || r.Begun != back || r.Output.Problem != "" || r.Output.Digest == "" {
-			t.Errorf("%+v, %v", r, err)
+			t.Errorf(`r, err = %+v, %v; want Begun = %v, Output.Problem = "", Output.Digest != "" and no error`,
+				r, err, back)
 		}
 		var page strings.Builder
 		if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| state | "+state+" |") {
-			t.Errorf("%s, %v", page.String(), err)
+			t.Errorf("page, err = %s, %v; want it to contain %q and no error",
+				page.String(), err, "| state | "+state+" |")
 		}
 		if text, err := json.Marshal(r); err != nil || !strings.Contains(string(text), fmt.Sprintf(`"rolled_back":%v`, back)) {
-			t.Errorf("%s, %v", text, err)
+			t.Errorf("Marshal returned %s, %v; want it to contain %q and no error",
+				text, err, fmt.Sprintf(`"rolled_back":%v`, back))
 		}
 	}
 	check(false, "done")
@@ -188,9 +194,9 @@ func TestNoFileIsReplacedBeforeItIsKept(t *testing.T) {
 		return nil
 	}
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, os.ErrClosed) || last.Rows != 0 {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want os.ErrClosed and Rows = 0", last, err)
 	}
 	if got := migratetest.ReadFiles(t, dir); !maps.Equal(got, files) {
-		t.Errorf("they hold %q", got)
+		t.Errorf("they hold %q; want %q", got, files)
 	}
 }

@@ -39,12 +39,13 @@ func TestKilledRunOverAFolder(t *testing.T) {
 			last, err := migrate.Run(t.Context(), cfg)
 			if err == nil {
 				if last.Rows != 60 || last.Counts.Moved+last.Counts.Kept != 60 {
-					t.Fatalf("seed %d: %+v", seed, last)
+					t.Fatalf("seed %d: Run returned %+v; want Rows = 60 and last.Counts.Moved+last.Counts.Kept = 60",
+						seed, last)
 				}
 				break
 			}
 			if !errors.Is(err, killed) {
-				t.Fatalf("seed %d: %v", seed, err)
+				t.Fatalf("seed %d: Run returned %v; want the error %v", seed, err, killed)
 			}
 			cutJournal(t, random, filepath.Join(base, "journal"))
 			tearUndo(t, random, undo.Path(filepath.Join(base, "journal")))
@@ -59,7 +60,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 		_, f := dirConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(filepath.Join(base, "journal")), Input: testHeader.Input}, f, false, nil)
 		if err := errors.Join(err, f.Close()); err != nil || r.Restored != 60 || r.Left != 0 {
-			t.Fatalf("seed %d: %+v, %v", seed, r, err)
+			t.Fatalf("seed %d: RollBack returned %+v, %v; want Restored = 60, Left = 0 and no error", seed, r, err)
 		}
 		for name, is := range migratetest.ReadFiles(t, filepath.Join(base, "keys")) {
 			if files[name] != is {
@@ -80,7 +81,7 @@ func checkUndo(t *testing.T, path string, files map[string]string) {
 	kept := map[string]bool{}
 	for c, err := r.Next(); err != io.EOF; c, err = r.Next() {
 		if err != nil || string(c.Before) != files[c.Key] {
-			t.Fatalf("%+v, %v", c, err)
+			t.Fatalf("Next returned %+v, %v; want Before = %v and no error", c, err, files[c.Key])
 		}
 		kept[c.Key] = true
 	}

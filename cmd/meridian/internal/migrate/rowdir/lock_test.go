@@ -37,7 +37,7 @@ func startWaiting(t *testing.T, cfg migrate.Config) waiting {
 	select {
 	case <-begun:
 	case err := <-w.ended:
-		t.Fatalf("it ended: %v", err)
+		t.Fatalf("the run ended with %v; want it to wait", err)
 	}
 	return w
 }
@@ -73,7 +73,7 @@ func TestFolderOfOneRun(t *testing.T) {
 	rowErr := func(what string, err error) {
 		t.Helper()
 		if !errors.Is(err, runfile.ErrDirInUse) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: RollBack returned %v; want runfile.ErrDirInUse", what, err)
 		}
 	}
 	cfg := config("first", "", migrate.Shard{})
@@ -97,10 +97,11 @@ func TestFolderOfOneRun(t *testing.T) {
 	rowErr("a rollback", err)
 	whole.end(t)
 	if got := migratetest.ReadFiles(t, base); got["other"] != "" || got["other.undo"] != "" || got["keys/7.dek"] != encoded("kblob 7") {
-		t.Errorf("%q", got)
+		t.Errorf("ReadFiles returned %q; "+
+			`want got["other"] = "", got["other.undo"] = "" and got["keys/7.dek"] = encoded("kblob 7")`, got)
 	}
 	if r, err := rollBack("whole", false); err != nil || r.Restored != 20 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("rollBack() returned %+v, %v; want Restored = 20 and no error", r, err)
 	}
 
 	half := startWaiting(t, config("half1", "", migrate.Shard{Index: 1, Count: 2}))
@@ -112,15 +113,15 @@ func TestFolderOfOneRun(t *testing.T) {
 	_, err = rollBack("whole", false)
 	rowErr("its rollback", err)
 	if r, err := rollBack("half2", true); err != nil || r.Restored == 0 || r.Left > 0 {
-		t.Errorf("the rollback of the other half: %+v, %v", r, err)
+		t.Errorf("the rollback of the other half: %+v, %v; want Restored != 0, Left = 0 and no error", r, err)
 	}
 	half.end(t)
 	if r, err := rollBack("half1", true); err != nil || r.Restored == 0 || r.Left > 0 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("rollBack() returned %+v, %v; want Restored != 0, Left = 0 and no error", r, err)
 	}
 	for name, is := range migratetest.ReadFiles(t, dir) {
 		if files[name] != is {
-			t.Errorf("%s is %q", name, is)
+			t.Errorf("%s is %q; want is = %q", name, is, files[name])
 		}
 	}
 
@@ -159,7 +160,7 @@ func TestFifoInTheFoldersPlace(t *testing.T) {
 	select {
 	case rowErr := <-done:
 		if rowErr == nil || rowErr.Code != rowfile.CodeChanged {
-			t.Errorf("refused %v", rowErr)
+			t.Errorf("refused %v; want Code = rowfile.CodeChanged", rowErr)
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("it is waited for")

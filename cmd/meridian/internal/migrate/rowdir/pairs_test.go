@@ -47,7 +47,8 @@ func runPairs(t *testing.T, base string) *Dir {
 	})
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 4, Kept: 1, Failed: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 4, Kept: 1, Failed: 1} and no error",
+			last, err)
 	}
 	_, f := dirConfig(t, base, nil)
 	if err := f.Open(); err != nil {
@@ -127,13 +128,14 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found, err := readPairs(t.Context(), t, pairs); err == nil || len(found) != 2 || found["a.dek"] != [2]string{"blob a", "kblob a"} || pairs.Changed() != 0 {
-		t.Errorf("%v, %d changed, %v", found, pairs.Changed(), err)
+		t.Errorf(`%v, %d changed, %v; want an error, len(found) = 2, found["a.dek"] = [2]string{"blob a", "kblob a"} `+
+			"and pairs.Changed() = 0", found, pairs.Changed(), err)
 	}
 	if err := pairs.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.Pairs(undo.File{Path: path, Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
-		t.Errorf("another run: %v", err)
+		t.Errorf("another run: %v; want journal.ErrOtherRun", err)
 	}
 	if _, err := f.Pairs(undo.File{Path: path + ".none", Input: "table"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no undo file: %v", err)
@@ -145,7 +147,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := readPairs(ended, t, pairs); !errors.Is(err, context.Canceled) {
-		t.Errorf("ended: %v", err)
+		t.Errorf("ended: %v; want context.Canceled", err)
 	}
 	if err := pairs.Close(); err != nil {
 		t.Fatal(err)
@@ -165,7 +167,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 5}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 3, Failed: 5} and no error", last, err)
 	}
 	var shard migrate.Shard
 	read := func() (comparer, error) {
@@ -181,7 +183,8 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	}
 	found, err := read()
 	if err != nil || len(found) != 8 || found["a.dek"] != [2]string{"blob a", "kblob a"} || found["most.dek"] != [2]string{most, "k" + most} || found["s/b.dek"] != [2]string{"x fails", "x fails"} || found["link.dek"] != [2]string{} {
-		t.Errorf("%d pairs, %v", len(found), err)
+		t.Errorf("got %d pairs, %v; want 8, with the contents of a.dek, most.dek and s/b.dek, an empty link.dek, and "+
+			"no error", len(found), err)
 	}
 	for _, bad := range []struct{ what, name, content, says string }{
 		{"a new one before others", "moved/0.dek", encoded("0"), `the input has "a.dek" where the output has "0.dek"`},
@@ -192,7 +195,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		was, readErr := os.ReadFile(filepath.Join(base, bad.name))
 		migratetest.WriteFiles(t, base, map[string]string{bad.name: bad.content})
 		if _, err := read(); !errors.Is(err, migrate.ErrRowMismatch) || !strings.Contains(err.Error(), bad.says) {
-			t.Errorf("%s: %v", bad.what, err)
+			t.Errorf("%s: read() returned %v; want migrate.ErrRowMismatch that contains %q", bad.what, err, bad.says)
 		}
 		if readErr == nil {
 			migratetest.WriteFiles(t, base, map[string]string{bad.name: string(was)})
@@ -210,10 +213,10 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		cfg.Journal = out + ".journal"
 		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 		if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Others == 0 {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; want Counts.Others != 0 and no error", last, err)
 		}
 		if _, err := read(); !errors.Is(err, migrate.ErrRowMismatch) {
-			t.Errorf("half %d beside the whole: %v", i, err)
+			t.Errorf("half %d beside the whole: %v; want migrate.ErrRowMismatch", i, err)
 		}
 		shard = cfg.Shard
 		found, err := read()
@@ -224,6 +227,6 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		shard = migrate.Shard{}
 	}
 	if files != 8 {
-		t.Errorf("%d files in both halves", files)
+		t.Errorf("%d files in both halves; want 8", files)
 	}
 }

@@ -60,6 +60,6 @@ func TestFolderWalk(t *testing.T) {
 		}
 	}
 	if got := walk(5, "b/gone/x"); len(got) == 0 || got[0] <= "b" {
-		t.Errorf("behind a folder that is gone: %d files", len(got))
+		t.Errorf(`behind a folder that is gone: %d files; want got not to be empty and got[0] > "b"`, len(got))
 	}
 }

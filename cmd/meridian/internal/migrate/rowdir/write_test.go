@@ -30,15 +30,16 @@ func TestFolderWithAnotherWriter(t *testing.T) {
 	}})
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 1, Failed: 3}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1, Failed: 3} and no error", last, err)
 	}
 	if got := migratetest.ReadFiles(t, dir); len(got) != 2 || got["a.dek"] != encoded("blob new") || got["d.dek"] != encoded("kblob d") {
-		t.Errorf("%q", got)
+		t.Errorf("ReadFiles returned %q; "+
+			`want length 2, got["a.dek"] = encoded("blob new") and got["d.dek"] = encoded("kblob d")`, got)
 	}
 	_, history, err := journal.Read(cfg.Journal)
 	for _, f := range history.Failures {
 		if f.Code != rowfile.CodeChanged {
-			t.Errorf("%+v", f)
+			t.Errorf("f = %+v; want Code = rowfile.CodeChanged", f)
 		}
 	}
 	if err != nil {
@@ -63,12 +64,17 @@ func TestFolderToAnother(t *testing.T) {
 		cfg.Parallel = 1
 		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 		if last, err := migrate.Run(t.Context(), cfg); err != nil && !errors.Is(err, killed) || start == 3 && last.Counts != (journal.Counts{Moved: 2, Failed: 2}) {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("Run returned %+v, %v; "+
+				"want either no error or the error %v and either start != 3 or Counts = journal.Counts{Moved: 2, "+
+				"Failed: 2}", last, err, killed)
 		}
 	}
 	got := migratetest.ReadFiles(t, out)
 	if len(got) != 5 || got["a.dek"] != encoded("kblob a")+"\n" || got["s/t/b.dek"] != files["s/t/b.dek"] || got["s/c.dek"] != encoded("kblob c") || got["s/c.dek.context"] != `{"a":"b"}` || got["s/d.dek"] != "" {
-		t.Errorf("%q", got)
+		t.Errorf("ReadFiles returned %q; "+
+			"want length 5, got[\"a.dek\"] = encoded(\"kblob a\")+\"\n\", got[\"s/t/b.dek\"] = %q, got[\"s/c.dek\"] = "+
+			`encoded("kblob c"), got["s/c.dek.context"] = %q and got["s/d.dek"] = ""`,
+			got, files["s/t/b.dek"], `{"a":"b"}`)
 	}
 	for name, is := range migratetest.ReadFiles(t, dir) {
 		if files[name] != is {
@@ -77,7 +83,8 @@ func TestFolderToAnother(t *testing.T) {
 	}
 	info, err := os.Stat(filepath.Join(out, "s/c.dek"))
 	if err != nil || info.Mode() != 0o640 || !info.ModTime().Equal(migratetest.Past) {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() = migratetest.Past and no error",
+			info, err)
 	}
 }
 
@@ -119,7 +126,7 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1}})
 	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1} and no error", last, err)
 	}
 	for name, mode := range modes {
 		info, err := os.Stat(filepath.Join(out, name))
@@ -127,7 +134,7 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 			t.Errorf("%s: %v, want %v, %v", name, info.Mode(), mode, err)
 		}
 		if s := info.Sys().(*syscall.Stat_t); os.Geteuid() == 0 && (s.Uid != 12345 || s.Gid != 23456) {
-			t.Errorf("%s: owner %d, group %d", name, s.Uid, s.Gid)
+			t.Errorf("%s has the owner %d and the group %d; want 12345 and 23456", name, s.Uid, s.Gid)
 		}
 		if want := migratetest.Past.Add(time.Duration(len(name)) * time.Hour); !info.IsDir() && !info.ModTime().Equal(want) {
 			t.Errorf("%s: %v, want %v", name, info.ModTime(), want)

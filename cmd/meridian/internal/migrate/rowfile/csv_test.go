@@ -46,13 +46,15 @@ func TestCSVIsCarriedThrough(t *testing.T) {
 		"\"2\",,\"AAAA\",,,\n"+
 		"3,,AAAA,,,end")
 	if len(rows) != 3 || rows[0].Line != 2 || rows[1].Line != 5 || rows[2].Line != 6 || rows[2].Number != 3 {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("csvRows() returned %+v; "+
+			"want len(rows) = 3, rows[0].Line = 2, rows[1].Line = 5, rows[2].Line = 6 and rows[2].Number = 3", rows)
 	}
 	if r := rows[0]; r.Err != nil || r.ID != "1" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf(`r = %+v; want ID = "1", len(r.Blob) = 3, To = "alias/pay", len(r.Context.Pairs()) = 1 and no error`,
+			r)
 	}
 	if h := string(c.Header()); h != "id,status,ciphertext,context,to,x,migrate_from,migrate_status\r\n" {
-		t.Errorf("header %q", h)
+		t.Errorf("header %q; want %q", h, "id,status,ciphertext,context,to,x,migrate_from,migrate_status\r\n")
 	}
 	moved := &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "a/k,v"}
 	for i, want := range []string{
@@ -83,7 +85,7 @@ func TestFaultsOfCSVRows(t *testing.T) {
 	}
 	for _, bad := range []string{"", "id\n", "id,\"ciphertext\n", "id,c\"iphertext\n"} {
 		if _, err := NewCSV(strings.NewReader(bad), ',', DefaultColumns); !errors.Is(err, ErrHeader) {
-			t.Errorf("header %q: %v", bad, err)
+			t.Errorf("header %q: NewCSV returned %v; want ErrHeader", bad, err)
 		}
 	}
 }
@@ -93,10 +95,11 @@ func TestCSVOfManyLines(t *testing.T) {
 	value := "\"" + strings.Repeat("\n", maxLineBytes-100) + "\""
 	c, rows := csvRows(t, "id,ciphertext,x\n1,AAAA,"+value+"\n2,AAAA,\n")
 	if len(rows) != 2 || rows[0].Err != nil || rows[1].Line != maxLineBytes-100+3 {
-		t.Fatalf("%d rows", len(rows))
+		t.Fatalf("csvRows(): got %d rows; want len(rows) = 2, rows[0].Err = nil and rows[1].Line = %v",
+			len(rows), maxLineBytes-100+3)
 	}
 	if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: RowErrorf(CodeRegion, "x")})); got != "1,AAAA,"+value+",,failed\n" {
-		t.Errorf("%d bytes", len(got))
+		t.Errorf("AppendRow wrote %d bytes; want the row with its value unchanged and the status failed", len(got))
 	}
 }
 
@@ -127,7 +130,7 @@ func TestCSVQuotesTooMany(t *testing.T) {
 			if row.Err == nil {
 				goods++
 			} else if bad++; row.Err.Reason != want.reason {
-				t.Errorf("%.40q: line %d: %v", text, row.Line, row.Err)
+				t.Errorf("%.40q: line %d: %v; want row.Err.Reason = %v", text, row.Line, row.Err, want.reason)
 			}
 			out.WriteString(strings.ReplaceAll(string(c.AppendRow(nil, row, &Outcome{Status: Kept})), ",,kept\n", "\n"))
 		}
@@ -135,11 +138,11 @@ func TestCSVQuotesTooMany(t *testing.T) {
 			t.Errorf("%.40q: %d good, %d bad; want %d and %d", text, goods, bad, want.goods+2, want.bad)
 		}
 		if out.String() != text+good {
-			t.Errorf("%.40q comes out as %.80q", text, out.String())
+			t.Errorf("%.40q comes out as %.80q; want out = %.80q", text, out.String(), text+good)
 		}
 	}
 	if _, err := NewCSV(strings.NewReader("id,\"ciphertext\n1,AAAA\n"), ',', DefaultColumns); !errors.Is(err, ErrHeader) {
-		t.Error(err)
+		t.Errorf("NewCSV returned %v; want ErrHeader", err)
 	}
 	c, err := NewCSV(strings.NewReader(head+"1,AAAA,\n"+strings.Repeat("A", maxRowBytes+1)), ',', DefaultColumns)
 	if err != nil {
@@ -149,7 +152,7 @@ func TestCSVQuotesTooMany(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := c.Next(); !errors.Is(err, errTooLong) || !strings.HasPrefix(err.Error(), "line 3: ") {
-		t.Error(err)
+		t.Errorf(`Next returned %v; want the error %v and an error that starts with "line 3: "`, err, errTooLong)
 	}
 }
 
@@ -158,7 +161,8 @@ func TestCSVWithByteOrderMark(t *testing.T) {
 	for _, head := range []string{"ciphertext,id", "\"id\",ciphertext"} {
 		c, rows := csvRows(t, byteOrderMark+head+"\nAAAA,AAAA\n")
 		if len(rows) != 1 || rows[0].ID != "AAAA" || len(rows[0].Blob) != 3 || string(c.Header()) != strings.ReplaceAll(head, "\"", "")+",from,status\n" {
-			t.Errorf("%s: %+v", head, rows)
+			t.Errorf("%s: csvRows() returned %+v; "+
+				"want one row with the id AAAA and a blob of 3 bytes, and the same header plus from and status", head, rows)
 		}
 	}
 }
@@ -174,7 +178,7 @@ func TestCSVColumnsOfOtherNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := string(c.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "a/k/v"})); row.ID != "x" || got != "AQID,x\n" {
-		t.Errorf("id %q, %q", row.ID, got)
+		t.Errorf(`id %q, %q; want ID = "x" and %q`, row.ID, got, "AQID,x\n")
 	}
 }
 

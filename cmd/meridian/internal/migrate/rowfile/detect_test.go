@@ -40,7 +40,8 @@ func FuzzRows(f *testing.F) {
 		}
 		for i, row := range in {
 			if other := again[i]; row.ID != other.ID || !bytes.Equal(row.Blob, other.Blob) || row.Skip != other.Skip || row.To != other.To {
-				t.Fatalf("%q: row %d, %+v, comes out as %+v", text, i+1, row, other)
+				t.Fatalf("%q: row %d, %+v, comes out as %+v; want ID = %v, Blob = %x, Skip = %v and To = %v",
+					text, i+1, row, other, other.ID, other.Blob, other.Skip, other.To)
 			}
 		}
 	})
@@ -74,7 +75,7 @@ func allRows(t *testing.T, text []byte) (rows []*Row, out []byte, offset int64) 
 		copied := *row // rows are used again
 		copied.Blob = bytes.Clone(row.Blob)
 		if rows = append(rows, &copied); row.Number != int64(len(rows)) {
-			t.Fatalf("%q: row %d has number %d", text, len(rows), row.Number)
+			t.Fatalf("%q: row %d has number %d; want Number = %d", text, len(rows), row.Number, int64(len(rows)))
 		}
 	}
 }

@@ -41,7 +41,8 @@ func TestFeed(t *testing.T) {
 			row, err := f.line()
 			if err != nil {
 				if !errors.Is(err, broken) || len(row) > 0 {
-					t.Fatalf("seed %d: %d bytes, %v", seed, len(row), err)
+					t.Fatalf("seed %d: %d bytes, %v; want the error %v and row to be empty",
+						seed, len(row), err, broken)
 				}
 				break
 			}
@@ -115,11 +116,11 @@ func TestFeedBoundsRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := f.line(); err != errTooLong {
-			t.Errorf("the second line: %v", err)
+			t.Errorf("the second line: %v; want the error %v", err, errTooLong)
 		}
 		f.rewindTo(6)
 		if row, err := f.row(); err != nil || string(row) != "first\n" {
-			t.Errorf("%q, %v", row, err)
+			t.Errorf("row() returned %q, %v; want %q and no error", row, err, "first\n")
 		}
 	}
 }

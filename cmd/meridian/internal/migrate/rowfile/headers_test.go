@@ -47,7 +47,8 @@ func TestHeadersAsPeopleWriteThem(t *testing.T) {
 			row, err = c.Next()
 		}
 		if err != nil || row.Err != nil || row.ID != "1" || row.To != "k" || len(row.Blob) != 3 || row.Line != int64(strings.Count(tt.input, "\n")) {
-			t.Errorf("%s: %+v, %v", name, row, err)
+			t.Errorf(`%s: Next returned %+v, %v; want ID = "1", To = "k", len(row.Blob) = 3, Line = %v and no error`,
+				name, row, err, int64(strings.Count(tt.input, "\n")))
 			continue
 		}
 		if got := string(c.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "s"})); got != tt.row {
@@ -80,10 +81,10 @@ func TestOlderHeader(t *testing.T) {
 	c.UseLegacyLayout()
 	row, err := c.Next()
 	if err != nil || row.To != "" {
-		t.Fatalf("%+v, %v", row, err)
+		t.Fatalf(`Next returned %+v, %v; want To = "" and no error`, row, err)
 	}
 	if got := string(c.Header()) + string(c.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "s"})); got != "id,ciphertext,TO,status,from\n1,AQID,k,moved,s\n" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q; want %q", got, "id,ciphertext,TO,status,from\n1,AQID,k,moved,s\n")
 	}
 }
 
@@ -113,7 +114,7 @@ func TestNamesOfMembers(t *testing.T) {
 	read := func(text string) (*JSONLines, *Row) {
 		j, rows := readAll(t, text+"\n")
 		if len(rows) != 1 {
-			t.Fatalf("%d rows in %s", len(rows), text)
+			t.Fatalf("readAll(): got %d rows in %s; want 1", len(rows), text)
 		}
 		return j, rows[0]
 	}
@@ -125,11 +126,12 @@ func TestNamesOfMembers(t *testing.T) {
 	} {
 		j, row := read(text)
 		if row.Err != nil || row.ID != "1" || row.To != "k" || len(row.Context.Pairs()) != 1 {
-			t.Errorf("%s: %+v", text, row)
+			t.Errorf(`%s: read() returned %+v; want ID = "1", To = "k", len(row.Context.Pairs()) = 1 and no error`,
+				text, row)
 			continue
 		}
 		if got := string(j.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "s"})); got != want+"\n" {
-			t.Errorf("%s comes out as %s", text, got)
+			t.Errorf("%s comes out as %s; want %q", text, got, want+"\n")
 		}
 	}
 	if _, row := read(`{"ciphertext":"AAAA","TO":"k","To":"x"}`); row.Err == nil {
@@ -141,7 +143,7 @@ func TestNamesOfMembers(t *testing.T) {
 	said := DefaultColumns
 	said.To, said.Required = "targetkey", []string{"targetkey"}
 	if _, err := DetectFormat(strings.NewReader(`{"ciphertext":"AAAA","target_key":"k"}`+"\n"), said); !errors.Is(err, ErrHeader) || !strings.Contains(err.Error(), "target_key") {
-		t.Errorf("a flag that names no member: %v", err)
+		t.Errorf(`a flag that names no member: %v; want ErrHeader that contains "target_key"`, err)
 	}
 }
 
@@ -168,12 +170,12 @@ func TestOtherKindsOfFiles(t *testing.T) {
 		}
 		got, err := io.ReadAll(Decompress(strings.NewReader(string(input)), "keys.csv"))
 		if err != nil || string(got) != text {
-			t.Errorf("UTF-16 %x: %q, %v", order, got, err)
+			t.Errorf("UTF-16 %x: %q, %v; want %v and no error", order, got, err, text)
 		}
 	}
 	for prefix, want := range map[string]string{"PK\x03\x04 and more": "Excel", "\xd0\xcf\x11\xe0\xa1": "Excel"} {
 		if _, err := io.ReadAll(Decompress(strings.NewReader(prefix), "keys.xlsx")); !errors.Is(err, ErrNoText) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%x: %v", prefix, err)
+			t.Errorf("%x: ReadAll returned %v; want ErrNoText that contains %q", prefix, err, want)
 		}
 	}
 }
@@ -193,7 +195,7 @@ func TestRowsWithoutValues(t *testing.T) {
 		last := int64(0)
 		for row, err := rows.Next(); err != io.EOF; row, err = rows.Next() {
 			if err != nil || row.Err != nil {
-				t.Fatalf("%+v, %v", row, err)
+				t.Fatalf("Next returned %+v, %v; want no error", row, err)
 			}
 			o := &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "s"}
 			if row.Skip {
@@ -211,7 +213,7 @@ func TestRowsWithoutValues(t *testing.T) {
 func TestReturnsAlone(t *testing.T) {
 	for _, input := range []string{"id,ciphertext\r1,AAAA\r", "id,ciphertext\r1,AAAA", `{"ciphertext":"AAAA"}` + "\r" + `{"ciphertext":"AAAA"}` + "\r"} {
 		if _, err := DetectFormat(strings.NewReader(input), DefaultColumns); !errors.Is(err, ErrLineEnds) {
-			t.Errorf("%q: %v", input, err)
+			t.Errorf("%q: DetectFormat returned %v; want ErrLineEnds", input, err)
 		}
 	}
 	for _, input := range []string{"id,ciphertext\r", "id,ciphertext\r\n1,AAAA", `{"ciphertext":"AAAA"}` + "\r"} { // a part of a line end is one

@@ -35,10 +35,12 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 	j, rows := readAll(t, `{"id":"42","ciphertext":"AAAA","context":{"app":"pay"},"to":"alias/pay","other": [1, {"x": "\u00e9"}] }`+"\r\n\n"+
 		` {"status":"old", "n":1.50,"ciphertext" : "AAAA"}`)
 	if len(rows) != 2 || rows[0].Line != 1 || rows[1].Line != 3 || rows[1].Number != 2 {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("readAll() returned %+v; "+
+			"want len(rows) = 2, rows[0].Line = 1, rows[1].Line = 3 and rows[1].Number = 2", rows)
 	}
 	if r := rows[0]; r.ID != "42" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 || r.Err != nil {
-		t.Errorf("%+v", r)
+		t.Errorf(`r = %+v; want ID = "42", len(r.Blob) = 3, To = "alias/pay", len(r.Context.Pairs()) = 1 and no error`,
+			r)
 	}
 	moved := &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "a/k/v"}
 	for i, want := range []string{
@@ -51,7 +53,8 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 	}
 	failed := &Outcome{Status: Failed, Err: RowErrorf(CodeRegion, "x")}
 	if got := string(j.AppendRow(nil, rows[1], failed)); got != ` {"status":"old", "n":1.50,"ciphertext" : "AAAA","migrate_from":"","migrate_status":"failed"}`+"\n" {
-		t.Errorf("failed: %s", got)
+		t.Errorf("the failed row was written as %s; "+
+			"want its original text, followed by migrate_from and migrate_status", got)
 	}
 }
 
@@ -72,7 +75,7 @@ func TestFaultsOfJSONRows(t *testing.T) {
 		reason := rows[0].Err
 		if reason.Code == CodeSyntax && !rows[0].Source.(*jsonRow).parsed {
 			if got := string(j.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: reason})); got != text+"\n" {
-				t.Errorf("%.60s comes out as %.60s", text, got)
+				t.Errorf("%.60s comes out as %.60s; want %q", text, got, text+"\n")
 			}
 		}
 	}
@@ -88,12 +91,14 @@ func TestJSONLinesOfOtherPrograms(t *testing.T) {
 		row, err := j.Next()
 		if err != nil {
 			if !errors.Is(err, errTooLong) || !strings.HasPrefix(err.Error(), "line 4: ") || number != 4 {
-				t.Errorf("row %d: %v", number, err)
+				t.Errorf("row %d: Next returned %v; "+
+					`want the error %v, an error that starts with "line 4: " and number = 4`, number, err, errTooLong)
 			}
 			break
 		}
 		if id := map[int64]string{3: "0"}[number]; row.ID != id || (row.Err != nil) != (number == 2) {
-			t.Errorf("row %d: id %q, %v", number, row.ID, row.Err)
+			t.Errorf("row %d: got the id %q, %v; want the id %q, and an error only in row 2",
+				number, row.ID, row.Err, id)
 		}
 		out.Write(j.AppendRow(nil, row, &Outcome{Status: Kept}))
 	}
@@ -110,7 +115,7 @@ func TestJSONMembersOfOtherNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := string(j.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "a/k/v"})); row.ID != "x" || got != `{"status":"x","from":"AQID"}`+"\n" {
-		t.Errorf("id %q, %s", row.ID, got)
+		t.Errorf(`id %q, %s; want ID = "x" and %q`, row.ID, got, `{"status":"x","from":"AQID"}`+"\n")
 	}
 	var many strings.Builder
 	for i := range 60_000 {
@@ -118,7 +123,8 @@ func TestJSONMembersOfOtherNames(t *testing.T) {
 	}
 	_, rows := readAll(t, "{"+many.String()+`"ciphertext":"AAAA"}`+"\n{"+many.String()+`"ciphertext":"AAAA","7":1}`)
 	if len(rows) != 2 || rows[0].Err != nil || rows[1].Err == nil || rows[1].Err.Reason != duplicateField {
-		t.Errorf("%d rows, %v, %v", len(rows), rows[0].Err, rows[1].Err)
+		t.Errorf("readAll(): got %d rows, %v, %v; want len(rows) = 2, rows[0].Err = nil and rows[1].Err.Reason = %v",
+			len(rows), rows[0].Err, rows[1].Err, duplicateField)
 	}
 }
 

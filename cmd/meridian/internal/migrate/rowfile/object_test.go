@@ -27,7 +27,8 @@ func FuzzSplitObject(f *testing.F) {
 			return
 		}
 		if err != nil || want == nil || len(members) != len(want) {
-			t.Fatalf("%q: %d members, encoding/json finds %d (%v)", line, len(members), len(want), err)
+			t.Fatalf("%q: %d members, encoding/json finds %d (%v); want a JSON object, %d members and no error",
+				line, len(members), len(want), err, len(want))
 		}
 		for _, m := range members {
 			if !bytes.Equal(m.value, want[string(m.name)]) || !bytes.Equal(line[m.from:m.to], m.value) {
@@ -65,7 +66,8 @@ func TestEveryByteOfAText(t *testing.T) {
 				}
 				m, ascii := o.fields[0], b < 0x80 && other < 0x80 && b != '\\'
 				if got := m.to - m.from; m.plain != ascii && b != '"' || got != 22 && b != '"' {
-					t.Fatalf("%q: plain %v, %d bytes", text, m.plain, got)
+					t.Fatalf("%q: got plain = %v and %d bytes; "+
+						"want plain exactly for ASCII, and the whole string of 22 bytes", text, m.plain, got)
 				}
 			}
 		}

@@ -45,7 +45,8 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 			}
 			row, err := rows.Next()
 			if err != nil || row.Err != nil || string(row.Blob) != string(old) {
-				t.Fatalf("%s, %s: %+v, %v", form, format, row, err)
+				t.Fatalf("%s, %s: Next returned %+v, %v; want Blob = %q and no error",
+					form, format, row, err, string(old))
 			}
 			var out []byte
 			if head, ok := rows.(HeaderFormat); ok {
@@ -64,10 +65,11 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 				t.Fatal(err)
 			}
 			if row, err := again.Next(); err != nil || string(row.Blob) != string(moved) {
-				t.Errorf("%s, %s: %q is read as %+v, %v", form, format, out, row, err)
+				t.Errorf("%s, %s: %q is read as %+v, %v; want Blob = %q and no error",
+					form, format, out, row, err, string(moved))
 			}
 			if _, err := again.Next(); err != io.EOF {
-				t.Errorf("%s, %s: %v behind the only row", form, format, err)
+				t.Errorf("%s, %s: %v behind the only row; want io.EOF", form, format, err)
 			}
 		}
 	}
@@ -78,7 +80,7 @@ func TestDamagedBlobsOfRows(t *testing.T) {
 	for _, text := range []string{"AAB=", "AB==", "AP==", "AA\r\n\r\nAA", "\n\n\n\n", "A", "AAA==", "AA=", "AA=A", "AA==AAAA", "====", "AA AA", `\x1`} {
 		var row Row
 		if row.ReadBlob(new(blobtext.Column), []byte(text)); row.Err == nil || row.Err.Code != CodeNoBlob || row.Blob != nil {
-			t.Errorf("%q is taken for %q, %v", text, row.Blob, row.Err)
+			t.Errorf("%q is taken for %q, %v; want row.Err.Code = CodeNoBlob and Blob = nil", text, row.Blob, row.Err)
 		}
 	}
 }

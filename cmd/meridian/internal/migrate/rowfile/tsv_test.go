@@ -20,10 +20,10 @@ func TestTSVIsCarriedThrough(t *testing.T) {
 		"\"2\"\t\"AAAA\"\t\"{\"\"app\"\":\"\"pay\"\"}\"\t\"a b\r\n\"\"c\"\"\"\n"+
 		"3\tAAAA\t\t\\N", columns)
 	if len(rows) != 3 || rows[2].Line != 5 {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("tsvRows() returned %+v; want len(rows) = 3 and rows[2].Line = 5", rows)
 	}
 	if h := string(c.Header()); h != "id\tciphertext\tcontext\t5\" disks\tfrom\tstatus\r\n" {
-		t.Errorf("header %q", h)
+		t.Errorf("header %q; want %q", h, "id\tciphertext\tcontext\t5\" disks\tfrom\tstatus\r\n")
 	}
 	kept, moved := &Outcome{Status: Kept, From: "k"}, &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "k"}
 	for i, want := range []struct{ id, kept, moved string }{
@@ -35,7 +35,8 @@ func TestTSVIsCarriedThrough(t *testing.T) {
 	} {
 		row := rows[i]
 		if pairs := row.Context.Pairs(); row.Err != nil || row.ID != want.id || len(row.Blob) != 3 || i < 2 && (len(pairs) != 1 || pairs[0].Value != "pay") {
-			t.Errorf("row %d: %+v", i+1, row)
+			t.Errorf("row %d is %+v; want the id %q, a blob of 3 bytes, no error, and in the first two rows the "+
+				`context value "pay"`, i+1, row, want.id)
 			continue
 		}
 		if got := string(c.AppendRow(nil, row, kept)); got != want.kept {
@@ -96,7 +97,7 @@ func TestTSVQuotesTooMany(t *testing.T) {
 			t.Errorf("%.40q: %d good, %d bad; want %d and %d", text, goods, bad, want.goods+2, want.bad)
 		}
 		if out.String() != text+good {
-			t.Errorf("%.40q comes out as %.80q", text, out.String())
+			t.Errorf("%.40q comes out as %.80q; want out = %.80q", text, out.String(), text+good)
 		}
 	}
 }

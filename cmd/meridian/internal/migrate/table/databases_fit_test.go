@@ -66,7 +66,7 @@ func (s *server) isUnfit(t *testing.T, spec Spec, fault string) {
 	}
 	table, err := Open(t.Context(), source, spec)
 	if err == nil {
-		t.Error(table.Close())
+		t.Errorf("Open returned %+v; want an error", table.Close())
 	}
 	if !errors.Is(err, ErrUnsupported) && !errors.Is(err, ErrNoTable) || !strings.Contains(err.Error(), fault) {
 		t.Errorf("%v, want %q", err, fault)
@@ -192,7 +192,8 @@ func TestReadOnlyByDefault(t *testing.T) {
 	s.exec(t, "ALTER ROLE mover SET default_transaction_read_only = on")
 	spec := Spec{Table: "rights", Key: "id", Blob: "b"}
 	if err := mover.open(t, spec).CheckWritable(t.Context()); !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "default_transaction_read_only") || strings.Contains(err.Error(), "replica") {
-		t.Errorf("%v", err)
+		t.Errorf("CheckWritable returned %v; "+
+			`want ErrUnsupported that contains "default_transaction_read_only" and does not contain "replica"`, err)
 	}
 	mover.url += "&default_transaction_read_only=off"
 	if err := mover.open(t, spec).CheckWritable(t.Context()); err != nil {
@@ -222,7 +223,8 @@ func TestStatementsUseTheIndex(t *testing.T) {
 				for _, query := range table.plans(t, row.ID) {
 					plan := s.explain(t, query.text, query.args...)
 					if strings.Contains(plan, "Seq Scan on many") || strings.Contains(plan, " ALL ") || strings.Contains(plan, "filesort") || strings.Contains(plan, "Sort") {
-						t.Errorf("%s\n%s", query.text, plan)
+						t.Errorf("explain() returned %s\n%s\nwant it not to contain \"Seq Scan on many\" and not to "+
+							`contain " ALL " and not to contain "filesort" and not to contain "Sort"`, query.text, plan)
 					}
 				}
 			})

@@ -81,7 +81,7 @@ func TestKeyTypes(t *testing.T) {
 						break
 					}
 					if err != nil || row.Err != nil {
-						t.Fatalf("page of %d: %v, %v", page, err, row)
+						t.Fatalf("page of %d: %v, %v; want no error", page, err, row)
 					}
 					keys, blobs = append(keys, row.ID), append(blobs, string(row.Blob))
 				}
@@ -112,7 +112,7 @@ func TestOtherEncoding(t *testing.T) {
 		keys = append(keys, row.ID)
 	}
 	if !slices.Equal(keys, []string{"ä"}) {
-		t.Errorf("read %q", keys)
+		t.Errorf(`read %q; want {"ä"}`, keys)
 	}
 	swapEach(t, s.open(t, Spec{Table: "käys", Key: "id", Blob: "b"}), []string{"ä", "z"})
 }
@@ -133,7 +133,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: markingMethod{}, Store: s.open(t, table.spec).NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.Path(journalFile)),
 			})
 			if err != nil || last.Counts.Moved != 2 {
-				t.Fatalf("%+v, %v", last, err)
+				t.Fatalf("Run returned %+v, %v; want Counts.Moved = 2 and no error", last, err)
 			}
 			s.exec(t, "UPDATE letters SET id = 'TWO' WHERE id = 'two'")
 			pairs, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: table.Name()})
@@ -148,7 +148,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 			}
 			back, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, false, nil)
 			if err != nil || back.Restored != 2 || back.Left != 0 {
-				t.Errorf("%+v, %v", back, err)
+				t.Errorf("RollBack returned %+v, %v; want Restored = 2, Left = 0 and no error", back, err)
 			}
 		})
 	}
@@ -159,7 +159,7 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 	t.Helper()
 	records, err := table.db.find(t.Context(), keys)
 	if err != nil || len(records) != len(keys) {
-		t.Fatalf("%d of %q, %v", len(records), keys, err)
+		t.Fatalf("%d of %q, %v; want len(records) = %d and no error", len(records), keys, err, len(keys))
 	}
 	var changes, back []change
 	for i, key := range keys {
@@ -181,7 +181,8 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 		}
 		for i, r := range results {
 			if r.applied != step.made || r.found != undo.StateAfter || r.rowErr != nil {
-				t.Errorf("round %d, key %q: %+v", round, keys[i], r)
+				t.Errorf("round %d, key %q: %+v; want applied = %v, found = undo.StateAfter and no error",
+					round, keys[i], r, step.made)
 			}
 		}
 	}

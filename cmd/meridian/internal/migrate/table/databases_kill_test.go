@@ -60,7 +60,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 	written := writers.stop(t)
 	t.Logf("killed %d times; first run %+v; other writers wrote %d times, %d of them lost against each other", kills, first.Counts, writers.writes, writers.lost)
 	if kills < 3 {
-		t.Errorf("it was killed %d times only", kills)
+		t.Errorf("it was killed %d times only; want at least 3", kills)
 	}
 	spec.Journal += "2" // a second run moves what was written behind the first
 	second, _, memory := startMover(t, spec, 0)
@@ -69,7 +69,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 	}
 	t.Logf("second run %+v; it used %d MiB", second.Counts, memory>>20)
 	if memory > 100<<20 {
-		t.Errorf("the mover used %d MiB of memory", memory>>20)
+		t.Errorf("the mover used %d MiB of memory; want memory <= %v", memory>>20, 100<<20)
 	}
 	s.compareRows(t, written)
 }
@@ -224,7 +224,7 @@ func (w *writers) stop(t *testing.T) map[int]string {
 	w.cancel()
 	w.group.Wait()
 	if w.problem != nil {
-		t.Fatal(w.problem)
+		t.Fatalf("w.problem = %+v; want nil", w.problem)
 	}
 	if w.writes < 1000 {
 		t.Errorf("other writers wrote %d times only", w.writes)

@@ -57,18 +57,19 @@ func TestLockedTable(t *testing.T) {
 			unlock := s.lock(t, spec.Table)
 			var answer *Error
 			if _, err := Open(t.Context(), source, spec); !errors.As(err, &answer) || !answer.Transient || !strings.Contains(err.Error(), "opening table "+spec.Table+": another transaction kept the table locked") {
-				t.Errorf("opened: %v", err)
+				t.Errorf("Open returned %v; want a transient error which says that another transaction kept the "+
+					"table locked", err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			if _, err := Open(ctx, source, spec); !errors.Is(err, context.Canceled) {
-				t.Errorf("opened and ended: %v", err)
+				t.Errorf("opened and ended: %v; want context.Canceled", err)
 			}
 			if _, _, err := table.db.page(t.Context(), nil, 1); table.db.classify(err) != classConflict {
-				t.Errorf("read: %v", err)
+				t.Errorf("read: %v; want table.db.classify(err) = %v", err, classConflict)
 			}
 			if _, err := table.db.swap(t.Context(), threeChanges(), true); table.db.classify(err) != classConflict {
-				t.Errorf("written: %v", err)
+				t.Errorf("written: %v; want table.db.classify(err) = %v", err, classConflict)
 			}
 			unlock()
 			s.endLocked(t, spec)
@@ -93,6 +94,6 @@ func (s *server) endLocked(t *testing.T, spec Spec) {
 	})
 	unlock()
 	if !errors.Is(err, context.Canceled) || last.Rows != 0 {
-		t.Errorf("a run that was ended: %+v, %v", last, err)
+		t.Errorf("a run that was ended: %+v, %v; want context.Canceled and Rows = 0", last, err)
 	}
 }

@@ -38,7 +38,7 @@ func TestKeyOrder(t *testing.T) {
 			}
 			j, err := journal.Create(journalFile, header())
 			if err != nil || j.Close() != nil {
-				t.Fatal(err)
+				t.Fatalf("Create returned %v; want j.Close() = nil and no error", err)
 			}
 			s.exec(t, c.alter)
 			changed := header()
@@ -46,7 +46,7 @@ func TestKeyOrder(t *testing.T) {
 				err = j.Close()
 			}
 			if c.same && err != nil || !c.same && !errors.Is(err, journal.ErrOtherRun) {
-				t.Errorf("%v", err)
+				t.Errorf("got the error %v; want no error for the same table, and otherwise journal.ErrOtherRun", err)
 			}
 			t.Logf("%s, %v", changed.Options["order of keys"], err)
 		})

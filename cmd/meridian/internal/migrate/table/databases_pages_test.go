@@ -29,7 +29,7 @@ func TestRowsOfAPage(t *testing.T) {
 			s.texts(t, "paged", rows)
 			table := s.open(t, Spec{Table: "paged", Key: "id", Blob: "b"})
 			if table.spec.Page != 1000 {
-				t.Errorf("pages have %d rows", table.spec.Page)
+				t.Errorf("pages have %d rows; want 1000", table.spec.Page)
 			}
 			behind := "k000001"
 			for _, after := range []*string{nil, &behind} {
@@ -50,12 +50,12 @@ func TestRowsOfAPage(t *testing.T) {
 				row, err := table.Next(t.Context())
 				if err == io.EOF {
 					if n != rows+1 {
-						t.Errorf("%d rows", n-1)
+						t.Errorf("got %d rows; want n = %v", n-1, rows+1)
 					}
 					break
 				}
 				if want := fmt.Sprintf("k%06d", n); err != nil || row.ID != want {
-					t.Fatalf("row %d: %+v, %v", n, row, err)
+					t.Fatalf("row %d: Next returned %+v, %v; want ID = %v and no error", n, row, err, want)
 				}
 				if before == 0 {
 					left = append(left, len(table.page)+1)

@@ -98,18 +98,19 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: markingMethod{}, Store: table.NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.Path(journalFile)),
 			})
 			if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
-				t.Errorf("%+v, %v", last, err)
+				t.Errorf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 2, Failed: 3} and no error",
+					last, err)
 			}
 			got := strings.Join(failures(t, journalFile), ", ")
 			if got != "2 2 RefusedByServer, 3 3 Locked, 4 4 ColumnTooShort" {
-				t.Errorf("failures %s", got)
+				t.Errorf(`failures %s; want "2 2 RefusedByServer, 3 3 Locked, 4 4 ColumnTooShort"`, got)
 			}
 			if err := tx.Commit(); err != nil {
 				t.Fatal(err)
 			}
 			var held string
 			if err := db.QueryRowContext(t.Context(), "SELECT b FROM held_"+name+" WHERE id = 3").Scan(&held); err != nil || held != "aGVsZA==" {
-				t.Errorf("the row that was held has %q, %v", held, err)
+				t.Errorf(`the row that was held has %q, %v; want "aGVsZA==" and no error`, held, err)
 			}
 		})
 	}
@@ -138,7 +139,7 @@ func TestTriggersThatRaise(t *testing.T) {
 				}
 				for i, r := range results {
 					if (r.rowErr != nil) != (i == 1) || r.applied == (i == 1) {
-						t.Errorf("row %d: %+v", i+1, r)
+						t.Errorf("row %d: got %+v; want a row error for row 2, and the other rows applied", i+1, r)
 					}
 				}
 			})
@@ -175,11 +176,11 @@ func TestTriggersThatAlter(t *testing.T) {
 				}
 				for i, r := range results {
 					if (r.rowErr != nil) != (i == 1) || r.applied == (i == 1) || r.rowErr != nil && r.rowErr.Code != CodeDatabase {
-						t.Errorf("row %d: %+v", i+1, r)
+						t.Errorf("row %d: got %+v; want CodeDatabase for row 2, and the other rows applied", i+1, r)
 					}
 				}
 				if found, err := table.lookUp(t.Context(), []string{"2"}); err != nil || found[0] == nil || string(found[0].blob) != "YWJj" {
-					t.Errorf("the row: %+v, %v", found[0], err)
+					t.Errorf(`the row: %+v, %v; want string(found[0].blob) = "YWJj" and no error`, found[0], err)
 				}
 			})
 		}
@@ -245,11 +246,11 @@ func TestNoAutocommit(t *testing.T) {
 	s.exec(t, "INSERT INTO snapshot VALUES (1, 'YWJj'), (2, 'YWJj')")
 	table := s.open(t, Spec{Table: "snapshot", Key: "id", Blob: "b", Page: 1})
 	if row, err := table.Next(t.Context()); err != nil || row.ID != "1" {
-		t.Fatalf("%+v, %v", row, err)
+		t.Fatalf(`Next returned %+v, %v; want ID = "1" and no error`, row, err)
 	}
 	s.exec(t, "UPDATE snapshot SET b = 'bmV3'")
 	if row, err := table.Next(t.Context()); err != nil || string(row.Blob) != "new" {
-		t.Errorf("%+v, %v", row, err)
+		t.Errorf(`Next returned %+v, %v; want Blob = "new" and no error`, row, err)
 	}
 }
 
@@ -264,11 +265,13 @@ func TestPaddedColumns(t *testing.T) {
 		other := &server{url: s.url + mode, quote: s.quote}
 		table := other.open(t, Spec{Table: "padded", Key: "id", Blob: "b", To: "o"})
 		if row, err := table.Next(t.Context()); err != nil || row.ID != "1" || string(row.Blob) != "abc" || row.To != "alias/x" {
-			t.Errorf("%s: %+v, %v", mode, row, err)
+			t.Errorf(`%s: Next returned %+v, %v; want ID = "1", Blob = "abc", To = "alias/x" and no error`,
+				mode, row, err)
 		}
 		results, err := table.swapAll(t.Context(), []change{{undo.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, "alias/x"}}, true)
 		if err != nil || results[0].found != undo.StateAfter {
-			t.Errorf("%s: %+v, %v", mode, results, err)
+			t.Errorf("%s: swapAll() returned %+v, %v; want results[0].found = undo.StateAfter and no error",
+				mode, results, err)
 		}
 	}
 }
@@ -303,7 +306,7 @@ func TestColumns(t *testing.T) {
 				}
 				got = append(got, strings.Join([]string{context, row.ID, string(row.Blob), row.To, fault}, " "))
 				if pairs := row.Context.Pairs(); row.ID == "1" && (len(pairs) != 1 || pairs[0].Value != "b") {
-					t.Errorf("%s: context %v", name, pairs)
+					t.Errorf(`%s: row 1 has the context %v; want one pair with the value "b"`, name, pairs)
 				}
 			}
 		}
@@ -339,14 +342,14 @@ func TestLargeColumns(t *testing.T) {
 			table = s.open(t, table.spec)
 			for id := range 160 {
 				if row, err := table.Next(t.Context()); err != nil || row.ID != fmt.Sprint(id) || row.Err != nil {
-					t.Fatalf("row %d: %+v, %v", id, row, err)
+					t.Fatalf("row %d: Next returned %+v, %v; want ID = %v and no error", id, row, err, fmt.Sprint(id))
 				}
 				if len(table.page) > 104 {
-					t.Fatalf("a page of %d rows", len(table.page))
+					t.Fatalf("a page of %d rows; want at most 104", len(table.page))
 				}
 			}
 			if _, err := table.Next(t.Context()); err != io.EOF {
-				t.Error(err)
+				t.Errorf("Next returned %v; want io.EOF", err)
 			}
 		})
 	}

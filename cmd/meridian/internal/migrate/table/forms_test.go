@@ -29,7 +29,8 @@ func TestFormsOfColumns(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, smallBatches{batch: 3})
 	if err != nil || last.Counts != (journal.Counts{Moved: int64(len(old))}) {
-		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
+		t.Fatalf("%+v, %v: failures(t, journalFile) = %q; "+
+			"want Counts = journal.Counts{Moved: int64(len(old))} and no error", last, err, failures(t, journalFile))
 	}
 	f.wantBlobs(t, forms("moved:"+blob)...)
 	header, history, err := journal.Read(journalFile)
@@ -44,16 +45,17 @@ func TestFormsOfColumns(t *testing.T) {
 	rows := 0
 	for before, after, err := pairs.Next(t.Context()); err != io.EOF; before, after, err = pairs.Next(t.Context()) {
 		if err != nil || string(before.Blob) != blob || string(after.Blob) != "moved:"+blob || before.Err != nil {
-			t.Fatalf("a pair of %q and %q, %v", before.Blob, after.Blob, err)
+			t.Fatalf("a pair of %q and %q, %v; want before.Blob = %v, after.Blob = %q and no error",
+				before.Blob, after.Blob, err, blob, "moved:"+blob)
 		}
 		rows++
 	}
 	if err := pairs.Close(); err != nil || rows != len(old) {
-		t.Errorf("%d pairs, %v", rows, err)
+		t.Errorf("got %d pairs, %v; want %d and no error", rows, err, len(old))
 	}
 	back, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil)
 	if err != nil || back.Restored != int64(len(old)) {
-		t.Errorf("%+v, %v", back, err)
+		t.Errorf("RollBack returned %+v, %v; want Restored = %v and no error", back, err, int64(len(old)))
 	}
 	f.wantBlobs(t, slices.Clone(old)...)
 }
@@ -78,7 +80,7 @@ func TestPairsWithABrokenContext(t *testing.T) {
 	}
 	before, after, err := pairs.Next(t.Context())
 	if err != nil || before.Err != nil || string(before.Blob) != "a" || after.Err == nil {
-		t.Errorf("%+v and %+v, %v", before, after, err)
+		t.Errorf(`%+v and %+v, %v; want Blob = "a", an error and no error`, before, after, err)
 	}
 	if err := pairs.Close(); err != nil {
 		t.Error(err)

@@ -27,7 +27,8 @@ func TestParseTable(t *testing.T) {
 		schema, name, err := parseTable(test.text, postgresQuote)
 		switch {
 		case test.fault == "" && (err != nil || schema != test.schema || name != test.name):
-			t.Errorf("%q: %q, %q, %v", test.text, schema, name, err)
+			t.Errorf("%q was parsed as %q, %q, %v; want %q, %q and no error",
+				test.text, schema, name, err, test.schema, test.name)
 		case test.fault != "" && (err == nil || !strings.Contains(err.Error(), test.fault)):
 			t.Errorf("%q: %v, want %q", test.text, err, test.fault)
 		}
@@ -48,7 +49,8 @@ func FuzzQuoteName(f *testing.F) {
 			text := quoteName(schema, quote) + "." + quoteName(name, quote)
 			s, n, err := parseTable(text, quote)
 			if err != nil || s != schema || n != name {
-				t.Errorf("%s: %q, %q, %v", text, s, n, err)
+				t.Errorf("%s: parseTable() returned %q, %q, %v; want s = %q, n = %q and no error",
+					text, s, n, err, schema, name)
 			}
 		}
 	})

@@ -53,7 +53,8 @@ func TestOpenedAgain(t *testing.T) {
 				return &postgres{}, nil
 			})
 			if (err == nil) != test.opens || err != nil && !errors.Is(err, test.err) || time.Since(began) > openTimeout {
-				t.Errorf("%v, %d times: %v after %s", test.err, test.times, err, time.Since(began))
+				t.Errorf("%v, %d times: got %v after %s; want opened = %t, otherwise that error, within openTimeout",
+					test.err, test.times, err, time.Since(began), test.opens)
 			}
 		})
 	}

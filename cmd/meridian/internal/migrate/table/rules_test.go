@@ -58,7 +58,7 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1, Store: medium, Rules: rules,
 	})
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Skipped: 3}) {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 2, Skipped: 3} and no error", last, err)
 	}
 	f.wantBlobs(t, old, "moved:"+mine, elsewhere, "moved:d", old)
 	if want := []string{"01", "02", "03", "04", "02"}; !slices.Equal(moved, want) {

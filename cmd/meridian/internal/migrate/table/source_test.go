@@ -33,7 +33,7 @@ func TestParseSource(t *testing.T) {
 		}
 		for _, shown := range []string{s.String(), fmt.Sprintf("%v %+v %#v %s", s, s, s, s)} {
 			if strings.Contains(shown, "s3cret") || !strings.Contains(shown, want) {
-				t.Errorf("%s is shown as %s", text, shown)
+				t.Errorf(`%s is shown as %s; want it not to contain "s3cret" and to contain %q`, text, shown, want)
 			}
 		}
 	}
@@ -85,10 +85,12 @@ func TestMySQLParameters(t *testing.T) {
 	}
 	cfg := s.mysql
 	if cfg.MultiStatements || !cfg.InterpolateParams || cfg.ClientFoundRows || cfg.Collation != "utf8mb4_bin" || cfg.Params["autocommit"] != "1" || cfg.Params["AutoCommit"] != "" || cfg.Timeout != 3*time.Second {
-		t.Errorf("%+v", cfg)
+		t.Errorf("got the configuration %+v; "+
+			"want InterpolateParams, utf8mb4_bin, autocommit=1 and a 3 s timeout, without MultiStatements or "+
+			"ClientFoundRows", cfg)
 	}
 	if !strings.Contains(cfg.Params["sql_mode"], "@@sql_mode") {
-		t.Errorf("sql_mode is %s", cfg.Params["sql_mode"])
+		t.Errorf(`sql_mode is %s; want it to contain "@@sql_mode"`, cfg.Params["sql_mode"])
 	}
 	if dsn := cfg.FormatDSN(); strings.Contains(dsn, "gbk") {
 		t.Errorf("another character set is left: %s", dsn)
@@ -100,7 +102,7 @@ func TestPostgresEncoding(t *testing.T) {
 	for text, fits := range map[string]bool{"": true, "?client_encoding=utf-8": true, "?client_encoding=UTF8": true, "?client_encoding=latin1": false, "?client_encoding=auto": false} {
 		s, err := ParseSource("postgres://app@host/keys" + text)
 		if (err == nil) != fits || fits && s.postgres.RuntimeParams["client_encoding"] != "UTF8" {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got the error %v; want accepted = %t, and then the client encoding UTF8", text, err, fits)
 		}
 	}
 }
@@ -159,7 +161,7 @@ func TestTLSOfEnvironment(t *testing.T) {
 	t.Setenv("PGSSLMODE", "disable")
 	s, err := ParseSource("postgres://app@db.internal/keys")
 	if err != nil || s.postgres.TLSConfig != nil {
-		t.Errorf("TLS is %v, %v", s.postgres.TLSConfig, err)
+		t.Errorf("TLS is %v, %v; want nil and no error", s.postgres.TLSConfig, err)
 	}
 }
 
@@ -170,7 +172,8 @@ func TestNoPreparedStatements(t *testing.T) {
 		"postgres://app@localhost/keys?default_query_exec_mode=cache_statement": pgx.QueryExecModeCacheStatement,
 	} {
 		if s, err := ParseSource(text); err != nil || s.postgres.DefaultQueryExecMode != want {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: ParseSource returned %v; want s.postgres.DefaultQueryExecMode = %v and no error",
+				text, err, want)
 		}
 	}
 }
@@ -178,7 +181,7 @@ func TestNoPreparedStatements(t *testing.T) {
 func TestReadOnlyServers(t *testing.T) {
 	for value, want := range map[string]bool{"0": false, "OFF": false, "1": true, "ON": true, "NO_LOCK": true, "NO_LOCK_NO_ADMIN": true} {
 		if isReadOnly(value) != want {
-			t.Errorf("read_only = %s: %v", value, !want)
+			t.Errorf("read_only = %s: %v; want isReadOnly(value) = %v", value, !want, want)
 		}
 	}
 }
@@ -197,7 +200,7 @@ func TestHasPassword(t *testing.T) {
 		"mysql://app:s3cret@host/keys":             true,
 	} {
 		if got := HasPassword(text); got != want {
-			t.Errorf("%s: %v", text, got)
+			t.Errorf("%s: HasPassword returned %v; want %v", text, got, want)
 		}
 	}
 }
@@ -218,10 +221,10 @@ func FuzzParseSource(f *testing.F) {
 			return // the canary is no password
 		}
 		if err != nil && strings.Contains(err.Error(), canary) {
-			t.Errorf("%v", err)
+			t.Errorf("ParseSource returned %v; want no error or one without %q", err, canary)
 		}
 		if err == nil && strings.Contains(s.String(), canary) {
-			t.Errorf("%v", s)
+			t.Errorf("ParseSource returned %v; want an error or s not to contain %q", s, canary)
 		}
 	})
 }

@@ -66,7 +66,9 @@ func TestMove(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, smallBatches{batch: 2})
 	if err != nil || !last.Done || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 5}) || last.Key != "09" {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; "+
+			`want Done = true, Counts = journal.Counts{Moved: 3, Kept: 1, Failed: 5}, Key = "09" and no error`,
+			last, err)
 	}
 	f.wantBlobs(t, "moved:a", "moved:b", "bad c", "moved:d", "moved:e", "", "", "h", "i")
 	want := []string{"3 03 Bad", "6 06 NotABlob", "7 07 NotABlob", "8 08 Context", "9 09 Context"}
@@ -75,7 +77,7 @@ func TestMove(t *testing.T) {
 	}
 	calls := f.calls
 	if again, err := f.run(t, journalFile, smallBatches{batch: 2}); err != nil || again != last || f.calls != calls {
-		t.Errorf("once more: %+v, %v", again, err)
+		t.Errorf("once more: %+v, %v; want again = %+v, f.calls = %v and no error", again, err, last, calls)
 	}
 }
 
@@ -112,11 +114,12 @@ func TestResume(t *testing.T) {
 				}
 				journalFile := journalPath(t)
 				if last, err := f.run(t, journalFile, method); !errors.Is(err, broken) {
-					t.Fatalf("%+v, %v", last, err)
+					t.Fatalf("run() returned %+v, %v; want the error %v", last, err, broken)
 				}
 				last, err := f.run(t, journalFile, smallBatches{batch: 2})
 				if err != nil || !last.Done || last.Rows != 7 || last.Counts.Failed > 0 {
-					t.Fatalf("%+v, %v", last, err)
+					t.Fatalf("run() returned %+v, %v; want Done = true, Rows = 7, Counts.Failed = 0 and no error",
+						last, err)
 				}
 				if kept := int64(0); place == "behind the swap" {
 					if kept = 2; stop == 4 {
@@ -148,11 +151,11 @@ func rollBack(t *testing.T, f *fake, journalFile string, want undo.Result, blobs
 	}
 	f.wantBlobs(t, blobs...)
 	if again, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
-		t.Errorf("again: %+v, %v", again, err)
+		t.Errorf("again: %+v, %v; want Restored = 0, Left = %v and no error", again, err, want.Left)
 	}
 	f.wantBlobs(t, blobs...)
 	if last, err := f.run(t, journalFile, smallBatches{batch: 2}); last.Done || !errors.Is(err, undo.ErrRolledBack) {
-		t.Errorf("the run goes on, or is done: %+v, %v", last, err)
+		t.Errorf("the run goes on, or is done: %+v, %v; want Done = false and undo.ErrRolledBack", last, err)
 	}
 }
 
@@ -175,7 +178,8 @@ func TestOtherWriters(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Kept: 1, Failed: 3}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 2, Kept: 1, Failed: 3} and no error",
+			last, err)
 	}
 	f.wantBlobs(t, "moved:A", "moved:C", "bad D", "E2", "moved:f")
 	want := []string{"2 02 Changed", "4 04 Bad", "5 05 Changed"}
@@ -186,7 +190,8 @@ func TestOtherWriters(t *testing.T) {
 	f.put("06", "f2") // after the run
 	second := journalPath(t)
 	if last, err = f.run(t, second, smallBatches{batch: 10}); err != nil || last.Counts != (journal.Counts{Moved: 2, Kept: 2, Failed: 1}) {
-		t.Errorf("a second run: %+v, %v", last, err)
+		t.Errorf("a second run: %+v, %v; want Counts = journal.Counts{Moved: 2, Kept: 2, Failed: 1} and no error",
+			last, err)
 	}
 	f.wantBlobs(t, "moved:A", "moved:C", "bad D", "moved:E2", "moved:f2")
 	rollBack(t, f, second, undo.Result{Restored: 2}, "moved:A", "moved:C", "bad D", "E2", "f2")
@@ -221,7 +226,7 @@ func TestConditionMeanwhile(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, method)
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Skipped: 2}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 2, Skipped: 2} and no error", last, err)
 	}
 	f.wantBlobs(t, "a", "moved:b", "C", "moved:d")
 	if want := []string{"01 ", "02 ", "03 ", "04 ", "02 alias/new", "03 "}; !slices.Equal(went, want) {
@@ -244,7 +249,7 @@ func TestLostAnswer(t *testing.T) {
 		}
 		last, err := f.run(t, journalPath(t), smallBatches{batch: 10})
 		if err != nil || last.Counts != (journal.Counts{Moved: 3}) {
-			t.Errorf("%+v, %v", last, err)
+			t.Errorf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 3} and no error", last, err)
 		}
 		f.wantBlobs(t, "moved:a", "moved:b", "moved:c")
 	})
@@ -259,11 +264,12 @@ func TestServerAway(t *testing.T) {
 		last, err := f.run(t, journalFile, smallBatches{batch: 2})
 		var answer *Error
 		if !errors.As(err, &answer) || !answer.Transient || last.Done {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("run() returned %+v, %v; want an error of type %T, answer.Transient = true and Done = false",
+				last, err, answer)
 		}
 		f.before = nil
 		if last, err = f.run(t, journalFile, smallBatches{batch: 2}); err != nil || last.Counts != (journal.Counts{Moved: 3}) {
-			t.Errorf("%+v, %v", last, err)
+			t.Errorf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 3} and no error", last, err)
 		}
 	})
 }
@@ -288,7 +294,8 @@ func TestRowsThatFailAlone(t *testing.T) {
 		journalFile := journalPath(t)
 		last, err := f.run(t, journalFile, smallBatches{batch: 10})
 		if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
-			t.Fatalf("%+v, %v", last, err)
+			t.Fatalf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 2, Failed: 3} and no error",
+				last, err)
 		}
 		f.wantBlobs(t, "moved:a", "b", "c", "moved:d", "e")
 		if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer", "3 03 Locked", "5 05 RefusedByServer"}; !slices.Equal(got, want) {
@@ -307,16 +314,19 @@ func TestWritesThatAreIgnored(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 2, Failed: 1} and no error", last, err)
 	}
 	_, history, err := journal.Read(journalFile)
 	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDatabase || !strings.Contains(history.Failures[0].Reason, "the row still has the old ciphertext") {
-		t.Errorf("%+v, %v", history.Failures, err)
+		t.Errorf("Read returned %+v, %v; "+
+			"want len(history.Failures) = 1, history.Failures[0].Code = CodeDatabase, history.Failures[0].Reason to "+
+			`contain "the row still has the old ciphertext" and no error`, history.Failures, err)
 	}
 	f.ignored = map[string]bool{"01": true}
 	back, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: f.table(t).Name()}, f.table(t), false, nil)
 	if err != nil || back.Restored != 1 || back.Left != 1 || back.Failures[0].Code != undo.CodeRejected {
-		t.Errorf("%+v, %v", back, err)
+		t.Errorf("RollBack returned %+v, %v; "+
+			"want Restored = 1, Left = 1, back.Failures[0].Code = undo.CodeRejected and no error", back, err)
 	}
 }
 
@@ -342,7 +352,8 @@ func TestTableIsLocked(t *testing.T) {
 			last, err := f.run(t, journalPath(t), smallBatches{batch: 10})
 			var answer *Error
 			if probes > 0 && (!errors.As(err, &answer) || !answer.Transient) || probes == 0 && (err != nil || last.Counts != (journal.Counts{Moved: 4})) {
-				t.Errorf("%d more: %+v, %v", probes, last, err)
+				t.Errorf("%d more: got %+v, %v; want 4 moved rows for 0, and otherwise a transient error",
+					probes, last, err)
 			}
 		})
 	}
@@ -362,7 +373,7 @@ func TestUnknownErrors(t *testing.T) {
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 1}) {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; want Counts = journal.Counts{Moved: 3, Failed: 1} and no error", last, err)
 	}
 	if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer"}; !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
@@ -370,7 +381,7 @@ func TestUnknownErrors(t *testing.T) {
 	f.wantBlobs(t, "moved:a", "b", "moved:c", "moved:d")
 	f.barred = errors.New("the column is gone")
 	if last, err = f.run(t, journalPath(t), smallBatches{batch: 10}); !errors.Is(err, f.barred) || last.Done {
-		t.Errorf("%+v, %v", last, err)
+		t.Errorf("run() returned %+v, %v; want the error %v and Done = false", last, err, f.barred)
 	}
 }
 
@@ -384,7 +395,7 @@ func TestColumnTooShort(t *testing.T) {
 		table := newFake().table(t)
 		table.layout.blobKind, table.layout.maxBlobLen = test.kind, test.most
 		if rowErr := table.checkFits(undo.Change{After: []byte("123456789")}); (rowErr == nil) != test.fits || rowErr != nil && rowErr.Code != CodeTooLong {
-			t.Errorf("%+v: %v", test, rowErr)
+			t.Errorf("%+v: checkFits returned %v; want nil if the value fits, and otherwise CodeTooLong", test, rowErr)
 		}
 	}
 }
@@ -424,7 +435,7 @@ func TestLargeRows(t *testing.T) {
 			break
 		}
 		if err != nil || row.Number != int64(n+1) {
-			t.Fatalf("row %d: %+v, %v", n, row, err)
+			t.Fatalf("row %d: Next returned %+v, %v; want Number = %v and no error", n, row, err, int64(n+1))
 		}
 	}
 	if want := []int{16, 3, 3, 3, 3, 3, 3, 3, 6, 12, 16, 16}; !slices.Equal(f.asked, want) {
@@ -443,14 +454,14 @@ func TestPairs(t *testing.T) {
 	}
 	journalFile := journalPath(t)
 	if last, err := f.run(t, journalFile, smallBatches{batch: 10}); err != nil {
-		t.Fatal(last, err)
+		t.Fatalf("run() returned %+v, %v; want no error", last, err)
 	}
 	f.put("04", "D")
 	f.put("05", "e")
 	delete(f.rows, "06")
 	table := f.table(t)
 	if _, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
-		t.Errorf("of another table: %v", err)
+		t.Errorf("of another table: %v; want journal.ErrOtherRun", err)
 	}
 	pairs, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: table.Name()})
 	if err != nil {

@@ -54,11 +54,11 @@ func TestRowsAreKeptBeforeTheyAreReplaced(t *testing.T) {
 		return nil
 	}
 	if last, err := f.run(t, journalFile, smallBatches{batch: 2}); err != nil || last.Counts.Moved != 5 {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("run() returned %+v, %v; want Counts.Moved = 5 and no error", last, err)
 	}
 	f.wantBlobs(t, "moved:a", "moved:of another", "moved:c", "moved:d", "moved:e")
 	if len(seen) != 5 || seen["02"] != 2 {
-		t.Errorf("replaced: %v", seen)
+		t.Errorf(`replaced: %v; want len(seen) = 5 and seen["02"] = 2`, seen)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1, Store: medium,
 	})
 	if !errors.Is(err, os.ErrClosed) || last.Rows != 0 || f.calls != 0 {
-		t.Errorf("%+v, %d calls, %v", last, f.calls, err)
+		t.Errorf("%+v, %d calls, %v; want os.ErrClosed, Rows = 0 and calls = 0", last, f.calls, err)
 	}
 	f.wantBlobs(t, "a", "b", "c")
 }

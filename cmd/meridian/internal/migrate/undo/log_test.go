@@ -106,7 +106,7 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(path, "table", ends[1]); err == nil || !strings.Contains(err.Error(), "the file was modified") {
-		t.Errorf("shorter than the journal knows: %v", err)
+		t.Errorf(`shorter than the journal knows: %v; want an error that contains "the file was modified"`, err)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestUndoGroupThatWasNotSynced(t *testing.T) {
 	}
 	u, err := Open(path, "table", ends[1])
 	if err != nil || u.Size() != ends[1] {
-		t.Fatalf("%+v, %v", u, err)
+		t.Fatalf("Open returned %+v, %v; want u.Size() = %v and no error", u, err, ends[1])
 	}
 	if err := u.Close(); err != nil {
 		t.Fatal(err)
@@ -150,10 +150,11 @@ func TestUndoDamage(t *testing.T) {
 		}
 		changes, corrupt := readUndo(t, path)
 		if corrupt < 1 || len(changes) < 4 {
-			t.Fatalf("byte %d: %d changes, %d damaged", at, len(changes), corrupt)
+			t.Fatalf("byte %d: %d changes, %d damaged; want corrupt >= 1 and len(changes) >= 4",
+				at, len(changes), corrupt)
 		}
 		if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("byte %d: %v", at, err)
+			t.Fatalf("byte %d: Open returned %v; want ErrCorrupt", at, err)
 		}
 	}
 	long := slices.Concat(whole[:ends[1]], bytes.Repeat([]byte("x"), 3*maxLineBytes), []byte("\n"), whole[ends[1]:])
@@ -196,7 +197,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 		return changes, corrupt
 	}
 	if changes, corrupt := read(whole, ends[2]); changes != 4 || corrupt != 0 {
-		t.Fatalf("%d changes, %d damaged", changes, corrupt)
+		t.Fatalf("%d changes, %d damaged; want changes = 4 and corrupt = 0", changes, corrupt)
 	}
 	second := ends[1] + int64(bytes.IndexByte(whole[ends[1]:], '\n')) + 1 // the last line, which is one with that before if the end of that is lost
 	for at := ends[1]; at < ends[2]; at++ {
@@ -212,11 +213,11 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 			t.Fatalf("byte %d: going on: %v", at, err)
 		}
 		if changes, corrupt := read(whole[:at], ends[2]); changes > 3 || corrupt != 1 {
-			t.Fatalf("cut at byte %d: %d changes, %d damaged", at, changes, corrupt)
+			t.Fatalf("cut at byte %d: %d changes, %d damaged; want changes <= 3 and corrupt = 1", at, changes, corrupt)
 		}
 	}
 	if changes, corrupt := read(slices.Concat(whole[:ends[1]], whole[second:]), ends[2]); changes != 3 || corrupt != 1 {
-		t.Errorf("without a line: %d changes, %d damaged", changes, corrupt)
+		t.Errorf("without a line: %d changes, %d damaged; want changes = 3 and corrupt = 1", changes, corrupt)
 	}
 }
 
@@ -228,7 +229,7 @@ func TestUndoOverwritesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Create(path, "table"); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("by two at once: %v", err)
+		t.Errorf("by two at once: %v; want runfile.ErrInUse", err)
 	}
 	if err := u.Close(); err != nil {
 		t.Fatal(err)
@@ -254,10 +255,10 @@ func TestUndoOverwritesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Create(path, "table"); !errors.Is(err, os.ErrExist) {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: Create returned %v; want os.ErrExist", path, err)
 		}
 		if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
-			t.Errorf("%s was changed, %v", path, err)
+			t.Errorf("%s was changed, %v; want before = %x and no error", path, err, after)
 		}
 	}
 }
@@ -266,7 +267,7 @@ func TestUndoOverwritesNothing(t *testing.T) {
 func TestUndoOfAnotherRun(t *testing.T) {
 	path, ends := writeUndo(t, 1)
 	if _, err := Open(path, "another", ends[1]); !errors.Is(err, journal.ErrOtherRun) {
-		t.Errorf("another table: %v", err)
+		t.Errorf("another table: %v; want journal.ErrOtherRun", err)
 	}
 	u, err := Open(path, "table", 0)
 	if err != nil {
@@ -276,12 +277,12 @@ func TestUndoOfAnotherRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrRolledBack) {
-		t.Errorf("rolled back: %v", err)
+		t.Errorf("rolled back: %v; want ErrRolledBack", err)
 	}
 	changes, corrupt := readUndo(t, path)
 	sameChanges(t, changes, 0, 1)
 	if corrupt > 0 {
-		t.Errorf("%d damaged lines", corrupt)
+		t.Errorf("%d damaged lines; want 0", corrupt)
 	}
 }
 
@@ -334,7 +335,8 @@ func TestRolledBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if is(path, run, 0) != (at != 10) {
-			t.Errorf("damage at %d", at)
+			t.Errorf("corruption at %d: got the wrong rollback state; "+
+				"want the run to count as rolled back unless the corruption is at 10", at)
 		}
 	}
 }
@@ -353,14 +355,15 @@ func TestUndoLimits(t *testing.T) {
 		t.Error("a line that is too long")
 	}
 	if err := u.Sync(); err != nil || u.Size() != ends[0] {
-		t.Errorf("%d bytes, %v", u.Size(), err)
+		t.Errorf("%d bytes, %v; want %d and no error", u.Size(), err, ends[0])
 	}
 	fits := Change{Key: "k", Before: make([]byte, 3*maxLineBytes/4-200)}
 	if err := errors.Join(u.Append(fits), u.Sync(), u.Close()); err != nil {
 		t.Error(err)
 	}
 	if changes, corrupt := readUndo(t, path); len(changes) != 1 || len(changes[0].Before) != len(fits.Before) || corrupt > 0 {
-		t.Errorf("%d changes, %d damaged", len(changes), corrupt)
+		t.Errorf("%d changes, %d damaged; want len(changes) = 1, len(changes[0].Before) = %v and corrupt = 0",
+			len(changes), corrupt, len(fits.Before))
 	}
 }
 
@@ -392,7 +395,7 @@ func FuzzReadUndo(f *testing.F) {
 			case errors.Is(err, ErrCorrupt):
 				corrupt++
 			case err != io.EOF:
-				t.Fatal(err)
+				t.Fatalf("OpenReader returned %v; want io.EOF", err)
 			}
 		}
 		u, err := Open(path, "table", 0)

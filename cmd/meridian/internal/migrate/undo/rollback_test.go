@@ -104,7 +104,7 @@ func TestRollBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, runfile.ErrInUse) {
-		t.Errorf("while the run goes on: %v", err)
+		t.Errorf("while the run goes on: %v; want runfile.ErrInUse", err)
 	}
 	if err := u.Close(); err != nil {
 		t.Fatal(err)
@@ -120,10 +120,10 @@ func TestRollBack(t *testing.T) {
 	got, err = RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	sameRollback(t, got, err, Result{Changes: 10, Restored: 1, AsBefore: 5, Repeated: 2, Left: 2})
 	if _, err := Open(path, "table", 0); !errors.Is(err, ErrRolledBack) {
-		t.Errorf("the run goes on: %v", err)
+		t.Errorf("the run goes on: %v; want ErrRolledBack", err)
 	}
 	if _, err := RollBack(t.Context(), File{Path: path, Input: "another"}, s, false, nil); !errors.Is(err, journal.ErrOtherRun) {
-		t.Errorf("of another table: %v", err)
+		t.Errorf("of another table: %v; want journal.ErrOtherRun", err)
 	}
 }
 
@@ -141,7 +141,7 @@ func sameRollback(t *testing.T, got *Result, err error, want Result) {
 	reasons := map[string]string{"other": rowfile.CodeChanged, "gone": rowfile.CodeChanged, "stuck": CodeRejected}
 	for _, f := range got.Failures {
 		if reasons[f.ID] != f.Code || f.Row < 1 {
-			t.Errorf("%+v", f)
+			t.Errorf("f = %+v; want Code = %v and Row >= 1", f, reasons[f.ID])
 		}
 	}
 }
@@ -158,14 +158,14 @@ func TestRollBackGoesOn(t *testing.T) {
 	path := writeChanges(t, changes...)
 	s := &fakeRestorer{blobs: blobs, most: 700}
 	if got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, errRestorerBroke) || got.Restored != 500 {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("RollBack returned %+v, %v; want the error %v and Restored = 500", got, err, errRestorerBroke)
 	}
 	s.most = 0
 	got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	sameRollback(t, got, err, Result{Changes: 1200, Restored: 500, AsBefore: 700})
 	for key, blob := range s.blobs {
 		if blob != "a"+key {
-			t.Fatalf("%s is %s", key, blob)
+			t.Fatalf("%s is %s; want blob = %q", key, blob, "a"+key)
 		}
 	}
 }
@@ -181,14 +181,14 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 		t.Helper()
 		back, err := ReadStatus(journalPath, run, journal.History{})
 		if err != nil || back != want {
-			t.Errorf("%s: %+v, %v", when, back, err)
+			t.Errorf("%s: ReadStatus returned %+v, %v; want %+v and no error", when, back, err, want)
 		}
 	}
 	check("before it", Status{})
 	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
 	undoLog := File{Path: Path(journalPath), Input: "table"}
 	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errRestorerBroke) {
-		t.Fatal(err)
+		t.Fatalf("RollBack returned %v; want the error %v", err, errRestorerBroke)
 	}
 	check("ended half-way", Status{Begun: true})
 	s.most = 0
@@ -209,7 +209,8 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	undoLog.Covered = info.Size() + 1 // somebody has cut it
 	for range 2 {
 		if got, err := RollBack(t.Context(), undoLog, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("RollBack returned %+v, %v; want Left = 1, got.Failures[0].Code = CodeCorrupt and no error",
+				got, err)
 		}
 		check("an undo file that was cut", Status{Begun: true, Ended: true, Left: 1})
 	}
@@ -255,7 +256,9 @@ func TestRollBackPastDamage(t *testing.T) {
 	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "B", "k3": "C", "k9": "B"}}
 	got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	if err != nil || got.Restored != 2 || got.Left != 1 || len(got.Failures) != 1 || got.Failures[0].Code != CodeCorrupt {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("RollBack returned %+v, %v; "+
+			"want Restored = 2, Left = 1, len(got.Failures) = 1, got.Failures[0].Code = CodeCorrupt and no error",
+			got, err)
 	}
 	if want := map[string]string{"k1": "a", "k2": "B", "k3": "c", "k9": "B"}; !maps.Equal(s.blobs, want) {
 		t.Errorf("%v, want %v", s.blobs, want)
@@ -271,7 +274,7 @@ func TestRollBackPastDamage(t *testing.T) {
 		lines++
 	}
 	if lines != 4 { // one of them damaged, and the end
-		t.Errorf("%d lines", lines)
+		t.Errorf("%d lines; want 4", lines)
 	}
 }
 
@@ -290,7 +293,9 @@ func TestRollBackListSaysWhatItLacks(t *testing.T) {
 		found := b
 		found.finish()
 		if len(found.Failures) != min(rows, journal.MaxReported) || found.Omitted != want || found.Left != int64(rows) {
-			t.Errorf("a rollback lists %d of %d rows, and %d more", len(found.Failures), rows, found.Omitted)
+			t.Errorf("a rollback lists %d of %d rows, and %d more; "+
+				"want len(found.Failures) = %d, Omitted = %d and found.Left = %v",
+				len(found.Failures), rows, found.Omitted, min(rows, journal.MaxReported), want, int64(rows))
 		}
 	}
 }
