@@ -96,7 +96,7 @@ func (r *region) setMemberRole(revision uint64, role storepb.Seat_Role) {
 func (r *region) join() *node {
 	n := new(node)
 	r.start(n, Config{
-		Path: filepath.Join(r.memdir.New(tb), "usage.db"), Process: 1, First: true, State: r, Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
+		Path: filepath.Join(memdir.New(r.tb), "usage.db"), Process: 1, First: true, State: r, Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
 	})
 	r.nodes = append(r.nodes, n)
 	return n
