@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +24,7 @@ import (
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 // retryTime is long enough for a leader to retry twice, and too short for the periodic comparison.
@@ -82,7 +82,7 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 		w := &world{
 			t:         t,
 			seed:      seed,
-			dir:       memoryDir(t),
+			dir:       memdir.New(t),
 			start:     time.Now(),
 			ctx:       ctx,
 			regions:   map[string]*region{},
@@ -102,16 +102,6 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 		}()
 		test(w)
 	})
-}
-
-// memoryDir returns a temporary directory, in memory if possible, because a store syncs every commit.
-func memoryDir(t *testing.T) string {
-	dir, err := os.MkdirTemp("/dev/shm", "meridian-test-")
-	if err != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() { check(os.RemoveAll(dir)) })
-	return dir
 }
 
 func (w *world) locked(do func()) {
