@@ -115,9 +115,9 @@ func TestDeletedTransfersAreListedInPages(t *testing.T) {
 	}
 	request := params{"To": r.out.here.id, "MaxItems": "1"}
 	first := far.ok(t, "ListDeletedTransfers", request)
-	wantTexts(t, first, "Items.Item[].Id", id)
+	wantTexts(t, first, "Transfers.Transfer[].Id", id)
 	last := far.ok(t, "ListDeletedTransfers", with(request, "Marker", first.text("Marker")))
-	says(t, last, `"Item":[{"Id":"`+r.far.accessKey+`"}]`, `"IsTruncated":false`)
+	says(t, last, `"Transfer":[{"Id":"`+r.far.accessKey+`"}]`, `"IsTruncated":false`)
 	if third := far.ok(t, "ListDeletedTransfers", params{"To": "third"}); strings.Contains(third.raw, id) {
 		t.Errorf("got %s for a region that never had the user, want a list without %s", third.raw, id)
 	}

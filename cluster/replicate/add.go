@@ -164,6 +164,9 @@ func (s *Service) planRevocation(ctx context.Context, k *snapshot, o *Outcome, r
 		return false, err
 	case serves && (!canRevoke || level < store.RejoinLevel):
 		return false, reject("%s", protocol.ExplainUnrevokedCopy(k.ID.String(), state.String(), o.self, o.Region))
+	case mayServeLater && state == store.Disabled && !canRevoke:
+		return false, reject("the key is Disabled in %s alone, and an import would enable its copy in %s: first run "+
+			"meridian key disable %s --everywhere", s.cfg.RegionID, o.Region, k.ID)
 	case level < store.RejoinLevel:
 		return false, reject("the key is %s, and does not serve in %s either; to add that region, first run meridian "+
 			"cluster upgrade in %s", state, o.Region, s.cfg.RegionID)
@@ -193,7 +196,7 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	case replica.IsBlocked(k.Replication) && added.Report.State == storepb.KeyState_ENABLED:
 		return nil, &IncompleteError{fmt.Sprintf("the key is %s in %s, but its copy in %s still serves, because it "+
 			"obeys a later global change", k.State, s.cfg.RegionID, r.Region)}
-	case added.Report.Versions == 0 && k.State == store.Enabled:
+	case added.Report.Versions == 0 && !s.needsExistingCopy(k):
 		return nil, &IncompleteError{r.Region + " is listed, but lacks the key's imported material: import it again in " +
 			"that region"}
 	}

@@ -195,8 +195,9 @@ func TestImportAfterReturnLiftsNoRevocation(t *testing.T) {
 	withLostImport(t, func(s lostImport) {
 		s.ok(s.b.promote(s.k, "a"))
 		s.ok(disableHere(s.b, s.k))
-		s.ok(s.b.takeOver(s.k, s.a))
+		s.incomplete(s.b.takeOver(s.k, s.a), "import it again")
 		s.ok(s.a.importMaterial(s.k.id, s.version, s.material))
+		s.ok(s.b.takeOver(s.k, s.a))
 		s.requireState(s.a, store.Disabled)
 	})
 }

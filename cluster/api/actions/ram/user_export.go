@@ -59,7 +59,7 @@ var listDeletedTransfersAction = actions.Action{
 		maxItemsParam,
 	},
 	ResponseFields: append([]actions.ResponseField{
-		{Path: "Items.Item[].Id", Type: "string", Note: "the OriginalUserId of a user, or the id of an access key"},
+		{Path: "Transfers.Transfer[].Id", Type: "string", Note: "the OriginalUserId of a user, or the id of an access key"},
 	}, markerFields...),
 	Handle: scanHandler(listDeletedTransfers),
 }
@@ -68,7 +68,7 @@ func listDeletedTransfers(c *actions.Call, v *store.View) error {
 	ids, err := v.DeletedTransfers(c.Param(actions.ParamTo))
 	start, _ := slices.BinarySearch(ids, c.Param(paramMarker))
 	marker := func(id string) string { return id }
-	writeMarkerPage(c, "Items", "Item", ids[start:], marker, func(id string) { c.Response.Text("Id", id) })
+	writeMarkerPage(c, "Transfers", "Transfer", ids[start:], marker, func(id string) { c.Response.Text("Id", id) })
 	return err
 }
 

@@ -13,7 +13,7 @@ const MaxPageSize = 100
 
 // listBody is the response of a list action. Each action sets one of the lists, and the fields of its paging style.
 type listBody[T any] struct {
-	Keys, Aliases, KeyVersions, Tags, Users, AccessKeys, Policies, PolicyVersions, Items []T
+	Keys, Aliases, KeyVersions, Tags, Users, AccessKeys, Policies, PolicyVersions, Transfers []T
 
 	TotalCount   int
 	Marker, Next string
@@ -22,7 +22,7 @@ type listBody[T any] struct {
 // items returns the list. It is never nil, so that JSON shows [] and not null.
 func (b listBody[T]) items() []T {
 	all := slices.Concat(
-		b.Keys, b.Aliases, b.KeyVersions, b.Tags, b.Users, b.AccessKeys, b.Policies, b.PolicyVersions, b.Items,
+		b.Keys, b.Aliases, b.KeyVersions, b.Tags, b.Users, b.AccessKeys, b.Policies, b.PolicyVersions, b.Transfers,
 	)
 	return append([]T{}, all...)
 }
