@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 // The vectors of C2SP XAES-256-GCM: the first has MSB(L) = 0, the second 1.
@@ -74,7 +76,7 @@ func TestXAESAccumulatedVectors(t *testing.T) {
 		{10_000, "e6b9edf2df6cec60c8cbd864e2211b597fb69a529160cd040d56c0c210081939"},
 		{1_000_000, "2163ae1445985a30b60585ee67daa55674df06901b890593e824b8a7c885ab15"},
 	}
-	if testing.Short() {
+	if !tier.Full() {
 		checks = checks[:1]
 	}
 	for _, check := range checks {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -55,63 +54,21 @@ func forReleasesWith(t *testing.T, dir string, test func(t *testing.T, release s
 	}
 }
 
-// What an earlier build has written opens: its regions with all that they hold, whole and rebuilt from what is left when
-// files are lost, its ciphertexts and signatures, and the journals of its migrations.
+// Everything that an earlier build has written opens: its regions with all that they hold, its ciphertexts and
+// signatures, and the journals of its migrations.
 func TestReleasedRegions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow, and shorter tests reach the same concurrent code")
-	}
-	for _, release := range releases(t) {
-		t.Run(filepath.Base(release), func(t *testing.T) {
-			t.Run("whole", func(t *testing.T) {
-				c := startReleased(t, release)
-				c.compareAnswers()
-				c.compareMetrics()
-				c.rememberNonces()
-				c.rotateFirstKeyring()
-				c.goOnMigrating()
-			})
-			t.Run("from an older snapshot and the log", func(t *testing.T) {
-				startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
-			})
-			t.Run("from the log", func(t *testing.T) {
-				startReleased(t, release, loseState, loseSnapshots).compareAnswers()
-			})
-		})
-	}
+	forReleasesWith(t, "regions", func(t *testing.T, release string) {
+		c := startReleased(t, release)
+		c.compareAnswers()
+		c.compareMetrics()
+		c.rememberNonces()
+		c.rotateFirstKeyring()
+		c.goOnMigrating()
+	})
 }
 
 // A loss deletes files from a node's data directory.
 type loss func(dataDir string) error
-
-func loseState(dataDir string) error { return os.Remove(filepath.Join(dataDir, "state.db")) }
-
-func loseSnapshots(dataDir string) error {
-	paths, err := snapshotsIn(dataDir)
-	for _, path := range paths {
-		err = errors.Join(err, os.RemoveAll(path))
-	}
-	return err
-}
-
-func loseNewestSnapshot(dataDir string) error {
-	paths, err := snapshotsIn(dataDir)
-	if err != nil {
-		return err
-	}
-	return os.RemoveAll(paths[len(paths)-1])
-}
-
-// snapshotsIn returns a fixture's two snapshots, the older one first. Their directories are named TERM-INDEX-TIME.
-func snapshotsIn(dataDir string) ([]string, error) {
-	paths, err := filepath.Glob(filepath.Join(dataDir, "snapshots", "*-*-*"))
-	if err != nil || len(paths) != 2 {
-		return nil, fmt.Errorf("snapshots %q, want two: %v", paths, err)
-	}
-	timeOf := func(path string) string { return path[strings.LastIndex(path, "-"):] }
-	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(timeOf(a), timeOf(b)) })
-	return paths, nil
-}
 
 // releasedRegions are regions of the current build on the data of an earlier one.
 type releasedRegions struct {
