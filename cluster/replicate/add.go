@@ -195,7 +195,8 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	switch {
 	case replica.IsBlocked(k.Replication) && added.Report.State == storepb.KeyState_ENABLED:
 		return nil, &IncompleteError{fmt.Sprintf("the key is %s in %s, but its copy in %s still serves, because it "+
-			"obeys a later global change", k.State, s.cfg.RegionID, r.Region)}
+			"obeys a later global change: repeat the command, or disable or delete the key everywhere again",
+			k.State, s.cfg.RegionID, r.Region)}
 	case added.Report.Versions == 0 && !s.needsExistingCopy(k):
 		return nil, &IncompleteError{r.Region + " is listed, but lacks the key's imported material: import it again in " +
 			"that region"}

@@ -227,19 +227,24 @@ func (run *randomRun) merge(k *trackedKey) *region {
 			r.mustApply(&storepb.CancelKeyDeletion{KeyId: k.id[:]})
 		}
 	}
-	run.ok(primary.promote(k))
 	for _, r := range holders {
 		if r != primary {
 			run.ok(r.follow(k, primary))
 		}
 	}
+	time.Sleep(retryTime) // a message from a former primary region could overtake the promotion
+	run.ok(primary.promote(k))
+	enableEverywhere := func() { // this supersedes the global changes of all former primary regions
+		for _, change := range []*storepb.GiveOrder{destroy, undelete} {
+			_, err := primary.order(k, change)
+			run.ok(err)
+		}
+	}
+	enableEverywhere()
 	for _, r := range primary.peers() {
 		run.ok(primary.add(k, r))
 	}
-	_, err := primary.order(k, destroy) // this supersedes the global changes of all former primary regions
-	run.ok(err)
-	_, err = primary.order(k, undelete)
-	run.ok(err)
+	enableEverywhere()
 	for range 2 * len(holders) {
 		time.Sleep(maxRetryDelay + time.Second)
 		ahead := slices.DeleteFunc(slices.Clone(holders), func(r *region) bool {

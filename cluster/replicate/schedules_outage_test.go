@@ -154,6 +154,21 @@ func TestOrderOfReturningRegionIsAheadOfTheClock(t *testing.T) {
 	})
 }
 
+func TestReturnRestartsNoDeletionThatWasCancelled(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.loseA(s.b)
+		s.mustOrder(s.b, destroy, "")
+		s.b.mustApply(&storepb.CancelKeyDeletion{KeyId: s.k.id[:]})
+		time.Sleep(time.Second)
+		s.mustOrder(s.a, enable, "b unknown")
+		s.reconnect()
+		s.incomplete(s.b.takeOver(s.k, s.a), "disable or delete the key everywhere again")
+		s.requireState(s.b, store.Disabled)
+		s.mustOrder(s.b, disable, "a done")
+		s.ok(s.b.takeOver(s.k, s.a))
+	})
+}
+
 // A global change would disable c too, which the operator has left in use.
 func TestReturnFailsIfKeyIsDisabledInOneOfSeveralRegions(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {

@@ -165,9 +165,8 @@ func RevokeCopy(k *storepb.KeyRecord, env Env) {
 	case k.State == storepb.KeyState_PENDING_DELETION:
 		daysLeft := (k.DeleteAtMs - env.Now + dayMs - 1) / dayMs
 		Give(k, storepb.Order_DELETE, uint32(min(max(daysLeft, minDeletionDays), MaxDeletionDays)), env)
-	case IsBlocked(r):
-		Give(k, r.Order.Kind, r.Order.Days, env)
-	case k.State == storepb.KeyState_DISABLED:
+	case r.Order.GetKind() == storepb.Order_DELETE: // this region has cancelled it, and a repetition would restart it
+	case State(k) == storepb.KeyState_DISABLED:
 		Give(k, storepb.Order_DISABLE, 0, env)
 	}
 }
