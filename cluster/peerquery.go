@@ -37,7 +37,8 @@ func (n *Node) MemberIDs() (ids []string) {
 }
 
 // QueryPeers sends a peer query to all members concurrently, including this node, with a deadline of two seconds. It
-// waits for the local handler even beyond that. The result has one entry per member, with Err set for those that failed.
+// waits for the local handler even beyond that. The result has one entry per member, with Err set for those that
+// failed.
 func (n *Node) QueryPeers(ctx context.Context, topic Topic, query []byte) []PeerResponse {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()

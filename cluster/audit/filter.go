@@ -48,8 +48,8 @@ func (f *Filter) matches(rec auditlog.Record) bool {
 }
 
 // hasOutcome reports whether a record's outcome equals want, ignoring case. OutcomeRejected is special: it matches
-// every outcome except OK, unknown and a probe that found nothing, and also an OK batch with rejected rows. It matches a
-// denied probe, because any caller can mark a request as a probe.
+// every outcome except OK, unknown and a probe that found nothing, and also an OK batch with rejected rows. It matches
+// a denied probe, because any caller can mark a request as a probe.
 //
 // It uses the last "outcome" field, because an encryption context, which comes earlier, may contain that name too.
 func hasOutcome(body []byte, want string) bool {

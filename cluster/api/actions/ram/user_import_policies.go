@@ -130,9 +130,9 @@ func (imp *importPlan) effectsOf(at *storepb.Attachment) (allows, denies bool, _
 
 // planPolicy queues the command that creates a custom policy or gives it a new default version; it writes nothing
 // itself. An identical document gets no new version. planPolicy replaces a policy only if this region has not edited it
-// since the two regions last exchanged it. Any other policy of that name is skipped if the user already has it attached,
-// and is a conflict otherwise. An update is also skipped if its revision is older, or is the same and would lift a Deny on
-// a key. Users share policies, so even a user's first export can hold an outdated one.
+// since the two regions last exchanged it. Any other policy of that name is skipped if the user already has it
+// attached, and is a conflict otherwise. An update is also skipped if its revision is older, or is the same and would
+// lift a Deny on a key. Users share policies, so even a user's first export can hold an outdated one.
 func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	document, mapped, err := imp.rewrite(exported)
 	if err != nil {
