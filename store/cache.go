@@ -19,6 +19,7 @@ type recordCaches struct {
 	transport  *recordCache[struct{}, []*TransportKey]
 	membership *recordCache[struct{}, *storepb.Roster]
 	trusted    *recordCache[struct{}, []*storepb.TrustedRegion]
+	pair       *recordCache[struct{}, *storepb.Pair]
 	attributes *recordCache[crypto.KeyID, KeyAttributes]
 	policies   *recordCache[string, *policy.Policy]
 
@@ -47,6 +48,7 @@ func newRecordCaches() *recordCaches {
 		transport:  newRecordCache[struct{}, []*TransportKey](1),
 		membership: newRecordCache[struct{}, *storepb.Roster](1),
 		trusted:    newRecordCache[struct{}, []*storepb.TrustedRegion](1),
+		pair:       newRecordCache[struct{}, *storepb.Pair](1),
 		attributes: newRecordCache[crypto.KeyID, KeyAttributes](cacheSlots),
 		policies:   newRecordCache[string, *policy.Policy](cacheSlots),
 

@@ -86,6 +86,8 @@ type Key struct {
 
 	// Replication is nil unless the key has ever been replicated. Package replica interprets it.
 	Replication *storepb.Replication
+	// Pairing is nil unless the key follows to a partner, or is local. Package pair interprets it.
+	Pairing *storepb.Pairing
 
 	tagCount  int
 	hasPolicy bool
@@ -136,6 +138,7 @@ func decodeKey(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
 		ID:                            id,
 		State:                         KeyState(replica.State(r)),
 		Replication:                   r.Replication,
+		Pairing:                       r.Pairing,
 		Spec:                          cmp.Or(r.Spec, defaultSpec),
 		Usage:                         cmp.Or(r.Usage, defaultUsage),
 		Origin:                        cmp.Or(r.Origin, defaultOrigin),

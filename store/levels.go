@@ -29,7 +29,7 @@ import (
 //	7  more conditions and system policies; the history of user imports; write rates; the join secret;
 //	   multi-region keys; key holders and the rotation of the keyring
 //	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
-//	   abandoned version is no rotation; cancelling a deletion without enabling the key
+//	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -55,12 +55,14 @@ const (
 	RejoinLevel = 8
 	// CancelDisabledLevel is the first level at which a deletion can be cancelled without enabling the key.
 	CancelDisabledLevel = 8
+	// PairLevel is the first level at which two regions can be paired.
+	PairLevel = 8
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 8
 )
 
 // fieldLevels maps each field of a command, result or record that was added after the first release to the feature
-// level that introduced it.
+// level that introduced it. The name of a message stands for those of its fields that are not listed.
 var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Command.raise_feature_level": 2,
 	"meridian.store.RaiseFeatureLevel.level":     2,
@@ -305,6 +307,41 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.AddReplica.revoke_copy":     8,
 	"meridian.store.VersionMaterial.same_as":    8,
 	"meridian.store.CancelKeyDeletion.disabled": 8,
+
+	"meridian.store.KeyRecord.pairing":           8,
+	"meridian.store.User.pairing":                8,
+	"meridian.store.NamedPolicy.pairing":         8,
+	"meridian.store.AccessKey.revocations":       8,
+	"meridian.store.AwaitedKey.revocations":      8,
+	"meridian.store.AwaitedKey.pair_wide":        8,
+	"meridian.store.Command.change_pair":         8,
+	"meridian.store.Command.convert_pair":        8,
+	"meridian.store.Command.record_pair_contact": 8,
+	"meridian.store.Command.sync_pair":           8,
+	"meridian.store.CreateKey.local":             8,
+	"meridian.store.EnableKey.here":              8,
+	"meridian.store.DisableKey.here":             8,
+	"meridian.store.ScheduleKeyDeletion.here":    8,
+	"meridian.store.CancelKeyDeletion.here":      8,
+	"meridian.store.SetUser.disables":            8,
+	"meridian.store.Result.for_partner":          8,
+	"meridian.store.Result.revokes":              8,
+	"meridian.store.Result.home":                 8,
+	"meridian.store.Pairing":                     8,
+	"meridian.store.Revocation":                  8,
+	"meridian.store.Pair":                        8,
+	"meridian.store.PairCursor":                  8,
+	"meridian.store.PairItem":                    8,
+	"meridian.store.OutboxEntry":                 8,
+	"meridian.store.PairProblem":                 8,
+	"meridian.store.PairRequest":                 8,
+	"meridian.store.PairPending":                 8,
+	"meridian.store.PairChange":                  8,
+	"meridian.store.PairedKey":                   8,
+	"meridian.store.PairedAttachment":            8,
+	"meridian.store.ChangePair":                  8,
+	"meridian.store.RecordPairContact":           8,
+	"meridian.store.SyncPair":                    8,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
@@ -324,7 +361,7 @@ func highestLevel(
 	highest := uint32(FirstFeatureLevel)
 	forEachMessage(m, func(m protoreflect.Message) {
 		m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-			highest = max(highest, levels[f.FullName()])
+			highest = max(highest, levels[f.FullName()], levels[f.FullName().Parent()])
 			switch f.Name() {
 			case "spec":
 				highest = max(highest, specLevel(specAlgorithm(v.String())))

@@ -22,11 +22,14 @@ func TestFieldsHaveLevels(t *testing.T) {
 		t.Fatal(err)
 	}
 	released := strings.Fields(string(text))
-	neverStored := []protoreflect.Name{"SyncRequest", "SyncMaterial", "SyncResponse", "KeyReport"} // only sent to regions
+	neverStored := []protoreflect.Name{ // only sent to regions
+		"SyncRequest", "SyncMaterial", "SyncResponse", "KeyReport", "AccessSecret", "PairContents", "PairReport",
+		"MissingVersions",
+	}
 	var all []string
 	for _, file := range []protoreflect.FileDescriptor{
 		storepb.File_store_storepb_command_proto, storepb.File_store_storepb_record_proto,
-		storepb.File_store_storepb_replica_proto,
+		storepb.File_store_storepb_replica_proto, storepb.File_store_storepb_pair_proto,
 	} {
 		for i := range file.Messages().Len() {
 			message := file.Messages().Get(i)
@@ -41,6 +44,9 @@ func TestFieldsHaveLevels(t *testing.T) {
 	}
 	for _, name := range all {
 		level, later := fieldLevels[protoreflect.FullName(name)]
+		if !later {
+			level, later = fieldLevels[protoreflect.FullName(name).Parent()]
+		}
 		switch {
 		case slices.Contains(released, name) && later:
 			t.Errorf("%s is of the first release and has level %d", name, level)

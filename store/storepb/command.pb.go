@@ -198,6 +198,10 @@ type Command struct {
 	//	*Command_SyncReplicas
 	//	*Command_SetKeyring
 	//	*Command_RewrapSecrets
+	//	*Command_ChangePair
+	//	*Command_ConvertPair
+	//	*Command_RecordPairContact
+	//	*Command_SyncPair
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -678,6 +682,42 @@ func (x *Command) GetRewrapSecrets() *RewrapSecrets {
 	return nil
 }
 
+func (x *Command) GetChangePair() *ChangePair {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ChangePair); ok {
+			return x.ChangePair
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetConvertPair() *ConvertPair {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ConvertPair); ok {
+			return x.ConvertPair
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecordPairContact() *RecordPairContact {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RecordPairContact); ok {
+			return x.RecordPairContact
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSyncPair() *SyncPair {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SyncPair); ok {
+			return x.SyncPair
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -858,6 +898,22 @@ type Command_RewrapSecrets struct {
 	RewrapSecrets *RewrapSecrets `protobuf:"bytes,61,opt,name=rewrap_secrets,json=rewrapSecrets,proto3,oneof"`
 }
 
+type Command_ChangePair struct {
+	ChangePair *ChangePair `protobuf:"bytes,62,opt,name=change_pair,json=changePair,proto3,oneof"`
+}
+
+type Command_ConvertPair struct {
+	ConvertPair *ConvertPair `protobuf:"bytes,63,opt,name=convert_pair,json=convertPair,proto3,oneof"`
+}
+
+type Command_RecordPairContact struct {
+	RecordPairContact *RecordPairContact `protobuf:"bytes,64,opt,name=record_pair_contact,json=recordPairContact,proto3,oneof"`
+}
+
+type Command_SyncPair struct {
+	SyncPair *SyncPair `protobuf:"bytes,65,opt,name=sync_pair,json=syncPair,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -945,6 +1001,14 @@ func (*Command_SyncReplicas) isCommand_Body() {}
 func (*Command_SetKeyring) isCommand_Body() {}
 
 func (*Command_RewrapSecrets) isCommand_Body() {}
+
+func (*Command_ChangePair) isCommand_Body() {}
+
+func (*Command_ConvertPair) isCommand_Body() {}
+
+func (*Command_RecordPairContact) isCommand_Body() {}
+
+func (*Command_SyncPair) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -1271,6 +1335,7 @@ type CreateKey struct {
 	Limit              uint64                 `protobuf:"varint,14,opt,name=limit,proto3" json:"limit,omitempty"`                                   // maximum keys in the region; 0: unlimited
 	VersionLimit       uint64                 `protobuf:"varint,15,opt,name=version_limit,json=versionLimit,proto3" json:"version_limit,omitempty"` // maximum versions in the region, checked if wrapped is set; 0: unlimited
 	Principals         *Principals            `protobuf:"bytes,16,opt,name=principals,proto3" json:"principals,omitempty"`                          // the users that policy names
+	Local              bool                   `protobuf:"varint,17,opt,name=local,proto3" json:"local,omitempty"`                                   // the key does not follow to a partner
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1417,9 +1482,17 @@ func (x *CreateKey) GetPrincipals() *Principals {
 	return nil
 }
 
+func (x *CreateKey) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
 type EnableKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Here          bool                   `protobuf:"varint,2,opt,name=here,proto3" json:"here,omitempty"` // for a paired key: change only this region's copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,9 +1534,17 @@ func (x *EnableKey) GetKeyId() []byte {
 	return nil
 }
 
+func (x *EnableKey) GetHere() bool {
+	if x != nil {
+		return x.Here
+	}
+	return false
+}
+
 type DisableKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Here          bool                   `protobuf:"varint,2,opt,name=here,proto3" json:"here,omitempty"` // for a paired key: change only this region's copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1505,10 +1586,18 @@ func (x *DisableKey) GetKeyId() []byte {
 	return nil
 }
 
+func (x *DisableKey) GetHere() bool {
+	if x != nil {
+		return x.Here
+	}
+	return false
+}
+
 type ScheduleKeyDeletion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Days          uint32                 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"` // periods of 24 hours from the command's timestamp
+	Here          bool                   `protobuf:"varint,3,opt,name=here,proto3" json:"here,omitempty"` // for a paired key: change only this region's copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1557,10 +1646,18 @@ func (x *ScheduleKeyDeletion) GetDays() uint32 {
 	return 0
 }
 
+func (x *ScheduleKeyDeletion) GetHere() bool {
+	if x != nil {
+		return x.Here
+	}
+	return false
+}
+
 type CancelKeyDeletion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Disabled      bool                   `protobuf:"varint,2,opt,name=disabled,proto3" json:"disabled,omitempty"` // the key becomes Disabled instead of Enabled
+	Here          bool                   `protobuf:"varint,3,opt,name=here,proto3" json:"here,omitempty"`         // for a paired key: change only this region's copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1605,6 +1702,13 @@ func (x *CancelKeyDeletion) GetKeyId() []byte {
 func (x *CancelKeyDeletion) GetDisabled() bool {
 	if x != nil {
 		return x.Disabled
+	}
+	return false
+}
+
+func (x *CancelKeyDeletion) GetHere() bool {
+	if x != nil {
+		return x.Here
 	}
 	return false
 }
@@ -2835,6 +2939,9 @@ type Result struct {
 	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // AddTransportKey: the new version
 	Rejection        Rejection              `protobuf:"varint,15,opt,name=rejection,proto3,enum=meridian.store.Rejection" json:"rejection,omitempty"`         // with REJECTED
 	Synced           []*SyncResult          `protobuf:"bytes,16,rep,name=synced,proto3" json:"synced,omitempty"`                                              // SyncReplicas: one for each key
+	ForPartner       []*PairItem            `protobuf:"bytes,17,rep,name=for_partner,json=forPartner,proto3" json:"for_partner,omitempty"`                    // the objects whose change must follow to the partner
+	Revokes          bool                   `protobuf:"varint,18,opt,name=revokes,proto3" json:"revokes,omitempty"`                                           // one of those changes may revoke access
+	Home             string                 `protobuf:"bytes,19,opt,name=home,proto3" json:"home,omitempty"`                                                  // with OTHER_HOME and PAIR_SUSPENDED: the partner
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2979,6 +3086,27 @@ func (x *Result) GetSynced() []*SyncResult {
 		return x.Synced
 	}
 	return nil
+}
+
+func (x *Result) GetForPartner() []*PairItem {
+	if x != nil {
+		return x.ForPartner
+	}
+	return nil
+}
+
+func (x *Result) GetRevokes() bool {
+	if x != nil {
+		return x.Revokes
+	}
+	return false
+}
+
+func (x *Result) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
 }
 
 // TrustRegion pins the identity of another region, replacing any earlier entry for that region.
@@ -3287,12 +3415,14 @@ func (x *Grounds) GetKeyIds() [][]byte {
 // SetUser creates, replaces or deletes a user. The result is OVERTAKEN if the user has another revision, a new
 // name or access key id is taken, or an attached policy does not exist.
 type SetUser struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // the name before the change
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`   // the expected revision; 0: the user must not exist
-	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`            // unset: delete the user
-	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`         // maximum users in the region
-	Withdraws     bool                   `protobuf:"varint,5,opt,name=withdraws,proto3" json:"withdraws,omitempty"` // the change revokes access, so it is allowed on a nearly full disk
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // the name before the change
+	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`   // the expected revision; 0: the user must not exist
+	User      *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`            // unset: delete the user
+	Limit     uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`         // maximum users in the region
+	Withdraws bool                   `protobuf:"varint,5,opt,name=withdraws,proto3" json:"withdraws,omitempty"` // the change revokes access, so it is allowed on a nearly full disk
+	// The id of a paired user or of its access key that the caller has disabled, even if it was disabled already.
+	Disables      string `protobuf:"bytes,6,opt,name=disables,proto3" json:"disables,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3360,6 +3490,13 @@ func (x *SetUser) GetWithdraws() bool {
 		return x.Withdraws
 	}
 	return false
+}
+
+func (x *SetUser) GetDisables() string {
+	if x != nil {
+		return x.Disables
+	}
+	return ""
 }
 
 // SetNamedPolicy creates, replaces or deletes a policy. The result is OVERTAKEN if the policy has another
@@ -4154,11 +4291,257 @@ func (x *Rewrap) GetWrapped() []byte {
 	return nil
 }
 
+// ChangePair moves this region to another state of its pair. ConvertPair then applies that to the existing objects.
+type ChangePair struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	State          Pair_State             `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.Pair_State" json:"state,omitempty"`
+	Partner        string                 `protobuf:"bytes,2,opt,name=partner,proto3" json:"partner,omitempty"`
+	PartnerAccount string                 `protobuf:"bytes,3,opt,name=partner_account,json=partnerAccount,proto3" json:"partner_account,omitempty"` // with a new generation
+	// With ACTIVE, MERGING and RETURNING: the new generation. With LOST, and with ENDED if the partner has ended the pair:
+	// the partner's generation. Otherwise 0.
+	Generation    int64       `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	LeaveOut      []*PairItem `protobuf:"bytes,5,rep,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"` // with ACTIVE and RETURNING: the objects that become local; users by name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangePair) Reset() {
+	*x = ChangePair{}
+	mi := &file_store_storepb_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangePair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangePair) ProtoMessage() {}
+
+func (x *ChangePair) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangePair.ProtoReflect.Descriptor instead.
+func (*ChangePair) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *ChangePair) GetState() Pair_State {
+	if x != nil {
+		return x.State
+	}
+	return Pair_NONE
+}
+
+func (x *ChangePair) GetPartner() string {
+	if x != nil {
+		return x.Partner
+	}
+	return ""
+}
+
+func (x *ChangePair) GetPartnerAccount() string {
+	if x != nil {
+		return x.PartnerAccount
+	}
+	return ""
+}
+
+func (x *ChangePair) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ChangePair) GetLeaveOut() []*PairItem {
+	if x != nil {
+		return x.LeaveOut
+	}
+	return nil
+}
+
+// ConvertPair applies the pair's state to the next batch of objects.
+type ConvertPair struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConvertPair) Reset() {
+	*x = ConvertPair{}
+	mi := &file_store_storepb_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConvertPair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConvertPair) ProtoMessage() {}
+
+func (x *ConvertPair) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConvertPair.ProtoReflect.Descriptor instead.
+func (*ConvertPair) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{52}
+}
+
+// RecordPairContact stores what the leader has learned about the partner. It does nothing in another generation.
+type RecordPairContact struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    int64                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Acknowledged  *PairCursor            `protobuf:"bytes,2,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // unset: unchanged
+	Away          bool                   `protobuf:"varint,3,opt,name=away,proto3" json:"away,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPairContact) Reset() {
+	*x = RecordPairContact{}
+	mi := &file_store_storepb_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPairContact) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPairContact) ProtoMessage() {}
+
+func (x *RecordPairContact) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPairContact.ProtoReflect.Descriptor instead.
+func (*RecordPairContact) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *RecordPairContact) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *RecordPairContact) GetAcknowledged() *PairCursor {
+	if x != nil {
+		return x.Acknowledged
+	}
+	return nil
+}
+
+func (x *RecordPairContact) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
+}
+
+// SyncPair applies the changes that the partner has sent.
+type SyncPair struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *PairRequest           `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"` // the access keys in it have wrapped secrets where this region lacked them
+	Replicas      *SyncReplicas          `protobuf:"bytes,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	UserLimit     uint64                 `protobuf:"varint,3,opt,name=user_limit,json=userLimit,proto3" json:"user_limit,omitempty"`
+	PolicyLimit   uint64                 `protobuf:"varint,4,opt,name=policy_limit,json=policyLimit,proto3" json:"policy_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncPair) Reset() {
+	*x = SyncPair{}
+	mi := &file_store_storepb_command_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncPair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncPair) ProtoMessage() {}
+
+func (x *SyncPair) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncPair.ProtoReflect.Descriptor instead.
+func (*SyncPair) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *SyncPair) GetRequest() *PairRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *SyncPair) GetReplicas() *SyncReplicas {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *SyncPair) GetUserLimit() uint64 {
+	if x != nil {
+		return x.UserLimit
+	}
+	return 0
+}
+
+func (x *SyncPair) GetPolicyLimit() uint64 {
+	if x != nil {
+		return x.PolicyLimit
+	}
+	return 0
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xbe\x1a\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xcd\x1c\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -4221,7 +4604,12 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rsync_replicas\x18; \x01(\v2\x1c.meridian.store.SyncReplicasH\x00R\fsyncReplicas\x12=\n" +
 	"\vset_keyring\x18< \x01(\v2\x1a.meridian.store.SetKeyringH\x00R\n" +
 	"setKeyring\x12F\n" +
-	"\x0erewrap_secrets\x18= \x01(\v2\x1d.meridian.store.RewrapSecretsH\x00R\rrewrapSecretsB\x06\n" +
+	"\x0erewrap_secrets\x18= \x01(\v2\x1d.meridian.store.RewrapSecretsH\x00R\rrewrapSecrets\x12=\n" +
+	"\vchange_pair\x18> \x01(\v2\x1a.meridian.store.ChangePairH\x00R\n" +
+	"changePair\x12@\n" +
+	"\fconvert_pair\x18? \x01(\v2\x1b.meridian.store.ConvertPairH\x00R\vconvertPair\x12S\n" +
+	"\x13record_pair_contact\x18@ \x01(\v2!.meridian.store.RecordPairContactH\x00R\x11recordPairContact\x127\n" +
+	"\tsync_pair\x18A \x01(\v2\x18.meridian.store.SyncPairH\x00R\bsyncPairB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -4247,7 +4635,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"\n" +
 	"\n" +
-	"\bUseNonce\"\x8c\x04\n" +
+	"\bUseNonce\"\xa2\x04\n" +
 	"\tCreateKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
@@ -4268,18 +4656,23 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rversion_limit\x18\x0f \x01(\x04R\fversionLimit\x12:\n" +
 	"\n" +
 	"principals\x18\x10 \x01(\v2\x1a.meridian.store.PrincipalsR\n" +
-	"principals\"\"\n" +
+	"principals\x12\x14\n" +
+	"\x05local\x18\x11 \x01(\bR\x05local\"6\n" +
 	"\tEnableKey\x12\x15\n" +
-	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"#\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x12\n" +
+	"\x04here\x18\x02 \x01(\bR\x04here\"7\n" +
 	"\n" +
 	"DisableKey\x12\x15\n" +
-	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"@\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x12\n" +
+	"\x04here\x18\x02 \x01(\bR\x04here\"T\n" +
 	"\x13ScheduleKeyDeletion\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x12\n" +
-	"\x04days\x18\x02 \x01(\rR\x04days\"F\n" +
+	"\x04days\x18\x02 \x01(\rR\x04days\x12\x12\n" +
+	"\x04here\x18\x03 \x01(\bR\x04here\"Z\n" +
 	"\x11CancelKeyDeletion\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1a\n" +
-	"\bdisabled\x18\x02 \x01(\bR\bdisabled\"O\n" +
+	"\bdisabled\x18\x02 \x01(\bR\bdisabled\x12\x12\n" +
+	"\x04here\x18\x03 \x01(\bR\x04here\"O\n" +
 	"\x14UpdateKeyDescription\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\"N\n" +
@@ -4367,7 +4760,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x11RaiseFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\";\n" +
 	"\tSetRoster\x12.\n" +
-	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xc0\x04\n" +
+	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xa9\x05\n" +
 	"\x06Result\x12(\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x14.meridian.store.CodeR\x04code\x12#\n" +
 	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12\x15\n" +
@@ -4388,7 +4781,11 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\aexpired\x18\r \x03(\fR\aexpired\x12+\n" +
 	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\x127\n" +
 	"\trejection\x18\x0f \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x122\n" +
-	"\x06synced\x18\x10 \x03(\v2\x1a.meridian.store.SyncResultR\x06synced\"Z\n" +
+	"\x06synced\x18\x10 \x03(\v2\x1a.meridian.store.SyncResultR\x06synced\x129\n" +
+	"\vfor_partner\x18\x11 \x03(\v2\x18.meridian.store.PairItemR\n" +
+	"forPartner\x12\x18\n" +
+	"\arevokes\x18\x12 \x01(\bR\arevokes\x12\x12\n" +
+	"\x04home\x18\x13 \x01(\tR\x04home\"Z\n" +
 	"\vTrustRegion\x125\n" +
 	"\x06region\x18\x01 \x01(\v2\x1d.meridian.store.TrustedRegionR\x06region\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1f\n" +
@@ -4405,13 +4802,14 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x17\n" +
-	"\akey_ids\x18\x04 \x03(\fR\x06keyIds\"\x97\x01\n" +
+	"\akey_ids\x18\x04 \x03(\fR\x06keyIds\"\xb3\x01\n" +
 	"\aSetUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12(\n" +
 	"\x04user\x18\x03 \x01(\v2\x14.meridian.store.UserR\x04user\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x1c\n" +
-	"\twithdraws\x18\x05 \x01(\bR\twithdraws\"\x8b\x01\n" +
+	"\twithdraws\x18\x05 \x01(\bR\twithdraws\x12\x1a\n" +
+	"\bdisables\x18\x06 \x01(\tR\bdisables\"\x8b\x01\n" +
 	"\x0eSetNamedPolicy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x123\n" +
@@ -4473,7 +4871,29 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"record_key\x18\x02 \x01(\fR\trecordKey\x12\x19\n" +
 	"\bold_hash\x18\x03 \x01(\fR\aoldHash\x12\x18\n" +
-	"\awrapped\x18\x04 \x01(\fR\awrapped*\xcd\x03\n" +
+	"\awrapped\x18\x04 \x01(\fR\awrapped\"\xd8\x01\n" +
+	"\n" +
+	"ChangePair\x120\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x18\n" +
+	"\apartner\x18\x02 \x01(\tR\apartner\x12'\n" +
+	"\x0fpartner_account\x18\x03 \x01(\tR\x0epartnerAccount\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x03R\n" +
+	"generation\x125\n" +
+	"\tleave_out\x18\x05 \x03(\v2\x18.meridian.store.PairItemR\bleaveOut\"\r\n" +
+	"\vConvertPair\"\x87\x01\n" +
+	"\x11RecordPairContact\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x03R\n" +
+	"generation\x12>\n" +
+	"\facknowledged\x18\x02 \x01(\v2\x1a.meridian.store.PairCursorR\facknowledged\x12\x12\n" +
+	"\x04away\x18\x03 \x01(\bR\x04away\"\xbd\x01\n" +
+	"\bSyncPair\x125\n" +
+	"\arequest\x18\x01 \x01(\v2\x1b.meridian.store.PairRequestR\arequest\x128\n" +
+	"\breplicas\x18\x02 \x01(\v2\x1c.meridian.store.SyncReplicasR\breplicas\x12\x1d\n" +
+	"\n" +
+	"user_limit\x18\x03 \x01(\x04R\tuserLimit\x12!\n" +
+	"\fpolicy_limit\x18\x04 \x01(\x04R\vpolicyLimit*\xcd\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -4518,7 +4938,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -4572,21 +4992,29 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*SetKeyring)(nil),            // 49: meridian.store.SetKeyring
 	(*RewrapSecrets)(nil),         // 50: meridian.store.RewrapSecrets
 	(*Rewrap)(nil),                // 51: meridian.store.Rewrap
-	(*WrappedKeyring)(nil),        // 52: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 53: meridian.store.Tag
-	(*Principals)(nil),            // 54: meridian.store.Principals
-	(*Roster)(nil),                // 55: meridian.store.Roster
-	(*KeyRecord)(nil),             // 56: meridian.store.KeyRecord
-	(KeyState)(0),                 // 57: meridian.store.KeyState
-	(Rejection)(0),                // 58: meridian.store.Rejection
-	(*TrustedRegion)(nil),         // 59: meridian.store.TrustedRegion
-	(*User)(nil),                  // 60: meridian.store.User
-	(*NamedPolicy)(nil),           // 61: meridian.store.NamedPolicy
-	(*Link)(nil),                  // 62: meridian.store.Link
-	(Order_Kind)(0),               // 63: meridian.store.Order.Kind
-	(*KeyShare)(nil),              // 64: meridian.store.KeyShare
-	(*VersionMaterial)(nil),       // 65: meridian.store.VersionMaterial
-	(*KeyringRecord)(nil),         // 66: meridian.store.KeyringRecord
+	(*ChangePair)(nil),            // 52: meridian.store.ChangePair
+	(*ConvertPair)(nil),           // 53: meridian.store.ConvertPair
+	(*RecordPairContact)(nil),     // 54: meridian.store.RecordPairContact
+	(*SyncPair)(nil),              // 55: meridian.store.SyncPair
+	(*WrappedKeyring)(nil),        // 56: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 57: meridian.store.Tag
+	(*Principals)(nil),            // 58: meridian.store.Principals
+	(*Roster)(nil),                // 59: meridian.store.Roster
+	(*KeyRecord)(nil),             // 60: meridian.store.KeyRecord
+	(KeyState)(0),                 // 61: meridian.store.KeyState
+	(Rejection)(0),                // 62: meridian.store.Rejection
+	(*PairItem)(nil),              // 63: meridian.store.PairItem
+	(*TrustedRegion)(nil),         // 64: meridian.store.TrustedRegion
+	(*User)(nil),                  // 65: meridian.store.User
+	(*NamedPolicy)(nil),           // 66: meridian.store.NamedPolicy
+	(*Link)(nil),                  // 67: meridian.store.Link
+	(Order_Kind)(0),               // 68: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 69: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 70: meridian.store.VersionMaterial
+	(*KeyringRecord)(nil),         // 71: meridian.store.KeyringRecord
+	(Pair_State)(0),               // 72: meridian.store.Pair.State
+	(*PairCursor)(nil),            // 73: meridian.store.PairCursor
+	(*PairRequest)(nil),           // 74: meridian.store.PairRequest
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -4636,33 +5064,43 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	47, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
 	49, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
 	50, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
-	52, // 47: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	53, // 48: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	54, // 49: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	54, // 50: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	53, // 51: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	55, // 52: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 53: meridian.store.Result.code:type_name -> meridian.store.Code
-	56, // 54: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	57, // 55: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	58, // 56: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
-	48, // 57: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
-	59, // 58: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	60, // 59: meridian.store.SetUser.user:type_name -> meridian.store.User
-	61, // 60: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	62, // 61: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
-	63, // 62: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
-	64, // 63: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
-	65, // 64: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	58, // 65: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
-	66, // 66: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
-	52, // 67: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
-	51, // 68: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	52, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
+	53, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
+	54, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
+	55, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
+	56, // 51: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	57, // 52: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	58, // 53: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	58, // 54: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	57, // 55: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	59, // 56: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 57: meridian.store.Result.code:type_name -> meridian.store.Code
+	60, // 58: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	61, // 59: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	62, // 60: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
+	48, // 61: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	63, // 62: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
+	64, // 63: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	65, // 64: meridian.store.SetUser.user:type_name -> meridian.store.User
+	66, // 65: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	67, // 66: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	68, // 67: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	69, // 68: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	70, // 69: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	62, // 70: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
+	71, // 71: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
+	56, // 72: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
+	51, // 73: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
+	72, // 74: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
+	63, // 75: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
+	73, // 76: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
+	74, // 77: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
+	47, // 78: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -4670,6 +5108,7 @@ func file_store_storepb_command_proto_init() {
 	if File_store_storepb_command_proto != nil {
 		return
 	}
+	file_store_storepb_pair_proto_init()
 	file_store_storepb_record_proto_init()
 	file_store_storepb_replica_proto_init()
 	file_store_storepb_command_proto_msgTypes[0].OneofWrappers = []any{
@@ -4717,6 +5156,10 @@ func file_store_storepb_command_proto_init() {
 		(*Command_SyncReplicas)(nil),
 		(*Command_SetKeyring)(nil),
 		(*Command_RewrapSecrets)(nil),
+		(*Command_ChangePair)(nil),
+		(*Command_ConvertPair)(nil),
+		(*Command_RecordPairContact)(nil),
+		(*Command_SyncPair)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4724,7 +5167,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   51,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

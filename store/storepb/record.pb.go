@@ -132,7 +132,7 @@ func (x Order_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Order_Kind.Descriptor instead.
 func (Order_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{2, 0}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type Seat_Role int32
@@ -187,7 +187,7 @@ func (x Seat_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Seat_Role.Descriptor instead.
 func (Seat_Role) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{18, 0}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20, 0}
 }
 
 // KeyRecord holds a key's metadata. Its versions, tags and policy are separate records.
@@ -221,6 +221,7 @@ type KeyRecord struct {
 	ImportTokens                  [][]byte               `protobuf:"bytes,26,rep,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`                   // hashes of the unused import tokens, oldest first
 	TermsChanged                  uint64                 `protobuf:"varint,27,opt,name=terms_changed,json=termsChanged,proto3" json:"terms_changed,omitempty"`                  // log index of the last change to the tags or the policy
 	Replication                   *Replication           `protobuf:"bytes,28,opt,name=replication,proto3" json:"replication,omitempty"`                                         // unset: the key has never been replicated
+	Pairing                       *Pairing               `protobuf:"bytes,29,opt,name=pairing,proto3" json:"pairing,omitempty"`
 	unknownFields                 protoimpl.UnknownFields
 	sizeCache                     protoimpl.SizeCache
 }
@@ -451,6 +452,162 @@ func (x *KeyRecord) GetReplication() *Replication {
 	return nil
 }
 
+func (x *KeyRecord) GetPairing() *Pairing {
+	if x != nil {
+		return x.Pairing
+	}
+	return nil
+}
+
+// Pairing holds what a key, user or policy has in a paired region. Package pair has its rules.
+type Pairing struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Local  bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`  // the object stays in this region
+	Home   string                 `protobuf:"bytes,2,opt,name=home,proto3" json:"home,omitempty"`     // of a user or policy that follows; a key's home is its primary region
+	Origin string                 `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"` // the region in which a user was created
+	// Of a key or user, sorted by region. The object is out of use while one of them is not lifted.
+	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	// The policy, or the key's policy, has no equivalent in this region. The policy denies all, and the key is disabled.
+	Unusable      bool   `protobuf:"varint,5,opt,name=unusable,proto3" json:"unusable,omitempty"`
+	CatchUp       uint64 `protobuf:"varint,6,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"` // the last Pair.catch_up during which the permissions of a user or policy changed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pairing) Reset() {
+	*x = Pairing{}
+	mi := &file_store_storepb_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pairing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pairing) ProtoMessage() {}
+
+func (x *Pairing) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pairing.ProtoReflect.Descriptor instead.
+func (*Pairing) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Pairing) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *Pairing) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
+func (x *Pairing) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *Pairing) GetRevocations() []*Revocation {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
+func (x *Pairing) GetUnusable() bool {
+	if x != nil {
+		return x.Unusable
+	}
+	return false
+}
+
+func (x *Pairing) GetCatchUp() uint64 {
+	if x != nil {
+		return x.CatchUp
+	}
+	return 0
+}
+
+// Revocation records the last time that one region of a pair took an object out of use. Both times are by that
+// region's clock.
+type Revocation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Region        string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	MadeMs        int64                  `protobuf:"varint,2,opt,name=made_ms,json=madeMs,proto3" json:"made_ms,omitempty"`
+	LiftedMs      int64                  `protobuf:"varint,3,opt,name=lifted_ms,json=liftedMs,proto3" json:"lifted_ms,omitempty"` // the highest made_ms that the object's home region has seen and then lifted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revocation) Reset() {
+	*x = Revocation{}
+	mi := &file_store_storepb_record_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revocation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revocation) ProtoMessage() {}
+
+func (x *Revocation) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
+func (*Revocation) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Revocation) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *Revocation) GetMadeMs() int64 {
+	if x != nil {
+		return x.MadeMs
+	}
+	return 0
+}
+
+func (x *Revocation) GetLiftedMs() int64 {
+	if x != nil {
+		return x.LiftedMs
+	}
+	return 0
+}
+
 // Replication holds what a multi-region key has beyond an ordinary one. Package replica has its rules.
 type Replication struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -472,7 +629,7 @@ type Replication struct {
 
 func (x *Replication) Reset() {
 	*x = Replication{}
-	mi := &file_store_storepb_record_proto_msgTypes[1]
+	mi := &file_store_storepb_record_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +641,7 @@ func (x *Replication) String() string {
 func (*Replication) ProtoMessage() {}
 
 func (x *Replication) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[1]
+	mi := &file_store_storepb_record_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +654,7 @@ func (x *Replication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replication.ProtoReflect.Descriptor instead.
 func (*Replication) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Replication) GetPrimaryRegion() string {
@@ -575,7 +732,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_store_storepb_record_proto_msgTypes[2]
+	mi := &file_store_storepb_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +744,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[2]
+	mi := &file_store_storepb_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +757,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{2}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Order) GetKind() Order_Kind {
@@ -630,13 +787,15 @@ type AwaitedKey struct {
 	NoMaterial    bool                   `protobuf:"varint,1,opt,name=no_material,json=noMaterial,proto3" json:"no_material,omitempty"`
 	Regions       string                 `protobuf:"bytes,2,opt,name=regions,proto3" json:"regions,omitempty"` // comma-separated
 	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	Revocations   []*Revocation          `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`            // of a paired key
+	PairWide      bool                   `protobuf:"varint,5,opt,name=pair_wide,json=pairWide,proto3" json:"pair_wide,omitempty"` // they are the only reason why the key was out of use
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AwaitedKey) Reset() {
 	*x = AwaitedKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[3]
+	mi := &file_store_storepb_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +807,7 @@ func (x *AwaitedKey) String() string {
 func (*AwaitedKey) ProtoMessage() {}
 
 func (x *AwaitedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[3]
+	mi := &file_store_storepb_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +820,7 @@ func (x *AwaitedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedKey.ProtoReflect.Descriptor instead.
 func (*AwaitedKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{3}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AwaitedKey) GetNoMaterial() bool {
@@ -685,6 +844,20 @@ func (x *AwaitedKey) GetSinceMs() int64 {
 	return 0
 }
 
+func (x *AwaitedKey) GetRevocations() []*Revocation {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
+func (x *AwaitedKey) GetPairWide() bool {
+	if x != nil {
+		return x.PairWide
+	}
+	return false
+}
+
 type VersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CreatedMs     int64                  `protobuf:"varint,1,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
@@ -697,7 +870,7 @@ type VersionRecord struct {
 
 func (x *VersionRecord) Reset() {
 	*x = VersionRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[4]
+	mi := &file_store_storepb_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +882,7 @@ func (x *VersionRecord) String() string {
 func (*VersionRecord) ProtoMessage() {}
 
 func (x *VersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[4]
+	mi := &file_store_storepb_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +895,7 @@ func (x *VersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionRecord.ProtoReflect.Descriptor instead.
 func (*VersionRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{4}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *VersionRecord) GetCreatedMs() int64 {
@@ -764,7 +937,7 @@ type AliasRecord struct {
 
 func (x *AliasRecord) Reset() {
 	*x = AliasRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[5]
+	mi := &file_store_storepb_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +949,7 @@ func (x *AliasRecord) String() string {
 func (*AliasRecord) ProtoMessage() {}
 
 func (x *AliasRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[5]
+	mi := &file_store_storepb_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +962,7 @@ func (x *AliasRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasRecord.ProtoReflect.Descriptor instead.
 func (*AliasRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AliasRecord) GetKeyId() []byte {
@@ -823,7 +996,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_store_storepb_record_proto_msgTypes[6]
+	mi := &file_store_storepb_record_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +1008,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[6]
+	mi := &file_store_storepb_record_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +1021,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Tag) GetKey() string {
@@ -874,7 +1047,7 @@ type TagRecord struct {
 
 func (x *TagRecord) Reset() {
 	*x = TagRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[7]
+	mi := &file_store_storepb_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1059,7 @@ func (x *TagRecord) String() string {
 func (*TagRecord) ProtoMessage() {}
 
 func (x *TagRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[7]
+	mi := &file_store_storepb_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1072,7 @@ func (x *TagRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagRecord.ProtoReflect.Descriptor instead.
 func (*TagRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TagRecord) GetValue() string {
@@ -919,7 +1092,7 @@ type PolicyRecord struct {
 
 func (x *PolicyRecord) Reset() {
 	*x = PolicyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[8]
+	mi := &file_store_storepb_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1104,7 @@ func (x *PolicyRecord) String() string {
 func (*PolicyRecord) ProtoMessage() {}
 
 func (x *PolicyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[8]
+	mi := &file_store_storepb_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1117,7 @@ func (x *PolicyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRecord.ProtoReflect.Descriptor instead.
 func (*PolicyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PolicyRecord) GetPolicy() string {
@@ -972,7 +1145,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_store_storepb_record_proto_msgTypes[9]
+	mi := &file_store_storepb_record_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1157,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[9]
+	mi := &file_store_storepb_record_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1170,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Tombstone) GetIndex() uint64 {
@@ -1027,7 +1200,7 @@ type ImportTokenRecord struct {
 
 func (x *ImportTokenRecord) Reset() {
 	*x = ImportTokenRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[10]
+	mi := &file_store_storepb_record_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1212,7 @@ func (x *ImportTokenRecord) String() string {
 func (*ImportTokenRecord) ProtoMessage() {}
 
 func (x *ImportTokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[10]
+	mi := &file_store_storepb_record_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1225,7 @@ func (x *ImportTokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTokenRecord.ProtoReflect.Descriptor instead.
 func (*ImportTokenRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ImportTokenRecord) GetKeyId() []byte {
@@ -1094,7 +1267,7 @@ type WrappedKeyring struct {
 
 func (x *WrappedKeyring) Reset() {
 	*x = WrappedKeyring{}
-	mi := &file_store_storepb_record_proto_msgTypes[11]
+	mi := &file_store_storepb_record_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1279,7 @@ func (x *WrappedKeyring) String() string {
 func (*WrappedKeyring) ProtoMessage() {}
 
 func (x *WrappedKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[11]
+	mi := &file_store_storepb_record_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1292,7 @@ func (x *WrappedKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WrappedKeyring.ProtoReflect.Descriptor instead.
 func (*WrappedKeyring) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WrappedKeyring) GetProvider() string {
@@ -1163,7 +1336,7 @@ type RegionRecord struct {
 
 func (x *RegionRecord) Reset() {
 	*x = RegionRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[12]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1348,7 @@ func (x *RegionRecord) String() string {
 func (*RegionRecord) ProtoMessage() {}
 
 func (x *RegionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[12]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1361,7 @@ func (x *RegionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionRecord.ProtoReflect.Descriptor instead.
 func (*RegionRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{12}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RegionRecord) GetClusterId() []byte {
@@ -1280,7 +1453,7 @@ type KeyringRecord struct {
 
 func (x *KeyringRecord) Reset() {
 	*x = KeyringRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1465,7 @@ func (x *KeyringRecord) String() string {
 func (*KeyringRecord) ProtoMessage() {}
 
 func (x *KeyringRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1478,7 @@ func (x *KeyringRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRecord.ProtoReflect.Descriptor instead.
 func (*KeyringRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KeyringRecord) GetGeneration() uint64 {
@@ -1339,7 +1512,7 @@ type TransportKeysRecord struct {
 
 func (x *TransportKeysRecord) Reset() {
 	*x = TransportKeysRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1524,7 @@ func (x *TransportKeysRecord) String() string {
 func (*TransportKeysRecord) ProtoMessage() {}
 
 func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1537,7 @@ func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeysRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeysRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TransportKeysRecord) GetKeys() []*TransportKeyRecord {
@@ -1386,7 +1559,7 @@ type TransportKeyRecord struct {
 
 func (x *TransportKeyRecord) Reset() {
 	*x = TransportKeyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1571,7 @@ func (x *TransportKeyRecord) String() string {
 func (*TransportKeyRecord) ProtoMessage() {}
 
 func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1584,7 @@ func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeyRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TransportKeyRecord) GetVersion() uint32 {
@@ -1452,7 +1625,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1464,7 +1637,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1477,7 +1650,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeRecord) GetIncarnation() []byte {
@@ -1513,7 +1686,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1698,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1711,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Roster) GetRevision() uint64 {
@@ -1608,7 +1781,7 @@ type Seat struct {
 
 func (x *Seat) Reset() {
 	*x = Seat{}
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1793,7 @@ func (x *Seat) String() string {
 func (*Seat) ProtoMessage() {}
 
 func (x *Seat) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1806,7 @@ func (x *Seat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seat.ProtoReflect.Descriptor instead.
 func (*Seat) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Seat) GetId() string {
@@ -1698,7 +1871,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1883,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1896,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -1764,7 +1937,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1949,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1962,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TokenUse) GetKey() []byte {
@@ -1820,7 +1993,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +2005,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2018,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Authority) GetChain() []byte {
@@ -1894,7 +2067,7 @@ type NonceRecord struct {
 
 func (x *NonceRecord) Reset() {
 	*x = NonceRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2079,7 @@ func (x *NonceRecord) String() string {
 func (*NonceRecord) ProtoMessage() {}
 
 func (x *NonceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2092,7 @@ func (x *NonceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NonceRecord.ProtoReflect.Descriptor instead.
 func (*NonceRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NonceRecord) GetCommandId() []byte {
@@ -1949,7 +2122,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2134,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2147,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResultRecord) GetResult() []byte {
@@ -2028,7 +2201,7 @@ type StateRecord struct {
 
 func (x *StateRecord) Reset() {
 	*x = StateRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2213,7 @@ func (x *StateRecord) String() string {
 func (*StateRecord) ProtoMessage() {}
 
 func (x *StateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2226,7 @@ func (x *StateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRecord.ProtoReflect.Descriptor instead.
 func (*StateRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StateRecord) GetFormat() uint32 {
@@ -2165,7 +2338,7 @@ type ConfigurationRecord struct {
 
 func (x *ConfigurationRecord) Reset() {
 	*x = ConfigurationRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2350,7 @@ func (x *ConfigurationRecord) String() string {
 func (*ConfigurationRecord) ProtoMessage() {}
 
 func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2363,7 @@ func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRecord.ProtoReflect.Descriptor instead.
 func (*ConfigurationRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConfigurationRecord) GetIndex() uint64 {
@@ -2223,7 +2396,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2408,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2421,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SnapshotTrailer) GetAppliedIndex() uint64 {
@@ -2310,7 +2483,7 @@ type TrustRecord struct {
 
 func (x *TrustRecord) Reset() {
 	*x = TrustRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2495,7 @@ func (x *TrustRecord) String() string {
 func (*TrustRecord) ProtoMessage() {}
 
 func (x *TrustRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2508,7 @@ func (x *TrustRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRecord.ProtoReflect.Descriptor instead.
 func (*TrustRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TrustRecord) GetRegions() []*TrustedRegion {
@@ -2359,7 +2532,7 @@ type TrustedRegion struct {
 
 func (x *TrustedRegion) Reset() {
 	*x = TrustedRegion{}
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2544,7 @@ func (x *TrustedRegion) String() string {
 func (*TrustedRegion) ProtoMessage() {}
 
 func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2557,7 @@ func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedRegion.ProtoReflect.Descriptor instead.
 func (*TrustedRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrustedRegion) GetId() string {
@@ -2434,7 +2607,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2619,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2632,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Link) GetTransportKey() []byte {
@@ -2507,13 +2680,14 @@ type User struct {
 	// The policies that were detached from a transferred user here, oldest first.
 	// An import does not attach them again.
 	Detached      []*Attachment `protobuf:"bytes,22,rep,name=detached,proto3" json:"detached,omitempty"`
+	Pairing       *Pairing      `protobuf:"bytes,23,opt,name=pairing,proto3" json:"pairing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2699,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2712,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *User) GetId() string {
@@ -2660,6 +2834,13 @@ func (x *User) GetDetached() []*Attachment {
 	return nil
 }
 
+func (x *User) GetPairing() *Pairing {
+	if x != nil {
+		return x.Pairing
+	}
+	return nil
+}
+
 // Transfer records another region that has a copy of a user.
 type Transfer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2672,7 +2853,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2865,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2878,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Transfer) GetRegion() string {
@@ -2725,7 +2906,7 @@ type DeletedUser struct {
 
 func (x *DeletedUser) Reset() {
 	*x = DeletedUser{}
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2918,7 @@ func (x *DeletedUser) String() string {
 func (*DeletedUser) ProtoMessage() {}
 
 func (x *DeletedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2931,7 @@ func (x *DeletedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
 func (*DeletedUser) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeletedUser) GetTransfers() []*Transfer {
@@ -2770,14 +2951,15 @@ type AccessKey struct {
 	ExpiresMs     int64                  `protobuf:"varint,6,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // 0: never
 	ExportedTo    []string               `protobuf:"bytes,7,rep,name=exported_to,json=exportedTo,proto3" json:"exported_to,omitempty"` // regions
 	ImportedFrom  string                 `protobuf:"bytes,8,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"`
-	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"` // log index of the last change; set by the store
+	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`         // log index of the last change; set by the store
+	Revocations   []*Revocation          `protobuf:"bytes,10,rep,name=revocations,proto3" json:"revocations,omitempty"` // as in Pairing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +2971,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +2984,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AccessKey) GetId() string {
@@ -2868,6 +3050,13 @@ func (x *AccessKey) GetChanged() uint64 {
 	return 0
 }
 
+func (x *AccessKey) GetRevocations() []*Revocation {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
 // AccessKeyOwner maps an access key id to its user.
 type AccessKeyOwner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2878,7 +3067,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +3079,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3092,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -2926,7 +3115,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3127,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3140,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Attachment) GetName() string {
@@ -2995,7 +3184,7 @@ type Rates struct {
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3196,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3209,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -3063,14 +3252,15 @@ type NamedPolicy struct {
 	LastVersion    uint32                 `protobuf:"varint,7,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"` // the highest version number ever assigned
 	Revision       uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                          // log index of the last change; set by the store
 	// The policy's revision in the region that it was last imported from.
-	ImportedRevision uint64 `protobuf:"varint,9,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
+	ImportedRevision uint64   `protobuf:"varint,9,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
+	Pairing          *Pairing `protobuf:"bytes,10,opt,name=pairing,proto3" json:"pairing,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3272,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3285,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -3161,6 +3351,13 @@ func (x *NamedPolicy) GetImportedRevision() uint64 {
 	return 0
 }
 
+func (x *NamedPolicy) GetPairing() *Pairing {
+	if x != nil {
+		return x.Pairing
+	}
+	return nil
+}
+
 type PolicyVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -3173,7 +3370,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3185,7 +3382,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3198,7 +3395,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -3239,7 +3436,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3448,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3461,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -3284,7 +3481,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3493,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3506,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Principal) GetName() string {
@@ -3330,7 +3527,7 @@ var File_store_storepb_record_proto protoreflect.FileDescriptor
 
 const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
-	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\xc7\b\n" +
+	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\xfa\b\n" +
 	"\tKeyRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
@@ -3362,7 +3559,20 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x11import_created_ms\x18\x19 \x01(\x03R\x0fimportCreatedMs\x12#\n" +
 	"\rimport_tokens\x18\x1a \x03(\fR\fimportTokens\x12#\n" +
 	"\rterms_changed\x18\x1b \x01(\x04R\ftermsChanged\x12=\n" +
-	"\vreplication\x18\x1c \x01(\v2\x1b.meridian.store.ReplicationR\vreplication\"\xe9\x02\n" +
+	"\vreplication\x18\x1c \x01(\v2\x1b.meridian.store.ReplicationR\vreplication\x121\n" +
+	"\apairing\x18\x1d \x01(\v2\x17.meridian.store.PairingR\apairing\"\xc0\x01\n" +
+	"\aPairing\x12\x14\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\x12\x12\n" +
+	"\x04home\x18\x02 \x01(\tR\x04home\x12\x16\n" +
+	"\x06origin\x18\x03 \x01(\tR\x06origin\x12<\n" +
+	"\vrevocations\x18\x04 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12\x1a\n" +
+	"\bunusable\x18\x05 \x01(\bR\bunusable\x12\x19\n" +
+	"\bcatch_up\x18\x06 \x01(\x04R\acatchUp\"Z\n" +
+	"\n" +
+	"Revocation\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x12\x17\n" +
+	"\amade_ms\x18\x02 \x01(\x03R\x06madeMs\x12\x1b\n" +
+	"\tlifted_ms\x18\x03 \x01(\x03R\bliftedMs\"\xe9\x02\n" +
 	"\vReplication\x12%\n" +
 	"\x0eprimary_region\x18\x01 \x01(\tR\rprimaryRegion\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x1a\n" +
@@ -3383,13 +3593,15 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06ENABLE\x10\x01\x12\v\n" +
 	"\aDISABLE\x10\x02\x12\n" +
 	"\n" +
-	"\x06DELETE\x10\x03\"b\n" +
+	"\x06DELETE\x10\x03\"\xbd\x01\n" +
 	"\n" +
 	"AwaitedKey\x12\x1f\n" +
 	"\vno_material\x18\x01 \x01(\bR\n" +
 	"noMaterial\x12\x18\n" +
 	"\aregions\x18\x02 \x01(\tR\aregions\x12\x19\n" +
-	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"\x87\x01\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12<\n" +
+	"\vrevocations\x18\x04 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12\x1b\n" +
+	"\tpair_wide\x18\x05 \x01(\bR\bpairWide\"\x87\x01\n" +
 	"\rVersionRecord\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x01 \x01(\x03R\tcreatedMs\x12\x1c\n" +
@@ -3560,7 +3772,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x04Link\x12#\n" +
 	"\rtransport_key\x18\x01 \x01(\fR\ftransportKey\x12+\n" +
 	"\x11transport_version\x18\x02 \x01(\rR\x10transportVersion\x12\x18\n" +
-	"\awrapped\x18\x03 \x01(\fR\awrapped\"\xeb\x04\n" +
+	"\awrapped\x18\x03 \x01(\fR\awrapped\"\x9e\x05\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -3582,12 +3794,13 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x0erights_changed\x18\x0e \x01(\x04R\rrightsChanged\x12\x19\n" +
 	"\bfirst_id\x18\x14 \x01(\tR\afirstId\x126\n" +
 	"\ttransfers\x18\x15 \x03(\v2\x18.meridian.store.TransferR\ttransfers\x126\n" +
-	"\bdetached\x18\x16 \x03(\v2\x1a.meridian.store.AttachmentR\bdetached\"O\n" +
+	"\bdetached\x18\x16 \x03(\v2\x1a.meridian.store.AttachmentR\bdetached\x121\n" +
+	"\apairing\x18\x17 \x01(\v2\x17.meridian.store.PairingR\apairing\"O\n" +
 	"\bTransfer\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12+\n" +
 	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"E\n" +
 	"\vDeletedUser\x126\n" +
-	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\x88\x02\n" +
+	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\xc6\x02\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -3600,7 +3813,9 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\vexported_to\x18\a \x03(\tR\n" +
 	"exportedTo\x12#\n" +
 	"\rimported_from\x18\b \x01(\tR\fimportedFrom\x12\x18\n" +
-	"\achanged\x18\t \x01(\x04R\achanged\"$\n" +
+	"\achanged\x18\t \x01(\x04R\achanged\x12<\n" +
+	"\vrevocations\x18\n" +
+	" \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\"$\n" +
 	"\x0eAccessKeyOwner\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\"~\n" +
 	"\n" +
@@ -3617,7 +3832,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"asymmetric\x12\x1d\n" +
 	"\n" +
 	"key_making\x18\x03 \x01(\rR\tkeyMaking\x12\x16\n" +
-	"\x06writes\x18\x04 \x01(\rR\x06writes\"\xd1\x02\n" +
+	"\x06writes\x18\x04 \x01(\rR\x06writes\"\x84\x03\n" +
 	"\vNamedPolicy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1d\n" +
@@ -3629,7 +3844,9 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x0fdefault_version\x18\x06 \x01(\rR\x0edefaultVersion\x12!\n" +
 	"\flast_version\x18\a \x01(\rR\vlastVersion\x12\x1a\n" +
 	"\brevision\x18\b \x01(\x04R\brevision\x12+\n" +
-	"\x11imported_revision\x18\t \x01(\x04R\x10importedRevision\"\x87\x01\n" +
+	"\x11imported_revision\x18\t \x01(\x04R\x10importedRevision\x121\n" +
+	"\apairing\x18\n" +
+	" \x01(\v2\x17.meridian.store.PairingR\apairing\"\x87\x01\n" +
 	"\rPolicyVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1a\n" +
 	"\bdocument\x18\x02 \x01(\tR\bdocument\x12\x1d\n" +
@@ -3663,84 +3880,92 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(Order_Kind)(0),             // 1: meridian.store.Order.Kind
 	(Seat_Role)(0),              // 2: meridian.store.Seat.Role
 	(*KeyRecord)(nil),           // 3: meridian.store.KeyRecord
-	(*Replication)(nil),         // 4: meridian.store.Replication
-	(*Order)(nil),               // 5: meridian.store.Order
-	(*AwaitedKey)(nil),          // 6: meridian.store.AwaitedKey
-	(*VersionRecord)(nil),       // 7: meridian.store.VersionRecord
-	(*AliasRecord)(nil),         // 8: meridian.store.AliasRecord
-	(*Tag)(nil),                 // 9: meridian.store.Tag
-	(*TagRecord)(nil),           // 10: meridian.store.TagRecord
-	(*PolicyRecord)(nil),        // 11: meridian.store.PolicyRecord
-	(*Tombstone)(nil),           // 12: meridian.store.Tombstone
-	(*ImportTokenRecord)(nil),   // 13: meridian.store.ImportTokenRecord
-	(*WrappedKeyring)(nil),      // 14: meridian.store.WrappedKeyring
-	(*RegionRecord)(nil),        // 15: meridian.store.RegionRecord
-	(*KeyringRecord)(nil),       // 16: meridian.store.KeyringRecord
-	(*TransportKeysRecord)(nil), // 17: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 18: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 19: meridian.store.NodeRecord
-	(*Roster)(nil),              // 20: meridian.store.Roster
-	(*Seat)(nil),                // 21: meridian.store.Seat
-	(*JoinToken)(nil),           // 22: meridian.store.JoinToken
-	(*TokenUse)(nil),            // 23: meridian.store.TokenUse
-	(*Authority)(nil),           // 24: meridian.store.Authority
-	(*NonceRecord)(nil),         // 25: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 26: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 27: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 28: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 29: meridian.store.SnapshotTrailer
-	(*TrustRecord)(nil),         // 30: meridian.store.TrustRecord
-	(*TrustedRegion)(nil),       // 31: meridian.store.TrustedRegion
-	(*Link)(nil),                // 32: meridian.store.Link
-	(*User)(nil),                // 33: meridian.store.User
-	(*Transfer)(nil),            // 34: meridian.store.Transfer
-	(*DeletedUser)(nil),         // 35: meridian.store.DeletedUser
-	(*AccessKey)(nil),           // 36: meridian.store.AccessKey
-	(*AccessKeyOwner)(nil),      // 37: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 38: meridian.store.Attachment
-	(*Rates)(nil),               // 39: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 40: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 41: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 42: meridian.store.Principals
-	(*Principal)(nil),           // 43: meridian.store.Principal
+	(*Pairing)(nil),             // 4: meridian.store.Pairing
+	(*Revocation)(nil),          // 5: meridian.store.Revocation
+	(*Replication)(nil),         // 6: meridian.store.Replication
+	(*Order)(nil),               // 7: meridian.store.Order
+	(*AwaitedKey)(nil),          // 8: meridian.store.AwaitedKey
+	(*VersionRecord)(nil),       // 9: meridian.store.VersionRecord
+	(*AliasRecord)(nil),         // 10: meridian.store.AliasRecord
+	(*Tag)(nil),                 // 11: meridian.store.Tag
+	(*TagRecord)(nil),           // 12: meridian.store.TagRecord
+	(*PolicyRecord)(nil),        // 13: meridian.store.PolicyRecord
+	(*Tombstone)(nil),           // 14: meridian.store.Tombstone
+	(*ImportTokenRecord)(nil),   // 15: meridian.store.ImportTokenRecord
+	(*WrappedKeyring)(nil),      // 16: meridian.store.WrappedKeyring
+	(*RegionRecord)(nil),        // 17: meridian.store.RegionRecord
+	(*KeyringRecord)(nil),       // 18: meridian.store.KeyringRecord
+	(*TransportKeysRecord)(nil), // 19: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 20: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 21: meridian.store.NodeRecord
+	(*Roster)(nil),              // 22: meridian.store.Roster
+	(*Seat)(nil),                // 23: meridian.store.Seat
+	(*JoinToken)(nil),           // 24: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 25: meridian.store.TokenUse
+	(*Authority)(nil),           // 26: meridian.store.Authority
+	(*NonceRecord)(nil),         // 27: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 28: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 29: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 30: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 31: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 32: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 33: meridian.store.TrustedRegion
+	(*Link)(nil),                // 34: meridian.store.Link
+	(*User)(nil),                // 35: meridian.store.User
+	(*Transfer)(nil),            // 36: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 37: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 38: meridian.store.AccessKey
+	(*AccessKeyOwner)(nil),      // 39: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 40: meridian.store.Attachment
+	(*Rates)(nil),               // 41: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 42: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 43: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 44: meridian.store.Principals
+	(*Principal)(nil),           // 45: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	4,  // 1: meridian.store.KeyRecord.replication:type_name -> meridian.store.Replication
-	5,  // 2: meridian.store.Replication.order:type_name -> meridian.store.Order
-	0,  // 3: meridian.store.Replication.state_before_order:type_name -> meridian.store.KeyState
-	1,  // 4: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
-	42, // 5: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
-	14, // 6: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	16, // 7: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
-	18, // 8: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	21, // 9: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	22, // 10: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	24, // 11: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	24, // 12: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	2,  // 13: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	23, // 14: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	31, // 15: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	32, // 16: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
-	36, // 17: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	38, // 18: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	39, // 19: meridian.store.User.rates:type_name -> meridian.store.Rates
-	34, // 20: meridian.store.User.transfers:type_name -> meridian.store.Transfer
-	38, // 21: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	34, // 22: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
-	41, // 23: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	43, // 24: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	6,  // 1: meridian.store.KeyRecord.replication:type_name -> meridian.store.Replication
+	4,  // 2: meridian.store.KeyRecord.pairing:type_name -> meridian.store.Pairing
+	5,  // 3: meridian.store.Pairing.revocations:type_name -> meridian.store.Revocation
+	7,  // 4: meridian.store.Replication.order:type_name -> meridian.store.Order
+	0,  // 5: meridian.store.Replication.state_before_order:type_name -> meridian.store.KeyState
+	1,  // 6: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
+	5,  // 7: meridian.store.AwaitedKey.revocations:type_name -> meridian.store.Revocation
+	44, // 8: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	16, // 9: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
+	18, // 10: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
+	20, // 11: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	23, // 12: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	24, // 13: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	26, // 14: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	26, // 15: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	2,  // 16: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	25, // 17: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	33, // 18: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	34, // 19: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
+	38, // 20: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	40, // 21: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	41, // 22: meridian.store.User.rates:type_name -> meridian.store.Rates
+	36, // 23: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	40, // 24: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	4,  // 25: meridian.store.User.pairing:type_name -> meridian.store.Pairing
+	36, // 26: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	5,  // 27: meridian.store.AccessKey.revocations:type_name -> meridian.store.Revocation
+	43, // 28: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	4,  // 29: meridian.store.NamedPolicy.pairing:type_name -> meridian.store.Pairing
+	45, // 30: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -3754,7 +3979,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

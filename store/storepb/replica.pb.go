@@ -43,6 +43,13 @@ const (
 	Rejection_VERSION_LIMIT    Rejection = 13
 	Rejection_ALIAS_LIMIT      Rejection = 14
 	Rejection_IS_PRIMARY       Rejection = 15 // the primary region cannot be removed
+	Rejection_OTHER_HOME       Rejection = 16 // the partner is the home of the key, user or policy
+	Rejection_PAIR_SUSPENDED   Rejection = 17 // the region is lost, restored or returning, and accepts only revocations of paired objects
+	Rejection_KEY_IS_PAIRED    Rejection = 18 // the change would take a key away from the partner, or move its home
+	Rejection_PAIR_STATE       Rejection = 19 // the pair's state does not allow the change of state
+	Rejection_POLICY_IS_LOCAL  Rejection = 20 // a user that follows cannot have a local policy
+	Rejection_PAIR_REVOKED     Rejection = 21 // the key is disabled in both regions of the pair
+	Rejection_ALREADY_PAIRED   Rejection = 22 // an object that should be left out already follows, or does not exist
 )
 
 // Enum value maps for Rejection.
@@ -64,6 +71,13 @@ var (
 		13: "VERSION_LIMIT",
 		14: "ALIAS_LIMIT",
 		15: "IS_PRIMARY",
+		16: "OTHER_HOME",
+		17: "PAIR_SUSPENDED",
+		18: "KEY_IS_PAIRED",
+		19: "PAIR_STATE",
+		20: "POLICY_IS_LOCAL",
+		21: "PAIR_REVOKED",
+		22: "ALREADY_PAIRED",
 	}
 	Rejection_value = map[string]int32{
 		"NOT_REJECTED":     0,
@@ -82,6 +96,13 @@ var (
 		"VERSION_LIMIT":    13,
 		"ALIAS_LIMIT":      14,
 		"IS_PRIMARY":       15,
+		"OTHER_HOME":       16,
+		"PAIR_SUSPENDED":   17,
+		"KEY_IS_PAIRED":    18,
+		"PAIR_STATE":       19,
+		"POLICY_IS_LOCAL":  20,
+		"PAIR_REVOKED":     21,
+		"ALREADY_PAIRED":   22,
 	}
 )
 
@@ -561,6 +582,7 @@ type SyncRequest struct {
 	TransportVersion uint32                 `protobuf:"varint,4,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // of that key
 	Confirm          bool                   `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`                                           // the reports must be final on all nodes of the receiver
 	DryRun           bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                               // report what would happen if all key material were sent
+	Pair             *PairRequest           `protobuf:"bytes,7,opt,name=pair,proto3" json:"pair,omitempty"`                                                  // set between the regions of a pair; keys then belong to its changes
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -637,9 +659,17 @@ func (x *SyncRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *SyncRequest) GetPair() *PairRequest {
+	if x != nil {
+		return x.Pair
+	}
+	return nil
+}
+
 type SyncMaterial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*VersionMaterial     `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
+	Secrets       []*AccessSecret        `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"` // only with SyncRequest.pair
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,17 +711,78 @@ func (x *SyncMaterial) GetVersions() []*VersionMaterial {
 	return nil
 }
 
+func (x *SyncMaterial) GetSecrets() []*AccessSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+// AccessSecret is the secret of an access key.
+type AccessSecret struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessSecret) Reset() {
+	*x = AccessSecret{}
+	mi := &file_store_storepb_replica_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessSecret) ProtoMessage() {}
+
+func (x *AccessSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_replica_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessSecret.ProtoReflect.Descriptor instead.
+func (*AccessSecret) Descriptor() ([]byte, []int) {
+	return file_store_storepb_replica_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AccessSecret) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AccessSecret) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
 // SyncResponse has one report for each key of a SyncRequest, in the same order.
 type SyncResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*KeyReport           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	Pair          *PairReport            `protobuf:"bytes,2,opt,name=pair,proto3" json:"pair,omitempty"` // the response to SyncRequest.pair; keys is then empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncResponse) Reset() {
 	*x = SyncResponse{}
-	mi := &file_store_storepb_replica_proto_msgTypes[7]
+	mi := &file_store_storepb_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +794,7 @@ func (x *SyncResponse) String() string {
 func (*SyncResponse) ProtoMessage() {}
 
 func (x *SyncResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_replica_proto_msgTypes[7]
+	mi := &file_store_storepb_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,12 +807,19 @@ func (x *SyncResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncResponse.ProtoReflect.Descriptor instead.
 func (*SyncResponse) Descriptor() ([]byte, []int) {
-	return file_store_storepb_replica_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SyncResponse) GetKeys() []*KeyReport {
 	if x != nil {
 		return x.Keys
+	}
+	return nil
+}
+
+func (x *SyncResponse) GetPair() *PairReport {
+	if x != nil {
+		return x.Pair
 	}
 	return nil
 }
@@ -749,7 +847,7 @@ type KeyReport struct {
 
 func (x *KeyReport) Reset() {
 	*x = KeyReport{}
-	mi := &file_store_storepb_replica_proto_msgTypes[8]
+	mi := &file_store_storepb_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +859,7 @@ func (x *KeyReport) String() string {
 func (*KeyReport) ProtoMessage() {}
 
 func (x *KeyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_replica_proto_msgTypes[8]
+	mi := &file_store_storepb_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +872,7 @@ func (x *KeyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyReport.ProtoReflect.Descriptor instead.
 func (*KeyReport) Descriptor() ([]byte, []int) {
-	return file_store_storepb_replica_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_replica_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *KeyReport) GetRejection() Rejection {
@@ -861,11 +959,80 @@ func (x *KeyReport) GetSenderRemoved() bool {
 	return false
 }
 
+// PairContents is a page of a region's keys, users and policies without their secrets, for a dry run in the other region.
+type PairContents struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Rejoin        bool                   `protobuf:"varint,2,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	Changes       []*PairChange          `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	Keys          []*KeyShare            `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PairContents) Reset() {
+	*x = PairContents{}
+	mi := &file_store_storepb_replica_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PairContents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PairContents) ProtoMessage() {}
+
+func (x *PairContents) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_replica_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PairContents.ProtoReflect.Descriptor instead.
+func (*PairContents) Descriptor() ([]byte, []int) {
+	return file_store_storepb_replica_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *PairContents) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PairContents) GetRejoin() bool {
+	if x != nil {
+		return x.Rejoin
+	}
+	return false
+}
+
+func (x *PairContents) GetChanges() []*PairChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *PairContents) GetKeys() []*KeyShare {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 var File_store_storepb_replica_proto protoreflect.FileDescriptor
 
 const file_store_storepb_replica_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/replica.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x8d\x04\n" +
+	"\x1bstore/storepb/replica.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\"\x8d\x04\n" +
 	"\bKeyShare\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -906,18 +1073,24 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"version_id\x18\x02 \x01(\fR\tversionId\x12\x1a\n" +
 	"\bmaterial\x18\x03 \x01(\fR\bmaterial\x12 \n" +
 	"\vfingerprint\x18\x04 \x01(\fR\vfingerprint\x12\x17\n" +
-	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\xe2\x01\n" +
+	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\x93\x02\n" +
 	"\vSyncRequest\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12,\n" +
 	"\x04keys\x18\x02 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x12'\n" +
 	"\x0fsealed_material\x18\x03 \x01(\fR\x0esealedMaterial\x12+\n" +
 	"\x11transport_version\x18\x04 \x01(\rR\x10transportVersion\x12\x18\n" +
 	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"K\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12/\n" +
+	"\x04pair\x18\a \x01(\v2\x1b.meridian.store.PairRequestR\x04pair\"\x83\x01\n" +
 	"\fSyncMaterial\x12;\n" +
-	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\"=\n" +
+	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\x126\n" +
+	"\asecrets\x18\x02 \x03(\v2\x1c.meridian.store.AccessSecretR\asecrets\"6\n" +
+	"\fAccessSecret\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\"m\n" +
 	"\fSyncResponse\x12-\n" +
-	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\"\xce\x03\n" +
+	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\x12.\n" +
+	"\x04pair\x18\x02 \x01(\v2\x1a.meridian.store.PairReportR\x04pair\"\xce\x03\n" +
 	"\tKeyReport\x127\n" +
 	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12%\n" +
@@ -931,7 +1104,12 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\bcomplete\x18\n" +
 	" \x01(\bR\bcomplete\x12\x1a\n" +
 	"\bversions\x18\v \x01(\rR\bversions\x12%\n" +
-	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved*\xa7\x02\n" +
+	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved\"\x9e\x01\n" +
+	"\fPairContents\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x16\n" +
+	"\x06rejoin\x18\x02 \x01(\bR\x06rejoin\x124\n" +
+	"\achanges\x18\x03 \x03(\v2\x1a.meridian.store.PairChangeR\achanges\x12,\n" +
+	"\x04keys\x18\x04 \x03(\v2\x18.meridian.store.KeyShareR\x04keys*\xa9\x03\n" +
 	"\tRejection\x12\x10\n" +
 	"\fNOT_REJECTED\x10\x00\x12\x11\n" +
 	"\rOTHER_PRIMARY\x10\x01\x12\x0e\n" +
@@ -952,7 +1130,16 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\rVERSION_LIMIT\x10\r\x12\x0f\n" +
 	"\vALIAS_LIMIT\x10\x0e\x12\x0e\n" +
 	"\n" +
-	"IS_PRIMARY\x10\x0fB\x18Z\x16meridian/store/storepbb\x06proto3"
+	"IS_PRIMARY\x10\x0f\x12\x0e\n" +
+	"\n" +
+	"OTHER_HOME\x10\x10\x12\x12\n" +
+	"\x0ePAIR_SUSPENDED\x10\x11\x12\x11\n" +
+	"\rKEY_IS_PAIRED\x10\x12\x12\x0e\n" +
+	"\n" +
+	"PAIR_STATE\x10\x13\x12\x13\n" +
+	"\x0fPOLICY_IS_LOCAL\x10\x14\x12\x10\n" +
+	"\fPAIR_REVOKED\x10\x15\x12\x12\n" +
+	"\x0eALREADY_PAIRED\x10\x16B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_replica_proto_rawDescOnce sync.Once
@@ -967,7 +1154,7 @@ func file_store_storepb_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_store_storepb_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_store_storepb_replica_proto_goTypes = []any{
 	(Rejection)(0),            // 0: meridian.store.Rejection
 	(*KeyShare)(nil),          // 1: meridian.store.KeyShare
@@ -977,28 +1164,38 @@ var file_store_storepb_replica_proto_goTypes = []any{
 	(*VersionMaterial)(nil),   // 5: meridian.store.VersionMaterial
 	(*SyncRequest)(nil),       // 6: meridian.store.SyncRequest
 	(*SyncMaterial)(nil),      // 7: meridian.store.SyncMaterial
-	(*SyncResponse)(nil),      // 8: meridian.store.SyncResponse
-	(*KeyReport)(nil),         // 9: meridian.store.KeyReport
-	(*Order)(nil),             // 10: meridian.store.Order
-	(*Tag)(nil),               // 11: meridian.store.Tag
-	(KeyState)(0),             // 12: meridian.store.KeyState
+	(*AccessSecret)(nil),      // 8: meridian.store.AccessSecret
+	(*SyncResponse)(nil),      // 9: meridian.store.SyncResponse
+	(*KeyReport)(nil),         // 10: meridian.store.KeyReport
+	(*PairContents)(nil),      // 11: meridian.store.PairContents
+	(*Order)(nil),             // 12: meridian.store.Order
+	(*Tag)(nil),               // 13: meridian.store.Tag
+	(*PairRequest)(nil),       // 14: meridian.store.PairRequest
+	(*PairReport)(nil),        // 15: meridian.store.PairReport
+	(KeyState)(0),             // 16: meridian.store.KeyState
+	(*PairChange)(nil),        // 17: meridian.store.PairChange
 }
 var file_store_storepb_replica_proto_depIdxs = []int32{
-	10, // 0: meridian.store.KeyShare.order:type_name -> meridian.store.Order
+	12, // 0: meridian.store.KeyShare.order:type_name -> meridian.store.Order
 	2,  // 1: meridian.store.KeyShare.versions:type_name -> meridian.store.SharedVersion
 	3,  // 2: meridian.store.KeyShare.aliases:type_name -> meridian.store.SharedAlias
 	4,  // 3: meridian.store.KeyShare.initial:type_name -> meridian.store.InitialProperties
-	11, // 4: meridian.store.InitialProperties.tags:type_name -> meridian.store.Tag
+	13, // 4: meridian.store.InitialProperties.tags:type_name -> meridian.store.Tag
 	1,  // 5: meridian.store.SyncRequest.keys:type_name -> meridian.store.KeyShare
-	5,  // 6: meridian.store.SyncMaterial.versions:type_name -> meridian.store.VersionMaterial
-	9,  // 7: meridian.store.SyncResponse.keys:type_name -> meridian.store.KeyReport
-	0,  // 8: meridian.store.KeyReport.rejection:type_name -> meridian.store.Rejection
-	12, // 9: meridian.store.KeyReport.state:type_name -> meridian.store.KeyState
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	14, // 6: meridian.store.SyncRequest.pair:type_name -> meridian.store.PairRequest
+	5,  // 7: meridian.store.SyncMaterial.versions:type_name -> meridian.store.VersionMaterial
+	8,  // 8: meridian.store.SyncMaterial.secrets:type_name -> meridian.store.AccessSecret
+	10, // 9: meridian.store.SyncResponse.keys:type_name -> meridian.store.KeyReport
+	15, // 10: meridian.store.SyncResponse.pair:type_name -> meridian.store.PairReport
+	0,  // 11: meridian.store.KeyReport.rejection:type_name -> meridian.store.Rejection
+	16, // 12: meridian.store.KeyReport.state:type_name -> meridian.store.KeyState
+	17, // 13: meridian.store.PairContents.changes:type_name -> meridian.store.PairChange
+	1,  // 14: meridian.store.PairContents.keys:type_name -> meridian.store.KeyShare
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_replica_proto_init() }
@@ -1006,6 +1203,7 @@ func file_store_storepb_replica_proto_init() {
 	if File_store_storepb_replica_proto != nil {
 		return
 	}
+	file_store_storepb_pair_proto_init()
 	file_store_storepb_record_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1013,7 +1211,7 @@ func file_store_storepb_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_replica_proto_rawDesc), len(file_store_storepb_replica_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -92,6 +92,13 @@ const (
 // Meridian's own actions.
 const (
 	ActionGetTransportKey      = "GetTransportKey"
+	ActionDescribePair         = "DescribePair"
+	ActionPairRegion           = "PairRegion"
+	ActionTakeOverRegion       = "TakeOverRegion"
+	ActionRejoinRegion         = "RejoinRegion"
+	ActionUnpairRegion         = "UnpairRegion"
+	ActionListPairContents     = "ListPairContents"
+	ActionCheckPairContents    = "CheckPairContents"
 	ActionLinkRegion           = "LinkRegion"
 	ActionSyncKeys             = "SyncKeys"
 	ActionReplicateKey         = "ReplicateKey"

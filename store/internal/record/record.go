@@ -50,6 +50,7 @@ var (
 	TransportKeys     = []byte("transport-keys") // -> TransportKeysRecord
 	Membership        = []byte("roster")         // -> Roster
 	Trust             = []byte("trust")          // -> TrustRecord
+	Pair              = []byte("pair")           // -> Pair
 )
 
 // The kinds of entries in the Due bucket. The kind is the first byte of the key.

@@ -1,0 +1,160 @@
+package protocol
+
+import "time"
+
+// PairState is a region's part in a pair of regions.
+type PairState string
+
+// The states of a paired region.
+const (
+	PairNone      PairState = "none"      // the region has never been paired
+	PairActive    PairState = "active"    // changes follow in both directions
+	PairSurvivor  PairState = "survivor"  // the region has taken over, and accepts nothing from its partner
+	PairMerging   PairState = "merging"   // the survivor is reading the state of the returning region
+	PairLost      PairState = "lost"      // the partner has taken over, so the region serves no paired user
+	PairRestored  PairState = "restored"  // the region was restored or recovered, so it serves no paired user
+	PairReturning PairState = "returning" // the region is rejoining, and serves no paired user until that is done
+	PairEnded     PairState = "ended"     // the regions were unpaired
+)
+
+// HeaderPending is set in the response to a successful write that has not reached the partner. Its value is the
+// partner's id, followed by PendingRevocation if the write may revoke access.
+const (
+	HeaderPending     = "X-Meridian-Pending"
+	PendingRevocation = "; revocation"
+)
+
+// The values of the parameter Role of RejoinRegion.
+const (
+	RoleSurvivor  = "survivor"
+	RoleReturning = "returning"
+)
+
+// The values of the parameter Purpose of ListPairContents.
+const (
+	PurposePair   = "pair"
+	PurposeRejoin = "rejoin"
+)
+
+// PairStatus is a region's report on its pair. Ages are measured with the reporting node's clock.
+type PairStatus struct {
+	State    PairState     `json:"state"`
+	StateAge time.Duration `json:"state_age_ns,omitempty"`
+	Partner  string        `json:"partner,omitempty"`
+	// Generation is equal in two regions that are paired with each other. Pairing and rejoining raise it.
+	Generation int64 `json:"generation,omitempty"`
+	// Converting is set while the region applies a new State to its existing keys, users and policies.
+	Converting bool `json:"converting,omitempty"`
+	// ExportOff is set if export.keys is off on the reporting node, so that it sends no key material or access keys.
+	ExportOff bool `json:"export_off,omitempty"`
+
+	// Unreachable is set once the partner has not responded for 15 seconds. Error is why the last request failed.
+	Unreachable    bool          `json:"unreachable,omitempty"`
+	UnreachableAge time.Duration `json:"unreachable_age_ns,omitempty"`
+	Error          string        `json:"error,omitempty"`
+	// PartnerState is the state in the partner's last response. It is empty if this node has had no response.
+	PartnerState PairState `json:"partner_state,omitempty"`
+	// Mismatch is set if the partner responds, but the regions cannot exchange changes. It says why, and what to do.
+	Mismatch string `json:"mismatch,omitempty"`
+
+	// MissingHere is what this region would lack if the partner were lost now. Its pending changes are those that the
+	// partner reported in its last response.
+	MissingHere PairBacklog `json:"missing_here"`
+	// MissingThere is what the partner would lack if this region were lost now. Its problems are those that the partner
+	// reported in its last response.
+	MissingThere PairBacklog `json:"missing_there"`
+	// Local counts what stays in this region.
+	Local PairCounts `json:"local"`
+	// HeldUsers are the users that this region does not serve until a transfer in several messages is complete. A
+	// takeover disables them.
+	HeldUsers []string `json:"held_users,omitempty"`
+}
+
+// IsConnected reports whether both regions are active and exchange changes.
+func (s *PairStatus) IsConnected() bool {
+	return s.State == PairActive && s.PartnerState == PairActive && !s.Converting && !s.Unreachable && s.Error == "" &&
+		s.Mismatch == ""
+}
+
+// IsReady reports whether either region could be lost now, and the other would lack nothing but what is local.
+func (s *PairStatus) IsReady() bool {
+	return s.IsConnected() && s.MissingHere.IsEmpty() && s.MissingThere.IsEmpty()
+}
+
+// PairCounts counts keys, users and policies.
+type PairCounts struct {
+	Keys     int `json:"keys"`
+	Users    int `json:"users"`
+	Policies int `json:"policies"`
+}
+
+// Total returns the sum of the counts.
+func (c PairCounts) Total() int { return c.Keys + c.Users + c.Policies }
+
+// PairBacklog is what one region of a pair lacks.
+type PairBacklog struct {
+	// Pending counts the objects with a change that has not arrived. PendingAge is the age of the oldest such change.
+	Pending    PairCounts    `json:"pending"`
+	PendingAge time.Duration `json:"pending_age_ns,omitempty"`
+	// PendingRevocations counts the pending changes that may revoke access. Only MissingThere names them, up to 100.
+	PendingRevocations int          `json:"pending_revocations,omitempty"`
+	Revoked            []PairObject `json:"revoked,omitempty"`
+	// Problems counts the objects that the region could not accept or does not serve. Examples has up to 20 of them.
+	Problems int           `json:"problems"`
+	Examples []PairProblem `json:"examples,omitempty"`
+}
+
+// IsEmpty reports whether the region lacks nothing.
+func (b PairBacklog) IsEmpty() bool { return b.Pending.Total() == 0 && b.Problems == 0 }
+
+// PairObjectKind is a kind of object that follows to the partner.
+type PairObjectKind string
+
+// The kinds of objects.
+const (
+	PairKey       PairObjectKind = "key"
+	PairUser      PairObjectKind = "user"
+	PairPolicy    PairObjectKind = "policy"
+	PairAccessKey PairObjectKind = "access key"
+)
+
+// PairObject names a key or an access key by its id, or a user or a policy by its name. A user that the reporting
+// region does not have is named by its id.
+type PairObject struct {
+	Kind PairObjectKind `json:"kind"`
+	Name string         `json:"name"`
+}
+
+func (o PairObject) String() string { return string(o.Kind) + " " + o.Name }
+
+// PairProblem is an object that a region could not accept or does not serve.
+type PairProblem struct {
+	PairObject
+	Text string        `json:"text"` // says why, and what to do
+	Age  time.Duration `json:"age_ns"`
+}
+
+// FindingKind says how a PairFinding affects the operation that is being checked.
+type FindingKind string
+
+// The kinds of findings.
+const (
+	FindingConflict FindingKind = "conflict" // the regions must not be paired until it is resolved
+	FindingChange   FindingKind = "change"   // the operation changes the object
+	FindingAccess   FindingKind = "access"   // a user gains access to keys of the other region
+)
+
+// PairFinding is a result of ListPairContents or CheckPairContents.
+type PairFinding struct {
+	PairObject
+	Finding FindingKind `json:"finding"`
+	Text    string      `json:"text"`
+}
+
+// PairReview is the field Review of ListPairContents and CheckPairContents.
+type PairReview struct {
+	// Objects counts, for ListPairContents, the objects of the page. For CheckPairContents it counts those that the
+	// checking region lacks.
+	Objects  PairCounts    `json:"objects"`
+	Findings []PairFinding `json:"findings,omitempty"`
+}

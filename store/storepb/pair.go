@@ -1,0 +1,23 @@
+package storepb
+
+// IsPaired reports whether the object follows between the regions of a pair. p may be nil.
+func (p *Pairing) IsPaired() bool { return p != nil && !p.Local }
+
+// IsActive reports whether the revocation has not been lifted.
+func (r *Revocation) IsActive() bool { return r.MadeMs > r.LiftedMs }
+
+// Exists reports whether the region has a partner. p may be nil.
+func (p *Pair) Exists() bool { return p.GetState() != Pair_NONE && p.State != Pair_ENDED }
+
+// HasTakenOver reports whether the region has declared its partner lost, and the partner has not rejoined yet. p may be
+// nil.
+func (p *Pair) HasTakenOver() bool {
+	return p.GetState() == Pair_SURVIVOR || p.GetState() == Pair_MERGING
+}
+
+// IsSuspended reports whether the region may lack revocations of its partner. It then serves no paired user, and accepts
+// no change of a paired object except a revocation. p may be nil.
+func (p *Pair) IsSuspended() bool {
+	state := p.GetState()
+	return state == Pair_LOST || state == Pair_RESTORED || state == Pair_RETURNING
+}
