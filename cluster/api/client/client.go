@@ -114,6 +114,7 @@ type Response struct {
 	Node      string        // from X-Meridian-Node
 	Index     uint64        // from X-Meridian-Index: the Raft index of the state that was read, or zero
 	Endpoint  string        // the endpoint that responded
+	Pending   Pending       // from X-Meridian-Pending: set if a write has not reached the region's partner
 	Body      []byte        // the whole body; the caller should wipe it if it contains a plaintext
 	Stream    io.ReadCloser // set by Download instead of Body; the caller must close it
 }
@@ -393,6 +394,7 @@ func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall
 	resp.Region = httpResp.Header.Get("X-Meridian-Region")
 	resp.Node = httpResp.Header.Get("X-Meridian-Node")
 	resp.Index, _ = strconv.ParseUint(httpResp.Header.Get("X-Meridian-Index"), 10, 64)
+	resp.Pending = parsePending(httpResp.Header)
 	if call.stream && httpResp.StatusCode == http.StatusOK {
 		resp.Stream = httpResp.Body
 		return resp, nil

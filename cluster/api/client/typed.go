@@ -11,11 +11,12 @@ import (
 // ResponseMetadata says which request a typed response belongs to and where it came from. Every typed response embeds
 // it. The fields have the same meaning as in [Response].
 type ResponseMetadata struct {
-	RequestID string `json:"-"`
-	Region    string `json:"-"`
-	Node      string `json:"-"`
-	Index     uint64 `json:"-"`
-	Endpoint  string `json:"-"`
+	RequestID string  `json:"-"`
+	Region    string  `json:"-"`
+	Node      string  `json:"-"`
+	Index     uint64  `json:"-"`
+	Endpoint  string  `json:"-"`
+	Pending   Pending `json:"-"`
 }
 
 // callTyped calls an action for a typed method and decodes the response into out, unless that is nil. It wipes the
@@ -31,6 +32,7 @@ func (c *Client) callTyped(
 		Node:      resp.Node,
 		Index:     resp.Index,
 		Endpoint:  resp.Endpoint,
+		Pending:   resp.Pending,
 	}, err
 }
 

@@ -115,7 +115,13 @@ func (c *Client) exchange(
 	}
 	resp, err := c.retryThrottled(ctx, func() (client.Response, error) { return attempt(out) })
 	clear(resp.Body) // it may contain a plaintext or an access key secret
-	info := ResponseInfo{RequestID: resp.RequestID, Region: resp.Region, Node: resp.Node, Index: resp.Index}
+	info := ResponseInfo{
+		RequestID: resp.RequestID,
+		Region:    resp.Region,
+		Node:      resp.Node,
+		Index:     resp.Index,
+		Pending:   resp.Pending,
+	}
 	for _, inResult := range d.infos {
 		*inResult = info
 	}
@@ -190,6 +196,8 @@ type ResponseInfo struct {
 	Region    string `json:"region,omitempty"`
 	Node      string `json:"node,omitempty"`
 	Index     uint64 `json:"index,omitempty"` // for --min-index
+	// Pending is set if the response is to a write that has not reached the region's partner.
+	Pending client.Pending `json:"-"`
 }
 
 // Info returns i, for code that takes any result that embeds it.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // clientOf returns a client for a fake node, whose respond returns the body for a request. An empty body is a denial.
@@ -132,5 +133,27 @@ func TestMarkedPagesStopAtABreakOrAnError(t *testing.T) {
 	}
 	if copies, err := Collect(list); len(copies) != 2 || err == nil {
 		t.Errorf("got %+v, %v; want two copies and the last page's error", copies, err)
+	}
+}
+
+func TestResponseInfoReportsAPendingWrite(t *testing.T) {
+	for header, want := range map[string]client.Pending{
+		"":                 {},
+		"west":             {Region: "west"},
+		"west; revocation": {Region: "west", Revocation: true},
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set(protocol.HeaderPending, header)
+			fmt.Fprint(w, "{}")
+		}))
+		defer node.Close()
+		conn, err := client.New(client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		info, err := (&Client{Conn: conn}).DeleteUser(t.Context(), "app")
+		if err != nil || info.Pending != want {
+			t.Errorf("header %q: got %+v, %v; want %+v", header, info.Pending, err, want)
+		}
 	}
 }
