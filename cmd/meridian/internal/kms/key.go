@@ -33,6 +33,7 @@ type Key struct {
 	MaterialExpires    string      `json:"material_expires,omitempty" api:"MaterialExpireTime"`
 	Aliases            []string    `json:"aliases" api:",always"`
 	MultiRegion        *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
+	Pairing            *Pairing    `json:"pairing,omitempty"`      // set if the key is local or paired
 	Use                *KeyUsage   `json:"use,omitempty"`          // set only by key describe and by previews
 	ResponseInfo
 }
@@ -85,7 +86,7 @@ func (c *Client) CheckRead(ctx context.Context) (ResponseInfo, error) {
 type CreateKeyRequest struct {
 	Description                                         string
 	KeySpec, KeyUsage, Origin, RotationInterval, Policy string `param:"optional"`
-	EnableAutomaticRotation                             bool   `param:"optional"`
+	EnableAutomaticRotation, Local                      bool   `param:"optional"`
 	Tags                                                Tags   `param:"optional"`
 }
 

@@ -32,6 +32,8 @@ type PolicySummary struct {
 	Version     string `json:"version" api:"DefaultVersion"` // the default version, which is in effect
 	Updated     string `json:"updated" api:"UpdateDate"`
 	Users       int    `json:"users" api:"AttachmentCount"`
+
+	Pairing *Pairing `json:"pairing,omitempty"` // set if the policy is local or paired
 }
 
 // PolicyVersion is the result of `meridian policy get`.
@@ -95,6 +97,13 @@ func (c *Client) ListPolicyPage(ctx context.Context, from PolicyRef, limit int) 
 // CreatePolicy creates a custom policy. The description is optional.
 func (c *Client) CreatePolicy(ctx context.Context, name, document, description string) (ResponseInfo, error) {
 	p := params{"PolicyName": name, "PolicyDocument": document}
+	return c.send(ctx, protocol.ActionCreatePolicy, p.with("Description", description))
+}
+
+// CreateLocalPolicy is like CreatePolicy for a policy that never follows to a paired region. A region that does not
+// support pairs ignores that.
+func (c *Client) CreateLocalPolicy(ctx context.Context, name, document, description string) (ResponseInfo, error) {
+	p := params{"PolicyName": name, "PolicyDocument": document, "Local": "true"}
 	return c.send(ctx, protocol.ActionCreatePolicy, p.with("Description", description))
 }
 

@@ -38,6 +38,9 @@ type Trust struct {
 	ExportToAny bool               `json:"export_to_any"`  // from the same configuration
 	ExportKeys  bool               `json:"export_keys"`    // from the same configuration
 	Linked      []string           `json:"linked" api:"-"` // the trusted regions with which keys can be replicated
+
+	Partner       string `json:"-" api:"-"` // the trusted region with which the region is paired, if any
+	ExportKeysOff bool   `json:"-"`         // export.keys is off and not merely unset, which also rules out a pair
 	ResponseInfo
 }
 
@@ -64,8 +67,8 @@ func (t *Trust) KeepLinkedKey(d RegionDescriptor) RegionDescriptor {
 // Trust fetches the regions that the client's region trusts. The result is not nil even after an error.
 func (c *Client) Trust(ctx context.Context) (*Trust, error) {
 	type link struct {
-		RegionID string
-		Linked   bool
+		RegionID       string
+		Linked, Paired bool
 	}
 	body, err := get[struct {
 		Trust
@@ -74,6 +77,9 @@ func (c *Client) Trust(ctx context.Context) (*Trust, error) {
 	for _, r := range body.Regions {
 		if r.Linked {
 			body.Linked = append(body.Linked, r.RegionID)
+		}
+		if r.Paired {
+			body.Partner = r.RegionID
 		}
 	}
 	return &body.Trust, err

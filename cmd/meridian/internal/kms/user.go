@@ -25,6 +25,7 @@ type User struct {
 	WriteRate      int `json:"write_rate"`
 
 	ImportedFrom   []string `json:"imported_from,omitempty"` // regions
+	Pairing        *Pairing `json:"pairing,omitempty"`       // set if the user is local or paired
 	OriginalUserID string   `json:"-"`                       // see OriginalID
 }
 
@@ -98,6 +99,14 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 // CreateUser creates a user without permissions or access keys.
 func (c *Client) CreateUser(ctx context.Context, name, comments string) (ResponseInfo, error) {
 	return c.send(ctx, protocol.ActionCreateUser, userParams(name).set("Comments", comments))
+}
+
+// CreateLocalUser is like CreateUser for a user that never follows to a paired region. A region that does not support
+// pairs ignores that, and the result's Pairing is then nil.
+func (c *Client) CreateLocalUser(ctx context.Context, name, comments string) (User, ResponseInfo, error) {
+	p := userParams(name).set("Comments", comments).set("Local", "true")
+	body, info, err := call[struct{ User User }](ctx, c, protocol.ActionCreateUser, p)
+	return body.User, info, err
 }
 
 // DeleteUser deletes a user that has no access keys or policies left.
