@@ -109,9 +109,14 @@ func (n *NodeKey) Name() string {
 
 // Load reads the key and its successor through the protector. A missing file is not an error. After an error, the keys
 // that were loaded before stay in use.
+//
+// Load may run while another process commits the successor. It reads the successor first, so that it finds that key in
+// one of the two files.
 func (n *NodeKey) Load(ctx context.Context) error {
 	defer n.lockFiles()()
-	return errors.Join(n.loadInto(ctx, &n.current, n.path), n.loadInto(ctx, &n.pending, n.path+PendingSuffix))
+	errPending := n.loadInto(ctx, &n.pending, n.path+PendingSuffix)
+	errCurrent := n.loadInto(ctx, &n.current, n.path)
+	return errors.Join(errCurrent, errPending)
 }
 
 func (n *NodeKey) loadInto(ctx context.Context, slot **loadedKey, path string) error {
@@ -357,11 +362,12 @@ func (n *NodeKey) encode(ctx context.Context, key *Key) (crypto.Secret, error) {
 var errNoFile = errors.New("the file does not exist")
 
 func (n *NodeKey) read(ctx context.Context, path string) (*loadedKey, error) {
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("node key %s: %w", path, errNoFile)
-	}
 	f, err := openNodeKey(path)
 	if err != nil {
+		// Lstat tells a missing file from a dangling link. It comes second, because a commit may delete the file.
+		if _, errStat := os.Lstat(path); errors.Is(errStat, fs.ErrNotExist) {
+			return nil, fmt.Errorf("node key %s: %w", path, errNoFile)
+		}
 		return nil, err
 	}
 	defer f.Close()
@@ -414,6 +420,25 @@ func (n *NodeKey) Holder() (Holder, error) {
 		return Holder{}, errNoNodeKey
 	}
 	return n.current.Holder()
+}
+
+// Holders returns the Holders of the loaded key and of its successor, as far as they are loaded. During a replacement,
+// the keyring may list either one.
+func (n *NodeKey) Holders() ([]Holder, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var holders []Holder
+	for _, k := range []*loadedKey{n.current, n.pending} {
+		if k == nil {
+			continue
+		}
+		holder, err := k.Holder()
+		if err != nil {
+			return nil, err
+		}
+		holders = append(holders, holder)
+	}
+	return holders, nil
 }
 
 // Wrap implements [Provider].

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -319,5 +320,32 @@ func TestNodeKeyRemovesTheTemporaryFilesOfACrash(t *testing.T) {
 	left, err := filepath.Glob(filepath.Join(dir, ".*"))
 	if err != nil || len(left) != 1 || left[0] != ofOtherNode {
 		t.Errorf("the temporary files are %q, want only %s: %v", left, ofOtherNode, err)
+	}
+}
+
+// A command loads the node's key while the node commits its successor, at each call of the command's protector in turn.
+func TestNodeKeyLoadFindsASuccessorThatIsCommittedMeanwhile(t *testing.T) {
+	for commitAt := 1; commitAt <= 2; commitAt++ {
+		node, _ := installed(t, &xorProtector{key: 1})
+		listed, err := node.Prepare(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		calls := 0
+		commit := func(context.Context) error {
+			calls++
+			if calls == commitAt {
+				return node.Commit()
+			}
+			return nil
+		}
+		command, err := restarted(t, node, &xorProtector{key: 1, fault: commit})
+		if err != nil || !node.IsOnDisk(listed.KeyID) {
+			t.Fatalf("call %d: want a committed key and no error: %v", commitAt, err)
+		}
+		holders, err := command.Holders()
+		if err != nil || !slices.ContainsFunc(holders, func(h Holder) bool { return h.KeyID == listed.KeyID }) {
+			t.Errorf("call %d: the holders are %v, want %v among them: %v", commitAt, holders, listed, err)
+		}
 	}
 }

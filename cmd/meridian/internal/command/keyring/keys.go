@@ -146,16 +146,24 @@ func pathHolder(cfg *config.Config, r *kms.KeyringReport) (seal.Holder, error) {
 	return key.holder, err
 }
 
+// nodeHolder returns the node's key that the keyring lists. That is the successor from the moment when the keyring
+// lists it until the node has written it over the old key.
 func nodeHolder(ctx context.Context, cfg *config.Config, r *kms.KeyringReport) (seal.Holder, error) {
 	key := cfg.Seal.NewNodeKey()
 	defer key.Close()
 	loadErr := key.Load(ctx)
-	if current, _ := key.Loaded(); current.ID == "" {
+	holders, err := key.Holders()
+	if err != nil {
+		return seal.Holder{}, err
+	}
+	if len(holders) == 0 {
 		return seal.Holder{}, cmp.Or(loadErr, fmt.Errorf("there is no node key at %s", key.Path()))
 	}
-	holder, err := key.Holder()
-	if err == nil {
-		_, err = requireHolder(r, key.Path(), holder.KeyID)
+	for _, holder := range holders {
+		if findByKey(r.Keyring.Holders, holder.KeyID) != nil {
+			return holder, nil
+		}
 	}
-	return holder, err
+	_, err = requireHolder(r, key.Path(), holders[0].KeyID)
+	return seal.Holder{}, errors.Join(loadErr, err)
 }
