@@ -233,6 +233,10 @@ func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Requ
 		if err := r.proveKept(ctx, s); err != nil {
 			return err
 		}
+		awaitNodeKeys := func(k *protocol.Keyring) progress { return nodeKeyProgress(k, r.holder) }
+		if _, err := r.wait.poll(ctx, s, awaitNodeKeys); err != nil {
+			return clierr.Wrap(err, "nothing was changed: ")
+		}
 	}
 	r.view.ResponseInfo, err = change(s, func(c *kms.Client) (kms.ResponseInfo, error) {
 		return c.WithReason(r.confirm.Reason).RemoveKeyHolder(ctx, holderRequest(request), r.view.DryRun)

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/custody"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -138,6 +140,29 @@ func backupProgress(k *protocol.Keyring) progress {
 			"once. Or set backups.every to 0s on every node, reload them, and run meridian backup save FILE"
 	}
 	return p
+}
+
+// nodeKeyProgress waits for the members that may need a holder only because they are still storing a new node key. It
+// does not wait for a member that is down or whose key fails, because the region decides what follows from that.
+func nodeKeyProgress(k *protocol.Keyring, holder *protocol.KeyHolder) progress {
+	var storing []string
+	for _, node := range k.Nodes {
+		status := node.Status
+		if status == nil || status.NodeKeyError != "" || status.Provider == "" { // without a provider, it has no key
+			continue
+		}
+		isOnHost := status.PathHolder != nil && status.PathHolder.KeyID == holder.KeyID
+		listed := findByName(k.Holders, custody.NodeHolderPrefix+node.NodeID)
+		isStored := listed != nil && listed.KeyID == status.NodeKeyID
+		if !isStored && (holder.Kind == protocol.HolderShared || isOnHost) {
+			storing = append(storing, node.NodeID)
+		}
+	}
+	if len(storing) == 0 {
+		return progress{}
+	}
+	text := "waiting for the new node key of " + strings.Join(storing, ", ")
+	return progress{text: text, stage: text}
 }
 
 // rotationProgress waits for the end of a rotation.

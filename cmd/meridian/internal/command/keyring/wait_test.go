@@ -35,3 +35,34 @@ func TestAnErrorIsShownButIsNoProgress(t *testing.T) {
 		t.Error("a rewrapped secret does not count as progress")
 	}
 }
+
+// The region rejects the removal of a key that a member may need, which lasts a moment after each change of node keys.
+func TestARemovalWaitsForNodeKeysThatAreBeingStored(t *testing.T) {
+	shared := &protocol.KeyHolder{Kind: protocol.HolderShared, KeyID: "shared"}
+	recovery := &protocol.KeyHolder{Kind: protocol.HolderRecovery, KeyID: "recovery"}
+	type status = protocol.KeyringStatus
+	for _, c := range []struct {
+		name    string
+		removed *protocol.KeyHolder
+		listed  string // the id of the node's key in the keyring
+		status  *status
+		waits   bool
+	}{
+		{"stored", shared, "new", &status{Provider: "file", NodeKeyID: "new"}, false},
+		{"listed, but not stored", shared, "new", &status{Provider: "file", NodeKeyID: "old"}, true},
+		{"the first key is not listed", shared, "", &status{Provider: "file"}, true},
+		{"the provider fails", shared, "", &status{Provider: "command", NodeKeyError: "offline"}, false},
+		{"no node key is configured", shared, "", &status{}, false},
+		{"the node is down", shared, "new", nil, false},
+		{"an offline key", recovery, "new", &status{Provider: "file", NodeKeyID: "old"}, false},
+		{"a recovery key on the host", recovery, "new", &status{Provider: "file", PathHolder: recovery}, true},
+	} {
+		k := &protocol.Keyring{Nodes: []protocol.NodeKeyReport{{NodeID: "a", Status: c.status}}}
+		if c.listed != "" {
+			k.Holders = []protocol.KeyHolder{{Name: "node/a", Kind: protocol.HolderNode, KeyID: c.listed}}
+		}
+		if p := nodeKeyProgress(k, c.removed); (p.text != "") != c.waits {
+			t.Errorf("%s: the progress is %q, want a wait: %v", c.name, p.text, c.waits)
+		}
+	}
+}
