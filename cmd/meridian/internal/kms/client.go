@@ -139,11 +139,14 @@ func (c *Client) orExplained(err error) error {
 	return err
 }
 
-// isPassedDryRun reports whether err is the response to a dry run whose real call would succeed.
-func isPassedDryRun(err error) bool {
+// HasErrorCode reports whether err is an error response with this code.
+func HasErrorCode(err error, code string) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
-	return ok && apiErr.Code == protocol.CodeDryRunOperationError
+	return ok && apiErr.Code == code
 }
+
+// isPassedDryRun reports whether err is the response to a dry run whose real call would succeed.
+func isPassedDryRun(err error) bool { return HasErrorCode(err, protocol.CodeDryRunOperationError) }
 
 // ignorePassedDryRun returns nil if err is the response to a dry run that has passed, and otherwise err.
 func ignorePassedDryRun(err error) error {

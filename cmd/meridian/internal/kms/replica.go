@@ -110,6 +110,11 @@ type KeyRegions struct {
 // Has reports whether a region is one of the key's regions. r may be nil.
 func (r *KeyRegions) Has(region string) bool { return r != nil && slices.Contains(r.Regions, region) }
 
+// IsBlocked reports whether the last global change keeps the key from serving in any region. r may be nil.
+func (r *KeyRegions) IsBlocked() bool {
+	return r != nil && (r.LastOrder == "disable" || r.LastOrder == "delete")
+}
+
 // String lists the regions, and marks the primary one. It returns "" if r is nil.
 func (r *KeyRegions) String() string {
 	if r == nil {

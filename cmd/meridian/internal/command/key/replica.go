@@ -2,13 +2,11 @@ package key
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -105,9 +103,4 @@ func checkRegionIsKnown(ctx context.Context, s *cli.Session, region string) erro
 	return err
 }
 
-func isKeyNotFound(err error) bool { return hasErrorCode(err, protocol.CodeForbiddenKeyNotFound) }
-
-func hasErrorCode(err error, code string) bool {
-	apiErr, ok := errors.AsType[*client.Error](err)
-	return ok && apiErr.Code == code
-}
+func isKeyNotFound(err error) bool { return kms.HasErrorCode(err, protocol.CodeForbiddenKeyNotFound) }

@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/replicas"
 )
 
 // addedReplicas is the result of `meridian key replica add`.
@@ -65,8 +66,8 @@ serves a key that was deleted here, or has another key policy for it.`,
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		others := newRegionSessions(v, s)
-		defer others.close()
+		others := replicas.NewSessions(v, s)
+		defer others.Close()
 		return f.run(ctx, s, others, args)
 	})
 	fl := c.Flags()
@@ -82,7 +83,7 @@ serves a key that was deleted here, or has another key policy for it.`,
 	return c
 }
 
-func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regionSessions, args []string) error {
+func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *replicas.Sessions, args []string) error {
 	if f.to == "" {
 		return clierr.UsageError("--to REGION is required; meridian region list shows the linked regions")
 	}
@@ -93,19 +94,19 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 	if len(keys) > 0 && f.to == keys[0].Region {
 		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
 	}
-	check := newCopyCheck(ctx, s, others, f.keepDifferences)
-	added, err := forEachKey(ctx, s, keys, func(k kms.Key) (*addedReplica, error) {
+	check := replicas.NewCopyCheck(ctx, s, others, f.keepDifferences)
+	added, err := replicas.ForEach(ctx, s, keys, func(k kms.Key) (*addedReplica, error) {
 		result, err := f.add(ctx, s, others, k)
 		if err == nil && result != nil {
-			err = f.checkPermissions(ctx, check, result)
+			err = f.checkPermissions(ctx, s, check, result)
 		}
 		return result, err
 	})
 	if f.all && ctx.Err() == nil {
-		err = joinFailures(s, err, check.deletedKeys(ctx, f.to))
+		err = joinFailures(s, err, check.DeletedKeys(ctx, f.to))
 	}
 	if f.all && f.takeOver && !s.Explain && ctx.Err() == nil {
-		err = joinFailures(s, err, check.warnOfOtherKeys(ctx, f.to, keys))
+		err = joinFailures(s, err, check.WarnOfOtherKeys(ctx, f.to, keys))
 	}
 	if err == nil && len(keys) == 0 {
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region is not the primary region of any replicated "+
@@ -125,19 +126,19 @@ func joinFailures(s *cli.Session, first, second error) error {
 
 // add replicates one key. It returns nil for a key that --all skips.
 func (f *replicaAddFlags) add(
-	ctx context.Context, s *cli.Session, others *regionSessions, k kms.Key,
+	ctx context.Context, s *cli.Session, others *replicas.Sessions, k kms.Key,
 ) (*addedReplica, error) {
 	if err := k.CheckPrimary("adding a replica"); err != nil {
 		return nil, err
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}
 	if f.takeOver {
-		there, err := others.follow(ctx, f.to, k, f.dryRun)
+		there, err := others.Follow(ctx, f.to, k, f.dryRun)
 		if err != nil {
 			return nil, clierr.Wrap(err, "region %s: ", f.to)
 		}
 		result.hadCopy = there != nil
-		result.TakenOver = result.hadCopy && !follows(there, k.Region)
+		result.TakenOver = result.hadCopy && !replicas.Follows(there, k.Region)
 		if f.all && !result.hadCopy && (k.State == "PendingDeletion" || k.State == "PendingImport") {
 			return nil, nil // there is nothing to send, and nothing to revoke
 		}
@@ -165,20 +166,22 @@ func (f *replicaAddFlags) add(
 
 // checkPermissions returns an error if a copy that the other region already had may allow more than the key does here.
 // Without --take-over, the caller need not have access to that region, so a comparison that fails is only a warning.
-func (f *replicaAddFlags) checkPermissions(ctx context.Context, check *copyCheck, r *addedReplica) error {
-	if !r.hadCopy || check.home.Explain {
+func (f *replicaAddFlags) checkPermissions(
+	ctx context.Context, s *cli.Session, check *replicas.CopyCheck, r *addedReplica,
+) error {
+	if !r.hadCopy || s.Explain {
 		return nil
 	}
-	difference, err := check.comparePermissions(ctx, r.before, f.to)
+	difference, err := check.ComparePermissions(ctx, r.before, f.to)
 	switch {
 	case err != nil && !f.takeOver:
-		check.home.WarnAlways("key %s keeps its earlier key policy and tags in %s, which could not be compared: %v",
+		s.WarnAlways("key %s keeps its earlier key policy and tags in %s, which could not be compared: %v",
 			r.Key, f.to, err)
 		return nil
 	case err == nil && difference != "" && !f.takeOver:
 		difference += "; then check again with --take-over"
 	}
-	return check.report(difference, err)
+	return check.Report(difference, err)
 }
 
 func (view addedReplicas) write(w io.Writer, quiet bool) {

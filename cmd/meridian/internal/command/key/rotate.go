@@ -140,7 +140,7 @@ func finishPendingRotation(ctx context.Context, s *cli.Session, ref string) erro
 // createVersion calls CreateKeyVersion.
 func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) (changeResult, error) {
 	id, version, info, err := s.CreateKeyVersion(ctx, ref, force)
-	if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
+	if kms.HasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
 			"region that is lost: meridian key replica remove %s REGION", ref)
 	}

@@ -58,15 +58,11 @@ func (f scopeFlags) check(k kms.Key, operation string) error {
 	case operation == "delete" && k.IsShared() && r.Primary == k.Region:
 		return fmt.Errorf("key %s cannot be deleted in its primary region alone: pass --everywhere, or first remove "+
 			"its replicas or promote one of them", k.ID)
-	case operation == "enable" && isBlockedByOrder(r):
+	case operation == "enable" && r.IsBlocked():
 		return fmt.Errorf("key %s was %sd everywhere, and one region cannot undo that: run %s in its primary region",
 			k.ID, r.LastOrder, liftOrderCommand(k.ID, r))
 	}
 	return nil
-}
-
-func isBlockedByOrder(r *kms.KeyRegions) bool {
-	return r != nil && (r.LastOrder == "disable" || r.LastOrder == "delete")
 }
 
 // liftOrderCommand returns the command that undoes the global change which blocks a key.

@@ -1,4 +1,4 @@
-package key
+package replicas
 
 import (
 	"bytes"
@@ -11,8 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spf13/cobra"
-
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -21,29 +19,25 @@ import (
 	"meridian/store/policy"
 )
 
-// copyCheck finds the revocations that replication cannot carry to a region that returns: keys that no longer exist
+// CopyCheck finds the revocations that replication cannot carry to a region that returns: keys that no longer exist
 // here, and the regional properties that decide permissions. It is safe for concurrent use.
-type copyCheck struct {
+type CopyCheck struct {
 	home            *cli.Session
-	others          *regionSessions
+	others          *Sessions
 	keepDifferences bool
 
 	policiesUseTags func() (bool, error)
 }
 
-func newCopyCheck(ctx context.Context, home *cli.Session, others *regionSessions, keepDifferences bool) *copyCheck {
+// NewCopyCheck returns a check of other regions against home. With keepDifferences, its findings are only warnings.
+func NewCopyCheck(ctx context.Context, home *cli.Session, others *Sessions, keepDifferences bool) *CopyCheck {
 	policiesUseTags := sync.OnceValues(func() (bool, error) { return anyPolicyUsesTags(ctx, home) })
-	return &copyCheck{home: home, others: others, keepDifferences: keepDifferences, policiesUseTags: policiesUseTags}
+	return &CopyCheck{home: home, others: others, keepDifferences: keepDifferences, policiesUseTags: policiesUseTags}
 }
 
-func addKeepDifferencesFlag(c *cobra.Command, value *bool) {
-	c.Flags().BoolVar(value, "keep-differences", false,
-		"only warn if a region that returns may still allow what this one has revoked")
-}
-
-// report returns the result of a check as an error, or prints it as a warning under --keep-differences. The result is a
+// Report returns the result of a check as an error, or prints it as a warning under --keep-differences. The result is a
 // difference, the reason why the check failed, or neither.
-func (c *copyCheck) report(difference string, failure error) error {
+func (c *CopyCheck) Report(difference string, failure error) error {
 	switch {
 	case failure == nil && difference == "":
 		return nil
@@ -59,7 +53,7 @@ func (c *copyCheck) report(difference string, failure error) error {
 
 // restoredCopy checks the copy of a key in a region that still lists it, if that region was restored. While it was
 // away, the key could be revoked only with --here.
-func (c *copyCheck) restoredCopy(ctx context.Context, k kms.Key, region string) error {
+func (c *CopyCheck) restoredCopy(ctx context.Context, k kms.Key, region string) error {
 	other, err := c.others.get(ctx, region)
 	if err != nil {
 		return nil // the promotion reports this, and fails
@@ -67,16 +61,16 @@ func (c *copyCheck) restoredCopy(ctx context.Context, k kms.Key, region string) 
 	there, err := other.Probe().Describe(ctx, k.ID)
 	wasRestored := err == nil && (there.MultiRegion == nil || there.MultiRegion.Primary == "")
 	switch {
-	case !wasRestored, there.State != "Enabled", isBlockedByOrder(k.MultiRegion):
+	case !wasRestored, there.State != "Enabled", k.MultiRegion.IsBlocked():
 		return nil
 	case k.State != "Enabled":
-		return c.report(protocol.ExplainUnrevokedCopy(k.ID, k.State, k.Region, region), nil)
+		return c.Report(protocol.ExplainUnrevokedCopy(k.ID, k.State, k.Region, region), nil)
 	}
-	return c.report(c.comparePermissions(ctx, k, region))
+	return c.Report(c.ComparePermissions(ctx, k, region))
 }
 
-// warnOfOtherKeys names the replicated keys of a region that are not among the keys which this region has added it to.
-func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []kms.Key) error {
+// WarnOfOtherKeys names the replicated keys of a region that are not among the keys which this region has added it to.
+func (c *CopyCheck) WarnOfOtherKeys(ctx context.Context, region string, added []kms.Key) error {
 	other, err := c.others.get(ctx, region)
 	if err != nil {
 		return err
@@ -94,14 +88,14 @@ func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []
 		}
 	}
 	if err != nil {
-		return c.report("", clierr.Wrap(err, "the other keys of %s could not be listed: ", region))
+		return c.Report("", clierr.Wrap(err, "the other keys of %s could not be listed: ", region))
 	}
 	return nil
 }
 
-// deletedKeys prints the keys that are deleted here, but that the region still holds. It returns an error if any of
+// DeletedKeys prints the keys that are deleted here, but that the region still holds. It returns an error if any of
 // them serves there. It deletes nothing, because the deletion here may have been meant for this region's copy alone.
-func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
+func (c *CopyCheck) DeletedKeys(ctx context.Context, region string) error {
 	serving := 0
 	for k, err := range c.home.ListRemainingCopies(ctx, region) {
 		if cli.IsUnknownAction(err) {
@@ -110,7 +104,7 @@ func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 			return nil
 		}
 		if err != nil {
-			return c.report("", clierr.Wrap(err, "cannot tell whether %s serves keys that were deleted here: ", region))
+			return c.Report("", clierr.Wrap(err, "cannot tell whether %s serves keys that were deleted here: ", region))
 		}
 		if k.KeyState == "Enabled" {
 			serving++
@@ -125,12 +119,12 @@ func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 		return nil
 	}
 	keys := cliout.FormatCount(uint64(serving), "key that was", "keys that were")
-	return c.report(region+" still serves "+keys+" deleted here", nil)
+	return c.Report(region+" still serves "+keys+" deleted here", nil)
 }
 
-// comparePermissions compares a key's policy with that of its copy, and also the tags if a policy depends on tags. It
+// ComparePermissions compares a key's policy with that of its copy, and also the tags if a policy depends on tags. It
 // returns the first difference with advice, or "" if there is none.
-func (c *copyCheck) comparePermissions(ctx context.Context, k kms.Key, region string) (string, error) {
+func (c *CopyCheck) ComparePermissions(ctx context.Context, k kms.Key, region string) (string, error) {
 	if k.State == "PendingDeletion" {
 		return "", nil
 	}
