@@ -49,7 +49,8 @@ type Session struct {
 }
 
 // Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
-// SIGTERM. ErrExplained counts as success. An error after an interrupt gets the exit code ExitInterrupted.
+// SIGTERM. ErrExplained counts as success. An error after an interrupt gets the exit code ExitInterrupted. Run also
+// reports the writes that are pending in a paired region.
 func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := process.Interruptible(c.Context())
@@ -59,7 +60,9 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 			return err
 		}
 		defer s.Client.Close()
-		err = do(ctx, s, args)
+		var pending pendingWrites
+		s.OnPending = pending.add
+		err = pending.report(s.Printer, do(ctx, s, args))
 		if errors.Is(err, kms.ErrExplained) {
 			return nil
 		}

@@ -26,6 +26,8 @@ type Client struct {
 	Retry bool
 	// ConvertError, unless nil, converts the error of each call. node names the node that responded.
 	ConvertError func(err error, node string) error
+	// OnPending, unless nil, is told of each write that has not reached the region's partner.
+	OnPending func(client.Pending)
 
 	probes bool   // see Probe
 	reason string // see WithReason
@@ -124,6 +126,9 @@ func (c *Client) exchange(
 	}
 	for _, inResult := range d.infos {
 		*inResult = info
+	}
+	if c.OnPending != nil && resp.Pending.Region != "" {
+		c.OnPending(resp.Pending)
 	}
 	if c.ConvertError != nil {
 		err = c.ConvertError(err, resp.Node)

@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// pendingWrites collects the writes of one command that have not reached a paired region. They are reported when the
+// command ends, so that a command with several writes makes all of them. It is safe for concurrent use.
+type pendingWrites struct {
+	mu      sync.Mutex
+	pending client.Pending // a revocation, if there was any
+}
+
+func (w *pendingWrites) add(p client.Pending) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.pending.Revocation {
+		w.pending = p
+	}
+}
+
+// report returns the error with which a command ends, given its own. A pending revocation makes a successful command
+// fail. Any other pending write is a warning.
+func (w *pendingWrites) report(p *cliout.Printer, commandErr error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.pending.Region == "" {
+		return commandErr
+	}
+	effect := "which would lack it if this region were lost"
+	if w.pending.Revocation {
+		effect = "which may still allow what it revokes"
+	}
+	text := fmt.Sprintf("the change is made here, but is pending in %s, %s. It is delivered when that region responds; "+
+		"meridian status shows what is pending", cliout.Printable(w.pending.Region), effect)
+	if w.pending.Revocation && commandErr == nil {
+		return clierr.Fail(clierr.ExitUnavailable, errors.New(text))
+	}
+	p.WarnAlways("%s", text)
+	return commandErr
+}
