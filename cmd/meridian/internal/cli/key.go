@@ -40,6 +40,7 @@ func WriteKey(w io.Writer, k kms.Key) {
 		"last rotation", k.LastRotation,
 		"next rotation", k.NextRotation,
 		"deletion", protectionText(k),
+		"pair", k.Pairing.String(),
 		"last used", used,
 		"not counted", gaps,
 	}

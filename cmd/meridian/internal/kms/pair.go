@@ -24,6 +24,19 @@ func (p *Pairing) IsLocal() bool { return p != nil && p.Local }
 // IsPaired reports whether the object belongs to both regions of a pair. p may be nil.
 func (p *Pairing) IsPaired() bool { return p != nil && !p.Local }
 
+// String describes the pairing for people. It returns "" if p is nil.
+func (p *Pairing) String() string {
+	switch {
+	case p == nil:
+		return ""
+	case p.Local:
+		return "local: stays in this region"
+	case p.Home == "":
+		return "paired"
+	}
+	return "paired, with its home in " + p.Home
+}
+
 // DescribePair fetches the region's report on its pair. The region asks its partner first.
 func (c *Client) DescribePair(ctx context.Context) (status protocol.PairStatus, _ ResponseInfo, _ error) {
 	body, info, err := call[struct{ Status string }](ctx, c, protocol.ActionDescribePair, nil)

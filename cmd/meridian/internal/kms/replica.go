@@ -16,6 +16,7 @@ type ReplicatedKey struct {
 	KeyId, KeyState string
 	Versions        int
 	MultiRegion     *KeyRegions // nil if the key has never been replicated
+	Pairing         *Pairing
 	Replicas        []Replica
 }
 
@@ -140,6 +141,12 @@ func (k Key) CheckPrimary(operation string) error {
 	switch r := k.MultiRegion; {
 	case r == nil || r.Primary == k.Region:
 		return nil
+	case k.Pairing.IsPaired() && r.Primary == "":
+		return fmt.Errorf("%s needs the home region of key %s, which has had none since %s was restored: run meridian "+
+			"region rejoin in the partner or, if that is lost, meridian region takeover here", operation, k.ID, k.Region)
+	case k.Pairing.IsPaired():
+		return fmt.Errorf("%s needs the home region of key %s: run it in %s or, if that region is lost, first run "+
+			"meridian region takeover --lost %[3]s", operation, k.ID, r.Primary)
 	case r.Primary == "":
 		return fmt.Errorf("%s needs the primary region of key %s, which has had none since %s was restored: run "+
 			"meridian key promote %s in the region that should be primary or, if another region has been promoted, "+

@@ -18,8 +18,8 @@ import (
 // maxConcurrentKeys is how many keys a command with --all works on at a time.
 const maxConcurrentKeys = 8
 
-// List returns the replicated keys that match, with only their id, state and regions. Under --explain-api, it returns
-// one placeholder.
+// List returns the replicated keys that match, with only their id, state, regions and pairing. Under
+// --explain-api, it returns one placeholder.
 func List(ctx context.Context, s *cli.Session, match func(kms.Key) bool) ([]kms.Key, error) {
 	all, info, err := s.ReplicatedKeys(ctx, false)
 	if s.Explain {
@@ -27,7 +27,7 @@ func List(ctx context.Context, s *cli.Session, match func(kms.Key) bool) ([]kms.
 	}
 	var keys []kms.Key
 	for _, r := range all {
-		k := kms.Key{ID: r.KeyId, State: r.KeyState, MultiRegion: r.MultiRegion, ResponseInfo: info}
+		k := kms.Key{ID: r.KeyId, State: r.KeyState, MultiRegion: r.MultiRegion, Pairing: r.Pairing, ResponseInfo: info}
 		if match(k) {
 			keys = append(keys, k)
 		}

@@ -93,19 +93,19 @@ func exerciseKey(
 	}
 	rand.Read(payload)
 	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
-	everywhere := false
+	scope := kms.ScopeDefault
 	// Only another global change lifts a global disable, and only the primary region can make one.
 	if r := k.Replication; replica.IsBlocked(r) {
 		promotion := kms.ReplicaChange{KeyID: k.ID.String(), Region: region}
 		t.err = s.UpdatePrimaryRegion(ctx, promotion, replica.Others(r, region)...)
-		everywhere = true
+		scope = kms.ScopeAll
 	}
 	switch {
 	case t.err != nil:
 	case k.State == store.Disabled:
-		_, t.err = s.EnableKey(ctx, k.ID.String(), everywhere)
+		_, t.err = s.EnableKey(ctx, k.ID.String(), scope)
 	case k.State == store.PendingDeletion:
-		_, t.err = s.CancelKeyDeletion(ctx, k.ID.String(), everywhere)
+		_, t.err = s.CancelKeyDeletion(ctx, k.ID.String(), scope)
 	}
 	if t.err != nil || !check(t) {
 		cause := cmp.Or(t.err, errors.New("the node returned a wrong result"))

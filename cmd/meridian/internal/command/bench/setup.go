@@ -158,7 +158,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 		return "", nil, err
 	}
 	return k.ID, func(ctx context.Context) error {
-		_, err := b.ScheduleKeyDeletion(ctx, k.ID, cli.MinDeletionDays, false)
+		_, err := b.ScheduleKeyDeletion(ctx, k.ID, cli.MinDeletionDays, kms.ScopeDefault)
 		if err != nil {
 			return fmt.Errorf("key %s was created for the benchmark and could not be deleted: %w", k.ID, err)
 		}

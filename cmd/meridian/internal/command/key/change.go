@@ -111,7 +111,7 @@ but a replica that was disabled with --here stays so.
 		if dryRun && !s.Explain {
 			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
 		}
-		change, err := s.EnableKey(ctx, id, scope.everywhere)
+		change, err := s.EnableKey(ctx, id, scope.value())
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 			newState:  "Disabled",
 			prompt:    "disable it",
 			apply: func(c *kms.Client, id string) (kms.StateChange, error) {
-				return c.DisableKey(ctx, id, scope.everywhere)
+				return c.DisableKey(ctx, id, scope.value())
 			},
 			previewLines: []string{
 				"  takes effect", "on every node when this command returns; to undo: meridian key enable" + scope.flag(),
@@ -188,7 +188,7 @@ three more days. After that, all data encrypted under it is permanently lost.
 			prompt:    "delete it",
 			deleteAt:  deleteAt,
 			apply: func(c *kms.Client, id string) (kms.StateChange, error) {
-				return c.ScheduleKeyDeletion(ctx, id, days, scope.everywhere)
+				return c.ScheduleKeyDeletion(ctx, id, days, scope.value())
 			},
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
@@ -241,7 +241,7 @@ func confirmAndApply(
 	var scope scopeFlags
 	if change.scope != nil {
 		scope = *change.scope
-		if err := scope.check(k, change.operation); err != nil {
+		if err := scope.check(s, k, change.operation); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ type keyCreateFlags struct {
 	description, alias, spec, usage, origin, rotation, policy string
 	tags                                                      []string
 	lint                                                      cli.LintFlags
-	protect, dryRun                                           bool
+	protect, local, dryRun                                    bool
 }
 
 func newKeyCreateCommand(v *cli.APICommand) *cobra.Command {
@@ -76,6 +76,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl.StringArrayVar(&f.tags, "tag", nil, "add a tag, as `NAME=VALUE` (repeatable)")
 	fl.StringVar(&f.policy, "policy", "", "read the key policy from this JSON `FILE` (- for stdin)")
 	fl.BoolVar(&f.protect, "protect", false, "enable deletion protection")
+	fl.BoolVar(&f.local, "local", false, "keep the key in this region, even if the region is or becomes paired")
 	cli.CompleteFlag(c, "spec", crypto.KeySpecs())
 	cli.CompleteFlag(c, "usage", flagValues(usageChoices))
 	cli.CompleteFlag(c, "origin", flagValues(originChoices))
@@ -97,6 +98,7 @@ func (f *keyCreateFlags) request(s *cli.Session) (r kms.CreateKeyRequest, err er
 		}
 	}
 	r.Description = f.description
+	r.Local = f.local
 	r.KeySpec, err = parseAPIName("--spec", f.spec, crypto.KeySpecs())
 	if err != nil {
 		return r, err
@@ -158,6 +160,9 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, r kms.Creat
 	k, err := s.CreateKey(ctx, r)
 	if err != nil {
 		return kms.Key{}, err
+	}
+	if r.Local && !k.Pairing.IsLocal() && !s.Explain {
+		return k, discardKey(ctx, s, k.ID, "the region ignored --local, which needs feature level 8 on all its nodes")
 	}
 	if f.alias != "" {
 		resp, err := s.CreateAlias(ctx, f.alias, k.ID)

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // checkAliasUnused fails if the alias already exists, so that `key create` stops before it creates a key. An empty
@@ -41,7 +42,7 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 				"create the alias: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
 	}
-	_, err := s.Direct().ScheduleKeyDeletion(ctx, id, cli.MinDeletionDays, false)
+	_, err := s.Direct().ScheduleKeyDeletion(ctx, id, cli.MinDeletionDays, kms.ScopeDefault)
 	if err != nil {
 		reason := "no response"
 		if apiErr, ok := errors.AsType[*client.Error](err); ok {
@@ -58,4 +59,13 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 			"meridian key undelete %s). Creating "+
 			"the alias failed: ",
 		id, alias, cli.MinDeletionDays, id)
+}
+
+// discardKey schedules the deletion of a new key that is not what the user asked for. It returns an error that starts
+// with the reason.
+func discardKey(ctx context.Context, s *cli.Session, id, reason string) error {
+	if _, err := s.ScheduleKeyDeletion(ctx, id, cli.MinDeletionDays, kms.ScopeDefault); err != nil {
+		return fmt.Errorf("%s; run meridian key delete %s, because scheduling its deletion failed: %v", reason, id, err)
+	}
+	return fmt.Errorf("%s; key %s will be deleted in %d days", reason, id, cli.MinDeletionDays)
 }

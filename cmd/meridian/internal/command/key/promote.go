@@ -38,7 +38,8 @@ key for each of them. A region is done once it holds every version of the key.
 The command can be repeated.
 
 Encrypting and decrypting never need a promotion. Rotating, --everywhere, and
-adding or removing replicas do, once the primary region is gone.
+adding or removing replicas do, once the primary region is gone. --all skips paired
+keys: see "meridian region takeover".
 
 The command fails for a key that a restored region serves, while this region has
 taken it out of use or has another key policy for it.
@@ -68,6 +69,10 @@ removed from the key. If one returns, add it again with
 func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *replicas.Sessions, args []string) error {
 	// A key whose other regions are all removed still matches, so that the command can be repeated.
 	keys, err := selectKeys(ctx, s, args, func(k kms.Key) bool { return k.MultiRegion.Has(k.Region) })
+	if f.all {
+		never := func(kms.Key) bool { return false }
+		keys = skipPairedKeys(s, keys, never, "If the partner is lost, run meridian region takeover --lost REGION.")
+	}
 	if err == nil && !s.Explain {
 		err = f.check(ctx, s, keys)
 	}
@@ -84,7 +89,7 @@ func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *replicas
 func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []kms.Key) error {
 	switch {
 	case len(keys) == 0:
-		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no replicated keys"))
+		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no replicated keys to promote"))
 	case keys[0].MultiRegion == nil:
 		return fmt.Errorf("key %s has never been replicated, so %s is its only region", keys[0].ID, keys[0].Region)
 	case slices.Contains(f.lost, keys[0].Region):

@@ -24,7 +24,8 @@ aliases. The key's ciphertexts decrypt in all its regions, even while the others
 are down. Only the primary region rotates the key, and adds or removes replicas.
 
 Link the regions first:
-"meridian region trust --both --replicas --create-user".`,
+"meridian region trust --both --replicas --create-user".
+To keep all keys and users in two regions, use "meridian region pair" instead.`,
 		Example: `  meridian key replica add alias/payments --to cn-local-2
   meridian key replica list`,
 	}

@@ -55,7 +55,8 @@ key with a key policy starts disabled in the new region, as does a disabled key.
 
 To bring back a region that was lost, pass --all --take-over. --all selects every
 key that has ever been replicated, to any region, and whose primary region this
-is. --take-over needs an access key for the other region.
+is. It skips a paired key, unless that region is its third. --take-over needs an
+access key for the other region.
 
 A key that was disabled or scheduled for deletion meanwhile gets that state in the
 returning region too. The command fails, and names the key, if that region still
@@ -93,6 +94,11 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *repli
 	}
 	if len(keys) > 0 && f.to == keys[0].Region {
 		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
+	}
+	if f.all {
+		isReplica := func(k kms.Key) bool { return k.MultiRegion.Has(f.to) && hasThirdRegion(k) }
+		keys = skipPairedKeys(s, keys, isReplica, "To bring the partner back, run meridian region rejoin. To replicate "+
+			"a paired key to a third region, name the key.")
 	}
 	check := replicas.NewCopyCheck(ctx, s, others, f.keepDifferences)
 	added, err := replicas.ForEach(ctx, s, keys, func(k kms.Key) (*addedReplica, error) {

@@ -142,7 +142,8 @@ func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) 
 	id, version, info, err := s.CreateKeyVersion(ctx, ref, force)
 	if kms.HasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
-			"region that is lost: meridian key replica remove %s REGION", ref)
+			"region that is lost: meridian key replica remove %s REGION or, for the partner of a pair, meridian region "+
+			"takeover --lost REGION", ref)
 	}
 	return changeResult{Done: "rotated", Key: id, Version: version, ResponseInfo: info}, err
 }

@@ -14,7 +14,10 @@ import (
 )
 
 // scopeHelp ends the help of the commands that have scopeFlags.
-const scopeHelp = `A key with replicas needs --everywhere or --here. --everywhere works in the key's
+const scopeHelp = `A paired key changes in both regions of its pair, unless you pass --here. Either
+region can disable it, and only its home region can make the other changes.
+
+Another key with replicas needs --everywhere or --here. --everywhere works in the
 primary region, and prints a result for each region: done, refused, or unknown if
 the region did not respond within five seconds. That region gets the change when
 it returns. The exit code is 1 if a region refused, and 5 if a result is unknown.`
@@ -33,6 +36,16 @@ func (f *scopeFlags) addTo(c *cobra.Command) {
 	}
 }
 
+func (f scopeFlags) value() kms.Scope {
+	switch {
+	case f.everywhere:
+		return kms.ScopeAll
+	case f.here:
+		return kms.ScopeRegion
+	}
+	return kms.ScopeDefault
+}
+
 // flag returns the flag that was given, after a space, for use in a suggested command.
 func (f scopeFlags) flag() string {
 	switch {
@@ -45,9 +58,18 @@ func (f scopeFlags) flag() string {
 }
 
 // check returns an error if the flags do not suit the key. operation is the name of the subcommand.
-func (f scopeFlags) check(k kms.Key, operation string) error {
+func (f scopeFlags) check(s *cli.Session, k kms.Key, operation string) error {
 	r := k.MultiRegion
 	switch {
+	case f.appliesToPair(k):
+		if hasThirdRegion(k) {
+			s.WarnAlways("this command affects only the pair, but key %s is in the regions %s. To %s it in all of them, "+
+				"pass --everywhere.", k.ID, r, operation)
+		}
+		if operation == "disable" {
+			return nil
+		}
+		return k.CheckPrimary("key " + operation)
 	case r == nil:
 		return nil
 	case f.everywhere:
@@ -55,6 +77,8 @@ func (f scopeFlags) check(k kms.Key, operation string) error {
 	case k.IsShared() && !f.here:
 		return clierr.UsageError("key %s is in the regions %s: pass --everywhere to %s it in all of them, or --here "+
 			"for %s alone", k.ID, r, operation, k.Region)
+	case operation == "delete" && k.IsShared() && r.Primary == k.Region && k.Pairing.IsPaired():
+		return fmt.Errorf("key %s is paired, and cannot be deleted in its home region alone: omit --here", k.ID)
 	case operation == "delete" && k.IsShared() && r.Primary == k.Region:
 		return fmt.Errorf("key %s cannot be deleted in its primary region alone: pass --everywhere, or first remove "+
 			"its replicas or promote one of them", k.ID)
@@ -63,6 +87,11 @@ func (f scopeFlags) check(k kms.Key, operation string) error {
 			k.ID, r.LastOrder, liftOrderCommand(k.ID, r))
 	}
 	return nil
+}
+
+// appliesToPair reports whether the change acts on the two regions of a paired key.
+func (f scopeFlags) appliesToPair(k kms.Key) bool {
+	return k.Pairing.IsPaired() && f.value() == kms.ScopeDefault
 }
 
 // liftOrderCommand returns the command that undoes the global change which blocks a key.
@@ -115,7 +144,7 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
 			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
 	}
-	return k.ID, f.check(k, operation)
+	return k.ID, f.check(s, k, operation)
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
@@ -125,9 +154,16 @@ func warnMaterialIsRegional(s *cli.Session, k kms.Key) {
 
 // warnRegional warns that a command does not reach the other regions of a replicated key, for the given reason.
 func warnRegional(s *cli.Session, k kms.Key, reason string) {
+	affected := k.Region
+	if k.Pairing.IsPaired() {
+		if !hasThirdRegion(k) {
+			return
+		}
+		affected = "the pair"
+	}
 	if k.IsShared() {
 		s.WarnAlways("%s: this command affects only %s. Repeat it in the key's other regions (%s).",
-			reason, k.Region, k.MultiRegion)
+			reason, affected, k.MultiRegion)
 	}
 }
 
@@ -168,6 +204,8 @@ func (f scopeFlags) subject(k kms.Key) string {
 	switch {
 	case f.everywhere && k.IsShared():
 		return "key " + k.ID + " in " + strings.Join(k.MultiRegion.Regions, ", ")
+	case f.appliesToPair(k):
+		return "key " + k.ID + " in both regions of its pair"
 	case k.IsShared():
 		return "key " + k.ID + " in " + k.Region + " alone"
 	}

@@ -106,7 +106,7 @@ func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id s
 	if f.disabled {
 		cancel = s.KeepKeyDisabled
 	}
-	change, err := cancel(ctx, id, f.scope.everywhere)
+	change, err := cancel(ctx, id, f.scope.value())
 	if err != nil || s.Explain {
 		return explainMissingAction(err)
 	}

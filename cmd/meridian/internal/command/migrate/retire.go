@@ -309,7 +309,11 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
-	change, err := s.WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, r.everywhere)
+	scope := kms.ScopeDefault
+	if r.everywhere {
+		scope = kms.ScopeAll
+	}
+	change, err := s.WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, scope)
 	if err != nil || s.Explain {
 		return err
 	}
