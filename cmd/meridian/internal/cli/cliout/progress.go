@@ -21,7 +21,10 @@ type RowBar struct {
 
 // StartRowBar shows a bar for an input of size bytes, or a spinner if size is zero. Until Stop, the messages of p
 // appear above the bar.
-func StartRowBar(p *Printer, size int64) *RowBar {
+func StartRowBar(p *Printer, size int64) *RowBar { return StartBar(p, "rows", size) }
+
+// StartBar is like StartRowBar for work of any kind, which label names.
+func StartBar(p *Printer, label string, size int64) *RowBar {
 	b := &RowBar{
 		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(ProgressRefreshInterval)),
 		size:     size,
@@ -32,7 +35,7 @@ func StartRowBar(p *Printer, size int64) *RowBar {
 	p.Err = b.progress
 	options := []mpb.BarOption{
 		mpb.BarRemoveOnComplete(),
-		mpb.PrependDecorators(decor.Name("rows ")),
+		mpb.PrependDecorators(decor.Name(label + " ")),
 		mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return *b.text.Load() })),
 	}
 	if size == 0 {
