@@ -23,6 +23,16 @@ import (
 	"meridian/cmd/meridian/internal/command"
 )
 
+// The actions that several commands for pairs share.
+const (
+	pairChecks = "GetTransportKey DescribeCluster GetTransportKey DescribeCluster " +
+		"DescribeFeatureLevel GetCallerIdentity ListTrustedRegions DescribePair " +
+		"DescribeFeatureLevel GetCallerIdentity ListTrustedRegions DescribePair " +
+		"ListTrustedRegions ListTrustedRegions TrustRegion TrustRegion "
+	pairLink = "TrustRegion TrustRegion GetTransportKey GetTransportKey LinkRegion LinkRegion "
+	takeover = "TakeOverRegion DescribePair ListReplicatedKeys UpdatePrimaryRegion UpdatePrimaryRegion"
+)
+
 // explained are command lines of every verb that makes a call, and the actions
 // that it calls.
 var explained = []struct{ line, actions string }{
@@ -71,6 +81,19 @@ var explained = []struct{ line, actions string }{
 			"TrustRegion TrustRegion DescribeFeatureLevel GetUser GetPolicy CreateUser ListTrustedRegions " +
 			"CreatePolicy ListPoliciesForUser AttachPolicyToUser ListAccessKeys CreateAccessKey",
 	},
+	{
+		"region pair https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --leave-out-user app",
+		pairChecks + "GetUser GetUser ListUsers ListUsers " +
+			"ListPairContents CheckPairContents ListPairContents CheckPairContents " +
+			pairLink + "PairRegion PairRegion DescribePair DescribePair",
+	},
+	{
+		"region rejoin https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN",
+		pairChecks + "ListUsers ListPairContents CheckPairContents " + pairLink + takeover +
+			" RejoinRegion RejoinRegion DescribePair DescribePair",
+	},
+	{"region takeover --lost other", "DescribePair " + takeover},
+	{"region unpair", "DescribePair UnpairRegion DescribePair"},
 	{"region list", "ListTrustedRegions"},
 	{"region untrust other", "ListTrustedRegions UntrustRegion"},
 	{"region transport-key", "GetTransportKey"},

@@ -89,6 +89,7 @@ func (u *hostUser) policy() kms.PolicyRef { return kms.CustomPolicy(kms.OwnPolic
 type hostUserState struct {
 	hasUser  bool
 	document string // of its policy; empty if there is none
+	isLocal  bool   // the user and its policy must stay out of a pair, which the region supports
 }
 
 // check returns what exists of the user, or an error if provision would fail or change an unrelated user or policy.
@@ -101,6 +102,7 @@ func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
 		return state, fmt.Errorf("users need feature level %d, but the region is at level %d: update all its nodes, "+
 			"then run meridian cluster upgrade there", store.AccessLevel, levels.FeatureLevel)
 	}
+	state.isLocal = levels.FeatureLevel >= store.PairLevel || u.remote.Explain
 	probe := u.remote.Probe()
 	switch existing, err := probe.GetUser(ctx, u.name); {
 	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
@@ -133,10 +135,10 @@ func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
 func (u *hostUser) provision(ctx context.Context) (cli.StoredAccessKey, error) {
 	state, err := u.check(ctx)
 	if err == nil && !state.hasUser {
-		_, err = u.remote.CreateUser(ctx, u.name, u.comments())
+		err = u.create(ctx, state)
 	}
 	if err == nil {
-		err = u.putPolicy(ctx, state.document)
+		err = u.putPolicy(ctx, state)
 	}
 	if err == nil {
 		err = u.attachPolicy(ctx)
@@ -147,9 +149,17 @@ func (u *hostUser) provision(ctx context.Context) (cli.StoredAccessKey, error) {
 	return u.replaceAccessKeys(ctx)
 }
 
-// putPolicy makes the user's own policy match the other region's trust in the host's region. current is the policy's
-// document, or empty if it does not exist.
-func (u *hostUser) putPolicy(ctx context.Context, current string) error {
+func (u *hostUser) create(ctx context.Context, state hostUserState) (err error) {
+	if state.isLocal {
+		_, _, err = u.remote.CreateLocalUser(ctx, u.name, u.comments())
+	} else {
+		_, err = u.remote.CreateUser(ctx, u.name, u.comments())
+	}
+	return err
+}
+
+// putPolicy makes the user's own policy match the other region's trust in the host's region.
+func (u *hostUser) putPolicy(ctx context.Context, state hostUserState) error {
 	trust, err := u.remote.Trust(ctx)
 	if err != nil {
 		return err
@@ -159,10 +169,14 @@ func (u *hostUser) putPolicy(ctx context.Context, current string) error {
 		return err
 	}
 	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":` + string(actions) + `,"Resource":"*"}]}`
-	switch current {
+	create := u.remote.CreatePolicy
+	if state.isLocal {
+		create = u.remote.CreateLocalPolicy
+	}
+	switch state.document {
 	case document:
 	case "":
-		_, err = u.remote.CreatePolicy(ctx, u.policy().Name, document, kms.OwnPolicyDescription(u.name))
+		_, err = create(ctx, u.policy().Name, document, kms.OwnPolicyDescription(u.name))
 	default:
 		_, _, err = u.remote.CreatePolicyVersion(ctx, u.policy().Name, document)
 	}

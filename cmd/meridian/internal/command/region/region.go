@@ -11,15 +11,21 @@ func NewCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "region",
-		Short: "Manage trust between regions",
-		Long: `Manages trust between regions. Data keys arrive from other regions encrypted under
+		Short: "Pair regions, and manage trust between them",
+		Long: `Two paired regions hold the same keys and users, so that either can be lost.
+
+Trust alone lets data keys move. They arrive from other regions encrypted under
 this region's transport key. A region exports data keys only to regions that it
 trusts or that its configuration allows (peers, export.allow).`,
-		Example: "  " + cli.TrustCommand,
+		Example: "  " + pairPipeline + "\n  " + cli.TrustCommand,
 	}
 	v.AddTo(c)
 	c.AddCommand(
 		newRegionDescribeCommand(v),
+		newRegionPairCommand(v),
+		newRegionTakeoverCommand(v),
+		newRegionRejoinCommand(v),
+		newRegionUnpairCommand(v),
 		newRegionTrustCommand(v),
 		newRegionListCommand(v),
 		newRegionUntrustCommand(v),

@@ -1,17 +1,13 @@
 package region
 
 import (
-	"cmp"
 	"context"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -89,67 +85,19 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 	if f.replicas && !f.both {
 		return clierr.UsageError("--replicas needs --both, because a link is set up in both regions")
 	}
-	local, err := s.RegionDescriptor(ctx)
+	pins, err := f.other.connect(ctx, s, source, f.both || f.createUser)
 	if err != nil {
 		return err
 	}
-	claimed, err := f.other.readDescription(source, local.ID, s.In)
-	if err != nil {
-		return err
+	if len(pins) == 1 {
+		return f.commit(ctx, s, pins, nil)
 	}
-	if claimed.AccessKeyID == "" {
-		if f.both || f.createUser || claimed.TransportKey == "" {
-			return clierr.UsageError(
-				"an access key is needed to query the other region: describe that region with --with-access-key, or " +
-					"pass --other-access-key-id and --other-secret-file",
-			)
-		}
-		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, nil)
-	}
-	remote, err := s.WithTarget(s.Target.ForRegion(claimed, "its description or --other-access-key-id"))
-	if err != nil {
-		return err
-	}
+	remote := pins[1].session
 	defer remote.Client.Close()
-	other, err := verifyDescription(ctx, remote, claimed)
-	if err != nil {
-		return err
-	}
-	pins := []trustPin{{local.ID, *other, s}}
-	if f.both {
-		pins = append(pins, trustPin{other.ID, *local, remote})
+	if !f.both {
+		pins = pins[:1]
 	}
 	return f.commit(ctx, s, pins, remote)
-}
-
-// verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
-// in claimed. A field that is empty in claimed matches any value.
-func verifyDescription(
-	ctx context.Context, remote *cli.Session, claimed *kms.RegionDescriptor,
-) (*kms.RegionDescriptor, error) {
-	d, err := remote.RegionDescriptor(ctx)
-	switch {
-	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the certificate of %s is not signed by a trusted CA: "+
-				"pass --other-ca FILE with the ca.crt from that region's hosts",
-			claimed.Endpoints[0],
-		))
-	case err != nil:
-		return nil, clierr.Wrap(err, "the other region: ")
-	case remote.Explain:
-		d.ID = kms.Placeholder("RegionId", protocol.ActionGetTransportKey)
-		d.TransportKey = kms.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
-	case cmp.Or(claimed.ID, d.ID) != d.ID:
-		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the endpoints of %s respond as region %s: run meridian region describe there again", claimed.ID, d.ID,
-		))
-	case cmp.Or(claimed.TransportKey, d.TransportKey) != d.TransportKey:
-		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the transport key of %s does not match its description: run meridian region describe there again", d.ID,
-		))
-	}
-	return d, nil
 }
 
 // commit sets the pins, stores an access key of the other region on this host, and prints the result. Under --dry-run
@@ -213,8 +161,7 @@ func (f *trustFlags) planAccessKey(
 	return cli.StoredAccessKey{User: user.name}, user, err
 }
 
-// storeAccessKey writes the access key of a region to file, except under --dry-run. It warns if the file gets or had
-// root's key, and if it had the key of another user, which stays valid.
+// storeAccessKey writes the access key of a region to file, except under --dry-run.
 func (f *trustFlags) storeAccessKey(
 	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey,
 ) error {
@@ -225,6 +172,14 @@ func (f *trustFlags) storeAccessKey(
 		}
 		return nil
 	}
+	return replaceAccessKey(s, region, file, key, f.createUser)
+}
+
+// replaceAccessKey writes the access key of a region to file. It warns if the file gets root's key, and if it had a key
+// that stays valid. isProvisioned says that the key is now its user's only one.
+func replaceAccessKey(
+	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey, isProvisioned bool,
+) error {
 	previous, errPrevious := file.Read() // a file that cannot be read is replaced all the same
 	if err := file.Write(key); err != nil {
 		return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", region, err)
@@ -232,7 +187,7 @@ func (f *trustFlags) storeAccessKey(
 	if key.Root {
 		s.WarnAlways("%s", regionstatus.NewStoredKey(region, file, key).RootWarning())
 	}
-	isStillValid := previous.AccessKeyID != key.AccessKeyID && (!f.createUser || previous.User != key.User)
+	isStillValid := previous.AccessKeyID != key.AccessKeyID && (!isProvisioned || previous.User != key.User)
 	if errPrevious == nil && isStillValid {
 		warnKeyStaysValid(s, regionstatus.NewStoredKey(region, file, previous))
 	}

@@ -25,6 +25,7 @@ type knownRegion struct {
 	Endpoints     []string          `json:"endpoints,omitempty"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
 	Linked        bool              `json:"linked"`                    // keys can be replicated
+	Paired        bool              `json:"paired,omitempty"`          // the region is this one's partner
 }
 
 // newRegionListCommand returns `meridian region list`, which lists the trusted regions and the configured peers.
@@ -44,6 +45,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 		for _, d := range trust.Trusted {
 			view.Regions = append(view.Regions, knownRegion{
 				d.ID, "trust", d.TransportKey, d.Endpoints, storedKeyFile(trust.Region, d.ID), trust.IsLinked(d.ID),
+				d.ID == trust.Partner,
 			})
 		}
 		for _, id := range trust.Peers {
@@ -66,6 +68,9 @@ func (r knownRegion) row() []string {
 	linked := "no"
 	if r.Linked {
 		linked = "yes"
+	}
+	if r.Paired {
+		linked = "paired"
 	}
 	endpoints := cmp.Or(strings.Join(r.Endpoints, ", "), "–")
 	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, endpoints, linked}

@@ -2,6 +2,10 @@ package region
 
 import (
 	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -9,13 +13,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// otherRegionFlags are the --other-* flags of `region trust`. They supply or override details of the other region that
-// its FILE or URL argument gives.
+// otherRegionFlags are the --other-* flags of `region trust`, `pair` and `rejoin`. They supply or override details of the
+// other region that the FILE or URL argument gives.
 type otherRegionFlags struct {
 	region, ca, accessKeyID, secretFile string
 }
@@ -27,6 +32,70 @@ func (f *otherRegionFlags) addTo(c *cobra.Command) {
 		"PEM `FILE` with the other region's CA (default: the CA in FILE, or else the system CAs)")
 	fl.StringVar(&f.accessKeyID, "other-access-key-id", "", "`ID` of an access key for the other region")
 	fl.StringVar(&f.secretFile, "other-secret-file", "", "`FILE` with that access key's secret, or - for stdin")
+}
+
+// connect returns the pin with which this region trusts the one that source describes. If there is an access key for
+// that region, it verifies the description and returns the reverse pin too, whose session the caller must close.
+func (f *otherRegionFlags) connect(
+	ctx context.Context, s *cli.Session, source string, needsAccessKey bool,
+) ([]trustPin, error) {
+	local, err := s.RegionDescriptor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	claimed, err := f.readDescription(source, local.ID, s.In)
+	if err != nil {
+		return nil, err
+	}
+	if claimed.AccessKeyID == "" {
+		if needsAccessKey || claimed.TransportKey == "" {
+			return nil, clierr.UsageError(
+				"an access key is needed to query the other region: describe that region with --with-access-key, or " +
+					"pass --other-access-key-id and --other-secret-file",
+			)
+		}
+		return []trustPin{{local.ID, *claimed, s}}, nil
+	}
+	remote, err := s.WithTarget(s.Target.ForRegion(claimed, "its description or --other-access-key-id"))
+	if err != nil {
+		return nil, err
+	}
+	other, err := verifyDescription(ctx, remote, claimed)
+	if err != nil {
+		remote.Client.Close()
+		return nil, err
+	}
+	return []trustPin{{local.ID, *other, s}, {other.ID, *local, remote}}, nil
+}
+
+// verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
+// in claimed. A field that is empty in claimed matches any value.
+func verifyDescription(
+	ctx context.Context, remote *cli.Session, claimed *kms.RegionDescriptor,
+) (*kms.RegionDescriptor, error) {
+	d, err := remote.RegionDescriptor(ctx)
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"the certificate of %s is not signed by a trusted CA: "+
+				"pass --other-ca FILE with the ca.crt from that region's hosts",
+			claimed.Endpoints[0],
+		))
+	case err != nil:
+		return nil, clierr.Wrap(err, "the other region: ")
+	case remote.Explain:
+		d.ID = kms.Placeholder("RegionId", protocol.ActionGetTransportKey)
+		d.TransportKey = kms.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
+	case cmp.Or(claimed.ID, d.ID) != d.ID:
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"the endpoints of %s respond as region %s: run meridian region describe there again", claimed.ID, d.ID,
+		))
+	case cmp.Or(claimed.TransportKey, d.TransportKey) != d.TransportKey:
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"the transport key of %s does not match its description: run meridian region describe there again", d.ID,
+		))
+	}
+	return d, nil
 }
 
 // readDescription returns the description of the other region from source and the flags. It rejects endpoints without

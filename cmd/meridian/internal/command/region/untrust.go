@@ -39,7 +39,8 @@ the other region's trust in this one, or exports that the configuration allows
 
 It also deletes the link with that region. Keys that are in both regions keep
 working in both, but their changes no longer get through, and a rotation waits
-until you link the regions again or run "meridian key replica remove".`,
+until you link the regions again or run "meridian key replica remove". The
+partner of a pair needs "meridian region unpair" first.`,
 		Example: `  meridian region untrust cn-local-2 --dry-run
   meridian region untrust cn-local-2`,
 		Args: cobra.ExactArgs(1),
@@ -58,6 +59,9 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	trust, err := s.Trust(ctx)
 	if err != nil {
 		return err
+	}
+	if trust.Partner == id && dryRun { // the region rejects the real request
+		return fmt.Errorf("%s is paired with %s: first run meridian region unpair %[2]s", trust.Region, id)
 	}
 	view := untrustView{
 		Untrusted:     id,

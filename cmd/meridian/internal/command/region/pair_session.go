@@ -1,0 +1,173 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/pairing"
+)
+
+// pairSession is the part of `region pair` and `region rejoin` that calls both regions as root.
+type pairSession struct {
+	pairing.Regions
+	here, there *cli.Session
+	other       kms.RegionDescriptor
+	pins        []trustPin // ready for linking
+}
+
+// openPair finds the other region in source, and checks that both regions can be trusted, linked and paired. It changes
+// nothing. reason goes into the audit logs. The caller closes the result.
+func openPair(
+	ctx context.Context, s *cli.Session, flags *otherRegionFlags, source, reason string,
+) (_ *pairSession, err error) {
+	pins, err := flags.connect(ctx, s, source, true)
+	if err != nil {
+		return nil, err
+	}
+	p := &pairSession{here: s, there: pins[1].session, other: pins[0].Trusts}
+	defer func() {
+		if err != nil {
+			p.close()
+		}
+	}()
+	if pins[0].Region == pins[1].Region && !s.Explain {
+		return nil, clierr.UsageError("%s is %s, which is this region: name the other region", source, pins[0].Region)
+	}
+	p.Regions, err = pairing.Inspect(ctx,
+		pairing.Region{ID: pins[0].Region, Client: p.here.WithReason(reason)},
+		pairing.Region{ID: pins[1].Region, Client: p.there.WithReason(reason)})
+	if err != nil {
+		return nil, err
+	}
+	for _, pin := range pins {
+		trust, err := pin.session.Trust(ctx)
+		if err != nil {
+			return nil, clierr.Wrap(err, "region %s: ", pin.Region)
+		}
+		pin.Trusts = trust.KeepLinkedKey(pin.Trusts)
+		p.pins = append(p.pins, pin)
+	}
+	return p, setPins(ctx, p.pins, true)
+}
+
+func (p *pairSession) close() { p.there.Client.Close() }
+
+// link makes the regions trust each other, and links them with a new secret.
+func (p *pairSession) link(ctx context.Context) error {
+	if err := setPins(ctx, p.pins, false); err != nil {
+		return err
+	}
+	return linkPins(ctx, p.pins)
+}
+
+// pairOutcome describes a pair that has become ready.
+type pairOutcome struct {
+	Ready         bool                `json:"ready"`
+	Local         protocol.PairCounts `json:"local"`                     // stays in this region
+	PartnerLocal  protocol.PairCounts `json:"partner_local"`             // stays in the partner
+	AccessKeyFile cli.AccessKeyFile   `json:"access_key_file,omitempty"` // stores this host's access key for the partner
+	User          string              `json:"user,omitempty"`            // whose access key that is
+}
+
+// finish waits until the pair is ready, and prepares this host for calling the other region.
+func (p *pairSession) finish(ctx context.Context) (pairOutcome, error) {
+	var outcome pairOutcome
+	here, there, err := p.awaitWithBar(ctx)
+	if err != nil || p.here.Explain {
+		return outcome, err
+	}
+	outcome = pairOutcome{Ready: true, Local: here.Local, PartnerLocal: there.Local}
+	file := cli.AccessKeyFileFor(p.Here.ID, p.There.ID)
+	if !p.here.Target.IsHostNode() && !file.Exists() {
+		return outcome, nil
+	}
+	// The pair works without the host's files, and the directory may be read-only.
+	outcome.User, err = p.storeHostUser(ctx, file)
+	if err == nil {
+		outcome.AccessKeyFile = file
+	} else if ctx.Err() == nil {
+		p.here.WarnAlways("the pair is ready, but --region %s may not work on this host: %v", p.There.ID, err)
+	}
+	return outcome, ctx.Err()
+}
+
+func (p *pairSession) awaitWithBar(ctx context.Context) (here, there protocol.PairStatus, _ error) {
+	const steps = 1000
+	var bar *cliout.RowBar
+	if s := p.here; !s.Quiet && !s.NoProgress && !s.Explain && cliout.IsTerminal(s.Err) {
+		bar = cliout.StartBar(s.Printer, "objects", steps)
+	}
+	defer bar.Stop()
+	total := 1
+	return p.Await(ctx, func(pending int) {
+		total = max(total, pending)
+		bar.Update(int64(steps*(total-pending)/total), cliout.FormatNumber(uint64(pending))+" left")
+	})
+}
+
+// storeHostUser saves the other region on this host, with the access key of the host's user there in place of any
+// other. It returns the user's name.
+func (p *pairSession) storeHostUser(ctx context.Context, file cli.AccessKeyFile) (string, error) {
+	if err := cli.SaveTrustedRegion(p.Here.ID, p.other); err != nil {
+		return "", err
+	}
+	user, err := newHostUser(p.Here.ID, p.there)
+	if err != nil {
+		return "", err
+	}
+	key, err := user.provision(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := replaceAccessKey(p.here, p.There.ID, file, key, true); err != nil {
+		return "", err
+	}
+	return user.name, nil
+}
+
+func (o pairOutcome) write(w io.Writer, region, partner string) {
+	fmt.Fprintf(w, "%s and %s are paired, and either can be lost\n", region, partner)
+	if o.Local.Total() > 0 {
+		fmt.Fprintf(w, "  only in %s: %s\n", region, pairing.FormatCounts(o.Local))
+	}
+	if o.PartnerLocal.Total() > 0 {
+		fmt.Fprintf(w, "  only in %s: %s\n", partner, pairing.FormatCounts(o.PartnerLocal))
+	}
+	if o.User != "" {
+		fmt.Fprintf(w, "this host calls %s as the user %s, whose access key is in %s\n", partner, o.User, o.AccessKeyFile)
+	}
+}
+
+func addLeaveOutFlags(c *cobra.Command, names *kms.LeftOut) {
+	fl := c.Flags()
+	fl.StringSliceVar(&names.Keys, "leave-out-key", nil, "keep this `KEY`, an id or an alias, in its region (repeatable)")
+	fl.StringSliceVar(&names.Users, "leave-out-user", nil,
+		"keep the user with this `NAME` in its region, with the policies that only such users have (repeatable)")
+	fl.StringSliceVar(&names.Policies, "leave-out-policy", nil, "keep the policy with this `NAME` in its region (repeatable)")
+}
+
+// writeFindings prints the findings of the given kinds, in that order.
+func writeFindings(w io.Writer, review pairing.Review, kinds ...protocol.FindingKind) {
+	for _, kind := range kinds {
+		for _, f := range review.Filter(kind) {
+			fmt.Fprintf(w, "  %-8s  %s\n", kind, cliout.Printable(f.PairObject.String()+": "+f.Text))
+		}
+	}
+}
+
+// printThenFail prints a result, and returns the failure that goes with it, which may be nil.
+func printThenFail(s *cli.Session, view any, table func(io.Writer), failure error) error {
+	if s.Explain {
+		return failure
+	}
+	return cmp.Or(s.Value(view, table), failure)
+}

@@ -1,0 +1,141 @@
+package region
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/pairing"
+)
+
+// rejoinView is the result of `meridian region rejoin`.
+type rejoinView struct {
+	Survivor  string          `json:"survivor"`
+	Returning string          `json:"returning"`
+	TakesOver bool            `json:"takes_over"`       // the survivor had not taken over yet
+	Review    *pairing.Review `json:"review,omitempty"` // missing if an earlier command had started the rejoin
+	pairOutcome
+	DryRun bool `json:"dry_run"`
+}
+
+type rejoinFlags struct {
+	cli.ConfirmFlags
+	other   otherRegionFlags
+	leftOut kms.LeftOut
+}
+
+func newRegionRejoinCommand(v *cli.APICommand) *cobra.Command {
+	var f rejoinFlags
+	c := &cobra.Command{
+		Use:   "rejoin FILE|-|URL",
+		Short: "Bring a lost region back into the pair",
+		Long: `Pairs this region, the survivor, with its partner again. The partner may return
+with its data, from a backup, or empty. Name it as for "meridian region pair": the
+command needs its root access key, and does not store it. If this region has not
+taken over, it does so first.
+
+The survivor's state wins, and overwrites the returning region's policy versions.
+Keys and key versions that only the returning region has are kept. Users that only
+it has are kept, but disabled. Its revocations apply, but its deletions only
+disable. The command lists these changes before it asks for confirmation.
+
+The command waits until either region could be lost, and can be repeated. The
+--leave-out flags name objects of a returning region that is not paired, such as
+one that was restored from a backup older than the pair.`,
+		Example: `  ssh HOST meridian region describe --with-access-key | meridian region rejoin - --dry-run
+  meridian region rejoin <(ssh HOST meridian region describe --with-access-key)`,
+		Args: cobra.ExactArgs(1),
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, v, s, args[0]) })
+	f.other.addTo(c)
+	addLeaveOutFlags(c, &f.leftOut)
+	f.AddTo(c)
+	return c
+}
+
+func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, source string) error {
+	if err := f.Check(s); err != nil {
+		if source == "-" && !f.Yes {
+			return clierr.UsageError("this change needs confirmation, but stdin holds the description: pass that as a " +
+				"file, such as <(ssh HOST meridian region describe --with-access-key), or pass --yes --reason TEXT")
+		}
+		return err
+	}
+	p, err := openPair(ctx, s, &f.other, source, f.Reason)
+	if err != nil {
+		return err
+	}
+	defer p.close()
+	view := rejoinView{Survivor: p.Here.ID, Returning: p.There.ID, DryRun: f.DryRun}
+	if err := f.review(ctx, p, &view); err != nil {
+		return err
+	}
+	if f.DryRun && !s.Explain {
+		return s.Value(view, view.write)
+	}
+	if view.Review != nil && !s.Explain {
+		view.writeChanges(s.Err) // even under --yes, because this is the only record of what is overwritten
+		if err := f.Prompt(s, view.Returning, "bring it back", func(io.Writer) {}); err != nil {
+			return err
+		}
+	}
+	if err := p.link(ctx); err != nil {
+		return err
+	}
+	if view.Review != nil {
+		if _, err := (takeover{v, s, view.Returning, f.Reason, false}).run(ctx); err != nil {
+			return clierr.Wrap(err, "the takeover that precedes the rejoin is not finished: ")
+		}
+		if err := p.Rejoin(ctx); err != nil {
+			return err
+		}
+	}
+	view.pairOutcome, err = p.finish(ctx)
+	if err != nil || s.Explain {
+		return err
+	}
+	return s.Value(view, view.write)
+}
+
+// review checks that the regions can rejoin, and adds the changes to view. It adds none if the rejoin has started.
+func (f *rejoinFlags) review(ctx context.Context, p *pairSession, view *rejoinView) error {
+	if err := p.CheckRejoin(); err != nil {
+		return err
+	}
+	if err := pairing.LeaveOut(ctx, f.leftOut, p.There); err != nil || !p.NeedRejoin() {
+		return err
+	}
+	review, err := p.ReviewRejoin(ctx)
+	view.Review = &review
+	view.TakesOver = !p.Here.HasTakenOver()
+	return err
+}
+
+func (view rejoinView) write(w io.Writer) {
+	switch {
+	case !view.DryRun:
+		view.pairOutcome.write(w, view.Survivor, view.Returning)
+	case view.Review == nil:
+		fmt.Fprintf(w, "%s is in the pair or is already rejoining it; nothing was changed\n", view.Returning)
+	default:
+		view.writeChanges(w)
+		fmt.Fprintf(w, "%s would rejoin %s; nothing was changed\n", view.Returning, view.Survivor)
+	}
+}
+
+func (view rejoinView) writeChanges(w io.Writer) {
+	if view.TakesOver {
+		fmt.Fprintf(w, "%s first takes over from %s\n", view.Survivor, view.Returning)
+	}
+	fmt.Fprintf(w, "%s has %s; %s lacks %s\n", view.Returning, pairing.FormatCounts(view.Review.Objects),
+		view.Survivor, pairing.FormatCounts(view.Review.New))
+	writeFindings(w, *view.Review, protocol.FindingConflict, protocol.FindingChange, protocol.FindingAccess)
+	fmt.Fprintf(w, "%s then gets the keys, users and policies of %s, which replace its own policy versions\n",
+		view.Returning, view.Survivor)
+}

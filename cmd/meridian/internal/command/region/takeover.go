@@ -1,0 +1,223 @@
+package region
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/pairing"
+	"meridian/cmd/meridian/internal/replicas"
+)
+
+// takeoverView is the result of `meridian region takeover`.
+type takeoverView struct {
+	Region        string               `json:"region"`
+	Lost          string               `json:"lost"`
+	LostResponds  bool                 `json:"lost_responds"`
+	Missing       protocol.PairBacklog `json:"missing"`                  // as of the lost region's last response
+	DisabledUsers []string             `json:"disabled_users,omitempty"` // their transfer was incomplete
+	remainingKeys
+	DryRun bool `json:"dry_run"`
+}
+
+// remainingKeys holds the results for the keys that a region cannot take over without calling other regions.
+type remainingKeys struct {
+	Promoted   []*replicas.PromotedKey `json:"promoted,omitempty"`
+	Unfinished []string                `json:"unfinished_keys,omitempty"`
+	Unpaired   []string                `json:"unpaired_keys,omitempty"` // single replicas, which still follow the lost region
+}
+
+type takeoverFlags struct {
+	cli.ConfirmFlags
+	lost            string
+	keepDifferences bool
+}
+
+func newRegionTakeoverCommand(v *cli.APICommand) *cobra.Command {
+	var f takeoverFlags
+	c := &cobra.Command{
+		Use:   "takeover --lost REGION",
+		Short: "Make this region the home of everything after its partner is lost",
+		Long: `Declares the partner lost, and makes this region the home of every paired key,
+user and policy, so that they rotate and change again. Encrypting and decrypting
+never need a takeover. This region accepts nothing from the lost one until you run
+"meridian region rejoin".
+
+A key that also has a replica in a third region is promoted as by
+"meridian key promote --lost", which needs an access key for that region. The
+command fails if it cannot finish such a key, and can be repeated.`,
+		Example: `  meridian region takeover --lost cn-local-1 --dry-run
+  meridian region takeover --lost cn-local-1 --yes --reason "data center fire"`,
+		Args: cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return f.run(ctx, v, s) })
+	c.Flags().StringVar(&f.lost, "lost", "", "the partner `REGION`")
+	cli.OnlyOnce(c, "lost")
+	c.Flags().BoolVar(&f.keepDifferences, "keep-differences", false,
+		"only warn if a restored third region may still allow what this one has revoked")
+	f.AddTo(c)
+	_ = c.RegisterFlagCompletionFunc("lost", v.Complete(partnerRegion)) // fails only for an unknown flag
+	return c
+}
+
+// partnerRegion returns the region's partner, if it has one, for shell completion.
+func partnerRegion(ctx context.Context, s *cli.Session) ([]string, error) {
+	trust, err := s.Trust(ctx)
+	if trust.Partner == "" {
+		return nil, err
+	}
+	return []string{trust.Partner}, err
+}
+
+func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session) error {
+	if f.lost == "" {
+		return clierr.UsageError("--lost REGION is required; meridian status shows the partner")
+	}
+	if err := f.Check(s); err != nil {
+		return err
+	}
+	status, info, err := pairing.Describe(ctx, &s.Client, f.lost)
+	if err != nil {
+		return err
+	}
+	view := takeoverView{
+		Region:        info.Region,
+		Lost:          f.lost,
+		LostResponds:  status.PartnerState != "" && status.Error == "" && !status.Unreachable,
+		Missing:       status.MissingHere,
+		DisabledUsers: status.HeldUsers,
+		DryRun:        f.DryRun,
+	}
+	if view.LostResponds {
+		s.WarnAlways("%s still responds, and is in the state %s. After a takeover, it serves none of the pair's users "+
+			"until you run meridian region rejoin.", f.lost, status.PartnerState)
+	}
+	t := takeover{v, s, f.lost, f.Reason, f.keepDifferences}
+	if f.DryRun && !s.Explain {
+		view.remainingKeys, err = t.promoteRemainingKeys(ctx, true)
+		return printThenFail(s, view, view.write, err)
+	}
+	if err := f.Prompt(s, f.lost, "declare it lost", view.writeLosses); err != nil {
+		return err
+	}
+	view.remainingKeys, err = t.run(ctx)
+	if err != nil && len(view.Unfinished) == 0 {
+		return err
+	}
+	return printThenFail(s, view, view.write, err)
+}
+
+// takeover makes the session's region take over from its partner.
+type takeover struct {
+	command         *cli.APICommand
+	session         *cli.Session
+	lost, reason    string
+	keepDifferences bool
+}
+
+func (t takeover) run(ctx context.Context) (remainingKeys, error) {
+	if _, err := t.session.WithReason(t.reason).TakeOverRegion(ctx, t.lost); err != nil {
+		return remainingKeys{}, err
+	}
+	if err := pairing.AwaitConversion(ctx, &t.session.Client); err != nil {
+		return remainingKeys{}, clierr.Wrap(err, "the takeover has started (run the command again to finish it): ")
+	}
+	return t.promoteRemainingKeys(ctx, false)
+}
+
+// promoteRemainingKeys promotes the paired keys that have a third region.
+func (t takeover) promoteRemainingKeys(ctx context.Context, dryRun bool) (result remainingKeys, _ error) {
+	keys, unpaired, err := t.findRemainingKeys(ctx, dryRun)
+	if err != nil {
+		return result, err
+	}
+	result.Unpaired = unpaired
+	others := replicas.NewSessions(t.command, t.session)
+	defer others.Close()
+	promotion := replicas.Promotion{Lost: []string{t.lost}, KeepDifferences: t.keepDifferences, DryRun: dryRun}
+	result.Promoted, err = promotion.Run(ctx, t.session, others, keys)
+	if err == nil {
+		return result, nil
+	}
+	isDone := map[string]bool{}
+	for _, k := range result.Promoted {
+		isDone[k.Key] = cli.CheckAllDone(k.Regions, "") == nil
+	}
+	for _, k := range keys {
+		if !isDone[k.ID] {
+			result.Unfinished = append(result.Unfinished, k.ID)
+		}
+	}
+	return result, clierr.Fail(clierr.ExitCode(err), fmt.Errorf("%w. To finish a key, or to give up a third region with "+
+		"another --lost: meridian key promote KEY --lost %s", err, t.lost))
+}
+
+// findRemainingKeys returns the paired keys that have a third region and need a promotion. It also returns the ids of the
+// other keys whose primary region is the lost one.
+func (t takeover) findRemainingKeys(ctx context.Context, dryRun bool) (keys []kms.Key, unpaired []string, _ error) {
+	s := t.session
+	listed, err := replicas.List(ctx, s, func(k kms.Key) bool {
+		r := k.MultiRegion
+		isOrphan := r.Primary == t.lost || r.Primary == ""
+		return isOrphan && r.Has(k.Region) && (!dryRun || len(r.Regions) > 2)
+	})
+	if err != nil || s.Explain {
+		return listed, nil, err
+	}
+	for _, k := range listed {
+		switch {
+		case k.Pairing.IsPaired():
+			keys = append(keys, k)
+		case k.MultiRegion.Primary == t.lost:
+			unpaired = append(unpaired, k.ID)
+		}
+	}
+	return keys, unpaired, nil
+}
+
+// writeLosses prints what this region may lack, and the users that the takeover disables.
+func (view takeoverView) writeLosses(w io.Writer) {
+	if pending := view.Missing.Pending; pending.Total() > 0 {
+		fmt.Fprintf(w, "! %s had not delivered changes of %s, including %s\n", view.Lost, pairing.FormatCounts(pending),
+			cliout.FormatCount(uint64(view.Missing.PendingRevocations), "revocation", "revocations"))
+	}
+	for _, problem := range pairing.FormatProblems(view.Region, view.Missing) {
+		fmt.Fprintln(w, "!", cliout.Printable(problem))
+	}
+	if len(view.DisabledUsers) > 0 {
+		fmt.Fprintf(w, "! The takeover disables these users, because their permissions have not arrived in full: %s\n",
+			cliout.Printable(strings.Join(view.DisabledUsers, ", ")))
+		fmt.Fprintln(w, "  review each with meridian user describe, then run meridian user enable")
+	}
+	fmt.Fprintf(w, "%s lacks the local objects of %s, and any change made there since their last contact\n",
+		view.Region, view.Lost)
+}
+
+func (view takeoverView) write(w io.Writer) {
+	view.writeLosses(w)
+	for _, k := range view.Promoted {
+		k.Write(w, view.Region, view.DryRun)
+	}
+	for _, id := range view.Unfinished {
+		fmt.Fprintf(w, "! key %s is not finished\n", id)
+	}
+	for _, id := range view.Unpaired {
+		fmt.Fprintf(w, "! key %s is not paired, and still follows %s: meridian key promote %[1]s --lost %[2]s\n",
+			id, view.Lost)
+	}
+	if view.DryRun {
+		fmt.Fprintf(w, "%s would take over from %s; nothing was changed\n", view.Region, view.Lost)
+		return
+	}
+	fmt.Fprintf(w, "%s has taken over from %s\n", view.Region, view.Lost)
+	fmt.Fprintf(w, "if %s returns, keep applications away from it until you have run meridian region rejoin here\n",
+		view.Lost)
+}

@@ -1,0 +1,139 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/pairing"
+)
+
+// unpairView is the result of `meridian region unpair`.
+type unpairView struct {
+	Region      string               `json:"region"`
+	Partner     string               `json:"partner"`
+	PartnerTold bool                 `json:"partner_told"`
+	Undelivered protocol.PairBacklog `json:"undelivered"` // the changes of this region that the partner lacks
+	Missing     protocol.PairBacklog `json:"missing"`     // those of the partner that this region lacks
+	DryRun      bool                 `json:"dry_run"`
+}
+
+func newRegionUnpairCommand(v *cli.APICommand) *cobra.Command {
+	var f cli.ConfirmFlags
+	c := &cobra.Command{
+		Use:   "unpair [REGION]",
+		Short: "End the pair, even if the partner is unreachable",
+		Long: `Delivers the pending changes if it can, and ends the pair. Each region keeps its
+keys, users and policies as its own, so the other region can still decrypt under
+every key version that it has, and accepts the same access keys. The regions still
+trust each other and stay linked. REGION, if given, must be the partner.
+
+The pair ends even if a revocation cannot be delivered. The command then names it,
+and exits with code 5.`,
+		Example: `  meridian region unpair cn-local-2 --dry-run
+  meridian region unpair cn-local-2`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: v.Complete(partnerRegion),
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		partner := ""
+		if len(args) > 0 {
+			partner = args[0]
+		}
+		return unpair(ctx, s, &f, partner)
+	})
+	f.AddTo(c)
+	return c
+}
+
+func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner string) error {
+	if err := f.Check(s); err != nil {
+		return err
+	}
+	status, info, err := pairing.Describe(ctx, &s.Client, partner)
+	if err != nil {
+		return err
+	}
+	view := unpairView{
+		Region:      info.Region,
+		Partner:     cmp.Or(status.Partner, partner, kms.Placeholder("partner", protocol.ActionDescribePair)),
+		Undelivered: status.MissingThere,
+		Missing:     status.MissingHere,
+		DryRun:      f.DryRun,
+	}
+	if f.DryRun && !s.Explain {
+		return s.Value(view, view.write)
+	}
+	if err := f.Prompt(s, view.Partner, "end the pair", view.writeEffects); err != nil {
+		return err
+	}
+	ended, err := s.WithReason(f.Reason).UnpairRegion(ctx, view.Partner)
+	if err != nil {
+		return err
+	}
+	view.PartnerTold = ended.PartnerTold
+	view.Undelivered = ended.Status.MissingThere
+	view.Missing = ended.Status.MissingHere
+	// The result is printed in any case, because the region no longer knows the undelivered revocations.
+	if err = pairing.AwaitConversion(ctx, &s.Client); err != nil {
+		err = clierr.Wrap(err, "the pair has ended, but some objects may not be this region's own yet: ")
+	}
+	return printThenFail(s, view, view.write, cmp.Or(view.checkRevocations(), err))
+}
+
+func (view unpairView) checkRevocations() error {
+	count := view.Undelivered.PendingRevocations
+	if count == 0 {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("the pair has ended, but %s did not reach %s: revoke the same "+
+		"access in that region", cliout.FormatCount(uint64(count), "revocation", "revocations"), view.Partner))
+}
+
+// writeEffects prints what each region lacks, and what the partner keeps.
+func (view unpairView) writeEffects(w io.Writer) {
+	writeBacklog(w, view.Partner, view.Undelivered)
+	for _, object := range view.Undelivered.Revoked {
+		fmt.Fprintf(w, "! not revoked in %s: %s\n", view.Partner, cliout.Printable(object.String()))
+	}
+	if more := view.Undelivered.PendingRevocations - len(view.Undelivered.Revoked); more > 0 {
+		fmt.Fprintf(w, "! not revoked in %s: %d more; see meridian audit search\n", view.Partner, more)
+	}
+	writeBacklog(w, view.Region, view.Missing)
+	fmt.Fprintf(w, "%s keeps the paired keys, and can decrypt all ciphertexts of their present versions, even new ones\n",
+		view.Partner)
+	fmt.Fprintln(w, "  to protect new ciphertexts, rotate each key: meridian key rotate KEY")
+	fmt.Fprintf(w, "%s also keeps the users' access keys, which go on working in both regions\n", view.Partner)
+	fmt.Fprintln(w, "  to replace one: meridian ak create USER, then meridian ak delete")
+}
+
+// writeBacklog prints what a region lacks.
+func writeBacklog(w io.Writer, region string, backlog protocol.PairBacklog) {
+	if backlog.Pending.Total() > 0 {
+		fmt.Fprintf(w, "! %s lacks changes of %s\n", region, pairing.FormatCounts(backlog.Pending))
+	}
+	for _, problem := range pairing.FormatProblems(region, backlog) {
+		fmt.Fprintln(w, "!", cliout.Printable(problem))
+	}
+}
+
+func (view unpairView) write(w io.Writer) {
+	view.writeEffects(w)
+	if view.DryRun {
+		fmt.Fprintf(w, "%s and %s would no longer be paired; nothing was changed\n", view.Region, view.Partner)
+		return
+	}
+	fmt.Fprintf(w, "%s and %s are no longer paired\n", view.Region, view.Partner)
+	if !view.PartnerTold {
+		fmt.Fprintf(w, "! %s could not be told: if it returns, run meridian region unpair there too\n", view.Partner)
+	}
+	fmt.Fprintf(w, "to end the trust too: meridian region untrust %s\n", view.Partner)
+}

@@ -1,0 +1,110 @@
+package pairing
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
+)
+
+// fakeClient returns a client for a node whose respond returns the body of a response, or nil for status 503.
+func fakeClient(t *testing.T, respond func(action string) map[string]any) *kms.Client {
+	t.Helper()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := respond(r.Header.Get("x-acs-action"))
+		if body == nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		if err := json.NewEncoder(w).Encode(body); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(node.Close)
+	conn, err := client.New(client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: crypto.Secret("secret")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	convert := func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
+	return &kms.Client{Conn: conn, ConvertError: convert}
+}
+
+// reporting returns a region that reports each status once, and the last from then on. nil stands for an outage.
+func reporting(t *testing.T, id string, statuses ...*protocol.PairStatus) *Region {
+	var calls atomic.Int64
+	return &Region{ID: id, Client: fakeClient(t, func(string) map[string]any {
+		status := statuses[min(int(calls.Add(1)), len(statuses))-1]
+		if status == nil {
+			return nil
+		}
+		text, err := json.Marshal(status)
+		if err != nil {
+			t.Error(err)
+		}
+		return map[string]any{"Status": string(text)}
+	})}
+}
+
+func regionsOf(here, there *Region) Regions {
+	here.other = there
+	there.other = here
+	return Regions{here, there}
+}
+
+func connected(change func(*protocol.PairStatus)) *protocol.PairStatus {
+	status := &protocol.PairStatus{State: protocol.PairActive, PartnerState: protocol.PairActive}
+	change(status)
+	return status
+}
+
+func TestAwait(t *testing.T) {
+	ready := connected(func(*protocol.PairStatus) {})
+	converting := connected(func(s *protocol.PairStatus) { s.Converting = true })
+	cutOff := connected(func(s *protocol.PairStatus) { s.Error = "connection refused" })
+	pending := func(keys int) *protocol.PairStatus {
+		return connected(func(s *protocol.PairStatus) { s.MissingThere.Pending.Keys = keys })
+	}
+	conflict := connected(func(s *protocol.PairStatus) {
+		user := protocol.PairObject{Kind: protocol.PairUser, Name: "app"}
+		s.MissingHere = protocol.PairBacklog{Problems: 3, Examples: []protocol.PairProblem{{PairObject: user, Text: "taken"}}}
+	})
+	type statuses = []*protocol.PairStatus
+	for _, test := range []struct {
+		name     string
+		west     statuses
+		timeout  time.Duration
+		wantCode int
+		wantErr  string
+	}{
+		{"progress outlasts the timeout", statuses{converting, converting, pending(0)}, 0, 0, ""},
+		{"a shrinking backlog", statuses{pending(3), pending(2), pending(1), ready}, 0, 0, ""},
+		{"a short outage", statuses{nil, cutOff, ready}, time.Minute, 0, ""},
+		{"a problem that passes", statuses{conflict, ready}, time.Minute, 0, ""},
+		{"only problems", statuses{conflict}, time.Hour, clierr.ExitFailed, "user app in west: taken; 2 more problems in west"},
+		{"a stuck backlog", statuses{pending(2)}, 0, clierr.ExitFailed, "west has yet to send 2 keys"},
+		{"no route", statuses{cutOff}, 0, clierr.ExitUnavailable, "west cannot call east: connection refused"},
+		{"a long outage", statuses{nil}, 0, clierr.ExitUnavailable, "region west: "},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			regions := regionsOf(reporting(t, "east", ready), reporting(t, "west", test.west...))
+			_, err := regions.await(t.Context(), test.timeout, func(int) {})
+			switch {
+			case test.wantErr == "" && err != nil:
+				t.Errorf("got the error %v, want none", err)
+			case test.wantErr == "":
+			case err == nil || !strings.Contains(err.Error(), test.wantErr) || clierr.ExitCode(err) != test.wantCode:
+				t.Errorf("got %v (exit code %d), want %q (%d)", err, clierr.ExitCode(err), test.wantErr, test.wantCode)
+			}
+		})
+	}
+}

@@ -1,0 +1,116 @@
+package pairing
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/store"
+)
+
+// Region is one of two regions that are paired, or will be.
+type Region struct {
+	ID     string
+	Client *kms.Client // signs as root
+
+	account string
+	status  protocol.PairStatus // as Inspect found it
+	leftOut kms.LeftOut
+	other   *Region
+}
+
+// Regions is the region in which a command runs, and the other one.
+type Regions struct{ Here, There *Region }
+
+// Inspect checks that both regions support pairs and that neither has a third region as its partner. It changes nothing.
+func Inspect(ctx context.Context, here, there Region) (Regions, error) {
+	here.other = &there
+	there.other = &here
+	regions := Regions{&here, &there}
+	for _, r := range regions.both() {
+		if err := r.inspect(ctx); err != nil {
+			return regions, r.wrap(err)
+		}
+	}
+	return regions, nil
+}
+
+func (rs Regions) both() []*Region { return []*Region{rs.Here, rs.There} }
+
+// wrap adds the region's id to an error, which may be nil.
+func (r *Region) wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	return clierr.Wrap(err, "region %s: ", r.ID)
+}
+
+func (r *Region) inspect(ctx context.Context) error {
+	if err := checkLevel(ctx, r.Client); err != nil {
+		return err
+	}
+	caller, _, err := r.Client.CallerIdentity(ctx)
+	if err != nil {
+		return err
+	}
+	if caller.IdentityType == "RAMUser" {
+		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("this command needs the region's root access key, but got "+
+			"that of %s", caller.ARN))
+	}
+	r.account = caller.AccountID
+	if r.Client.Explain {
+		r.account = kms.Placeholder("AccountId", protocol.ActionGetCallerIdentity)
+	}
+	trust, err := r.Client.Trust(ctx)
+	if err != nil {
+		return err
+	}
+	if trust.ExportKeysOff {
+		return fmt.Errorf("export.keys is off on node %s, which forbids a pair: remove that setting on all nodes, or "+
+			"set it to on, and reload", trust.Node)
+	}
+	r.status, _, err = r.Client.DescribePair(ctx)
+	if err == nil && HasPartner(r.status) && r.status.Partner != r.other.ID {
+		return fmt.Errorf("it is paired with %s, and a region has only one partner: first run meridian region unpair "+
+			"%[1]s there", r.status.Partner)
+	}
+	return err
+}
+
+// checkLevel returns an error unless the client's region has the feature level of pairs.
+func checkLevel(ctx context.Context, c *kms.Client) error {
+	levels, err := c.DescribeFeatureLevel(ctx)
+	if cli.IsUnknownAction(err) {
+		levels.FeatureLevel = store.FirstFeatureLevel
+	} else if err != nil {
+		return err
+	}
+	if levels.FeatureLevel < store.PairLevel && !c.Explain {
+		return fmt.Errorf("a pair needs feature level %d, but the region is at level %d: update all its nodes, then "+
+			"run meridian cluster upgrade there", store.PairLevel, levels.FeatureLevel)
+	}
+	return nil
+}
+
+// HasPartner reports whether a region is part of a pair, in any state.
+func HasPartner(status protocol.PairStatus) bool {
+	return status.Partner != "" && status.State != protocol.PairEnded
+}
+
+// request returns the request with which the region names the other one.
+func (r *Region) request() kms.PairRequest {
+	return kms.PairRequest{Region: r.other.ID, Account: r.other.account, LeftOut: r.leftOut}
+}
+
+// nextGeneration returns a generation that neither region has had. The clock covers those that a restore has lost.
+func (rs Regions) nextGeneration() int64 {
+	return max(time.Now().UnixMilli(), rs.Here.status.Generation+1, rs.There.status.Generation+1)
+}
+
+func (rs Regions) haveSameGeneration() bool {
+	return rs.Here.status.Generation == rs.There.status.Generation
+}

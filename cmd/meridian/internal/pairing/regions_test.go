@@ -1,0 +1,93 @@
+package pairing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/store"
+)
+
+func TestInspectRejectsARegionThatCannotPair(t *testing.T) {
+	for _, test := range []struct {
+		field string
+		value any
+		want  string
+	}{
+		{"FeatureLevel", store.PairLevel, ""},
+		{"FeatureLevel", store.PairLevel - 1, "region west: a pair needs feature level 8, but the region is at level 7"},
+		{"IdentityType", "RAMUser", "region west: this command needs the region's root access key"},
+		{"ExportKeysOff", true, "region west: export.keys is off"},
+		{"Status", `{"state":"active","partner":"north"}`, "region west: it is paired with north"},
+		{"Status", `{"state":"ended","partner":"north"}`, ""},
+		{"Status", `{`, "malformed"},
+	} {
+		body := func() map[string]any { return map[string]any{"FeatureLevel": store.PairLevel, "Status": "{}"} }
+		east := fakeClient(t, func(string) map[string]any { return body() })
+		west := fakeClient(t, func(string) map[string]any {
+			changed := body()
+			changed[test.field] = test.value
+			return changed
+		})
+		_, err := Inspect(t.Context(), Region{ID: "east", Client: east}, Region{ID: "west", Client: west})
+		if (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("with %s=%v: got the error %v, want %q", test.field, test.value, err, test.want)
+		}
+	}
+}
+
+func TestRejoinStartsOnlyInTheSurvivor(t *testing.T) {
+	const (
+		refuse = "refuse"
+		start  = "start"
+		wait   = "wait"
+	)
+	for _, test := range []struct {
+		here, there    protocol.PairState
+		sameGeneration bool
+		want           string
+	}{
+		{protocol.PairSurvivor, protocol.PairLost, true, start},
+		{protocol.PairSurvivor, protocol.PairActive, true, start},
+		{protocol.PairSurvivor, protocol.PairSurvivor, true, start},
+		{protocol.PairSurvivor, protocol.PairNone, false, start},
+		{protocol.PairActive, protocol.PairRestored, true, start},
+		{protocol.PairActive, protocol.PairActive, false, start},
+		{protocol.PairRestored, protocol.PairRestored, true, start},
+		{protocol.PairMerging, protocol.PairLost, false, start},
+		{protocol.PairMerging, protocol.PairReturning, false, start},
+		{protocol.PairMerging, protocol.PairReturning, true, wait},
+		{protocol.PairActive, protocol.PairReturning, true, wait},
+		{protocol.PairActive, protocol.PairActive, true, wait},
+		{protocol.PairNone, protocol.PairSurvivor, false, refuse},
+		{protocol.PairNone, protocol.PairNone, true, refuse},
+		{protocol.PairLost, protocol.PairSurvivor, true, refuse},
+		{protocol.PairActive, protocol.PairSurvivor, true, refuse},
+		{protocol.PairRestored, protocol.PairActive, true, refuse},
+		{protocol.PairReturning, protocol.PairMerging, true, refuse},
+		{protocol.PairReturning, protocol.PairActive, true, refuse},
+	} {
+		regions := regionsOf(&Region{ID: "east", Client: &kms.Client{}}, &Region{ID: "west"})
+		regions.Here.status.State = test.here
+		regions.There.status.State = test.there
+		for _, r := range regions.both() {
+			if r.status.State != protocol.PairNone {
+				r.status.Partner = r.other.ID
+			}
+		}
+		if !test.sameGeneration {
+			regions.Here.status.Generation++
+		}
+		got := wait
+		if regions.CheckRejoin() != nil {
+			got = refuse
+		} else if regions.NeedRejoin() {
+			got = start
+		}
+		if got != test.want {
+			t.Errorf("%+v: the rejoin would %s", test, got)
+		}
+	}
+}
