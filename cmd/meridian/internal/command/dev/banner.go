@@ -11,9 +11,9 @@ import (
 )
 
 // writeBanner prints the running regions and the commands to try next.
-func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, took time.Duration) {
+func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions, took time.Duration) {
 	data := "is in a temporary directory and is deleted on exit"
-	if kept {
+	if o.persist != "" {
 		data = "is kept in " + l.Dir
 	}
 	fmt.Fprintf(w, "meridian %s dev mode: data %s. Do not use in production.\n\n", process.Version(), data)
@@ -32,6 +32,9 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, to
 			fmt.Fprintf(w, "  %-8s %-*s     %s   %s\n", label, width, id, n.Endpoint(), n.HTTPEndpoint())
 		}
 		fmt.Fprintf(w, "  %-8s alias/demo  %s  %s\n", "key", shortID(keys[i].id), keys[i].spec)
+	}
+	if o.pair {
+		fmt.Fprintf(w, "  %-8s %s and %s: either can be lost\n", "pair", l.Regions[0].ID, l.Regions[1].ID)
 	}
 	first := l.Regions[0].Nodes[0]
 	fmt.Fprintf(w, `

@@ -2,6 +2,8 @@ package dev
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 // devOptions are the flags of `meridian dev`.
 type devOptions struct {
 	regions, nodes int
+	pair           bool // pair the first two regions
 	port           int
 	hosts          []string      // names under which other hosts reach the API; empty for loopback only
 	persist        string        // directory to keep; empty for a temporary one
@@ -34,6 +37,7 @@ func NewCommand() *cobra.Command {
 a key named alias/demo. Ctrl-C stops them all. With -- COMMAND, it runs COMMAND
 with the endpoint and access key in its environment, and exits with its exit code.
 Several regions are linked, so that "meridian key replica add" works between them.
+--pair also pairs the first two, which then share all keys and users.
 The servers also serve the AWS KMS API: see "meridian dev env --aws".
 
 Data is stored in a temporary directory and deleted on exit, unless you pass
@@ -43,6 +47,7 @@ In a container, pass --host with the container's name, so that a published port
 and other containers reach the API. Everyone who can connect then has root access.`,
 		Example: `  meridian dev
   meridian dev -- aliyun kms Encrypt --KeyId alias/demo --Plaintext aGVsbG8=
+  meridian dev --regions 2 --pair
   meridian dev --nodes 3 --regions 2 --persist ./state`,
 		Args: func(c *cobra.Command, args []string) error {
 			before := c.ArgsLenAtDash()
@@ -75,6 +80,7 @@ and other containers reach the API. Everyone who can connect then has root acces
 	f := c.Flags()
 	f.IntVar(&o.nodes, "nodes", 1, "number of servers in each region")
 	f.IntVar(&o.regions, "regions", 1, "regions")
+	f.BoolVar(&o.pair, "pair", false, "pair the first two regions, so that either can be lost")
 	f.IntVar(
 		&o.port, "port", 0,
 		"first port of a consecutive range, four per server (default 9410, or free ports with "+
@@ -101,6 +107,12 @@ func (o *devOptions) check() error {
 	if o.regions < 1 || o.regions > 9 {
 		return clierr.UsageError("--regions is %d; it must be 1 to 9", o.regions)
 	}
+	if o.pair && o.regions < 2 {
+		return clierr.UsageError("--pair needs two regions: add --regions 2")
+	}
+	if o.pair && o.setsPeers() {
+		return clierr.UsageError("--pair cannot be used with --set peers, which keeps dev from linking the regions")
+	}
 	if o.port < 0 || o.port > 65535 {
 		return clierr.UsageError("--port is %d; a port is a number up to 65535", o.port)
 	}
@@ -114,4 +126,9 @@ func (o *devOptions) check() error {
 		return clierr.UsageError("--restart cannot be negative")
 	}
 	return nil
+}
+
+// setsPeers reports whether --set configures the peers of the regions.
+func (o *devOptions) setsPeers() bool {
+	return slices.ContainsFunc(o.set, func(s string) bool { return strings.HasPrefix(s, "peers") })
 }

@@ -3,9 +3,11 @@ package dev
 import (
 	"context"
 	"errors"
+	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/kms"
 )
@@ -34,4 +36,12 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 func connect(r *devregion.Region, nodes ...*devregion.Node) (*kms.Client, error) {
 	conn, err := r.Client(nodes...)
 	return &kms.Client{Conn: conn}, err
+}
+
+// connectAsCommand returns a client for a whole region that retries and reports errors as a command does.
+func connectAsCommand(r *devregion.Region) (*kms.Client, error) {
+	c, err := connect(r, r.Nodes...)
+	c.Retry = true
+	c.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
+	return c, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
@@ -18,7 +17,7 @@ func linkRegions(ctx context.Context, regions []*devregion.Region) error {
 	var clients []*kms.Client
 	var descriptors []kms.RegionDescriptor
 	for _, r := range regions {
-		c, err := connect(r, r.Nodes...)
+		c, err := connectAsCommand(r)
 		if err != nil {
 			return err
 		}
@@ -27,8 +26,6 @@ func linkRegions(ctx context.Context, regions []*devregion.Region) error {
 		if err != nil {
 			return fmt.Errorf("region %s: %w", r.ID, err)
 		}
-		c.Retry = true
-		c.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
 		clients = append(clients, c)
 		descriptors = append(descriptors, *d)
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -18,8 +16,7 @@ import (
 
 // connectsRegions reports whether there are several regions, and --set does not configure their peers.
 func (d *devRun) connectsRegions() bool {
-	ownPeers := slices.ContainsFunc(d.o.set, func(s string) bool { return strings.HasPrefix(s, "peers") })
-	return len(d.layout.Regions) > 1 && !ownPeers
+	return len(d.layout.Regions) > 1 && !d.o.setsPeers()
 }
 
 // pinTransportKeys makes every region pin the transport keys of the others, so that data keys can move between them

@@ -91,8 +91,8 @@ func (d *devRun) prepare(dir string) error {
 	return nil
 }
 
-// serve starts every server, waits until all can decrypt, creates the demo keys, pins the transport keys, and links
-// and announces the regions.
+// serve starts every server, waits until all can decrypt, links and pairs the regions, creates the demo keys, pins the
+// transport keys, and announces the regions.
 func (d *devRun) serve(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -103,6 +103,12 @@ func (d *devRun) serve(ctx context.Context) error {
 		defer os.Remove(cli.StartingDevFile()) // a leftover is harmless once this process has exited
 	}
 	if err := d.start(ctx); err != nil {
+		return err
+	}
+	if err := d.link(ctx); err != nil {
+		return err
+	}
+	if err := d.pair(ctx); err != nil {
 		return err
 	}
 	keys := make([]demoKey, len(d.layout.Regions))
@@ -116,14 +122,11 @@ func (d *devRun) serve(ctx context.Context) error {
 	if err := d.pinTransportKeys(ctx); err != nil {
 		return err
 	}
-	if err := d.link(ctx); err != nil {
-		return err
-	}
 	if err := d.announce(); err != nil {
 		return err
 	}
 	if len(d.o.command) == 0 {
-		writeBanner(d.out, d.layout, keys, d.o.persist != "", time.Since(d.started))
+		writeBanner(d.out, d.layout, keys, d.o, time.Since(d.started))
 	}
 	return nil
 }
