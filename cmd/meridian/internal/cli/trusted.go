@@ -23,6 +23,8 @@ const (
 	TrustCommand = trustPipeline + " --both --create-user"
 	// LinkCommand also links the two regions, so that they can replicate keys to each other.
 	LinkCommand = trustPipeline + " --both --replicas --create-user"
+	// RejoinCommand brings the other region back into a pair. This region's state wins.
+	RejoinCommand = "meridian region rejoin <(ssh HOST meridian region describe --with-access-key)"
 )
 
 // resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home

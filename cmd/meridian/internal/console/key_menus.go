@@ -122,6 +122,9 @@ func (s shell) TagsMenu(k kms.Key, tags []kms.Tag) menu {
 // ReplicasMenu has the commands that change a key's regions.
 func (s shell) ReplicasMenu(k kms.Key) menu {
 	regions := k.MultiRegion
+	if !isPrimary(k) && k.Pairing.IsPaired() { // the overview has the commands of the pair
+		return menu{}
+	}
 	if !isPrimary(k) {
 		promote := newCall("Make this region the primary one", "key promote", k.ID)
 		if regions.Primary == "" { // this region has been restored

@@ -53,6 +53,19 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
 	return s.menu("key holders", calls...)
 }
 
+// PairMenu has the commands that change a region's part in its pair.
+func (s shell) PairMenu(pair *regionstatus.Pair) menu {
+	var calls []call
+	if pair.State != protocol.PairSurvivor {
+		takeOver := newCall("Take over because "+pair.Partner+" is lost", "region takeover")
+		calls = append(calls, takeOver.with("--lost", pair.Partner))
+	}
+	if !pair.RejectsUsers() { // such a region is the one that has to be brought back
+		calls = append(calls, newCall("Bring back "+pair.Partner+", which FILE describes", "region rejoin", "FILE"))
+	}
+	return s.menu("the pair", append(calls, newCall("End the pair", "region unpair", pair.Partner))...)
+}
+
 // LinksMenu has the commands that change the regions that a region trusts.
 func (s shell) LinksMenu(trust *kms.Trust) menu {
 	calls := []call{

@@ -172,6 +172,11 @@ func (r regionOverview) Health() health {
 // HasDetails reports whether a member reported on the region, so that lag, backups and certificates are known.
 func (r regionOverview) HasDetails() bool { return r.Status.Voters > 0 }
 
+// IsPairedWith reports whether the region with this id is the region's partner.
+func (r regionOverview) IsPairedWith(id string) bool {
+	return r.Status.Pair != nil && r.Status.Pair.Partner == id
+}
+
 // Repeats reports whether the region's problems already explain a failure.
 func (r regionOverview) Repeats(f *failure) bool {
 	return !f.Denied && r.Status.State == regionstatus.StateUnavailable

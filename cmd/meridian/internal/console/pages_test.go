@@ -164,3 +164,14 @@ func TestProblemsAreExplainedInPlace(t *testing.T) {
 		b.shows(t, path, http.StatusOK, "The region is unreachable")
 	}
 }
+
+func TestOverviewShowsWhatAPairLacks(t *testing.T) {
+	r := startRegion(t)
+	const pair = `"pair":{"state":"active","partner":"sh","unreachable":true,"unreachable_age_ns":42000000000,` +
+		`"local":{"keys":1}},`
+	quoted := strings.NewReplacer(`"`, `\"`).Replace // the status is JSON in a JSON string
+	r.edit.Store(strings.NewReplacer(quoted(`"node_id":`), quoted(pair+`"node_id":`)))
+	logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session})).shows(t, "", http.StatusOK,
+		"Degraded", "Paired with sh: NOT READY, unreachable for 42s.", "any change made there in the last 42s",
+		"only in cn-test-1: 1 key", "runbooks#partner-unreachable", "meridian region takeover --lost sh")
+}

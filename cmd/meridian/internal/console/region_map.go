@@ -60,6 +60,7 @@ type regionLink struct {
 	Angle          int  // in degrees, for the arrowheads
 	Mutual         bool // each trusts the other; otherwise only from trusts to
 	Replicas       bool // keys can be replicated
+	Paired         bool // the regions are a pair
 	Troubled       bool // a region is unavailable, or reports a problem with the other
 	OneSided       bool // only one region has the link, so keys cannot be replicated
 }
@@ -67,6 +68,10 @@ type regionLink struct {
 // Label names the kind of link.
 func (l regionLink) Label() string {
 	switch {
+	case l.Paired && (l.Troubled || l.OneSided):
+		return "pair is not ready"
+	case l.Paired:
+		return "paired"
 	case l.OneSided:
 		return "linked on one side only"
 	case l.Troubled:
@@ -152,12 +157,16 @@ func (m *regionMap) addLinks(from int, r regionOverview) {
 		link := m.findLink(from, m.findBox(other.ID))
 		link.Mutual = link.from != from
 		link.Replicas = link.Replicas || r.Trust.Value.IsLinked(other.ID)
+		link.Paired = link.Paired || r.IsPairedWith(other.ID)
 		isCut := m.Boxes[link.from].Health.isUnreachable() || m.Boxes[link.to].Health.isUnreachable()
 		link.Troubled = link.Troubled || isCut || r.hasProblemWith(other.ID)
 	}
 }
 
 func (r regionOverview) hasProblemWith(id string) bool {
+	if r.IsPairedWith(id) && r.Status.Pair.HasFaults() {
+		return true
+	}
 	isAboutIt := func(p regionstatus.ReplicaProblem) bool { return p.Region == id }
 	return r.Status.Replication != nil && slices.ContainsFunc(r.Status.Replication.Problems, isAboutIt)
 }

@@ -55,7 +55,43 @@ func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 		view.Problems = append(view.Problems, probe.problems...)
 	}
 	view.evaluateProbes(hasLeader, reached)
+	i := slices.IndexFunc(probes, func(probe endpointProbe) bool { return probe.hasLeader })
+	if i >= 0 && len(view.Peers) > 0 { // a partner is one of the peers
+		view.probePair(ctx, s, s.Target.Endpoints[i])
+	}
 	return view
+}
+
+// pairProbeTimeout bounds DescribePair, which waits up to five seconds for the partner.
+const pairProbeTimeout = 7 * time.Second
+
+// probePair asks one endpoint whether the region is paired, and adds the pair's status. r.State must already be set.
+func (r *Status) probePair(ctx context.Context, s *cli.Session, endpoint string) {
+	report, err := describePair(ctx, s, endpoint)
+	switch {
+	case cli.IsUnknownAction(err): // a build that has no pairs
+	case err != nil:
+		r.Unknown = append(r.Unknown, "whether the region is paired and ready")
+	case report.State != protocol.PairNone && report.State != protocol.PairEnded:
+		pair := &Pair{PairStatus: report, Compared: true}
+		if report.ExportOff {
+			pair.ExportOffNodes = []string{endpoint}
+		}
+		r.setPair(pair)
+	}
+}
+
+func describePair(ctx context.Context, s *cli.Session, endpoint string) (protocol.PairStatus, error) {
+	t := *s.Target
+	t.Endpoints = []string{endpoint}
+	t.Timeout = min(t.Timeout, pairProbeTimeout)
+	s, err := s.WithTarget(&t)
+	if err != nil {
+		return protocol.PairStatus{}, err
+	}
+	defer s.Client.Close()
+	report, _, err := s.Direct().DescribePair(ctx)
+	return report, err
 }
 
 // evaluateProbes sets the region's read and write availability from API probes alone. hasLeader says that an endpoint

@@ -194,6 +194,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addDuplicateNodes(members, duplicates)
 	view.addBackupStatus(members, time.Now())
 	view.addConflicts(members)
+	view.addPairStatus(members, summary.leader)
 	view.addReplicationStatus(members, summary.leader)
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	for _, s := range nonMembers {

@@ -38,7 +38,7 @@ const replicationGracePeriod = time.Minute
 // replicaAdvice says what to do about the kinds of problems whose own text does not.
 var replicaAdvice = map[protocol.ReplicaProblem]string{
 	protocol.ReplicaUnreachable: "Check that region and the network to it. If it is permanently lost, run: " +
-		"meridian key promote KEY --lost REGION",
+		"meridian key promote KEY --lost REGION" + seeLostRegion,
 	protocol.ReplicaLacksKey:     resendAdvice,
 	protocol.ReplicaLacksVersion: resendAdvice,
 }

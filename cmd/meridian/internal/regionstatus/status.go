@@ -43,6 +43,7 @@ type Status struct {
 	Peers    []string          `json:"peer_regions,omitempty"`
 	Problems []Problem         `json:"problems"` // each with advice; the worst first
 
+	Pair        *Pair        `json:"pair,omitempty"`        // nil if the region is not paired, or if unknown
 	Replication *Replication `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
 	Keyring     *Keyring     `json:"keyring,omitempty"`     // nil if unknown
 
@@ -150,6 +151,9 @@ func (r *Status) ServiceSummary() []string {
 	case r.Unsealed == 0:
 		parts[1] = "writes ok except for new keys"
 	}
+	if r.Pair.RejectsUsers() {
+		parts = append(parts, "paired users REJECTED")
+	}
 	if text := r.toleranceText(); text != "" {
 		parts = append(parts, text)
 	}
@@ -202,6 +206,12 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 	}
 	if r.Keyring != nil {
 		fmt.Fprintf(w, "keyring  %s\n", r.Keyring.Summary())
+	}
+	if r.Pair != nil {
+		fmt.Fprintf(w, "pair     %s\n", cliout.Printable(r.Pair.Summary()))
+		for _, line := range r.Pair.Details() {
+			fmt.Fprintf(w, "         %s\n", cliout.Printable(line))
+		}
 	}
 	if r.Replication != nil {
 		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.Summary()))
@@ -308,6 +318,9 @@ func (r *Status) CheckSummary(short bool) string {
 		return cliout.Printable(text)
 	}
 	parts := []string{strings.Join(r.ServiceSummary(), ", ")}
+	if r.Pair != nil {
+		parts = append(parts, r.Pair.Summary())
+	}
 	if len(r.Problems) > 0 {
 		parts = append(parts, r.Problems[0].Text)
 	}

@@ -27,6 +27,8 @@ func NewStatusCommand() *cobra.Command {
 		Short: "Show the health of a region on one screen",
 		Long: `Shows whether the region serves reads, cryptographic operations and writes, how
 many more node failures it can tolerate, and the cause and fix of each problem.
+For a paired region, it also shows what would be missing if either region were
+lost now.
 
 If the address of a node's listen.ops is known (from --ops or the dev instance),
 that node queries all members. Otherwise the command probes the API endpoints,
@@ -38,8 +40,8 @@ shows the access keys of other regions that "region trust" has stored on this ho
 
 The exit code is 5 if reads or writes are rejected, and otherwise 0. --check
 prints one line for cron and monitoring, and exits with 1 if the region is
-serving but degraded. The command takes a few seconds at most: it waits for an
-election in progress, but not for a node that hangs.`,
+serving but degraded, or if its pair is not ready. The command takes a few seconds
+at most: it waits for an election in progress, but not for a node that hangs.`,
 		Example: `  meridian status
   meridian status --ops http://10.0.1.11:9412
   meridian status --check`,

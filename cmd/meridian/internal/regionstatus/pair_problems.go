@@ -1,0 +1,168 @@
+package regionstatus
+
+import (
+	"fmt"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// maxPairExamples limits the objects and users that a problem names. The JSON result has more.
+const maxPairExamples = 3
+
+// seeLostRegion ends each message about a region that is unreachable or lost.
+const seeLostRegion = ". See " + protocol.LostRegionPage
+
+// faults returns the problems that degrade the region, the worst first.
+func (p *Pair) faults() []Problem {
+	var faults []Problem
+	if text := p.stateFault(); text != "" {
+		faults = append(faults, Problem{text + seeLostRegion, runbookPairSplit})
+	}
+	if problem := p.linkFault(); problem.Text != "" {
+		faults = append(faults, problem)
+	}
+	if len(p.ExportOffNodes) > 0 {
+		text := fmt.Sprintf("export.keys is off on %s, which cannot send key material or access keys to %s. Remove "+
+			"the setting, and reload", strings.Join(p.ExportOffNodes, ", "), p.Partner)
+		faults = append(faults, Problem{text, runbookPairIncomplete})
+	}
+	if p.State != protocol.PairActive && p.State != protocol.PairMerging && p.State != protocol.PairReturning {
+		return faults // nothing is exchanged before a rejoin, which compares everything again
+	}
+	// Any other fault explains why changes are pending, and Details has their number.
+	reportPending := len(faults) == 0
+	faults = append(faults, backlogFaults(p.Partner, p.region, p.MissingThere, reportPending)...)
+	return append(faults, backlogFaults(p.region, p.Partner, p.MissingHere, reportPending)...)
+}
+
+// stateFault says why the region's state is not that of a working pair, and what to run. It returns "" if it is.
+func (p *Pair) stateFault() string {
+	switch {
+	case p.haveBothTakenOver():
+		return fmt.Sprintf("%s and %s have both taken over, so no change or revocation reaches the other. Choose the "+
+			"region whose state wins, and run there, with a HOST of the other: %s", p.region, p.Partner, cli.RejoinCommand)
+	case p.State == protocol.PairSurvivor && p.Converting:
+		return fmt.Sprintf("%s is taking over from %s. To wait for the end, run: %s",
+			p.region, p.Partner, takeoverCommand(p.Partner))
+	case p.State == protocol.PairSurvivor && p.PartnerState != "" && !p.Unreachable && p.Error == "":
+		return fmt.Sprintf("%s took over %s, and %s responds again but has not rejoined. Keep applications away from "+
+			"it, and %s", p.region, ago(p.StateAge), p.Partner, rejoinAdvice(p.region, p.Partner))
+	case p.State == protocol.PairSurvivor:
+		return fmt.Sprintf("%s took over from %s %s, so no other region has its changes. Once %[2]s runs again, with "+
+			"its data, from a backup or empty, %[4]s. To end the pair instead, run: meridian region unpair %[2]s",
+			p.region, p.Partner, ago(p.StateAge), rejoinAdvice(p.region, p.Partner))
+	case p.State == protocol.PairLost:
+		return fmt.Sprintf("%s has taken over, as %s learned %s, so %[2]s serves no paired user. To bring it back, %[4]s",
+			p.Partner, p.region, ago(p.StateAge), rejoinAdvice(p.Partner, p.region))
+	case p.State == protocol.PairRestored:
+		return fmt.Sprintf("%s was restored or recovered %s, and serves no paired user. %s",
+			p.region, ago(p.StateAge), RestoredPairAdvice(p.Partner))
+	case p.State == protocol.PairMerging:
+		return fmt.Sprintf("%s began to rejoin %s. To wait for the end or to resume, %s",
+			p.Partner, ago(p.StateAge), rejoinAdvice(p.region, p.Partner))
+	case p.State == protocol.PairReturning:
+		return fmt.Sprintf("%s began to rejoin %s, and serves no paired user until that ends. To wait for the end or "+
+			"to resume, %s", p.region, ago(p.StateAge), rejoinAdvice(p.Partner, p.region))
+	case p.State != protocol.PairActive:
+		return fmt.Sprintf("the pair with %s is in the state %q, which this build does not know. Run a newer meridian",
+			p.Partner, p.State)
+	}
+	return ""
+}
+
+// linkFault says why the regions exchange no changes although this region's state allows that. The text is empty if
+// they do, or if a fault is too recent to count.
+func (p *Pair) linkFault() Problem {
+	isActive := p.State == protocol.PairActive
+	isRejoining := p.State == protocol.PairMerging || p.State == protocol.PairReturning
+	switch {
+	case !isActive && !isRejoining:
+		return Problem{}
+	case p.Unreachable:
+		text := fmt.Sprintf("the paired region %s has been unreachable for %s%s. Check that region and the network to it",
+			p.Partner, duration(p.UnreachableAge), inParentheses(p.Error))
+		if isActive {
+			text += ". Encryption and decryption continue here. If it is lost, run: " + takeoverCommand(p.Partner)
+		}
+		return Problem{text + seeLostRegion, runbookPartnerDown}
+	case p.Mismatch != "":
+		text := fmt.Sprintf("%s and %s exchange no changes: %s", p.region, p.Partner, strings.TrimSuffix(p.Mismatch, "."))
+		return Problem{text + seeLostRegion, runbookPairSplit}
+	case isRejoining:
+		return Problem{}
+	case p.PartnerState != "" && p.PartnerState != protocol.PairActive:
+		text := fmt.Sprintf("the paired region %s is in the state %s, and could not replace %s. For the next step, run "+
+			"meridian status there", p.Partner, p.PartnerState, p.region)
+		return Problem{text + seeLostRegion, runbookPairSplit}
+	case p.Converting:
+		text := fmt.Sprintf("%s is still pairing its keys, users and policies with %s, which it began %s. That ends "+
+			"without a command", p.region, p.Partner, ago(p.StateAge))
+		return Problem{text, runbookPairIncomplete}
+	}
+	return Problem{}
+}
+
+// backlogFaults reports the objects that receiver could not accept from sender. With reportPending, it also reports the
+// changes that have been pending for too long.
+func backlogFaults(receiver, sender string, b protocol.PairBacklog, reportPending bool) []Problem {
+	var faults []Problem
+	add := func(format string, args ...any) {
+		faults = append(faults, Problem{fmt.Sprintf(format, args...), runbookPairIncomplete})
+	}
+	examples := b.Examples[:min(len(b.Examples), maxPairExamples)]
+	for _, e := range examples {
+		add("%s has had a problem with %s for %s: %s", receiver, e.PairObject, duration(e.Age), e.Text)
+	}
+	if more := b.Problems - len(examples); more > 0 {
+		add("%s has a problem with %s. To list up to 20, run: meridian status --output json",
+			receiver, count(more, "more object", "more objects"))
+	}
+	if reportPending && b.Pending.Total() > 0 && b.PendingAge >= pairGracePeriod {
+		add("%s lacks %s. %s keeps sending them. If this persists, run meridian status in both regions",
+			receiver, pendingText(b), sender)
+	}
+	return faults
+}
+
+// warnings returns the problems that usually end by themselves, or that a fault accounts for.
+func (p *Pair) warnings() []Problem {
+	var warnings []Problem
+	if held := p.HeldUsers; len(held) > 0 {
+		names := strings.Join(held[:min(len(held), maxPairExamples)], ", ")
+		if len(held) > maxPairExamples {
+			names += fmt.Sprintf(" and %d more", len(held)-maxPairExamples)
+		}
+		text := fmt.Sprintf("%s does not serve %s (%s) until %s has sent the rest of a change of permissions. If that "+
+			"region is lost, a takeover disables such users: check their policies, then run meridian user enable NAME",
+			p.region, count(len(held), "user", "users"), names, p.Partner)
+		warnings = append(warnings, Problem{text, runbookPairIncomplete})
+	}
+	if p.State == protocol.PairActive && p.Error != "" && !p.Unreachable && p.Mismatch == "" {
+		text := fmt.Sprintf("the last request to the paired region %s failed%s. The leader tries again every five seconds",
+			p.Partner, inParentheses(p.Error))
+		warnings = append(warnings, Problem{text + seeLostRegion, runbookPartnerDown})
+	}
+	return warnings
+}
+
+// RestoredPairAdvice says how a paired region serves its users again after a restore or recovery.
+func RestoredPairAdvice(partner string) string {
+	return fmt.Sprintf("If %s still runs, run there, with a HOST of this region: %s. Only if %[1]s is lost too, run "+
+		"here: %[3]s", partner, cli.RejoinCommand, takeoverCommand(partner))
+}
+
+func rejoinAdvice(survivor, returning string) string {
+	return fmt.Sprintf("run in %s, with a HOST of %s: %s", survivor, returning, cli.RejoinCommand)
+}
+
+func takeoverCommand(lost string) string { return "meridian region takeover --lost " + lost }
+
+// inParentheses returns a reason as a suffix for a sentence, or "" if there is none.
+func inParentheses(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return " (" + strings.TrimSuffix(reason, ".") + ")"
+}

@@ -1,0 +1,152 @@
+package regionstatus
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// pairedMembers returns the members of the healthy region hz, which is paired with sh and ready. The first one has the
+// given role.
+func pairedMembers(role string) []protocol.MemberStatus {
+	all := linkedMembers(role)
+	for _, m := range all {
+		m.Status.Region = "hz"
+		m.Status.Pair = &protocol.PairStatus{State: protocol.PairActive, StateAge: time.Hour, Partner: "sh"}
+	}
+	all[0].Status.Pair.PartnerState = protocol.PairActive
+	return all
+}
+
+func screen(view Status) string {
+	var text strings.Builder
+	view.Write(&text, new(cliout.Printer))
+	return text.String()
+}
+
+func pending(age time.Duration) protocol.PairBacklog {
+	return protocol.PairBacklog{Pending: protocol.PairCounts{Keys: 2, Users: 1}, PendingAge: age, PendingRevocations: 1}
+}
+
+func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
+	const (
+		rejoinHere  = "run in hz, with a HOST of sh: meridian region rejoin"
+		rejoinThere = "run in sh, with a HOST of hz: meridian region rejoin"
+		takeover    = "meridian region takeover --lost sh"
+		rejected    = "paired users REJECTED"
+		page        = protocol.LostRegionPage
+	)
+	type report = protocol.PairStatus
+	conflict := protocol.PairProblem{
+		PairObject: protocol.PairObject{Kind: protocol.PairUser, Name: "app"},
+		Text:       "the name is taken",
+		Age:        time.Minute,
+	}
+	for _, c := range []struct {
+		name     string
+		change   func(*report)
+		state    string
+		problems int
+		texts    []string
+	}{
+		{"ready", func(r *report) { r.Local = protocol.PairCounts{Keys: 1, Policies: 2} }, StateOK, 0,
+			[]string{"paired with sh: ready, either region can be lost", "only in hz: 1 key, 2 policies"}},
+		{"a new leader", func(r *report) { r.PartnerState = "" }, StateOK, 0,
+			[]string{"waiting for its response", "hz lacks any change that sh has not reported"}},
+		{"a recent change", func(r *report) { r.MissingThere = pending(pairGracePeriod - 1) }, StateOK, 0,
+			[]string{"if sh is lost now, hz lacks nothing", "if hz is lost now, sh lacks changes to 2 keys, 1 user"}},
+		{"a stuck change", func(r *report) { r.MissingThere = pending(pairGracePeriod) }, StateDegraded, 1,
+			[]string{"NOT READY", "! sh lacks changes to 2 keys, 1 user (the oldest from 10s ago; 1 may revoke access)"}},
+		{"a stuck change of the partner", func(r *report) { r.MissingHere = pending(time.Minute) }, StateDegraded, 1,
+			[]string{"if sh is lost now, hz lacks changes to 2 keys", "if hz is lost now, sh lacks nothing"}},
+		{"one failed request", func(r *report) { r.Error = "timed out" }, StateOK, 1, []string{"(timed out)", page}},
+		{"unreachable", func(r *report) {
+			r.Unreachable = true
+			r.UnreachableAge = 40 * time.Second
+			r.Error = "timed out"
+			r.MissingThere = pending(30 * time.Second)
+		}, StateDegraded, 1, []string{"hz lacks any change made there in the last 40s", "from 30s ago", takeover, page}},
+		{"conflicts", func(r *report) {
+			r.MissingThere.Problems = 30
+			r.MissingThere.Examples = []protocol.PairProblem{conflict, conflict, conflict, conflict}
+		}, StateDegraded, 4, []string{"sh has had a problem with user app for 1m0s: the name is taken", "27 more objects"}},
+		{"pairing", func(r *report) { r.Converting = true }, StateDegraded, 1, []string{"that are not paired yet"}},
+		{"mismatch", func(r *report) { r.Mismatch = "sh has another pair." }, StateDegraded, 1,
+			[]string{"exchange no changes: sh has another pair. See " + page}},
+		{"a restored partner", func(r *report) { r.PartnerState = protocol.PairRestored }, StateDegraded, 1,
+			[]string{"sh is in the state restored", page}},
+		{"held users", func(r *report) { r.HeldUsers = []string{"a", "b", "c", "d"} }, StateOK, 1,
+			[]string{"does not serve 4 users (a, b, c and 1 more)", "meridian user enable"}},
+		{"taking over", func(r *report) {
+			r.State = protocol.PairSurvivor
+			r.Converting = true
+		}, StateDegraded, 1, []string{"is taking over", takeover}},
+		{"survivor", func(r *report) {
+			r.State = protocol.PairSurvivor
+			r.Unreachable = true
+			r.MissingThere = pending(time.Hour)
+		}, StateDegraded, 1, []string{"every change since the takeover", rejoinHere, "region unpair sh", page}},
+		{"the lost region is back", func(r *report) {
+			r.State = protocol.PairSurvivor
+			r.PartnerState = protocol.PairLost
+		}, StateDegraded, 1, []string{"sh responds again", rejoinHere}},
+		{"both took over", func(r *report) {
+			r.State = protocol.PairSurvivor
+			r.PartnerState = protocol.PairSurvivor
+		}, StateDegraded, 1, []string{"both regions have taken over", "whose state wins", "region rejoin", page}},
+		{"lost", func(r *report) { r.State = protocol.PairLost }, StateDegraded, 1, []string{rejected, rejoinThere, page}},
+		{"restored", func(r *report) { r.State = protocol.PairRestored }, StateDegraded, 1,
+			[]string{rejected, "region rejoin", takeover, page}},
+		{"merging", func(r *report) { r.State = protocol.PairMerging }, StateDegraded, 1, []string{rejoinHere}},
+		{"returning", func(r *report) { r.State = protocol.PairReturning }, StateDegraded, 1,
+			[]string{rejected, rejoinThere}},
+		{"an interrupted rejoin", func(r *report) {
+			r.State = protocol.PairReturning
+			r.Unreachable = true
+		}, StateDegraded, 2, []string{rejoinThere, "has been unreachable"}},
+		{"a state of a newer build", func(r *report) { r.State = "future" }, StateDegraded, 1, []string{`"future"`}},
+	} {
+		all := pairedMembers("leader")
+		c.change(all[0].Status.Pair)
+		view := statusFromFollower(all)
+		text := screen(view)
+		if view.State != c.state || len(view.Problems) != c.problems || strings.Contains(text, "%!") {
+			t.Errorf("%s: the state is %s, want %s and %d problems:\n%s", c.name, view.State, c.state, c.problems, text)
+		}
+		for _, want := range c.texts {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s: the status lacks %q:\n%s", c.name, want, text)
+			}
+		}
+		if line := view.CheckSummary(false); strings.Contains(line, "NOT READY") != (c.state != StateOK) {
+			t.Errorf("%s: the line of --check must say NOT READY exactly if it fails: %s", c.name, line)
+		}
+	}
+}
+
+func TestAFollowerWithExportOffDegradesAPair(t *testing.T) {
+	all := pairedMembers("leader")
+	all[2].Status.Pair.ExportOff = true
+	view := statusFromFollower(all)
+	if view.State != StateDegraded || view.Pair.Ready || !strings.HasPrefix(view.WorstProblem(), "export.keys is off on c,") {
+		t.Errorf("got %q, want a pair that is not ready because of c", view.CheckSummary(false))
+	}
+}
+
+func TestAPairIsNotCalledReadyWithoutALeader(t *testing.T) {
+	pair := statusFromFollower(pairedMembers("candidate")).Pair
+	if want := "paired with sh: not compared without a leader"; pair.Ready || pair.Summary() != want {
+		t.Errorf("got %q and Ready = %v, want %q and false", pair.Summary(), pair.Ready, want)
+	}
+}
+
+func TestStatusOmitsThePairOfAnUnpairedRegion(t *testing.T) {
+	for _, role := range []string{"leader", "candidate"} {
+		if view := statusFromFollower(linkedMembers(role)); view.Pair != nil {
+			t.Errorf("with a %s: got %+v, want nil", role, view.Pair)
+		}
+	}
+}
