@@ -36,5 +36,8 @@ func CheckAllDone(results []kms.RegionResult, advice string) error {
 	if len(others) == 0 {
 		return nil
 	}
+	if code == clierr.ExitUnavailable {
+		advice += ". If a region is lost, see " + protocol.LostRegionPage
+	}
 	return clierr.Fail(code, fmt.Errorf("the change is not confirmed in %s: %s", strings.Join(others, ", "), advice))
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
@@ -38,7 +39,8 @@ func (w *pendingWrites) report(p *cliout.Printer, commandErr error) error {
 		effect = "which may still allow what it revokes"
 	}
 	text := fmt.Sprintf("the change is made here, but is pending in %s, %s. It is delivered when that region responds; "+
-		"meridian status shows what is pending", cliout.Printable(w.pending.Region), effect)
+		"meridian status shows what is pending. If that region is lost, see %s",
+		cliout.Printable(w.pending.Region), effect, protocol.LostRegionPage)
 	if w.pending.Revocation && commandErr == nil {
 		return clierr.Fail(clierr.ExitUnavailable, errors.New(text))
 	}

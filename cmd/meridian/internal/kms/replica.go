@@ -143,16 +143,18 @@ func (k Key) CheckPrimary(operation string) error {
 		return nil
 	case k.Pairing.IsPaired() && r.Primary == "":
 		return fmt.Errorf("%s needs the home region of key %s, which has had none since %s was restored: run meridian "+
-			"region rejoin in the partner or, if that is lost, meridian region takeover here", operation, k.ID, k.Region)
+			"region rejoin in the partner or, if that is lost, meridian region takeover here. See %s",
+			operation, k.ID, k.Region, protocol.LostRegionPage)
 	case k.Pairing.IsPaired():
 		return fmt.Errorf("%s needs the home region of key %s: run it in %s or, if that region is lost, first run "+
-			"meridian region takeover --lost %[3]s", operation, k.ID, r.Primary)
+			"meridian region takeover --lost %[3]s. See %s", operation, k.ID, r.Primary, protocol.LostRegionPage)
 	case r.Primary == "":
 		return fmt.Errorf("%s needs the primary region of key %s, which has had none since %s was restored: run "+
 			"meridian key promote %s in the region that should be primary or, if another region has been promoted, "+
 			"meridian key replica add %[4]s --to %[3]s --take-over there", operation, k.ID, k.Region, k.ID)
 	default:
 		return fmt.Errorf("%s needs the primary region of key %s: pass --region %s or, if that region is lost, first "+
-			"run meridian key promote %s --lost %s", operation, k.ID, r.Primary, k.ID, r.Primary)
+			"run meridian key promote %s --lost %s. See %s",
+			operation, k.ID, r.Primary, k.ID, r.Primary, protocol.LostRegionPage)
 	}
 }

@@ -143,7 +143,7 @@ func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) 
 	if kms.HasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
 			"region that is lost: meridian key replica remove %s REGION or, for the partner of a pair, meridian region "+
-			"takeover --lost REGION", ref)
+			"takeover --lost REGION. See %s", ref, protocol.LostRegionPage)
 	}
 	return changeResult{Done: "rotated", Key: id, Version: version, ResponseInfo: info}, err
 }

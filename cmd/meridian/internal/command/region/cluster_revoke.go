@@ -34,7 +34,8 @@ which starts a rotation of the keyring.
 
 If "meridian region trust" was run on that host, it also has an access key of
 another region. The command cannot see the host's files, so it shows how to revoke
-such a key in each trusted region.
+such a key in each trusted region. In a paired region, it also says how to protect
+the partner.
 
 The revoked node exits. To add its host again with a new key and a new id, run
 "meridian join TOKEN --rejoin" there.`,
@@ -86,6 +87,11 @@ func warnAboutOtherRegions(ctx context.Context, s *cli.Session, home, node strin
 		s.WarnAlways("the host of %s may have an access key of each region that meridian region list shows, but "+
 			"those regions cannot be listed now: %v", node, err)
 		return nil
+	}
+	if trust.Partner != "" {
+		s.WarnAlways("%s is paired with %s, so an attacker's changes may have followed there. If the host was stolen, "+
+			"first run this in %[2]s, which then accepts nothing from %[1]s: meridian region takeover --lost %[1]s. "+
+			"Then follow docs/operations/stolen-host.md, which ends with meridian region rejoin", home, trust.Partner)
 	}
 	user := hostUserName(home, node)
 	var all []regionAccess
