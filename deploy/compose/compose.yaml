@@ -24,6 +24,8 @@ x-node: &node
 # These settings apply to every node at each start.
 x-settings: &settings
   MERIDIAN_LISTEN__NAMES: localhost
+  # This comes from your shell. If it is unset there, a new region gets a random id.
+  MERIDIAN_REGION__ID:
   # This saves CPU: see docs/reference/performance.md.
   GODEBUG: schedtrace=2147483647
 
@@ -44,8 +46,8 @@ services:
     command: start --address meridian-1 --peers meridian-1,meridian-2,meridian-3 --join-secret /secrets/join.secret
     environment:
       <<: *settings
-      MERIDIAN_LISTEN__API__ADVERTISE: 127.0.0.1:9410
-    ports: ["127.0.0.1:9410:9410"]
+      MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9410
+    ports: ["${KMS_ADDRESS:-127.0.0.1}:9410:9410"]
     volumes: [data-1:/data, join-secret:/secrets:ro]
 
   meridian-2:
@@ -54,8 +56,8 @@ services:
     command: start --address meridian-2 --peers meridian-1,meridian-2,meridian-3 --join-secret /secrets/join.secret
     environment:
       <<: *settings
-      MERIDIAN_LISTEN__API__ADVERTISE: 127.0.0.1:9420
-    ports: ["127.0.0.1:9420:9410"]
+      MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9420
+    ports: ["${KMS_ADDRESS:-127.0.0.1}:9420:9410"]
     volumes: [data-2:/data, join-secret:/secrets:ro]
 
   meridian-3:
@@ -64,8 +66,8 @@ services:
     command: start --address meridian-3 --peers meridian-1,meridian-2,meridian-3 --join-secret /secrets/join.secret
     environment:
       <<: *settings
-      MERIDIAN_LISTEN__API__ADVERTISE: 127.0.0.1:9430
-    ports: ["127.0.0.1:9430:9410"]
+      MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9430
+    ports: ["${KMS_ADDRESS:-127.0.0.1}:9430:9410"]
     volumes: [data-3:/data, join-secret:/secrets:ro]
 
 volumes:
