@@ -148,6 +148,7 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 		item.RequestID = b.RequestID
 		item.Action = b.Action.Single
 		item.ReadOptions = b.ReadOptions
+		item.signedFor = b.signedFor
 		item.batchView = v
 		item.Response.BeginItem(b.Response)
 		failure, err := b.runItem(ctx, i)

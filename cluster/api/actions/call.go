@@ -41,7 +41,8 @@ type Call struct {
 	firstKey      *store.Key       // see FirstKey and LastKey
 	lastKey       *store.Key
 	lastResult    *storepb.Result
-	hasProposed   bool // Proposer has used the request's nonce
+	hasProposed   bool   // Proposer has used the request's nonce
+	signedFor     string // the region for which the request is signed, unless that is this one
 	service       *Service
 	scratch       []byte
 	retired       [][]byte // outgrown scratch buffers that still have to be wiped

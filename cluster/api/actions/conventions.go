@@ -19,6 +19,8 @@ type Conventions struct {
 	// ReplicaARNs lets an action that is not a write name a replicated key by its ARN in another region. A write would
 	// change only the local replica, which is not the one that its caller named.
 	ReplicaARNs bool
+	// SignedFor is the region in the scope of the request's signature. It takes the place of the parameter RegionId.
+	SignedFor string
 	// AliasesAfter, if set, starts a list of aliases after this name instead of at a page number. Deleting the aliases
 	// of one page then does not shift the next.
 	AliasesAfter string
@@ -48,7 +50,7 @@ func (c *Call) LastKey() *store.Key {
 func (c *Call) findReplica(
 	v *store.View, arn KeyRef, param string, permission protocol.Permission,
 ) (*store.Key, error) {
-	local := ParseKeyRef(c.ARN("", arn.resource), c.Config().RegionID, c.Config().Account)
+	local := c.asLocalARN(arn)
 	k, err := c.findKeyByRef(v, local, param, permission)
 	if err != nil {
 		return nil, err

@@ -25,13 +25,16 @@ const (
 // KeyRef is a parsed reference to a key: an ID, an alias, or the ARN of either.
 type KeyRef struct {
 	Kind   RefKind
-	ID     crypto.KeyID // set for RefID
+	ID     crypto.KeyID // set for RefID, and for a key ARN of another region or account
 	Alias  string       // set for RefAlias; includes the prefix alias/
 	Text   string       // as the request sent it
 	Region string       // set for RefOtherRegion
 
-	resource string // set for RefOtherRegion: key/ID or alias/NAME
+	account  string // set for an ARN
+	resource string // set for an ARN: key/ID or alias/NAME
 }
+
+func (r KeyRef) isARN() bool { return r.resource != "" }
 
 // RefKind says which form a KeyRef has.
 type RefKind uint8
@@ -56,17 +59,20 @@ func ParseKeyRef(text, region, account string) KeyRef {
 		if !ok1 || !ok2 || !isID && !strings.HasPrefix(resource, AliasPrefix) {
 			return name
 		}
+		name.account = arnAccount
+		name.resource = resource
+		rest = strings.TrimPrefix(resource, KeyPrefix)
 		switch {
 		case arnRegion != region:
 			name.Kind = RefOtherRegion
 			name.Region = arnRegion
-			name.resource = resource
+			name.ID, _ = crypto.ParseKeyID(rest) // zero for an alias
 			return name
 		case arnAccount != account:
 			name.Kind = refOtherAccount
+			name.ID, _ = crypto.ParseKeyID(rest)
 			return name
 		}
-		rest = strings.TrimPrefix(resource, KeyPrefix)
 		if isID && strings.HasPrefix(rest, AliasPrefix) {
 			return name // key/alias/...
 		}
@@ -118,6 +124,16 @@ func (c *Call) KeyRefParam(param string) KeyRef {
 // on the name as sent, so that only an authorized caller learns that the key does not exist.
 func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	name := c.KeyRefParam(param)
+	if c.mayMeanPartner(name) {
+		resolved, partner, err := c.resolveInPair(v, name)
+		if err != nil {
+			return nil, err
+		}
+		if partner != nil {
+			return c.findPartnerKey(v, partner, resolved, param, permission)
+		}
+		name = resolved
+	}
 	if name.Kind == RefOtherRegion && c.Conventions.ReplicaARNs && c.Action.Kind != protocol.KindWrite {
 		return c.findReplica(v, name, param, permission)
 	}
@@ -200,6 +216,9 @@ func (c *Call) AuthorizeKeyWrite(
 
 // AuthorizeKeyRefWrite is like AuthorizeKeyWrite for a reference that is already parsed.
 func (c *Call) AuthorizeKeyRefWrite(ctx context.Context, name KeyRef, param, action string) error {
+	if c.mayMeanPartner(name) {
+		return c.authorizeWriteInPair(ctx, name, param, action)
+	}
 	if name.Kind == RefID {
 		c.Record.AddKey(name.ID)
 	}

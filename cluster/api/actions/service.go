@@ -132,6 +132,9 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 // handle checks the permissions that are not on a key and calls the handler. It repeats both after ErrConflict, until
 // MaxWait has passed since the request arrived.
 func (c *Call) handle(ctx context.Context) error {
+	if err := c.checkSignedRegion(ctx); err != nil {
+		return err
+	}
 	for {
 		if !c.Identity.Root && c.Identity.Link == "" && !c.Action.hasOnlyKeyPermissions {
 			if err := c.WithAuthView(ctx, c.authorizeNonKey); err != nil {

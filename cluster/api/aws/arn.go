@@ -41,7 +41,7 @@ func (x *Exchange) setKey(param, text string) arnPrefix {
 		x.set(param, text)
 		return arnPrefix{}
 	}
-	if account == x.account {
+	if region == x.cfg.Region && account == x.account {
 		account = x.cfg.Account
 	}
 	x.set(param, actions.ARNPrefix+region+":"+account+":"+resource)

@@ -86,13 +86,22 @@ func (x *Exchange) checkSignedHeaders(r *http.Request) string {
 	return ""
 }
 
-// checkScopeRegion requires that the request was signed for this region. Clients take the region from a key's ARN, so a
-// request may also be signed for the region of that ARN. The action then rejects it, unless it reads or uses a
-// replicated key; see actions.Conventions.
+// checkScopeRegion requires that the request was signed for this region or its partner. Clients take the region from a
+// key's ARN, so a request may also be signed for the region of that ARN. The action then decides whether it serves a
+// request for another region; see actions.Conventions.
 func (x *Exchange) checkScopeRegion() {
 	_, rest, _ := strings.Cut(x.request.Claim.Scope, "/")
 	region, _, _ := strings.Cut(rest, "/")
+	x.call.Conventions.SignedFor = region
 	if region == x.cfg.Region || region == x.keyPrefix.region || region == x.sourcePrefix.region {
+		return
+	}
+	pair, err := x.call.ReadPair(x.request.HTTP.Context())
+	if err != nil {
+		x.reject(x.call.Failure(err))
+		return
+	}
+	if region == pair.GetPartner() {
 		return
 	}
 	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)

@@ -34,6 +34,8 @@ const (
 	// ReasonNoTransportKey means that the leader has not created the region's first transport key yet. The leader
 	// postpones that while its disk is nearly full, and the node serves other cryptographic calls meanwhile.
 	ReasonNoTransportKey Reason = "NoTransportKey"
+	// ReasonWriteForPartner means that a write is meant for the region's partner, and this region must not apply it.
+	ReasonWriteForPartner Reason = "WriteForPartner"
 )
 
 // The client sets these reasons itself, when the endpoint turns out not to be the API.

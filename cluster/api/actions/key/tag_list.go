@@ -75,7 +75,7 @@ var listTagResourcesAction = actions.Action{
 }
 
 func handleListTagResources(ctx context.Context, c *actions.Call) error {
-	query, err := parseTagQuery(c)
+	query, err := parseTagQuery(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func authorizeTagQuery(c *actions.Call, v *store.View, named []crypto.KeyID) err
 }
 
 // parseTagQuery builds the store's query from the parameters. A tag with an empty value matches any value.
-func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
+func parseTagQuery(ctx context.Context, c *actions.Call) (q store.TagQuery, err error) {
 	if err := checkResourceType(c); err != nil {
 		return q, err
 	}
@@ -147,7 +147,7 @@ func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
 			Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == "",
 		})
 	}
-	q.Keys, err = parseListedKeys(c)
+	q.Keys, err = parseListedKeys(ctx, c)
 	if err != nil {
 		return q, err
 	}
@@ -157,9 +157,9 @@ func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
 }
 
 // parseListedKeys returns the keys that ResourceId.N names, or nil, meaning all keys, if the parameter is absent. An
-// entry that is not the ID or ARN of a key in this region is skipped. If all are skipped, the result is empty but not
-// nil.
-func parseListedKeys(c *actions.Call) ([]crypto.KeyID, error) {
+// entry that is not the ID or ARN of a key in this region or its partner is skipped. If all are skipped, the result is
+// empty but not nil.
+func parseListedKeys(ctx context.Context, c *actions.Call) ([]crypto.KeyID, error) {
 	texts, err := parseNumberedList(c.Params, "ResourceId", maxTaggedKeys)
 	if err != nil || len(texts) == 0 {
 		return nil, err
@@ -169,7 +169,16 @@ func parseListedKeys(c *actions.Call) ([]crypto.KeyID, error) {
 		if problem := actions.TextProblem(text, actions.MaxKeyIDChars); problem != "" {
 			return nil, wire.Invalid("ResourceId."+actions.Decimal(int64(i+1)), problem)
 		}
-		if name := actions.ParseKeyRef(text, c.Config().RegionID, c.Config().Account); name.Kind == actions.RefID {
+		name := actions.ParseKeyRef(text, c.Config().RegionID, c.Config().Account)
+		isListed := name.Kind == actions.RefID
+		if name.Kind == actions.RefOtherRegion && name.ID != (crypto.KeyID{}) {
+			pair, err := c.ReadPair(ctx)
+			if err != nil {
+				return nil, err
+			}
+			isListed = name.IsARNOfPartner(pair)
+		}
+		if isListed {
 			ids = append(ids, name.ID)
 		}
 	}

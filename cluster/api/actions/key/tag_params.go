@@ -24,7 +24,7 @@ var (
 	certificateIDParam = actions.ParamSpec{
 		Name: "CertificateId", InvalidReason: "certificates are not supported; send KeyId",
 	}
-	regionParam       = actions.ParamSpec{Name: "RegionId", Note: "ignored"}
+	regionParam       = actions.ParamSpec{Name: "RegionId", Note: "ignored unless it names the region's partner"}
 	resourceTypeParam = actions.ParamSpec{
 		Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not supported",
 	}
