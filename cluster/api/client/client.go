@@ -92,19 +92,42 @@ type Config struct {
 	// used, and the caller closes that client.
 	Failover *Client
 
+	// PartnerEndpoints lists nodes of the region that this one is paired with. The partner gets the same access key,
+	// so CA must hold the certificates of both regions. It serves every cryptographic call, and GetPublicKey,
+	// DescribeKey, DescribeKeyVersion, ListKeyVersions and GetCallerIdentity, while this region is unreachable, as
+	// [ErrUnreachable] defines it, and never after a denial, a disabled key or any other definite response. Writes never
+	// fail over. The response's Region says which region served.
+	//
+	// An alias or ARN names the same key in the partner as here. If the partner lacks the key, because it is not paired,
+	// the error matches ErrUnreachable. In a batch, the items of such a key fail as if it did not exist.
+	//
+	// If a call's context has a deadline, this region's endpoints share the first half of the time. After a failover,
+	// calls go to the partner first. The client checks this region in the background, at most every five seconds and
+	// only while it has calls, and returns to it once it responds.
+	//
+	// PartnerEndpoints needs Region, and cannot be combined with Failover.
+	PartnerEndpoints []string
+	// Region is the id of the region of Endpoints. Only the partner is told it.
+	Region string
+	// OnOutage, unless nil, is called with the region's error each time that calls turn from it to the partner.
+	OnOutage func(error)
+
 	// Version is the API version that Call, Do and Explain use. The default is DefaultVersion.
 	//
 	// Deprecated: Use [Client.CallVersion] and [Client.ExplainVersion].
 	Version string
 }
 
-// Client calls one region, and optionally decrypts in a second one: see [Config.Failover]. It is safe for concurrent use.
+// Client calls one region, and optionally fails over to a second one: see [Config.PartnerEndpoints] and
+// [Config.Failover]. It is safe for concurrent use.
 type Client struct {
 	cfg       Config
 	endpoints []*url.URL
 	http      *http.Client
-	current   atomic.Uint32 // index of the endpoint that responded last
-	outage    outageTracker // used only with cfg.Failover
+	current   atomic.Uint32   // index of the endpoint that responded last
+	outage    outageTracker   // used only with cfg.Failover or partner
+	partner   *Client         // calls cfg.PartnerEndpoints; nil without them
+	probe     backgroundProbe // used only with partner
 }
 
 // Response holds the headers and the raw body of a response.
@@ -127,18 +150,9 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Endpoints) == 0 {
 		problems = append(problems, errors.New("client: no endpoint"))
 	}
-	for _, e := range cfg.Endpoints {
-		u, err := url.Parse(e)
-		if err == nil {
-			e = u.Redacted()
-		}
-		if err != nil || !isBaseURL(u) {
-			problems = append(problems,
-				fmt.Errorf("client: endpoint %q: must be http://HOST:PORT or https://HOST:PORT", e))
-		} else {
-			c.endpoints = append(c.endpoints, u)
-		}
-	}
+	var err error
+	c.endpoints, err = parseEndpoints(cfg.Endpoints)
+	problems = append(problems, err)
 	if cfg.AccessKeyID == "" {
 		problems = append(problems, errors.New("client: no access key id"))
 	}
@@ -158,9 +172,15 @@ func New(cfg Config) (*Client, error) {
 			minFIPSSecretBytes))
 	}
 	tlsConfig, err := cfg.TLS()
-	problems = append(problems, err)
+	problems = append(problems, err, cfg.checkPartner())
 	if err := errors.Join(problems...); err != nil {
 		return nil, err
+	}
+	if len(cfg.PartnerEndpoints) > 0 {
+		c.partner, err = New(cfg.forPartner())
+		if err != nil {
+			return nil, err
+		}
 	}
 	if c.cfg.Timeout <= 0 {
 		c.cfg.Timeout = DefaultTimeout
@@ -188,6 +208,24 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// parseEndpoints parses base URLs. Its error lists every invalid one.
+func parseEndpoints(endpoints []string) (parsed []*url.URL, _ error) {
+	var problems []error
+	for _, e := range endpoints {
+		u, err := url.Parse(e)
+		if err == nil {
+			e = u.Redacted()
+		}
+		if err != nil || !isBaseURL(u) {
+			problems = append(problems,
+				fmt.Errorf("client: endpoint %q: must be http://HOST:PORT or https://HOST:PORT", e))
+		} else {
+			parsed = append(parsed, u)
+		}
+	}
+	return parsed, errors.Join(problems...)
+}
+
 // isBaseURL reports whether u is an HTTP or HTTPS URL that has a host and no user, path or query.
 func isBaseURL(u *url.URL) bool {
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
@@ -198,7 +236,7 @@ func isBaseURL(u *url.URL) bool {
 // handshakeTimeout returns the TLS handshake timeout. It is longer if there is no other node to fail over to, because
 // giving up on a busy node would only send that node another handshake.
 func (cfg *Config) handshakeTimeout() time.Duration {
-	if len(cfg.Endpoints) > 1 || cfg.HasOthers {
+	if len(cfg.Endpoints) > 1 || cfg.HasOthers || len(cfg.PartnerEndpoints) > 0 {
 		return dialTimeout
 	}
 	return max(dialTimeout, cfg.Timeout*2/3)
@@ -242,8 +280,15 @@ func checkProxyResponse(_ context.Context, proxy *url.URL, _ *http.Request, resp
 // fails over and ends at another one.
 func (c *Client) Endpoint() string { return c.cfg.Endpoints[c.current.Load()] }
 
-// Close closes idle connections. It does not interrupt calls, and the client stays usable.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close closes idle connections, and ends a background check of the region. It does not interrupt calls, and the client
+// stays usable.
+func (c *Client) Close() {
+	if c.partner != nil {
+		c.probe.stop()
+		c.partner.Close()
+	}
+	c.http.CloseIdleConnections()
+}
 
 // Call calls any KMS action by name and, unless out is nil, decodes the JSON response into out. The returned Response
 // has the request id even if the action failed. Prefer a typed method, such as [Client.Encrypt], if the action has one.
@@ -251,7 +296,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Call fails over to the next endpoint, with a fresh nonce, if an endpoint is unreachable or returns 503. Reads and
 // cryptographic actions also fail over if a gateway returns 502 or 504, or if the connection breaks before the response
 // arrives. A write does not, because it may have been applied: after a broken connection, its error matches
-// [ErrOutcomeUnknown]. For failover to another region, see [Config.Failover].
+// [ErrOutcomeUnknown]. For failover to another region, see [Config.PartnerEndpoints] and [Config.Failover].
 //
 // Use errors.As to find an [*Error] for an error response, or a [*TransportError] if no response arrived. If every
 // endpoint fails, the result joins the errors of all attempts.
@@ -293,8 +338,11 @@ type apiCall struct {
 	stream          bool   // return the response body as a stream
 }
 
-// call sends a call to the client's region or, where Config.Failover allows it, to the failover region.
+// call sends a call to the client's region or, where the configuration allows it, to the partner or the failover region.
 func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, error) {
+	if c.partner != nil && call.worksInPartner() {
+		return c.callPair(ctx, call, out)
+	}
 	if c.cfg.Failover != nil && call.worksInReplica() {
 		return c.callWithFailover(ctx, call, out)
 	}

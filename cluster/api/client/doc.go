@@ -12,7 +12,9 @@
 // An error response is an [*Error]; branch on its Code and Details. If no response arrives, the error is a
 // [*TransportError]. The client never repeats a write that may have been applied: see [ErrOutcomeUnknown].
 //
-// With [Config.Failover], the client decrypts in a second region while the first is unreachable.
+// With [Config.PartnerEndpoints], a paired region serves the cryptographic calls while the first is unreachable.
+// [ConfigFromEnv] reads both regions from the variables that "meridian user create" prints. For single replicas,
+// [Config.Failover] decrypts in a second region.
 //
 // The client wipes the copies of plaintexts that it makes. It cannot wipe the internal buffers of net/http, crypto/tls
 // and encoding/json. The package must never import the server.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,14 +17,17 @@ import (
 const probeInterval = 5 * time.Second
 
 // FailoverError is the error of a call that found the client's own region unreachable and also failed in the region of
-// [Config.Failover]. It unwraps to Second, so errors.As finds the failover region's [*Error], and it matches
-// [ErrUnreachable] only if both regions are unreachable. Do not conclude from Second that a key no longer exists: it
-// may just have no replica in the failover region.
+// [Config.Failover] or [Config.PartnerEndpoints]. It unwraps to Second, so errors.As finds the failover region's
+// [*Error], and it matches [ErrUnreachable] only if both regions are unreachable. Do not conclude from Second that a key
+// no longer exists: it may just have no replica in the failover region.
+//
+// If a partner lacks the key, the error unwraps to First instead, because the call may succeed once that region is back.
 type FailoverError struct {
 	First  error // from the client's own region
 	Second error // from the failover region
 
 	firstEndpoints, secondEndpoints string
+	needsFirst                      bool // the second region cannot take the place of the first
 }
 
 // Error returns the endpoints and the error of each region.
@@ -32,8 +36,13 @@ func (e *FailoverError) Error() string {
 		e.firstEndpoints, e.First, e.secondEndpoints, e.Second)
 }
 
-// Unwrap returns e.Second.
-func (e *FailoverError) Unwrap() error { return e.Second }
+// Unwrap returns e.Second, or e.First if a partner lacks the key.
+func (e *FailoverError) Unwrap() error {
+	if e.needsFirst {
+		return e.First
+	}
+	return e.Second
+}
 
 // worksInReplica reports whether the call has the same result in every region that holds its key.
 func (call *apiCall) worksInReplica() bool {
@@ -100,7 +109,8 @@ func (c *Client) newFailoverError(first, second error) error {
 		First:           first,
 		Second:          second,
 		firstEndpoints:  strings.Join(c.cfg.Endpoints, ", "),
-		secondEndpoints: strings.Join(c.cfg.Failover.cfg.Endpoints, ", "),
+		secondEndpoints: strings.Join(cmp.Or(c.partner, c.cfg.Failover).cfg.Endpoints, ", "),
+		needsFirst:      c.partner != nil && lacksKey(second),
 	}
 }
 
@@ -139,7 +149,8 @@ func (t *outageTracker) admit() (skip, isProbe bool) {
 }
 
 // record notes the result of a call to the region. A call that its context ended says nothing about the region.
-func (t *outageTracker) record(ctx context.Context, err error, isProbe bool) {
+// began reports that the region counted as reachable before, and no longer does.
+func (t *outageTracker) record(ctx context.Context, err error, isProbe bool) (began bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if isProbe {
@@ -147,8 +158,10 @@ func (t *outageTracker) record(ctx context.Context, err error, isProbe bool) {
 	}
 	switch {
 	case errors.Is(err, ErrUnreachable):
+		began = t.nextProbe.IsZero()
 		t.nextProbe = t.now().Add(probeInterval)
 	case err == nil || ctx.Err() == nil:
 		t.nextProbe = time.Time{}
 	}
+	return began
 }
