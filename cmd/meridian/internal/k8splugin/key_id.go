@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,6 +34,12 @@ func parseKeyID(keyID string) (keyVersion, bool) {
 func (v keyVersion) valid() bool {
 	parsed, ok := parseKeyID(string(v))
 	return ok && parsed == v
+}
+
+// key returns the id of the version's key.
+func (v keyVersion) key() string {
+	key, _, _ := strings.Cut(string(v), "/")
+	return key
 }
 
 // history lists the key versions in the order in which they became current, and keeps them in a file, one per line.
@@ -70,6 +77,15 @@ func parseHistory(text string) ([]keyVersion, error) {
 		versions = append(versions, version)
 	}
 	return versions, nil
+}
+
+// precedesCurrent reports whether version belongs to the current key, and was replaced by the current version.
+func (h *history) precedesCurrent(version keyVersion) bool {
+	if len(h.versions) == 0 {
+		return false
+	}
+	current := h.versions[len(h.versions)-1]
+	return version != current && version.key() == current.key() && slices.Contains(h.versions, version)
 }
 
 // keyID returns the key_id for the version that is now current. A change of version is on disk before keyID returns.

@@ -12,6 +12,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // encryptionContext is bound to every ciphertext, so that the socket cannot decrypt other data under the same key.
@@ -40,6 +41,9 @@ type service struct {
 	turn    chan struct{}
 	history *history
 	logged  string // the key_id that the log last reported as working; empty after a failure
+	// probe is the ciphertext of the last health check, if that is under the current key version. probeRegion made it.
+	probe       *kmsapi.EncryptResponse
+	probeRegion string
 }
 
 func newService(cfg Config, history *history) *service {
@@ -67,7 +71,7 @@ func (s *service) Status(ctx context.Context, _ *kmsapi.StatusRequest) (*kmsapi.
 // checkKey encrypts one byte and decrypts it again. With only the permission to encrypt, the API server would otherwise
 // write Secrets that it cannot read after a restart.
 func (s *service) checkKey(ctx context.Context) (*kmsapi.EncryptResponse, error) {
-	encrypted, err := s.encrypt(ctx, []byte{0})
+	encrypted, err := s.encrypt(ctx, []byte{0}, methodStatus)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +87,7 @@ func (s *service) checkKey(ctx context.Context) (*kmsapi.EncryptResponse, error)
 func (s *service) Encrypt(ctx context.Context, req *kmsapi.EncryptRequest) (*kmsapi.EncryptResponse, error) {
 	defer clear(req.Plaintext)
 	started := time.Now()
-	encrypted, err := s.encrypt(ctx, req.Plaintext)
+	encrypted, err := s.encrypt(ctx, req.Plaintext, methodEncrypt)
 	return encrypted, s.finish(methodEncrypt, req.Uid, started, err)
 }
 
@@ -94,7 +98,7 @@ func (s *service) Decrypt(ctx context.Context, req *kmsapi.DecryptRequest) (*kms
 	return decrypted, s.finish(methodDecrypt, req.Uid, started, err)
 }
 
-func (s *service) encrypt(ctx context.Context, plaintext []byte) (*kmsapi.EncryptResponse, error) {
+func (s *service) encrypt(ctx context.Context, plaintext []byte, m method) (*kmsapi.EncryptResponse, error) {
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	select {
@@ -103,7 +107,7 @@ func (s *service) encrypt(ctx context.Context, plaintext []byte) (*kmsapi.Encryp
 	case <-ctx.Done():
 		return nil, fmt.Errorf("an earlier call is still waiting for the region: %w", ctx.Err())
 	}
-	encrypted, err := s.encryptInTurn(ctx, plaintext)
+	encrypted, err := s.encryptInTurn(ctx, plaintext, m)
 	if err != nil {
 		s.logged = ""
 		s.metrics.healthy.Set(0)
@@ -118,17 +122,50 @@ func (s *service) encrypt(ctx context.Context, plaintext []byte) (*kmsapi.Encryp
 	return encrypted, nil
 }
 
-func (s *service) encryptInTurn(ctx context.Context, plaintext []byte) (*kmsapi.EncryptResponse, error) {
+func (s *service) encryptInTurn(ctx context.Context, plaintext []byte, m method) (*kmsapi.EncryptResponse, error) {
 	req := client.EncryptRequest{KeyID: s.key, Plaintext: plaintext, EncryptionContext: encryptionContext}
 	resp, err := retry(ctx, func() (*client.EncryptResponse, error) { return s.region.Encrypt(ctx, req) })
 	if err != nil {
 		return nil, err
 	}
+	if m == methodStatus {
+		keeps, err := s.keepsKeyID(ctx, resp)
+		if err != nil {
+			return nil, err
+		}
+		if keeps {
+			return s.probe, nil
+		}
+	}
 	keyID, err := s.history.keyID(versionOf(resp.KeyID, resp.KeyVersionID))
 	if err != nil {
 		return nil, err
 	}
-	return &kmsapi.EncryptResponse{Ciphertext: resp.CiphertextBlob, KeyId: keyID}, nil
+	encrypted := &kmsapi.EncryptResponse{Ciphertext: resp.CiphertextBlob, KeyId: keyID}
+	if m == methodStatus {
+		s.probe = encrypted
+		s.probeRegion = resp.Region
+	} else if s.probe.GetKeyId() != keyID {
+		s.probe = nil
+	}
+	return encrypted, nil
+}
+
+// keepsKeyID reports whether the status keeps the current key_id although resp has an earlier version of the key.
+//
+// The regions of a pair change to a new version one after the other, so a failover can reach a region that is behind.
+// Following it would make all Secrets stale twice. As long as that region decrypts under the current version, the API
+// server can go on with its seed.
+func (s *service) keepsKeyID(ctx context.Context, resp *client.EncryptResponse) (bool, error) {
+	isBehind := s.history.precedesCurrent(versionOf(resp.KeyID, resp.KeyVersionID))
+	if !isBehind || s.probe == nil || resp.Region == s.probeRegion {
+		return false, nil
+	}
+	_, err := s.decrypt(ctx, &kmsapi.DecryptRequest{Ciphertext: s.probe.Ciphertext, KeyId: s.probe.KeyId})
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Details.Reason == protocol.ReasonInvalidCiphertext {
+		return false, nil // the region lacks the current version
+	}
+	return err == nil, err
 }
 
 // decrypt does not consult the history, because the plugin of another API server may have issued the key_id.

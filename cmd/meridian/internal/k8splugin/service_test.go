@@ -3,7 +3,6 @@ package k8splugin
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,8 +40,7 @@ func (r scriptedRegion) Decrypt(_ context.Context, req client.DecryptRequest) (*
 }
 
 func scriptedService(t *testing.T, version func() (string, error)) *service {
-	cfg := Config{Region: scriptedRegion{version: version}, Log: slog.New(slog.DiscardHandler)}
-	return newService(cfg, &history{path: filepath.Join(t.TempDir(), "history")})
+	return newServiceOf(t, scriptedRegion{version: version})
 }
 
 func TestCallsAreRetriedUntilShortlyBeforeTheDeadline(t *testing.T) {

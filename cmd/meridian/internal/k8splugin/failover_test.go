@@ -1,0 +1,89 @@
+package k8splugin
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	kmsapi "k8s.io/kms/apis/v2"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+)
+
+// servingRegion is the region of a pair that serves the calls at the moment.
+type servingRegion struct {
+	id, version string
+	decryptErr  error // for the second version
+}
+
+func (r *servingRegion) Encrypt(context.Context, client.EncryptRequest) (*client.EncryptResponse, error) {
+	resp := &client.EncryptResponse{KeyID: keyUUID, KeyVersionID: r.version, CiphertextBlob: []byte(r.version)}
+	resp.Region = r.id
+	return resp, nil
+}
+
+func (r *servingRegion) Decrypt(_ context.Context, req client.DecryptRequest) (*client.DecryptResponse, error) {
+	version := string(req.CiphertextBlob)
+	if version == secondUUID && r.decryptErr != nil {
+		return nil, r.decryptErr
+	}
+	return &client.DecryptResponse{KeyID: keyUUID, KeyVersionID: version}, nil
+}
+
+func TestKeyIDAcrossFailovers(t *testing.T) {
+	const thirdUUID = "00000000-0000-4000-8000-000000000003"
+	const secondVersion = keyUUID + "/" + secondUUID
+	lacksVersion := &client.Error{Details: protocol.ErrorDetails{Reason: protocol.ReasonInvalidCiphertext}}
+	denied := &client.Error{Code: protocol.CodeForbiddenNoPermission}
+	type step struct {
+		region servingRegion
+		want   string // empty for an error
+	}
+	current := step{servingRegion{id: "east", version: secondUUID}, secondVersion}
+	behind := step{servingRegion{id: "west", version: firstUUID}, secondVersion}
+	for name, steps := range map[string][]step{
+		"the partner has the same version": {{servingRegion{id: "west", version: secondUUID}, secondVersion}, current},
+		"the partner is behind":            {behind, behind, current},
+		"the partner rotates":              {behind, {servingRegion{id: "west", version: thirdUUID}, keyUUID + "/" + thirdUUID}},
+		"the partner lacks the version":    {{servingRegion{"west", firstUUID, lacksVersion}, firstVersion + "/2"}},
+		"the partner denies":               {{servingRegion{"west", firstUUID, denied}, ""}, current},
+		"the same region goes back":        {{servingRegion{id: "east", version: firstUUID}, firstVersion + "/2"}},
+	} {
+		region := new(servingRegion)
+		s := newServiceOf(t, region)
+		for i, step := range append([]step{{servingRegion{id: "east", version: firstUUID}, firstVersion}, current}, steps...) {
+			*region = step.region
+			got, err := s.Status(t.Context(), nil)
+			if got.GetKeyId() != step.want {
+				t.Errorf("%s, step %d: got %v, %v; want the key_id %q", name, i, got, err, step.want)
+			}
+		}
+	}
+}
+
+// An API server that starts needs a seed, and accepts it only if the next status has the same key_id.
+func TestStatusFollowsASeedFromAPartnerThatIsBehind(t *testing.T) {
+	region := new(servingRegion)
+	s := newServiceOf(t, region)
+	for _, version := range []string{firstUUID, secondUUID} {
+		*region = servingRegion{id: "east", version: version}
+		_, err := s.Status(t.Context(), nil)
+		wantCode(t, "Status", err, codes.OK)
+	}
+	*region = servingRegion{id: "west", version: firstUUID}
+	encrypted, err := s.Encrypt(t.Context(), &kmsapi.EncryptRequest{Plaintext: []byte(seed)})
+	check(t, err)
+	status, err := s.Status(t.Context(), nil)
+	check(t, err)
+	if want := firstVersion + "/2"; encrypted.KeyId != want || status.KeyId != want {
+		t.Errorf("the seed has the key_id %s and the status %s, want %s", encrypted.KeyId, status.KeyId, want)
+	}
+}
+
+func newServiceOf(t *testing.T, region Region) *service {
+	cfg := Config{Region: region, Log: slog.New(slog.DiscardHandler)}
+	return newService(cfg, &history{path: filepath.Join(t.TempDir(), "history")})
+}
