@@ -157,7 +157,7 @@ func TestCallsReturnOnceTheRegionResponds(t *testing.T) {
 	p.runProbe(t)
 	p.ownHandler.set(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("X-Meridian-Region")
-		respondWith(404, "a proxy's page")(w, r)
+		http.NotFound(w, r) // as a proxy would
 	})
 	p.runProbe(t)
 	p.ownHandler.set(respondWith(200, decryptedBody))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -16,6 +17,7 @@ import (
 // clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
 	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, ParentPipe,
+	protocol.EnvPair, protocol.EnvPartnerEndpoint,
 }
 
 // ConfigFlags holds the flags of every command that reads a server's configuration.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
@@ -37,6 +38,12 @@ func Environ(r *ReadyRegion) []string {
 		"ALICLOUD_SECRET_KEY=" + r.AccessKeySecret,
 		"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ","),
 	}
+	if r.Partner != nil {
+		environ = append(environ,
+			protocol.EnvPair+"="+r.ID+","+r.Partner.ID,
+			protocol.EnvPartnerEndpoint+"="+strings.Join(r.Partner.Endpoints, ","),
+		)
+	}
 	environ = append(environ, CAEnviron(r)...)
 	if r.CAFile == "" {
 		return environ
@@ -49,11 +56,16 @@ func Environ(r *ReadyRegion) []string {
 	return environ
 }
 
-// CAEnviron returns the variable that carries a region's CA, or else names its file. It returns nil without a CA.
+// CAEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA file.
+// It returns nil without a CA.
 func CAEnviron(r *ReadyRegion) []string {
+	ca := r.CA
+	if r.Partner != nil {
+		ca = joinCAs(ca, r.Partner.CA)
+	}
 	switch {
-	case r.CA != "" && len(r.CA) <= maxCAVariableBytes:
-		return []string{caVariable + "=" + base64.StdEncoding.EncodeToString([]byte(r.CA))}
+	case ca != "" && len(ca) <= maxCAVariableBytes:
+		return []string{caVariable + "=" + base64.StdEncoding.EncodeToString([]byte(ca))}
 	case r.CAFile != "":
 		return []string{"MERIDIAN_CA_FILE=" + r.CAFile}
 	}

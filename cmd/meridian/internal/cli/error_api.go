@@ -25,6 +25,9 @@ func CallError(err error, node, keySource string, now time.Time) error {
 	if err == nil || clierr.HasExitCode(err) {
 		return err
 	}
+	if both, ok := errors.AsType[*client.FailoverError](err); ok {
+		return failoverCallError(both, node, keySource, now)
+	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok {
 		if node == "" {
 			node = "the node"

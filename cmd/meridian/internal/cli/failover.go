@@ -30,9 +30,12 @@ func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*F
 	}
 	var t *Target
 	var err error
-	if s.Target.File != nil {
+	switch {
+	case s.Target.Partner != nil && s.Target.Partner.ID == id:
+		t = s.Target.partnerTarget()
+	case s.Target.File != nil:
 		t, err = v.failoverFromFile(ctx, s, id)
-	} else {
+	default:
 		t, err = v.failoverFromHost(s, id)
 	}
 	if err != nil {

@@ -49,6 +49,9 @@ type ReadyRegion struct {
 	AccessKeySecret string      `json:"access_key_secret" yaml:"access_key_secret"`
 	Nodes           []ReadyNode `json:"nodes"`
 
+	// Partner is set if the region is paired, and its access key works in the partner too.
+	Partner *PartnerRegion `json:"partner,omitempty"`
+
 	// These fields are present if the entry is a RegionDescriptor.
 	CA           string `json:"ca,omitempty"`
 	TransportKey string `json:"transport_key,omitempty" yaml:"transport_key"`

@@ -82,6 +82,7 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 // which it clears. The result signs with d's access key, trusts only d's CA if there is one, and has t as its home.
 func (t *Target) ForRegion(d *kms.RegionDescriptor, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
+	other.Region = d.ID
 	other.Endpoints = d.Endpoints
 	other.CA = []byte(d.CA)
 	other.OnlyCA = d.CA != ""

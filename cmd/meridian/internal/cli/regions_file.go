@@ -59,6 +59,9 @@ func (r *ReadyRegion) validateAndResolve(dir string) (err error) {
 	case (r.AccessKeyID == "") != (r.AccessKeySecret == ""):
 		return errors.New("access_key_id and access_key_secret must be set together")
 	}
+	if err := r.Partner.validate(r.ID); err != nil {
+		return err
+	}
 	if r.CAFile != "" && !filepath.IsAbs(r.CAFile) {
 		r.CAFile = filepath.Join(dir, r.CAFile)
 	}

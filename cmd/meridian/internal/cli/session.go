@@ -43,9 +43,12 @@ func (v *APICommand) AddConnectionFlagsTo(c *cobra.Command, timeout time.Duratio
 type Session struct {
 	*cliout.Printer
 	kms.Client
-	In      io.Reader
-	Target  *Target
-	account string // the region's account id, once NativeKeyRef has fetched it
+	In     io.Reader
+	Target *Target
+	// OnOutage is called when the session turns from its region to the partner. It prints a warning, unless the command
+	// replaces it before the first call.
+	OnOutage func(error)
+	account  string // the region's account id, once NativeKeyRef has fetched it
 }
 
 // Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
@@ -87,6 +90,9 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	s := &Session{Printer: v.Output.Printer(c), In: c.InOrStdin()}
 	s.Explain = v.Explain
 	s.Requests = &kms.RequestPrinter{Out: s.Out}
+	if t.Partner != nil && failsOver(c) {
+		return s.withPair(t)
+	}
 	return s.WithTarget(t)
 }
 

@@ -69,9 +69,10 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 // Target is the client configuration for one region, together with where its parts came from.
 type Target struct {
 	client.Config
-	KeySource string       // where the access key came from, for error messages
-	Known     *ReadyRegion // the region's description, or nil if only its endpoints are known
-	File      *ReadyFile   // the file that Known came from; nil for this host's node
+	KeySource string         // where the access key came from, for error messages
+	Known     *ReadyRegion   // the region's description, or nil if only its endpoints are known
+	File      *ReadyFile     // the file that Known came from; nil for this host's node
+	Partner   *PartnerRegion // the region that is paired with Config.Region, if the environment or File names it
 
 	caFile string    // the PEM file that CA is read from, if any
 	caText []byte    // the PEM from caVariable, which is trusted in addition to caFile
@@ -172,7 +173,35 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	if err := t.readCAVariable(); err != nil {
 		return err
 	}
-	for i, e := range t.Endpoints {
+	if err := normalizeEndpoints(t.Endpoints); err != nil {
+		return err
+	}
+	isInPair := false
+	if len(f.Endpoints) == 0 {
+		var err error
+		isInPair, err = t.usePairEnv(f.Region)
+		if err != nil {
+			return err
+		}
+	}
+	dev, err := ReadDevFile()
+	if err == nil { // with explicit endpoints, an unreadable dev file does not matter
+		t.matchRegion(dev)
+	}
+	switch {
+	case f.Region == "" || isInPair || t.Known != nil && t.Known.ID == f.Region:
+		return nil
+	case t.Known != nil && len(f.Endpoints) == 0: // "meridian dev env" exports the first region's endpoints
+		t.caFile = f.ca // each region has its own CA
+		return t.useRegionOfFile(dev, f.Region, "the dev instance")
+	}
+	return clierr.UsageError("--region cannot be used with an endpoint, which already determines the region; it " +
+		"selects a region from --regions, the dev instance, or the regions that this host's node trusts")
+}
+
+// normalizeEndpoints checks endpoints as the user typed them, and converts each in place to a URL without a path.
+func normalizeEndpoints(endpoints []string) error {
+	for i, e := range endpoints {
 		e = strings.TrimSpace(e)
 		typed := e
 		if !strings.Contains(e, "://") {
@@ -184,21 +213,9 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 				"endpoint %q: expected https://HOST:PORT or http://HOST:PORT, with nothing after the port",
 				redactEndpoint(u, typed))
 		}
-		t.Endpoints[i] = strings.TrimSuffix(e, "/")
+		endpoints[i] = strings.TrimSuffix(e, "/")
 	}
-	dev, err := ReadDevFile()
-	if err == nil { // with explicit endpoints, an unreadable dev file does not matter
-		t.matchRegion(dev)
-	}
-	switch {
-	case f.Region == "" || t.Known != nil && t.Known.ID == f.Region:
-		return nil
-	case t.Known != nil && len(f.Endpoints) == 0: // "meridian dev env" exports the first region's endpoints
-		t.caFile = f.ca // each region has its own CA
-		return t.useRegionOfFile(dev, f.Region, "the dev instance")
-	}
-	return clierr.UsageError("--region cannot be used with an endpoint, which already determines the region; it " +
-		"selects a region from --regions, the dev instance, or the regions that this host's node trusts")
+	return nil
 }
 
 // isEndpointURL reports whether u is an HTTP or HTTPS URL that has a host and no user, path or query.
@@ -284,6 +301,8 @@ func (t *Target) useRegionOfFile(file *ReadyFile, id, source string) error {
 // messages where the access key came from.
 func (t *Target) useRegion(r *ReadyRegion, source string) {
 	t.Known = r
+	t.Region = r.ID
+	t.Partner = r.Partner
 	t.CA = []byte(r.CA)
 	t.Endpoints = r.Endpoints
 	if len(t.Endpoints) == 0 {

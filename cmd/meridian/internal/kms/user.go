@@ -97,8 +97,10 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 }
 
 // CreateUser creates a user without permissions or access keys.
-func (c *Client) CreateUser(ctx context.Context, name, comments string) (ResponseInfo, error) {
-	return c.send(ctx, protocol.ActionCreateUser, userParams(name).set("Comments", comments))
+func (c *Client) CreateUser(ctx context.Context, name, comments string) (User, ResponseInfo, error) {
+	p := userParams(name).set("Comments", comments)
+	body, info, err := call[struct{ User User }](ctx, c, protocol.ActionCreateUser, p)
+	return body.User, info, err
 }
 
 // CreateLocalUser is like CreateUser for a user that never follows to a paired region. A region that does not support

@@ -22,6 +22,7 @@ func Isolate(t *testing.T) (home string) {
 	t.Setenv("MERIDIAN_DIR", runtime) // hides a real node on the host that runs the tests, but not their dev instance
 	for _, name := range []string{
 		"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", "MERIDIAN_CA", "MERIDIAN_DEV_FILE",
+		"MERIDIAN_PAIR", "MERIDIAN_PARTNER_ENDPOINT",
 		"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET",
 		"ALIBABA_CLOUD_PROFILE", "ALIBABA_CLOUD_IGNORE_PROFILE", "ALIBABACLOUD_PROFILE",
 		"ALIBABACLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_SECRET",

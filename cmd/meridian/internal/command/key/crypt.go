@@ -101,6 +101,7 @@ Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
 		return data.writeBlob(s, result, raw)
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	addRawFlag(c, &raw)
@@ -129,6 +130,9 @@ A ciphertext of an asymmetric key, whether from Meridian or openssl, does not
 identify the key, so pass --key. Without --version, every key version is tried,
 newest first. For any other ciphertext --key is optional: the command then fails
 unless that key encrypted it. Checking an alias needs kms:DescribeKey.
+
+With the environment that "meridian user create" prints in a paired region, the
+command fails over to the partner by itself, like every cryptographic command.
 
 With --failover, a second region that holds a replica of the key decrypts if no
 endpoint of the first one can serve: each fails to connect, exceeds --timeout, or
@@ -198,6 +202,7 @@ rows of other keys fail.
 		return data.writePlaintext(s, result, isTextBlob(blob))
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	addBatchFlag(c, &batch)

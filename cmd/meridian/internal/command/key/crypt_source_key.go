@@ -56,6 +56,10 @@ func resolveKeyID(ctx context.Context, s *cli.Session, key string) (crypto.KeyID
 	if id, ok := crypto.ParseKeyID(ref); ok || s.Explain {
 		return id, nil
 	}
+	arnRegion, _, _ := strings.Cut(strings.TrimPrefix(ref, "acs:kms:"), ":")
+	if id, ok := crypto.ParseKeyID(cli.WithoutRegion(ref)); ok && s.Target.IsInPair(arnRegion) {
+		return id, nil
+	}
 	caller, info, err := s.CallerIdentity(ctx)
 	if err != nil {
 		return crypto.KeyID{}, err

@@ -70,6 +70,7 @@ that the holder of the private key can decrypt it.`,
 		return f.write(s, result)
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	f.addTo(c)
 	c.AddCommand(newDatakeyExportCommand(v))
 	return c

@@ -130,6 +130,7 @@ The exporting region decides which public keys are allowed.`,
 		}
 		return writeEncoded(data.out, s, result.Exported, raw)
 	})
+	cli.FailOverToPartner(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	export.addTo(c)

@@ -40,6 +40,7 @@ to encrypt or verify without calling the service, for example with openssl.`,
 		}
 		return file.writeResult(s, p, func(w io.Writer) { fmt.Fprint(w, p.PublicKey) })
 	})
+	cli.FailOverToPartner(c)
 	file.addOutFlag(c)
 	addVersionFlag(c, v, &version, "the newest")
 	return c

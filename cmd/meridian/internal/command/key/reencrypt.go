@@ -81,6 +81,7 @@ and --to-context. "key_id", "key_version_id" and "key_arn" are updated if presen
 		return f.reencryptInRegion(ctx, s, args[0], blob)
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	f.data.addTo(c)
 	addContextFlag(c, &f.contexts)
 	addRawFlag(c, &f.raw)

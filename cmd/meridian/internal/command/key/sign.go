@@ -90,6 +90,7 @@ keys:
 		return out.writeResult(s, result, func(w io.Writer) { fmt.Fprintln(w, body.Value) })
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	message.addTo(c)
 	out.addOutFlag(c)
 	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)

@@ -76,6 +76,7 @@ The exit code is 0 if the signature is valid and 6 if it is not.`,
 		return verifySignature(ctx, s, request)
 	})
 	v.AddTo(c)
+	cli.FailOverToPartner(c)
 	message.addTo(c)
 	c.Flags().StringVar(&signatureFile, "signature-file", "", "`FILE` with the signature (- for stdin)")
 	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)

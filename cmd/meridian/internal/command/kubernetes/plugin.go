@@ -24,7 +24,8 @@ encrypts Secrets under KEY. The access key needs only encrypt and decrypt on KEY
 
 The plugin starts even if the region is down, and runs until SIGTERM or SIGINT.
 It follows key rotation. List all nodes as endpoints: a node that does not
-respond within --timeout is passed over.
+respond within --timeout is passed over. If the environment or the regions file
+names the region's partner, the plugin uses that while the region is down.
 
 Only the plugin's user and root can connect to the socket. The plugin records
 the key versions that it has used next to the socket, so choose a directory that
@@ -36,13 +37,14 @@ survives a reboot.`,
 			if err := k8splugin.CheckSocketPath(cfg.Socket); err != nil {
 				return clierr.UsageError("--socket: %w", err)
 			}
+			cfg.Log = slog.New(slog.NewJSONHandler(s.Err, nil))
+			logRegions(cfg.Log, s)
 			key, err := s.KeyRef(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			cfg.Key = key
 			cfg.Region = s.Conn
-			cfg.Log = slog.New(slog.NewJSONHandler(s.Err, nil))
 			plugin, err := k8splugin.Start(ctx, cfg)
 			if err != nil {
 				return err
@@ -51,8 +53,24 @@ survives a reboot.`,
 		}),
 	}
 	api.AddConnectionFlagsTo(c, k8splugin.AttemptTimeout)
+	cli.FailOverToPartner(c)
 	c.Flags().StringVar(&cfg.Socket, "socket", "/var/lib/meridian-k8s-plugin/kms.sock", "absolute `PATH` of the socket")
 	c.Flags().StringVar(&cfg.OpsAddress, "ops-address", "",
 		"`HOST:PORT` on which to serve /healthz, /readyz and /metrics, without authentication (default: off)")
 	return c
+}
+
+// logRegions logs which regions the plugin can fail over to, and makes the session log each failover.
+func logRegions(log *slog.Logger, s *cli.Session) {
+	t := s.Target
+	if t.Partner != nil {
+		log.Info("the partner serves while the region is unreachable", "region", t.Region, "partner", t.Partner.ID)
+		s.OnOutage = func(err error) {
+			log.Warn("the region is unreachable, so calls go to its partner", "partner", t.Partner.ID, "error", err.Error())
+		}
+	}
+	if unused := t.UnusedRegions(); len(unused) > 0 {
+		log.Warn("the plugin does not use the file's other regions: it fails over only to the region's partner",
+			"unused", unused)
+	}
 }

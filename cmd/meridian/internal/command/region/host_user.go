@@ -153,7 +153,7 @@ func (u *hostUser) create(ctx context.Context, state hostUserState) (err error) 
 	if state.isLocal {
 		_, _, err = u.remote.CreateLocalUser(ctx, u.name, u.comments())
 	} else {
-		_, err = u.remote.CreateUser(ctx, u.name, u.comments())
+		_, _, err = u.remote.CreateUser(ctx, u.name, u.comments())
 	}
 	return err
 }

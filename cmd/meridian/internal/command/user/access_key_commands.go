@@ -101,6 +101,10 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err != nil {
 		return err
 	}
+	region.Partner, err = findPartner(ctx, s, user)
+	if err != nil {
+		return err
+	}
 	k, err := f.issue(ctx, s, user, region)
 	if isOutcomeUnknown(err) {
 		return clierr.Wrap(err,

@@ -23,7 +23,8 @@ import (
 
 const envFileHelp = `The secret is shown only once. The output also contains the region's endpoints
 and CA, and works as an environment file for a shell (set -a; . ./app.env),
-systemd's EnvironmentFile and docker's --env-file.`
+systemd's EnvironmentFile and docker's --env-file. In a paired region it also
+names the partner, unless the user is local, so that clients can fail over.`
 
 // accessKeyFlags hold the options of a new access key: --for, --min-signature and --aws.
 type accessKeyFlags struct {
@@ -93,6 +94,8 @@ type issuedAccessKey struct {
 	Expires   string   `json:"ends,omitempty"`
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"` // PEM
+	// Partner is the paired region, in which the access key works too.
+	Partner *cli.PartnerRegion `json:"partner,omitempty"`
 	// AWSEnviron holds the variables of --aws by name.
 	AWSEnviron map[string]string `json:"aws_environment,omitempty"`
 	kms.ResponseInfo
@@ -120,6 +123,7 @@ func (f *accessKeyFlags) issue(
 		Expires:      k.ExpireDate,
 		Endpoints:    region.Endpoints,
 		CA:           region.CA,
+		Partner:      region.Partner,
 		ResponseInfo: info,
 		region:       *region,
 	}
@@ -168,6 +172,9 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 		about += " of user " + k.User
 	}
 	about += " in " + k.region.ID
+	if k.Partner != nil {
+		about += " and " + k.Partner.ID
+	}
 	if k.Expires != "" {
 		about += ", until " + k.Expires
 	}
@@ -190,8 +197,12 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 			)
 		}
 	}
-	if k.CA != "" {
+	if k.CA != "" || k.Partner != nil && k.Partner.CA != "" {
 		fmt.Fprintln(w, caHint, "To create that file: printenv MERIDIAN_CA | base64 -d > ca.crt")
+	}
+	if k.Partner != nil {
+		fmt.Fprintln(w, cliout.Printable("# While "+k.region.ID+" is down, an SDK needs that file and an endpoint of "+
+			k.Partner.ID+": "+strings.Join(k.Partner.Endpoints, ", ")))
 	}
 }
 

@@ -3,6 +3,7 @@ package user
 import (
 	"context"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -115,8 +116,12 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 				return err
 			}
 			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
+			if slices.ContainsFunc(all, func(p kms.PolicySummary) bool { return p.Pairing != nil }) {
+				header = append(header, "HOME")
+			}
 			return printRows(s, policyList{all, len(all)}, all, header, func(p kms.PolicySummary) []string {
-				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cliout.FormatDate(p.Updated), p.Description}
+				cells := []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cliout.FormatDate(p.Updated), p.Description}
+				return append(cells, homeText(p.Pairing))[:len(header)]
 			})
 		}),
 	}

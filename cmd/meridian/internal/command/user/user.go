@@ -59,8 +59,12 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 				return err
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
+			if slices.ContainsFunc(all, func(u kms.User) bool { return u.Pairing != nil }) {
+				header = append(header, "HOME")
+			}
 			return printRows(s, userList{all, len(all)}, all, header, func(u kms.User) []string {
-				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.LimitsText(), u.Comments}
+				cells := []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.LimitsText(), u.Comments}
+				return append(cells, homeText(u.Pairing))[:len(header)]
 			})
 		}),
 	}
@@ -100,6 +104,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 		"display name", d.DisplayName,
 		"comments", d.Comments,
 		"created", d.Created,
+		"home", homeText(d.Pairing),
 		"imported from", strings.Join(d.ImportedFrom, ", "),
 		"limits", d.User.LimitsText(),
 		"policies", cmp.Or(policies, "none"),

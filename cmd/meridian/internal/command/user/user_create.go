@@ -23,7 +23,7 @@ type userCreation struct {
 	grant          grantFlags
 	policies       []string // names of existing policies to attach
 	accessKey      accessKeyFlags
-	dryRun         bool
+	local, dryRun  bool
 	lint           cli.LintFlags
 
 	document string          // the user's own policy; empty if it gets none
@@ -56,6 +56,7 @@ does not follow the alias if it is retargeted.
 	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // fails only for an unknown flag
 	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as a contact person")
 	cli.AllowEmpty(c, "comments")
+	c.Flags().BoolVar(&uc.local, "local", false, "keep the user and its own policy out of a paired region")
 	cli.AddDryRun(c, &uc.dryRun)
 	uc.lint.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
@@ -78,7 +79,8 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.CreateUser(ctx, uc.name, uc.comments); err != nil {
+	created, err := uc.createUser(ctx, s)
+	if err != nil {
 		if isOutcomeUnknown(err) {
 			return clierr.Wrap(err,
 				"user %s may have been created without an access key or policy (if so, run meridian user delete %s): ",
@@ -87,7 +89,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 		}
 		return err
 	}
-	if err := uc.provision(ctx, s, region); err != nil && !s.Explain {
+	if err := uc.provision(ctx, s, created, region); err != nil && !s.Explain {
 		return uc.rollBack(context.WithoutCancel(ctx), s, err)
 	} else if err != nil {
 		return err
@@ -96,6 +98,34 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 		s.Hint("User %s has no permissions yet. To grant some: meridian policy attach POLICY %[1]s", uc.name)
 	}
 	return nil
+}
+
+// createUser creates the user, without policies or an access key.
+func (uc *userCreation) createUser(ctx context.Context, s *cli.Session) (kms.User, error) {
+	create := s.CreateUser
+	if uc.local {
+		create = s.CreateLocalUser
+	}
+	created, _, err := create(ctx, uc.name, uc.comments)
+	return created, err
+}
+
+// createOwnPolicy creates the user's own policy, which is local if the user is.
+func (uc *userCreation) createOwnPolicy(ctx context.Context, s *cli.Session) error {
+	name := uc.ownPolicyName()
+	description := kms.OwnPolicyDescription(uc.name)
+	if !uc.local {
+		_, err := s.CreatePolicy(ctx, name, uc.document, description)
+		return err
+	}
+	if _, err := s.CreateLocalPolicy(ctx, name, uc.document, description); err != nil {
+		return err
+	}
+	created, _, err := s.GetPolicy(ctx, kms.CustomPolicy(name))
+	if err != nil {
+		return err
+	}
+	return requireLocal(s, created.Pairing, "policy "+name)
 }
 
 // ownPolicyName returns the name of the new user's own policy, or "" if it gets none.
@@ -172,10 +202,19 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 }
 
 // provision creates the user's own policy, attaches all policies, and finally creates and prints the access key.
-func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *cli.ReadyRegion) error {
+func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created kms.User, region *cli.ReadyRegion) error {
+	var err error
+	if uc.local {
+		err = requireLocal(s, created.Pairing, "user "+uc.name)
+	} else if created.Pairing.IsPaired() {
+		region.Partner, err = describePartner(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
 	policies := uc.attached
 	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
-		if _, err := s.CreatePolicy(ctx, ownPolicy, uc.document, kms.OwnPolicyDescription(uc.name)); err != nil {
+		if err := uc.createOwnPolicy(ctx, s); err != nil {
 			return err
 		}
 		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)

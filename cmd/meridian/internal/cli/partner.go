@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+)
+
+// PartnerRegion describes the region that another one is paired with. It takes the other region's access key.
+type PartnerRegion struct {
+	ID        string   `json:"id"`
+	Endpoints []string `json:"endpoints"`
+	CA        string   `json:"ca,omitempty"` // PEM
+}
+
+// validate checks the partner of a region in a regions file. p may be nil.
+func (p *PartnerRegion) validate(region string) error {
+	switch {
+	case p == nil:
+		return nil
+	case p.ID == "" || p.ID == region:
+		return errors.New("partner: id must name another region")
+	case len(p.Endpoints) == 0:
+		return errors.New("partner: endpoints are missing")
+	case p.CA != "" && len(pemCertificates([]byte(p.CA))) == 0:
+		return errors.New("partner: ca contains no PEM certificate")
+	}
+	return nil
+}
+
+// joinCAs returns the PEM certificates of two regions, each once.
+func joinCAs(own, partner string) string {
+	joined := []byte(own)
+	for _, certificate := range pemCertificates([]byte(partner)) {
+		if bytes.Contains(joined, certificate) {
+			continue
+		}
+		if len(joined) > 0 && !bytes.HasSuffix(joined, []byte("\n")) {
+			joined = append(joined, '\n')
+		}
+		joined = append(joined, certificate...)
+	}
+	return string(joined)
+}
+
+// usePairEnv takes the partner from the environment, for a target whose endpoints come from there too. If region is the
+// partner's id, the two regions change places. found reports that region is one of the two.
+func (t *Target) usePairEnv(region string) (found bool, _ error) {
+	pair, err := protocol.ReadPairEnv(Getenv, t.Endpoints)
+	if err != nil {
+		return false, clierr.UsageError("%w", err)
+	}
+	if pair.Partner == "" {
+		return false, nil
+	}
+	if err := normalizeEndpoints(pair.PartnerEndpoints); err != nil {
+		return false, clierr.Wrap(err, "%s: ", protocol.EnvPartnerEndpoint)
+	}
+	t.Region = pair.Region
+	t.Partner = &PartnerRegion{ID: pair.Partner, Endpoints: pair.PartnerEndpoints}
+	if region == pair.Partner {
+		t.Region = pair.Partner
+		t.Partner = &PartnerRegion{ID: pair.Region, Endpoints: t.Endpoints}
+		t.Endpoints = pair.PartnerEndpoints
+	}
+	return region == t.Region, nil
+}
+
+// IsInPair reports whether the target has a partner, and region is either of the two.
+func (t *Target) IsInPair(region string) bool {
+	return t.Partner != nil && (region == t.Region || region == t.Partner.ID)
+}
+
+// partnerTarget returns the target that calls the partner with t's access key.
+func (t *Target) partnerTarget() *Target {
+	other := &Target{Config: t.Config, KeySource: t.KeySource}
+	other.Region = t.Partner.ID
+	other.Endpoints = t.Partner.Endpoints
+	other.CA = []byte(joinCAs(string(t.CA), t.Partner.CA))
+	other.MinIndex = 0
+	return other
+}
+
+const failsOverAnnotation = "meridian-fails-over"
+
+// FailOverToPartner marks a command that only makes cryptographic calls. Its session turns to the target's partner while
+// the region is unreachable. Other commands must not, because they would show or check the wrong region's state.
+func FailOverToPartner(c *cobra.Command) {
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[failsOverAnnotation] = ""
+}
+
+// failsOver reports whether a command uses the partner. --failover names the second region itself.
+func failsOver(c *cobra.Command) bool {
+	_, isMarked := c.Annotations[failsOverAnnotation]
+	return isMarked && !c.Flags().Changed("failover")
+}
+
+// withPair is like WithTarget, with a client that fails over to t's partner. Sessions that are derived from the result's
+// Target do not.
+func (s *Session) withPair(t *Target) (*Session, error) {
+	var paired *Session
+	both := *t
+	both.PartnerEndpoints = t.Partner.Endpoints
+	both.CA = t.partnerTarget().CA
+	both.OnOutage = func(err error) { paired.OnOutage(err) }
+	paired, err := s.WithTarget(&both)
+	if err != nil {
+		return nil, err
+	}
+	paired.Target = t
+	paired.OnOutage = func(error) {
+		s.Warn("Warning: region %s is unreachable, so the command calls its partner %s", t.Region, t.Partner.ID)
+	}
+	return paired, nil
+}
+
+// UnusedRegions returns the other regions of the target's file, to which its session never fails over.
+func (t *Target) UnusedRegions() (ids []string) {
+	if t.File == nil {
+		return nil
+	}
+	for _, r := range t.File.Regions {
+		ids = append(ids, r.ID)
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return id == t.Known.ID || t.IsInPair(id) })
+}
+
+// failoverCallError is CallError for a call that failed in both regions of a pair. The exit code is that of the error
+// to which err unwraps.
+func failoverCallError(err *client.FailoverError, node, keySource string, now time.Time) error {
+	second := CallError(err.Second, node, keySource, now)
+	code := clierr.ExitCode(second)
+	if errors.Is(err, client.ErrUnreachable) {
+		code = clierr.ExitUnavailable
+	}
+	text := fmt.Sprintf("the region is unreachable (%v), and its partner also failed: %v", err.First, second)
+	return clierr.Fail(code, &explainedError{strings.ReplaceAll(text, "\n", "; "), err})
+}

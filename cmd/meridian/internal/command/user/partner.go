@@ -1,0 +1,88 @@
+package user
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// findPartner returns the other region in which a user's access keys work, or nil if there is none. An empty name means
+// the caller. A caller who may not look that up passes on the partner that it was given itself.
+func findPartner(ctx context.Context, s *cli.Session, name string) (*cli.PartnerRegion, error) {
+	if s.Explain {
+		return nil, nil
+	}
+	isSelf := name == ""
+	if isSelf {
+		caller, _, err := s.CallerIdentity(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var isUser bool
+		_, name, isUser = strings.Cut(caller.ARN, ":user/")
+		if !isUser {
+			return nil, nil // root does not follow
+		}
+	}
+	u, err := s.Probe().GetUser(ctx, name)
+	switch {
+	case cli.IsPermissionDenied(err) && isSelf:
+		return s.Target.Partner, nil
+	case cli.IsPermissionDenied(err):
+		if s.Target.Partner != nil {
+			warnWithoutPartner(s, "you lack ram:GetUser on the user")
+		}
+		return nil, nil
+	case err != nil || !u.Pairing.IsPaired():
+		return nil, ignoreNotFound(err) // CreateAccessKey reports a missing user
+	}
+	return describePartner(ctx, s)
+}
+
+// describePartner returns the region's partner as the region knows it.
+func describePartner(ctx context.Context, s *cli.Session) (*cli.PartnerRegion, error) {
+	trust, err := s.Trust(ctx)
+	switch {
+	case cli.IsPermissionDenied(err):
+		if s.Target.Partner == nil {
+			warnWithoutPartner(s, "you lack kms:ListTrustedRegions")
+		}
+		return s.Target.Partner, nil
+	case err != nil || trust.Partner == "":
+		return nil, err
+	}
+	d := trust.Find(trust.Partner)
+	if len(d.Endpoints) == 0 {
+		warnWithoutPartner(s, "the region knows no endpoint of "+d.ID+" (see meridian region trust)")
+		return nil, nil
+	}
+	return &cli.PartnerRegion{ID: d.ID, Endpoints: d.Endpoints, CA: d.CA}, nil
+}
+
+func warnWithoutPartner(s *cli.Session, reason string) {
+	s.WarnAlways("the output does not name the region's partner, so clients cannot fail over: %s.", reason)
+}
+
+// requireLocal fails unless the region has marked a new user or policy as local. Older builds ignore the request.
+func requireLocal(s *cli.Session, pairing *kms.Pairing, subject string) error {
+	if s.Explain || pairing.IsLocal() {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+		"the region ignored --local for %s: upgrade all of its nodes, or omit the flag", subject))
+}
+
+// homeText says where a user or policy is changed. It is empty unless that is local or paired.
+func homeText(pairing *kms.Pairing) string {
+	switch {
+	case pairing == nil:
+		return ""
+	case pairing.Local:
+		return "local"
+	}
+	return pairing.Home
+}

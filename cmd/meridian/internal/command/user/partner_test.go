@@ -1,0 +1,147 @@
+package user
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+const (
+	pairedUser = `{"User":{"UserName":"app","Pairing":{"Local":false,"HomeRegion":"east"}}}`
+	localUser  = `{"User":{"UserName":"app","Pairing":{"Local":true}}}`
+	plainUser  = `{"User":{"UserName":"app"}}`
+	denied     = `{"Code":"NoPermission"}`
+)
+
+var partnerCA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("the partner's CA")})
+
+// scriptedRegion is a paired region that responds to each action with a fixed body.
+type scriptedRegion struct {
+	bodies  map[string]string
+	actions []string
+	ca      []byte
+}
+
+func newScriptedRegion(t *testing.T, bodies map[string]string) *scriptedRegion {
+	ca, _ := json.Marshal(string(partnerCA)) // a string always encodes
+	r := &scriptedRegion{bodies: map[string]string{
+		protocol.ActionGetUser:           `{"Code":"EntityNotExist.User"}`,
+		protocol.ActionGetCallerIdentity: `{"AccountId":"1","Arn":"acs:ram::1:user/app"}`,
+		protocol.ActionCreateAccessKey:   `{"AccessKey":{"AccessKeyId":"id","AccessKeySecret":"secret"}}`,
+		protocol.ActionListTrustedRegions: `{"Regions":{"Region":[{"RegionId":"north","Endpoints":"https://n:1"},` +
+			`{"RegionId":"west","Paired":true,"Endpoints":"https://w:1,https://w:2","CA":` + string(ca) + `}]}}`,
+	}}
+	for action, body := range bodies {
+		r.bodies[action] = body
+	}
+	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		action := request.Header.Get("x-acs-action")
+		r.actions = append(r.actions, action)
+		w.Header().Set("X-Meridian-Region", "east")
+		body, found := r.bodies[action]
+		switch {
+		case !found:
+			body = "{}"
+		case body == denied:
+			w.WriteHeader(http.StatusForbidden)
+		case strings.HasPrefix(body, `{"Code"`):
+			w.WriteHeader(http.StatusNotFound)
+		}
+		fmt.Fprint(w, body)
+	}))
+	t.Cleanup(node.Close)
+	r.ca = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: node.Certificate().Raw})
+	clitest.Isolate(t)
+	t.Setenv("MERIDIAN_ENDPOINT", node.URL)
+	t.Setenv("MERIDIAN_CA", base64.StdEncoding.EncodeToString(r.ca))
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "secret")
+	return r
+}
+
+func runLine(line string) (stdout, stderr string, _ error) {
+	root := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+	root.AddCommand(NewCommand(), NewAccessKeyCommand())
+	var out, errOut strings.Builder
+	root.SetArgs(strings.Fields(line))
+	root.SetOut(&out)
+	root.SetErr(&errOut)
+	err := root.Execute()
+	return out.String(), errOut.String(), err
+}
+
+func TestEnvFileNamesThePartnerOfAPairedUser(t *testing.T) {
+	for _, test := range []struct {
+		line       string
+		bodies     map[string]string
+		hasPartner bool
+		warning    string
+	}{
+		{line: "user create app", bodies: map[string]string{"CreateUser": pairedUser}, hasPartner: true},
+		{line: "user create app", bodies: map[string]string{"CreateUser": plainUser}},
+		{line: "user create app --local", bodies: map[string]string{"CreateUser": localUser}},
+		{line: "ak create app", bodies: map[string]string{"GetUser": pairedUser}, hasPartner: true},
+		{line: "ak create", bodies: map[string]string{"GetUser": pairedUser}, hasPartner: true},
+		{line: "ak create app", bodies: map[string]string{"GetUser": localUser}},
+		{line: "ak create", bodies: map[string]string{"GetUser": denied}},
+		{
+			line:    "ak create app",
+			bodies:  map[string]string{"GetUser": pairedUser, "ListTrustedRegions": denied},
+			warning: "kms:ListTrustedRegions",
+		},
+	} {
+		r := newScriptedRegion(t, test.bodies)
+		stdout, stderr, err := runLine(test.line)
+		want := "\nMERIDIAN_CA=" + base64.StdEncoding.EncodeToString(r.ca) + "\n"
+		if test.hasPartner {
+			want = "\nMERIDIAN_PAIR=east,west\nMERIDIAN_PARTNER_ENDPOINT=https://w:1,https://w:2\nMERIDIAN_CA=" +
+				base64.StdEncoding.EncodeToString(slices.Concat(r.ca, partnerCA)) + "\n"
+		}
+		if err != nil || !strings.Contains(stdout, want) || strings.Contains(stdout, "west") != test.hasPartner {
+			t.Errorf("%s with %v: got %v and\n%s\nwant%s", test.line, test.bodies, err, stdout, want)
+		}
+		if !strings.Contains(stderr, test.warning) || (stderr == "") != (test.warning == "") {
+			t.Errorf("%s with %v: stderr is %q, want %q", test.line, test.bodies, stderr, test.warning)
+		}
+	}
+}
+
+func TestUserThatReplacesItsOwnAccessKeyKeepsItsPartner(t *testing.T) {
+	newScriptedRegion(t, map[string]string{"GetUser": denied, "ListTrustedRegions": denied})
+	t.Setenv(protocol.EnvPair, "east,west")
+	t.Setenv(protocol.EnvPartnerEndpoint, "https://w:1")
+	stdout, _, err := runLine("ak create")
+	if want := "\nMERIDIAN_PAIR=east,west\nMERIDIAN_PARTNER_ENDPOINT=https://w:1\n"; !strings.Contains(stdout, want) {
+		t.Errorf("got %v and\n%s\nwant%s", err, stdout, want)
+	}
+}
+
+func TestLocalUserIsRemovedIfTheRegionIgnoresTheFlag(t *testing.T) {
+	r := newScriptedRegion(t, map[string]string{"CreateUser": plainUser})
+	stdout, _, err := runLine("user create app --local")
+	if stdout != "" || !strings.Contains(fmt.Sprint(err), "ignored --local") || !slices.Contains(r.actions, "DeleteUser") {
+		t.Errorf("got %q and %v after %v, want an error and a rollback", stdout, err, r.actions)
+	}
+}
+
+func TestDescribeShowsTheHome(t *testing.T) {
+	for user, want := range map[string]string{pairedUser: "home east", localUser: "home local", plainUser: ""} {
+		newScriptedRegion(t, map[string]string{"GetUser": user})
+		stdout, _, err := runLine("user describe app")
+		words := strings.Join(strings.Fields(stdout), " ")
+		if err != nil || !strings.Contains(words, want) || strings.Contains(words, "home") != (want != "") {
+			t.Errorf("got %v and %q, want %q", err, stdout, want)
+		}
+	}
+}
