@@ -55,6 +55,8 @@ type Config struct {
 	RootKeys func() []byte
 	// Replication returns the node's report on multi-region keys, which Status shows. It may be nil, and must not block.
 	Replication func() *protocol.ReplicationStatus
+	// Pair is like Replication, for the region's pair.
+	Pair func() *protocol.PairStatus
 	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot
 	// be rotated. The node does not close it.
 	NodeKey *seal.NodeKey

@@ -45,6 +45,9 @@ func (n *Node) Status() protocol.NodeStatus {
 		Keyring:      n.custody.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
+	if n.cfg.Pair != nil {
+		s.Pair = n.cfg.Pair()
+	}
 	if n.cfg.Replication != nil {
 		s.Replication = n.cfg.Replication()
 	}

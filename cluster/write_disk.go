@@ -124,6 +124,10 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return true
 	case *storepb.Command_SyncReplicas: // it may carry a global change
 		return len(b.SyncReplicas.GetVersions()) == 0
+	case *storepb.Command_SyncPair: // it may carry a revocation
+		return len(b.SyncPair.GetReplicas().GetVersions()) == 0
+	case *storepb.Command_ChangePair, *storepb.Command_ConvertPair, *storepb.Command_RecordPairContact:
+		return true // a takeover must work, so that access can be revoked
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
 	// adding a node with a larger disk may be the remedy

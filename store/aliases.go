@@ -73,6 +73,7 @@ func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 		a.remove(record.KeyAliases, record.ChildKey(oldID, c.Name))
 		a.put(record.KeyAliases, record.ChildKey(id, c.Name), nil)
 		a.touchKey(id)
+		a.touchPairedKey(oldID)
 	}
 	return &storepb.Result{Code: storepb.Code_OK, AliasKeyId: oldID[:]}, nil
 }
@@ -84,6 +85,7 @@ func (a *applier) deleteAlias(c *storepb.DeleteAlias) (*storepb.Result, error) {
 		return nil, err
 	}
 	a.removeAlias(id, c.Name)
+	a.touchPairedKey(id)
 	return &storepb.Result{Code: storepb.Code_OK, AliasKeyId: id[:]}, nil
 }
 

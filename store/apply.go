@@ -131,6 +131,8 @@ type applier struct {
 	hasRegion bool    // true once the region record is known to exist
 	kekEpoch  *uint32 // the current KEK's epoch, once currentEpoch has read it
 
+	pairing pairContext
+
 	err error // the first storage error; see fail
 }
 
@@ -221,7 +223,12 @@ func (a *applier) applyNewCommand(id [CommandIDBytes]byte, c *storepb.Command) (
 	if !a.useNonce(id, c.Nonce) {
 		return &storepb.Result{Code: storepb.Code_NONCE_USED}, nil
 	}
+	a.pairing = pairContext{record: a.pairing.record, isLoaded: a.pairing.isLoaded}
 	r, err := a.dispatch(c)
+	if err == nil {
+		r.ForPartner = a.pairing.changed
+		r.Revokes = a.pairing.revokes
+	}
 	if rejection, ok := errors.AsType[rejectedCommandError](err); ok {
 		return rejection.result, nil
 	}
@@ -237,7 +244,7 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 	case *storepb.Command_RegisterNode:
 		return a.registerNode(b.RegisterNode)
 	}
-	if err := a.requireRegion(); err != nil {
+	if err := cmp.Or(a.requireRegion(), a.checkPairAllows(c)); err != nil {
 		return nil, err
 	}
 	switch b := c.Body.(type) {
@@ -246,13 +253,13 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 	case *storepb.Command_CreateKey:
 		return a.createKey(b.CreateKey)
 	case *storepb.Command_EnableKey:
-		return a.enableOrDisableKey(b.EnableKey.KeyId, storepb.KeyState_ENABLED)
+		return a.enableKey(b.EnableKey)
 	case *storepb.Command_DisableKey:
-		return a.enableOrDisableKey(b.DisableKey.KeyId, storepb.KeyState_DISABLED)
+		return a.disableKey(b.DisableKey)
 	case *storepb.Command_ScheduleKeyDeletion:
-		return a.scheduleKeyDeletion(b.ScheduleKeyDeletion)
+		return a.deleteKey(b.ScheduleKeyDeletion)
 	case *storepb.Command_CancelKeyDeletion:
-		return a.cancelKeyDeletion(b.CancelKeyDeletion)
+		return a.cancelDeletion(b.CancelKeyDeletion)
 	case *storepb.Command_UpdateKeyDescription:
 		return a.updateKeyDescription(b.UpdateKeyDescription)
 	case *storepb.Command_CreateAlias:
@@ -325,6 +332,14 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.setKeyring(b.SetKeyring)
 	case *storepb.Command_RewrapSecrets:
 		return a.rewrapSecrets(b.RewrapSecrets)
+	case *storepb.Command_ChangePair:
+		return a.changePair(b.ChangePair)
+	case *storepb.Command_ConvertPair:
+		return a.convertPair()
+	case *storepb.Command_RecordPairContact:
+		return a.recordPairContact(b.RecordPairContact)
+	case *storepb.Command_SyncPair:
+		return a.syncPair(b.SyncPair)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

@@ -20,7 +20,7 @@ func (a *applier) hasConflict(c *storepb.Command) bool {
 		return a.hasUserConflict(b.SetUser)
 	case *storepb.Command_SetNamedPolicy:
 		p := b.SetNamedPolicy
-		return a.policyRevision(p.Name) != p.Revision || p.Policy == nil && a.isPolicyAttached(p.Name)
+		return a.policyRevision(p.Name) != p.Revision || p.Policy == nil && len(a.usersWith(p.Name)) > 0
 	case *storepb.Command_SetKeyPolicy:
 		p := b.SetKeyPolicy
 		return p.SeenAt != 0 && a.attributesRevision(p.KeyId) > p.SeenAt

@@ -88,6 +88,7 @@ func (a *applier) removeKeyRecord(id crypto.KeyID, k *storepb.KeyRecord) {
 		a.removeAlias(id, string(key[record.IDBytes:]))
 	}
 	a.removeTokenRecords(k.ImportTokens)
+	a.trackKeyRemoval(id, k)
 	a.updateDueIndex(id, k, nil)
 	a.remove(record.Created, record.CreatedKey(k.CreatedMs, id))
 	a.state.Keys--

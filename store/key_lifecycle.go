@@ -53,6 +53,9 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 		Tags:               uint32(len(c.Tags)),
 		Policy:             c.Policy != "",
 	}
+	if c.Local {
+		k.Pairing = &storepb.Pairing{Local: true}
+	}
 	if k.RotationIntervalMs != 0 {
 		k.NextRotationMs = a.timestamp + k.RotationIntervalMs
 	}
@@ -132,8 +135,8 @@ func checkInterval(ms int64) error {
 // lease in cluster makes DisableKey final on all nodes.
 func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storepb.Result, error) {
 	return a.updateKey(rawID, func(k *storepb.KeyRecord) error {
-		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
-			return rejectState(state)
+		if err := a.requireEnabledOrDisabled(k); err != nil {
+			return err
 		}
 		if to == storepb.KeyState_ENABLED && replica.IsBlocked(k.Replication) {
 			return rejectByRule(storepb.Rejection_ORDER_IN_FORCE)
@@ -141,6 +144,13 @@ func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storep
 		a.setState(k, to)
 		return nil
 	})
+}
+
+func (a *applier) requireEnabledOrDisabled(k *storepb.KeyRecord) error {
+	if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
+		return rejectState(state)
+	}
+	return nil
 }
 
 // scheduleKeyDeletion sets a key to PendingDeletion and sets its deletion time. It rejects a key that has deletion

@@ -19,6 +19,9 @@ func (a *applier) setKeyPolicy(c *storepb.SetKeyPolicy) (*storepb.Result, error)
 			return rejectState(k.State)
 		}
 		a.markAttributesChanged(crypto.KeyID(c.KeyId), k)
+		if k.Pairing != nil {
+			k.Pairing.Unusable = false
+		}
 		hadPolicy := k.Policy
 		k.Policy = c.Policy != ""
 		switch {
@@ -81,6 +84,7 @@ func (v *View) KeysWithEnforcedPolicy() (keys []crypto.KeyID, _ error) {
 type KeyAttributes struct {
 	Tags   map[string]string
 	Policy *policy.Policy // nil if the key has no enforced policy
+	Local  bool           // the key does not follow to a partner, so the wildcards of that region's users do not reach it
 }
 
 // KeyAttributes returns a key's tags and compiled policy. For a key that does not exist it returns the zero value and
@@ -88,10 +92,12 @@ type KeyAttributes struct {
 func (v *View) KeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 	k, err := v.Key(id)
 	switch {
-	case errors.Is(err, ErrKeyNotFound), err == nil && k.tagCount == 0 && !k.hasPolicy:
+	case errors.Is(err, ErrKeyNotFound):
 		return KeyAttributes{}, nil
 	case err != nil:
 		return KeyAttributes{}, err
+	case k.tagCount == 0 && !k.hasPolicy:
+		return KeyAttributes{Local: k.Pairing.GetLocal()}, nil
 	}
 	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(k, nil) })
 }
@@ -108,8 +114,11 @@ func (v *View) PeekKeyAttributes(id crypto.KeyID, isNeeded PolicyFilter) (KeyAtt
 	}
 	return readGuarded(func() (KeyAttributes, error) {
 		k, err := v.peekKey(id)
-		if err != nil || k.tagCount == 0 && !k.hasPolicy {
+		if err != nil {
 			return KeyAttributes{}, err
+		}
+		if k.tagCount == 0 && !k.hasPolicy {
+			return KeyAttributes{Local: k.Pairing.GetLocal()}, nil
 		}
 		return v.readKeyAttributes(k, isNeeded)
 	})
@@ -118,6 +127,7 @@ func (v *View) PeekKeyAttributes(id crypto.KeyID, isNeeded PolicyFilter) (KeyAtt
 // readKeyAttributes reads a key's tags and, if its policy is enforced and needed, parses the policy and binds its
 // principals to user ids. isNeeded may be nil. The caller must run it inside catchCorruption.
 func (v *View) readKeyAttributes(k *Key, isNeeded PolicyFilter) (t KeyAttributes, err error) {
+	t.Local = k.Pairing.GetLocal()
 	tags, errTags := v.readTags(k)
 	t.Tags = make(map[string]string, len(tags))
 	for _, tag := range tags {

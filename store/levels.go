@@ -326,6 +326,7 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.SetUser.disables":            8,
 	"meridian.store.Result.for_partner":          8,
 	"meridian.store.Result.revokes":              8,
+	"meridian.store.SyncResult.revoked":          8,
 	"meridian.store.Result.home":                 8,
 	"meridian.store.Pairing":                     8,
 	"meridian.store.Revocation":                  8,

@@ -24,7 +24,7 @@ func TestFieldsHaveLevels(t *testing.T) {
 	released := strings.Fields(string(text))
 	neverStored := []protoreflect.Name{ // only sent to regions
 		"SyncRequest", "SyncMaterial", "SyncResponse", "KeyReport", "AccessSecret", "PairContents", "PairReport",
-		"MissingVersions",
+		"MissingVersions", "PairTotals",
 	}
 	var all []string
 	for _, file := range []protoreflect.FileDescriptor{

@@ -8,6 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -26,25 +27,27 @@ func (a *applier) deleteKeyMaterial(c *storepb.DeleteKeyMaterial) (*storepb.Resu
 		return nil, reject(storepb.Code_UNSUPPORTED_ORIGIN)
 	}
 	if len(k.PrimaryVersion) != 0 {
-		k = a.removeMaterial(id, k)
+		a.removeMaterial(id, k)
 	}
-	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k}, nil
+	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
+		a.trackRevocation(k, true)
+		return nil
+	})
 }
 
 // expireKeyMaterial deletes the material of the listed keys if it has expired at the command's timestamp. Keys whose
 // material has not expired are listed in the result, and keys that no longer exist are skipped.
 func (a *applier) expireKeyMaterial(c *storepb.ExpireKeyMaterial) (*storepb.Result, error) {
 	r := &storepb.Result{Code: storepb.Code_OK}
-	expire := func(id crypto.KeyID, k *storepb.KeyRecord) { a.removeMaterial(id, k) }
 	var err error
-	r.Expired, err = a.forEachDueKey(r, c.KeyIds, a.findLiveKey, expiryDue, expire)
+	r.Expired, err = a.forEachDueKey(r, c.KeyIds, a.findLiveKey, expiryDue, a.removeMaterial)
 	return r, err
 }
 
-// removeMaterial removes the version of a key with imported material, and writes and returns the updated key record.
+// removeMaterial removes the version of a key with imported material, and writes the updated key record.
 // The key becomes PendingImport unless it is pending deletion. The record keeps the import's version id and
 // fingerprint. No tombstone is written, because the same material may be imported again.
-func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *storepb.KeyRecord {
+func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) {
 	a.removeVersions(id, old)
 	k := proto.CloneOf(old)
 	k.PrimaryVersion = nil
@@ -54,7 +57,6 @@ func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *store
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
 	}
 	a.putKey(id, old, k)
-	return k
 }
 
 // importKeyMaterial stores imported material in a key and consumes the import token, if the command has one. A rejected
@@ -155,6 +157,9 @@ func (a *applier) storeImportedMaterial(
 	}
 	if a.effectiveState(old) == storepb.KeyState_PENDING_IMPORT {
 		a.setState(k, storepb.KeyState_ENABLED)
+		if !replica.IsBlocked(k.Replication) {
+			a.trackRevocation(k, false)
+		}
 	}
 	a.putKey(id, old, k)
 	return k

@@ -20,6 +20,9 @@ func (a *applier) setNamedPolicy(c *storepb.SetNamedPolicy) (*storepb.Result, er
 	case c.Revision == 0 && a.countRegionRecords(record.NamedPolicyKey("")) >= c.Limit:
 		return nil, rejectLimit("policies", c.Limit)
 	}
+	if err := a.preparePolicy(a.findNamedPolicy(c.Name), p); err != nil {
+		return nil, err
+	}
 	a.putNamedPolicy(c.Name, c.Policy)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
@@ -29,6 +32,7 @@ func (a *applier) setNamedPolicy(c *storepb.SetNamedPolicy) (*storepb.Result, er
 func (a *applier) putNamedPolicy(name string, p *storepb.NamedPolicy) {
 	a.state.AccessIndex = a.index
 	a.caches.policies.invalidate(name, a.index)
+	a.trackPolicy(name, a.findNamedPolicy(name), p)
 	if p == nil {
 		a.remove(record.Region, record.NamedPolicyKey(name))
 		return
@@ -37,23 +41,29 @@ func (a *applier) putNamedPolicy(name string, p *storepb.NamedPolicy) {
 	a.put(record.Region, record.NamedPolicyKey(name), p)
 }
 
-// policyRevision returns the revision of a named policy, or 0 if the policy does not exist.
-func (a *applier) policyRevision(name string) uint64 {
-	p := new(storepb.NamedPolicy)
-	a.load(record.Region, record.NamedPolicyKey(name), p)
-	return p.Revision
+// findNamedPolicy returns the policy with the given name, or nil.
+func (a *applier) findNamedPolicy(name string) *storepb.NamedPolicy {
+	if p := new(storepb.NamedPolicy); a.load(record.Region, record.NamedPolicyKey(name), p) {
+		return p
+	}
+	return nil
 }
 
-// isPolicyAttached reports whether any user has the named custom policy attached. It scans the users.
-func (a *applier) isPolicyAttached(name string) (found bool) {
+// policyRevision returns the revision of a named policy, or 0 if the policy does not exist.
+func (a *applier) policyRevision(name string) uint64 { return a.findNamedPolicy(name).GetRevision() }
+
+// usersWith returns the users that have the named custom policy attached. It scans the users.
+func (a *applier) usersWith(policy string) (users []*storepb.User) {
 	t := a.tables[record.Region]
-	u := new(storepb.User)
 	a.fail(t.scan(record.UserKey(""), func(key, message []byte) (bool, error) {
+		u := new(storepb.User)
 		err := t.decode(key, message, u)
-		found = u.Attachment(name, false) != nil
-		return !found, err
+		if u.Attachment(policy, false) != nil {
+			users = append(users, u)
+		}
+		return true, err
 	}))
-	return found
+	return users
 }
 
 // NamedPolicy returns the policy with the given name, or nil if there is none. The caller may modify the result.
@@ -66,6 +76,10 @@ func (v *View) NamedPolicies(from string, limit int) ([]*storepb.NamedPolicy, er
 	return listRegionRecords[storepb.NamedPolicy](v, record.NamedPolicyKey, from, limit)
 }
 
+// denyAll stands for a policy of the partner that has no equivalent in this region.
+const denyAll = `{"Version":"1","Statement":[{"Sid":"the policy has no equivalent in this region",` +
+	`"Effect":"Deny","Action":"*","Resource":"*"}]}`
+
 // AttachedPolicy returns the compiled default version of a named policy. The policy must be attached to a user, so a
 // missing policy is reported as ErrCorrupt.
 func (v *View) AttachedPolicy(name string) (*policy.Policy, error) {
@@ -76,7 +90,11 @@ func (v *View) AttachedPolicy(name string) (*policy.Policy, error) {
 		} else if r == nil {
 			return nil, corruptf("policy %s is attached but missing", name)
 		}
-		p, err := policy.Parse(name, r.Default().GetDocument())
+		document := r.Default().GetDocument()
+		if r.Pairing.GetUnusable() {
+			document = denyAll
+		}
+		p, err := policy.Parse(name, document)
 		if err != nil {
 			return nil, fmt.Errorf("store: policy %s: %w", name, err)
 		}

@@ -32,11 +32,13 @@ type NewClusterConfig struct {
 	Lockouts      []UserRevocation    // user and access key revocations from that newer state
 	ResetTime     bool                // set the state's time to At, even if that moves it back
 	Keyring       *storepb.SetKeyring // the next generation of the keyring; nil to keep it
+	Pair          *PairNote           // the region's pair in that newer state, if any
 }
 
 // ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
 // postpones key deletions that are due within RestoreDeletionDelay, and resets the cluster's data epoch and membership.
-// It leaves the keys whose primary region this was without one. It also drops all links and import tokens, and raises
+// It leaves the keys whose primary region this was without one, and suspends the region's pair.
+// It also drops all links and import tokens, and raises
 // the feature level to at least MembershipLevel.
 //
 // The rewrite takes several transactions. The caller must have exclusive use of the store, and must discard the store
@@ -44,6 +46,7 @@ type NewClusterConfig struct {
 func (s *Store) ForceNewCluster(c *NewClusterConfig) error {
 	until := c.At.Add(RestoreDeletionDelay)
 	err := cmp.Or(
+		s.rewriteState(c, func(a *applier) { a.suspendPair(c.Pair, c.ResetTime) }),
 		rewriteInBatches(s, c, c.Cancelled, (*applier).cancelDeletionAndDisable),
 		rewriteInBatches(s, c, c.Withdrawals, (*applier).applyKeyRevocation),
 		rewriteInBatches(s, c, c.Lockouts, (*applier).applyUserRevocation),
@@ -110,7 +113,10 @@ func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
 		_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
 		a.fail(err)
 	}
-	a.applyKeyRevocation(KeyRevocation{Key: id, State: Disabled.String()})
+	// The revocation that came with the deletion keeps a paired key disabled, until the partner's state lifts it.
+	k := a.findPairedKey(id[:])
+	isPairWide := k != nil && replica.IsBlockedByPair(k)
+	a.applyKeyRevocation(KeyRevocation{Key: id, State: Disabled.String(), PairWide: isPairWide})
 }
 
 // allReplicatedKeys returns the live and the soft-deleted keys that have ever been replicated.

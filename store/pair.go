@@ -1,9 +1,30 @@
 package store
 
 import (
+	"bytes"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/pair"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
+
+// This file has the commands that change the state of a pair. Package pair has their rules.
+
+// pairContext is what an applier knows about the region's pair.
+type pairContext struct {
+	record   *storepb.Pair
+	isLoaded bool
+
+	// The remaining fields belong to the current command.
+	isQuiet   bool // the changes are the partner's, or a conversion, so they do not enter the outbox by themselves
+	mayRevoke bool // the command counts as a revocation of each object that it changes
+	changed   []*storepb.PairItem
+	revokes   bool
+}
 
 // Pair returns the region's record of its pair, or nil if the region has never been paired. The result is shared between
 // readers and must not be modified.
@@ -11,4 +32,256 @@ func (v *View) Pair() (*storepb.Pair, error) {
 	return readCached(v, v.caches.pair, struct{}{}, func() (*storepb.Pair, error) {
 		return loadRegionRecord[storepb.Pair](v, record.Pair)
 	})
+}
+
+// pair is like [View.Pair].
+func (a *applier) pair() *storepb.Pair {
+	if !a.pairing.isLoaded {
+		a.pairing.isLoaded = true
+		if p := new(storepb.Pair); a.load(record.Region, record.Pair, p) {
+			a.pairing.record = p
+		}
+	}
+	return a.pairing.record
+}
+
+func (a *applier) putPair(p *storepb.Pair) {
+	old := a.pair()
+	isConverted := old.GetConvertFrom() != nil && p.ConvertFrom == nil
+	// These decide which users are served, and what the revocation list says.
+	if old.GetState() != p.State || old.CatchingUp != p.CatchingUp || isConverted {
+		a.state.AccessIndex = a.index
+	}
+	a.pairing.record = p
+	a.caches.pair.invalidate(struct{}{}, a.index)
+	a.put(record.Region, record.Pair, p)
+}
+
+func okResult() *storepb.Result { return &storepb.Result{Code: storepb.Code_OK} }
+
+// changePair moves the region to another state of its pair.
+func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
+	startsGeneration := c.State == storepb.Pair_ACTIVE || c.State == storepb.Pair_MERGING ||
+		c.State == storepb.Pair_RETURNING
+	if c.Partner == a.regionID() || c.Generation > maxTimestampMs || startsGeneration && c.PartnerAccount == "" ||
+		len(c.LeaveOut) > maxKeysPerBatch {
+		return nil, rejectInvalid("a malformed change of the pair")
+	}
+	if startsGeneration {
+		if err := a.requireLink(c.Partner); err != nil {
+			return nil, err
+		}
+	}
+	next, isAllowed := pair.Change(a.pair(), c, a.timestamp, a.position(nil))
+	if !isAllowed {
+		return nil, rejectByRule(storepb.Rejection_PAIR_STATE)
+	}
+	for _, item := range c.LeaveOut {
+		if pairing, _ := a.findForLeaveOut(item); pairing == nil || (*pairing).IsPaired() {
+			return nil, rejectByRule(storepb.Rejection_ALREADY_PAIRED)
+		}
+	}
+	for _, item := range c.LeaveOut {
+		pairing, put := a.findForLeaveOut(item)
+		*pairing = &storepb.Pairing{Local: true, Origin: (*pairing).GetOrigin(), Unusable: (*pairing).GetUnusable()}
+		put()
+	}
+	a.putPair(next)
+	return okResult(), nil
+}
+
+// findForLeaveOut returns the field Pairing of a key, user or policy, and a function that writes the object. It returns
+// nil if the object does not exist. A user is named by its name.
+func (a *applier) findForLeaveOut(item *storepb.PairItem) (pairing **storepb.Pairing, put func()) {
+	name := string(item.Name)
+	switch item.Kind {
+	case storepb.PairItem_KEY:
+		if old := a.findKeyRecord(record.Keys, item.Name); old != nil {
+			k := proto.CloneOf(old)
+			return &k.Pairing, func() { a.putKey(crypto.KeyID(item.Name), old, k) }
+		}
+	case storepb.PairItem_USER:
+		if old := a.findUser(name); old != nil {
+			u := proto.CloneOf(old)
+			return &u.Pairing, func() { a.putUser(old, u) }
+		}
+	case storepb.PairItem_POLICY:
+		if p := a.findNamedPolicy(name); p != nil {
+			return &p.Pairing, func() { a.putNamedPolicy(name, p) }
+		}
+	}
+	return nil, nil
+}
+
+// conversionSteps are the steps of a conversion, in the order of their kinds. The first removes the records of the
+// earlier state. Policies precede the users that need them. Soft-deleted keys precede the live ones, so that a key
+// which is undeleted meanwhile is not missed.
+var conversionSteps = []struct {
+	kind    storepb.PairItem_Kind
+	bucket  record.Bucket
+	prefix  []byte
+	batch   int
+	convert func(a *applier, name []byte)
+}{
+	{storepb.PairItem_UNSPECIFIED, record.Region, record.PairProblemKey(nil), maxKeysPerBatch, (*applier).dropProblem},
+	{storepb.PairItem_POLICY, record.Region, record.NamedPolicyKey(""), 128, (*applier).convertPolicy},
+	{storepb.PairItem_USER, record.Region, record.UserKey(""), 256, (*applier).convertUser},
+	{storepb.PairItem_ACCESS_KEY, record.Region, record.OutboxItemKey(nil), maxKeysPerBatch, (*applier).convertOutbox},
+	{
+		storepb.PairItem_DELETED_KEY, record.Region, record.SoftDeletedKey(record.Keys, nil), maxKeysPerBatch,
+		(*applier).convertDeletedKey,
+	},
+	{storepb.PairItem_KEY, record.Keys, nil, maxKeysPerBatch, (*applier).convertKey},
+}
+
+// convertPair applies the pair's state to the next objects. It goes on to the next step until it has had a full batch.
+func (a *applier) convertPair() (*storepb.Result, error) {
+	if a.pair().GetConvertFrom() == nil {
+		return okResult(), nil
+	}
+	a.pairing.isQuiet = true
+	p := proto.CloneOf(a.pair())
+	from := p.ConvertFrom
+	p.ConvertFrom = nil
+	for _, step := range conversionSteps {
+		if step.kind < from.Kind {
+			continue
+		}
+		start := step.prefix
+		if step.kind == from.Kind {
+			start = append(bytes.Clone(start), from.Name...)
+		}
+		names, err := a.tables[step.bucket].names(start, step.prefix, step.batch+1)
+		a.fail(err)
+		for _, name := range names[:min(len(names), step.batch)] {
+			step.convert(a, name)
+		}
+		if len(names) > step.batch {
+			p.ConvertFrom = &storepb.PairItem{Kind: step.kind, Name: names[step.batch]}
+			break
+		}
+	}
+	p.CatchingUp = p.CatchingUp && p.ConvertFrom != nil
+	a.putPair(p)
+	return okResult(), nil
+}
+
+func (a *applier) dropProblem(item []byte) { a.remove(record.Region, record.PairProblemKey(item)) }
+
+// convertOutbox empties the outbox of a pair that has ended.
+func (a *applier) convertOutbox(item []byte) {
+	if !a.pair().Exists() {
+		a.dequeue(parseItem(item))
+	}
+}
+
+// offer puts a converted object into the outbox, if the region is about to send its whole state.
+func (a *applier) offer(item *storepb.PairItem, pairing *storepb.Pairing) {
+	if state := a.pair().State; pairing.IsPaired() && (state == storepb.Pair_ACTIVE || state == storepb.Pair_RETURNING) {
+		a.enqueue(item, outboxChange{})
+	}
+}
+
+func (a *applier) convertPolicy(name []byte) {
+	p := a.findNamedPolicy(string(name))
+	pair.ConvertPolicy(p, a.pair(), a.replicaEnv())
+	a.putNamedPolicy(p.Name, p)
+	a.offer(policyItem(p.Name), p.Pairing)
+}
+
+func (a *applier) convertUser(name []byte) {
+	old := a.findUser(string(name))
+	u := proto.CloneOf(old)
+	pair.ConvertUser(u, isHeld(u, a.pair(), a.findNamedPolicy), a.pair(), a.replicaEnv())
+	a.putUser(old, u)
+	a.offer(userItem(u), u.Pairing)
+}
+
+func (a *applier) convertDeletedKey(rawID []byte) {
+	id := crypto.KeyID(rawID)
+	k := a.findDeletedKey(id)
+	pair.ConvertKey(k, a.pair(), a.replicaEnv())
+	a.put(record.Region, record.SoftDeletedKey(record.Keys, rawID), k)
+	a.offer(KeyItem(id), k.Pairing)
+}
+
+func (a *applier) convertKey(rawID []byte) {
+	id := crypto.KeyID(rawID)
+	old := a.findLiveKey(id)
+	if old.Pairing.GetLocal() {
+		return
+	}
+	k := proto.CloneOf(old)
+	pair.ConvertKey(k, a.pair(), a.replicaEnv())
+	isPromoted := !replica.IsPrimary(old.Replication, a.regionID()) && replica.IsPrimary(k.Replication, a.regionID())
+	if isPromoted || !bytes.Equal(old.NextVersion, k.NextVersion) {
+		a.discountAbandonedVersion(id, k)
+	}
+	a.putKey(id, old, k)
+	a.offer(KeyItem(id), k.Pairing)
+}
+
+// recordPairContact stores whether the partner responds, and removes a batch of the outbox's acknowledged entries.
+func (a *applier) recordPairContact(c *storepb.RecordPairContact) (*storepb.Result, error) {
+	if !a.pair().Exists() || a.pair().Generation != c.Generation {
+		return okResult(), nil
+	}
+	p := proto.CloneOf(a.pair())
+	switch {
+	case !c.Away:
+		p.AwaySinceMs = 0
+	case p.AwaySinceMs == 0:
+		p.AwaySinceMs = a.timestamp
+	}
+	// After a takeover the outbox remembers deletions until the rejoin.
+	if c.Acknowledged != nil && p.State == storepb.Pair_ACTIVE {
+		p.Acknowledged = pair.Later(p.Acknowledged, c.Acknowledged)
+		a.pruneOutbox(p.Acknowledged)
+	}
+	a.putPair(p)
+	return okResult(), nil
+}
+
+// isHeld reports whether a user's permissions have changed in a transfer that is still incomplete. findPolicy may return
+// nil.
+func isHeld(u *storepb.User, p *storepb.Pair, findPolicy func(name string) *storepb.NamedPolicy) bool {
+	if !p.GetCatchingUp() || u.Pairing.GetHome() != p.Partner {
+		return false
+	}
+	for _, attached := range u.Policies {
+		if !attached.System && findPolicy(attached.Name).GetPairing().GetCatchUp() == p.CatchUp {
+			return true
+		}
+	}
+	return u.Pairing.CatchUp == p.CatchUp
+}
+
+// IsHeld reports whether a user must not be served until a transfer from the partner is complete.
+func (v *View) IsHeld(u *storepb.User) (bool, error) {
+	p, err := v.Pair()
+	held := isHeld(u, p, func(name string) *storepb.NamedPolicy {
+		named, errPolicy := v.NamedPolicy(name)
+		if errPolicy != nil {
+			err = errPolicy
+		}
+		return named
+	})
+	return held, err
+}
+
+// PairedUser returns the paired user that has an id in this region or in the one that created it, or nil.
+func (v *View) PairedUser(id string) (*storepb.User, error) {
+	index, err := loadRegionRecord[storepb.AccessKeyOwner](v, record.PairedUserKey(id))
+	if index == nil {
+		return nil, err
+	}
+	return v.User(index.User)
+}
+
+// findPairedUser is like [View.PairedUser].
+func (a *applier) findPairedUser(id string) *storepb.User {
+	if index := new(storepb.AccessKeyOwner); a.load(record.Region, record.PairedUserKey(id), index) {
+		return a.findUser(index.User)
+	}
+	return nil
 }

@@ -26,13 +26,17 @@ const maxSharedTags = 64
 func (v *View) KeyShare(id crypto.KeyID) (*storepb.KeyShare, error) {
 	k := new(storepb.KeyRecord)
 	found, errKey := readGuarded(func() (bool, error) { return v.loadRecord(record.Keys, id[:], k) })
-	if errKey == nil && !found {
-		return nil, ErrKeyNotFound
+	if errKey != nil || !found {
+		return nil, cmp.Or(errKey, ErrKeyNotFound)
 	}
+	return v.keyShare(id, k)
+}
+
+func (v *View) keyShare(id crypto.KeyID, k *storepb.KeyRecord) (*storepb.KeyShare, error) {
 	versions, errVersions := v.Versions(id)
 	tags, errTags := v.Tags(id)
 	aliases, errAliases := readGuarded(func() ([]*storepb.SharedAlias, error) { return v.readSharedAliases(id) })
-	if err := cmp.Or(errKey, errVersions, errTags, errAliases); err != nil {
+	if err := cmp.Or(errVersions, errTags, errAliases); err != nil {
 		return nil, err
 	}
 	r := k.Replication
@@ -57,7 +61,8 @@ func (v *View) KeyShare(id crypto.KeyID) (*storepb.KeyShare, error) {
 			DeletionProtectionDescription: k.DeletionProtectionDescription,
 			MaterialExpiresMs:             k.MaterialExpiresMs,
 			// A key policy names users of this region, so the replica would be less protected than the key.
-			Disabled: k.Policy || cmp.Or(r.GetStateBeforeOrder(), k.State) != storepb.KeyState_ENABLED,
+			Disabled: k.Policy || cmp.Or(r.GetStateBeforeOrder(), k.State) != storepb.KeyState_ENABLED ||
+				replica.IsBlockedByPair(k) && !replica.IsBlocked(r),
 		},
 	}
 	for _, version := range versions {
@@ -296,24 +301,14 @@ func (a *applier) syncReplicas(c *storepb.SyncReplicas) (*storepb.Result, error)
 func (a *applier) applyPlan(c *storepb.SyncReplicas, s *storepb.KeyShare, local *replica.Local, plan *replica.Plan) {
 	id := crypto.KeyID(s.KeyId)
 	k := plan.Key
-	materialOf := func(version []byte) *storepb.VersionMaterial {
-		return c.Versions[slices.IndexFunc(c.Versions, func(v *storepb.VersionMaterial) bool {
-			return bytes.Equal(v.KeyId, s.KeyId) && bytes.Equal(v.VersionId, version)
-		})]
-	}
 	if !bytes.Equal(k.ImportVersion, local.Key.GetImportVersion()) {
-		k.ImportFingerprint = materialOf(k.ImportVersion).Fingerprint
+		k.ImportFingerprint = findMaterial(c, s, k.ImportVersion).Fingerprint
 		for _, version := range local.Versions { // the same material, which plan.Versions has under its new id
 			a.removeVersion(id, record.VersionKey(id, crypto.VersionID(version)))
 		}
 	}
 	for _, v := range plan.Versions {
-		a.putVersionRecord(id, crypto.VersionID(v.Id), &storepb.VersionRecord{
-			CreatedMs:  v.CreatedMs,
-			ReceivedMs: a.timestamp,
-			Algorithm:  uint32(ShareAlgorithm(s)),
-			Wrapped:    materialOf(v.Id).Material,
-		})
+		a.putReceivedVersion(s, v, findMaterial(c, s, v.Id).Material)
 	}
 	if local.Key == nil {
 		k.Creator = c.Creator
@@ -334,4 +329,24 @@ func (a *applier) applyPlan(c *storepb.SyncReplicas, s *storepb.KeyShare, local 
 		}
 		a.addAlias(id, alias.Name, alias.MovedMs)
 	}
+}
+
+// findMaterial returns a command's material for a version of a key, or nil.
+func findMaterial(c *storepb.SyncReplicas, s *storepb.KeyShare, version []byte) *storepb.VersionMaterial {
+	for _, v := range c.Versions {
+		if bytes.Equal(v.KeyId, s.KeyId) && bytes.Equal(v.VersionId, version) {
+			return v
+		}
+	}
+	return nil
+}
+
+// putReceivedVersion adds a version that another region has sent. The caller must update the key record.
+func (a *applier) putReceivedVersion(s *storepb.KeyShare, v *storepb.SharedVersion, wrapped []byte) {
+	a.putVersionRecord(crypto.KeyID(s.KeyId), crypto.VersionID(v.Id), &storepb.VersionRecord{
+		CreatedMs:  v.CreatedMs,
+		ReceivedMs: a.timestamp,
+		Algorithm:  uint32(ShareAlgorithm(s)),
+		Wrapped:    wrapped,
+	})
 }

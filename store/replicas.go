@@ -155,6 +155,7 @@ func (a *applier) giveOrder(c *storepb.GiveOrder) (*storepb.Result, error) {
 			k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED // a regional deletion is cancelled too
 		}
 		replica.Give(k, c.Kind, c.Days, a.replicaEnv())
+		a.trackRevocation(k, c.Kind != storepb.Order_ENABLE)
 		if c.Kind == storepb.Order_ENABLE && k.State == storepb.KeyState_DISABLED {
 			a.setState(k, storepb.KeyState_ENABLED)
 		}

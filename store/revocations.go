@@ -26,6 +26,10 @@ type KeyRevocation struct {
 	// it is in use. A region that is restored from before the replication must not change the key on its own, and must
 	// still decrypt the ciphertexts of the other regions.
 	Regions string `json:"regions,omitempty"`
+	// Revoked lists the revocations of a paired key, with their regions and times. PairWide is set if they are the only
+	// reason for State.
+	Revoked  string `json:"revoked,omitempty"`
+	PairWide bool   `json:"pair_wide,omitempty"`
 }
 
 // Destroyed is the KeyRevocation.State of a key of which only tombstones remain.
@@ -52,8 +56,11 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 		return nil, err
 	}
 	for _, k := range deleted {
-		regions := joinRegions(k.Replication)
-		all = append(all, KeyRevocation{k.ID, k.State.String(), k.Versions == 0, k.StateChanged, regions})
+		r := KeyRevocation{
+			Key: k.ID, State: k.State.String(), NoMaterial: k.Versions == 0, Since: k.StateChanged,
+			Regions: joinRegions(k.Replication),
+		}
+		all = append(all, r.withPair(k.Pairing, false))
 	}
 	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
 		r := KeyRevocation{Key: id, Regions: joinRegions(k.Replication)}
@@ -62,6 +69,7 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 			r.State = KeyState(state).String()
 			r.NoMaterial = k.Versions == 0
 			r.Since = timeFromMs(k.StateChangedMs)
+			r = r.withPair(k.Pairing, isOutOfUseHere(&k))
 		}
 		if r.State != "" || r.Regions != "" {
 			all = append(all, r)
@@ -92,7 +100,10 @@ func (v *View) readAwaitedKeys() (all []KeyRevocation, err error) {
 		k := new(storepb.AwaitedKey)
 		err := t.decode(key, message, k)
 		id := crypto.KeyID(key[len(prefix):])
-		all = append(all, KeyRevocation{id, Disabled.String(), k.NoMaterial, timeFromMs(k.SinceMs), k.Regions})
+		r := KeyRevocation{
+			Key: id, State: Disabled.String(), NoMaterial: k.NoMaterial, Since: timeFromMs(k.SinceMs), Regions: k.Regions,
+		}
+		all = append(all, r.withPair(&storepb.Pairing{Revocations: k.Revocations}, !k.PairWide))
 		return err == nil, err
 	})
 	return all, err
@@ -160,6 +171,7 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	}
 	if r.Regions != "" {
 		a.restoreReplication(r)
+		a.restorePairRevocations(r)
 	}
 	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, r.Key[:], old) {
@@ -174,8 +186,9 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	}
 	// A revocation does not say whether a global change caused it, so it disables the key in this region. The exception
 	// is a state that has not changed since: the next global change must still be able to enable such a key.
+	// The same holds for a paired key, whose revocations have been restored.
 	state := old.State
-	if r.Since.UnixMilli() == old.StateChangedMs {
+	if r.Since.UnixMilli() == old.StateChangedMs || r.PairWide {
 		state = replica.State(old)
 	}
 	switch r.EffectOn(KeyState(state), int(old.Versions)) {

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -183,6 +185,12 @@ func secretsIn(region string, key []byte, m proto.Message) (all []WrappedSecret)
 		for _, k := range m.GetAccessKeys() {
 			add(crypto.AccessKeyBinding(region, m.Id, k.Id), &k.Wrapped)
 		}
+	case *storepb.SyncPair:
+		for _, c := range m.Request.GetChanges() {
+			user := &storepb.User{Id: c.User.GetId(), AccessKeys: slices.Concat(c.AccessKeys, c.User.GetAccessKeys())}
+			all = append(all, secretsIn(region, nil, user)...)
+		}
+		all = append(all, secretsIn(region, nil, cmp.Or(m.Replicas, new(storepb.SyncReplicas)))...)
 	case *storepb.SetUser:
 		return secretsIn(region, nil, m.User)
 	}

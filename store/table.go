@@ -140,6 +140,24 @@ func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, 
 	return nil
 }
 
+// names returns what follows prefix in up to limit keys, starting at the first key that is not less than from.
+func (t table) names(from, prefix []byte, limit int) (names [][]byte, _ error) {
+	err := t.scanFrom(from, prefix, func(key, _ []byte) (bool, error) {
+		names = append(names, bytes.Clone(key[len(prefix):]))
+		return len(names) < limit, nil
+	})
+	return names, err
+}
+
+// count counts the records whose key starts with prefix. It does not verify or decode them.
+func (t table) count(prefix []byte) (n uint64) {
+	c := t.b.Cursor()
+	for key, _ := c.Seek(prefix); key != nil && bytes.HasPrefix(key, prefix); key, _ = c.Next() {
+		n++
+	}
+	return n
+}
+
 // catchCorruption runs f, which reads pages of the file, and converts a panic into ErrCorrupt. A corrupt page can make
 // bbolt fail an assertion, index out of range, or access memory beyond the mapping. Any other panic in f, such as one
 // in a caller's callback, is reported as ErrCorrupt too.

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -28,6 +27,9 @@ func (a *applier) setUser(c *storepb.SetUser) (*storepb.Result, error) {
 		return nil, rejectInvalid("an access key without an id of its own")
 	case old == nil && a.countRegionRecords(record.UserKey("")) >= c.Limit:
 		return nil, rejectLimit("users", c.Limit)
+	}
+	if err := a.prepareUser(c, old); err != nil {
+		return nil, err
 	}
 	a.putUser(old, c.User)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
@@ -69,6 +71,7 @@ func (a *applier) hasUserConflict(c *storepb.SetUser) bool {
 // in u that conflict detection uses.
 func (a *applier) putUser(old, u *storepb.User) {
 	a.state.AccessIndex = a.index
+	a.trackUser(old, u)
 	if old != nil {
 		a.remove(record.Region, record.UserKey(old.Name))
 	}
@@ -120,14 +123,9 @@ func (a *applier) findUser(name string) *storepb.User {
 	return nil
 }
 
-// countRegionRecords counts the records in the Region bucket whose key starts with prefix. It does not verify or decode
-// them.
-func (a *applier) countRegionRecords(prefix []byte) (n uint64) {
-	c := a.tables[record.Region].b.Cursor()
-	for key, _ := c.Seek(prefix); bytes.HasPrefix(key, prefix); key, _ = c.Next() {
-		n++
-	}
-	return n
+// countRegionRecords counts the records in the Region bucket whose key starts with prefix.
+func (a *applier) countRegionRecords(prefix []byte) uint64 {
+	return a.tables[record.Region].count(prefix)
 }
 
 // AccessIndex returns the log index of the last change to any user, access key or named policy, or 0 if there was none.

@@ -8,6 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/pair"
 	"meridian/store/replica"
 	"meridian/store/storepb"
 )
@@ -148,6 +149,7 @@ func (a *applier) loadKey(id crypto.KeyID) (*storepb.KeyRecord, error) {
 // putKey replaces the key record old with k and updates the key's entries in the Due index. old is nil for a new key.
 // For a replicated key, it records the change in k, and raises the revision if a shared property has changed.
 func (a *applier) putKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
+	a.trackKey(id, old, k)
 	if r := k.Replication; r != nil {
 		replica.Revise(old, k, a.replicaEnv())
 		r.Changed = a.index
@@ -185,9 +187,12 @@ func (a *applier) updateDueIndex(id crypto.KeyID, old, k *storepb.KeyRecord) {
 }
 
 // deletionDue returns the time of the key's scheduled deletion. It returns 0 if the key is not pending deletion, or must
-// wait for its replicas.
+// wait for its replicas or its home.
 func (a *applier) deletionDue(k *storepb.KeyRecord) int64 {
-	if k.GetState() != storepb.KeyState_PENDING_DELETION || a.isShared(k) && !replica.CanDestroy(k.Replication, a.regionID()) {
+	if k.GetState() != storepb.KeyState_PENDING_DELETION {
+		return 0
+	}
+	if a.isShared(k) && (!replica.CanDestroy(k.Replication, a.regionID()) || pair.AwaitsHome(k, a.regionID())) {
 		return 0
 	}
 	return k.DeleteAtMs

@@ -46,6 +46,8 @@ type Identity struct {
 	Expires          time.Time // zero if the access key does not expire
 	Policies         []*policy.Policy
 	Rates            *storepb.Rates
+	IsForeign        bool   // the user was created in the partner, so its wildcards reach no local key
+	Unavailable      string // why the region cannot serve the user now, or empty
 	accessIndex      uint64 // the state's access index at which the identity was built
 
 	// Previous is the identity with the access key's previous secret while a rotation accepts both. Otherwise it is

@@ -114,7 +114,7 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 	region, _ := v.Region()
 	id := &Identity{
 		AccessKeyID: k.Id,
-		Active:      !k.Inactive && !user.Disabled,
+		Active:      !k.Inactive && !user.Disabled && !user.Pairing.GetUnusable(),
 		Account:     region.Account,
 		Principal:   policy.UserARN(region.Account, user.Name),
 		Owner:       fairshare.Owner("user " + user.Name),
@@ -129,6 +129,11 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 	if k.ExpiresMs != 0 {
 		id.Expires = time.UnixMilli(k.ExpiresMs)
 	}
+	id.IsForeign = IsForeign(user, region.Region)
+	id.Unavailable, err = whyUnavailable(v, user)
+	if err != nil {
+		return nil, err
+	}
 	id.Policies, err = Policies(v, user)
 	if err != nil {
 		return nil, err
@@ -137,10 +142,32 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 	return id, err
 }
 
+// IsForeign reports whether a user was created in a region's partner.
+func IsForeign(user *storepb.User, region string) bool {
+	origin := user.Pairing.GetOrigin()
+	return origin != "" && origin != region
+}
+
+// whyUnavailable says why a paired region cannot decide a user's requests now, or returns "".
+func whyUnavailable(v *store.View, user *storepb.User) (string, error) {
+	p, err := v.Pair()
+	if !p.Exists() || user.Pairing.GetLocal() {
+		return "", err
+	}
+	if p.IsSuspended() {
+		return "the region may lack revocations of its partner " + p.Partner + ", and serves no paired user until it has " +
+			"rejoined or has taken over", nil
+	}
+	if isHeld, err := v.IsHeld(user); !isHeld {
+		return "", err
+	}
+	return "the user's permissions are still arriving from " + p.Partner, nil
+}
+
 // Policies returns the parsed policies of a user, in the order of the user's attachments.
 func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error) {
 	for _, a := range user.Policies {
-		p, err := attachedPolicy(v, a)
+		p, err := AttachedPolicy(v, a)
 		if err != nil {
 			return nil, err
 		}
@@ -149,9 +176,9 @@ func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error)
 	return all, nil
 }
 
-// attachedPolicy returns the compiled policy that an attachment names: a custom policy from v, or a system policy from
+// AttachedPolicy returns the compiled policy that an attachment names: a custom policy from v, or a system policy from
 // this build.
-func attachedPolicy(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
+func AttachedPolicy(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
 	if !a.System {
 		return v.AttachedPolicy(a.Name)
 	}
@@ -160,6 +187,9 @@ func attachedPolicy(v *store.View, a *storepb.Attachment) (*policy.Policy, error
 	}
 	return nil, fmt.Errorf("access: this build has no system policy %s", a.Name)
 }
+
+// IsSystemPolicy reports whether this build has a system policy of that name.
+func IsSystemPolicy(name string) bool { return compiledSystemPolicies[name] != nil }
 
 // userKeyIDPattern matches the ids of users' access keys. The root's ids must not match it, so that neither can shadow
 // the other.

@@ -29,7 +29,8 @@ func TestEveryActionOfTheProtocolIsServed(t *testing.T) {
 			t.Errorf("%s: %v", declared.Name, err)
 			continue
 		}
-		hasRows := served.TakesRows && served.Name != protocol.ActionSyncKeys // its body is one message
+		hasRows := served.TakesRows && served.Name != protocol.ActionSyncKeys &&
+			served.Name != protocol.ActionCheckPairContents // their bodies are one message
 		hasContext := hasRows || slices.ContainsFunc(served.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeContext })
 		if declared.HasContext != hasContext {
 			t.Errorf("%s: HasContext is %v, but its parameters say %v", declared.Name, declared.HasContext, hasContext)

@@ -154,6 +154,7 @@ func (x *exchange) rememberRejection(failure *wire.Error) {
 // requestResult holds the data of a request that is still needed while its response is written.
 type requestResult struct {
 	requestID, code string
+	pending         string // see protocol.HeaderPending
 	action          *actions.Action
 	status          int
 	retryAfter      time.Duration
@@ -175,6 +176,7 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		action:    c.Action,
 		status:    x.status,
 		index:     c.Index,
+		pending:   c.Pending,
 		stream:    c.Stream,
 		unread:    !x.request.BodyComplete,
 	}
@@ -287,6 +289,9 @@ func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *requestRes
 	}
 	if out.index > 0 {
 		h["X-Meridian-Index"] = values[1:2:2]
+	}
+	if out.pending != "" {
+		h[protocol.HeaderPending] = []string{out.pending}
 	}
 	if out.retryAfter > 0 {
 		h["Retry-After"] = []string{strconv.Itoa(wire.RetrySeconds(out.retryAfter))}

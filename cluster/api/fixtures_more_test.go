@@ -125,6 +125,7 @@ var moreFixtures = map[string]fixture{
 	"DescribeKeyReplicas":  keyFixture("Enabled"),
 	"ListReplicatedKeys":   emptyFixture,
 	"ListRemainingCopies":  linkFixture,
+	"DescribePair":         emptyFixture,
 	"DescribeKeys":         emptyFixture,
 	"DescribeFeatureLevel": emptyFixture,
 	"GenerateRandom":       func(testing.TB, *harness) params { return params{"NumberOfBytes": "16"} },

@@ -77,7 +77,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	}
 	var problems []error
 	for _, c := range []prometheus.Collector{
-		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport},
+		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport}, pairCollector{s},
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/actions/ram"
 	"meridian/cluster/audit"
 	"meridian/cluster/replicate"
 	"meridian/cluster/wait"
@@ -16,7 +18,8 @@ import (
 	"meridian/store"
 )
 
-// replication is a node's part in keeping multi-region keys in step. It runs a replicate.Syncer while the node leads.
+// replication is a node's part in keeping multi-region keys in step. While the node leads, it runs a replicate.Syncer and
+// a replicate.PairSyncer.
 type replication struct {
 	service   *replicate.Service
 	transport *linkTransport
@@ -36,14 +39,17 @@ func newReplication(s *Server) *replication {
 	cfg := &s.cfg
 	r := &replication{transport: newLinkTransport(cfg.RegionID, cfg.Now), stop: func() {}}
 	r.service = replicate.New(replicate.Config{
-		RegionID:    cfg.RegionID,
-		Account:     cfg.Account,
-		Region:      localRegion{cfg.Backend},
-		Transport:   r.transport,
-		MaxKeys:     cfg.Limits.Keys,
-		MaxVersions: cfg.Limits.KeyVersions,
-		MaxAliases:  cfg.Limits.Aliases,
-		ExportKeys:  func() bool { return s.service.Peers().ExportKeys },
+		RegionID:        cfg.RegionID,
+		Account:         cfg.Account,
+		Region:          localRegion{cfg.Backend},
+		Transport:       r.transport,
+		MaxKeys:         cfg.Limits.Keys,
+		MaxVersions:     cfg.Limits.KeyVersions,
+		MaxAliases:      cfg.Limits.Aliases,
+		MaxUsers:        ram.MaxUsers,
+		MaxPolicies:     ram.MaxPolicies,
+		ExportToPartner: func() bool { return !s.service.Peers().ExportOff },
+		ExportKeys:      func() bool { return s.service.Peers().ExportKeys },
 		RecordTransfer: func(peer string, versions []replicate.VersionRef) error {
 			uses := make([]audit.KeyUse, len(versions))
 			for i, v := range versions {
@@ -84,7 +90,8 @@ func (r *replication) start(cfg *Config) {
 	})
 }
 
-// lead runs a new Syncer until ctx or term is done. It logs an error only if it differs from the previous one.
+// lead runs new syncers until ctx or term is done. They run side by side, so that a third region that hangs does not delay
+// the checks of the partner.
 func (r *replication) lead(ctx, term context.Context, cfg *Config) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,8 +99,22 @@ func (r *replication) lead(ctx, term context.Context, cfg *Config) {
 	syncer := r.service.NewSyncer()
 	r.syncer.Store(syncer)
 	defer r.syncer.Store(nil)
-	for lastError := ""; ctx.Err() == nil; {
+	var steps sync.WaitGroup
+	defer steps.Wait()
+	steps.Go(func() { repeat(ctx, cfg, r.service.NewPairSyncer().Step) })
+	repeat(ctx, cfg, func(ctx context.Context) (time.Duration, error) {
 		more, err := syncer.Step(ctx)
+		if more {
+			return 0, err
+		}
+		return replicate.PollInterval, err
+	})
+}
+
+// repeat calls step, and pauses as it says, until ctx is done. It logs an error only if it differs from the previous one.
+func repeat(ctx context.Context, cfg *Config, step func(context.Context) (pause time.Duration, _ error)) {
+	for lastError := ""; ctx.Err() == nil; {
+		pause, err := step(ctx)
 		// A leader that cannot read its own state reports that elsewhere.
 		isNew := err != nil && ctx.Err() == nil && err.Error() != lastError && !errors.Is(err, cluster.ErrUnavailable)
 		if isNew {
@@ -101,8 +122,8 @@ func (r *replication) lead(ctx, term context.Context, cfg *Config) {
 			cfg.Logger.Warn("failed to synchronize multi-region keys",
 				"event", "replication_failed", "error", lastError)
 		}
-		if !more {
-			_ = wait.Sleep(ctx, replicate.PollInterval, nil) // the loop condition checks ctx
+		if pause > 0 {
+			_ = wait.Sleep(ctx, pause, nil) // the loop condition checks ctx
 		}
 	}
 }

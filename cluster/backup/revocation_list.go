@@ -34,6 +34,7 @@ type RevocationList struct {
 	Users       []store.UserStatus    `json:"users,omitzero"`        // in the header, where older builds ignore it
 	Inventory   Inventory             `json:"inventory,omitzero"`    // likewise
 	KeyHolders  []protocol.KeyHolder  `json:"key_holders,omitempty"` // current and former; likewise
+	Pair        *store.PairNote       `json:"pair,omitempty"`        // likewise
 	Writer      string                `json:"writer,omitempty"`      // a random id of the process that wrote it
 	Withdrawals []store.KeyRevocation `json:"-"`                     // the keys, one line each
 
@@ -45,8 +46,9 @@ func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
 	all, err := v.KeyRevocations()
 	users, errUsers := v.UserStatuses()
 	inventory, errInventory := InventoryOf(v)
-	list := &RevocationList{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}
-	return list, cmp.Or(err, errUsers, errInventory)
+	pair, errPair := v.PairNote()
+	list := &RevocationList{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Pair: pair, Withdrawals: all}
+	return list, cmp.Or(err, errUsers, errInventory, errPair)
 }
 
 // listHeader is the first line of a stored list.

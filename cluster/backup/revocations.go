@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,6 +24,8 @@ type Revocations struct {
 	Members  []protocol.Peer // the members named by any of the lists
 	// KeyHolders are the current and former holders of the keyring that any of the lists names.
 	KeyHolders []protocol.KeyHolder
+	// Pair is the region's pair according to the newest list that has one.
+	Pair *store.PairNote
 
 	keys             map[crypto.KeyID]store.KeyRevocation
 	listCount        int
@@ -82,6 +85,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		s.addKeyHolder(h)
 	}
 	s.inventory = l.Inventory
+	s.Pair = cmp.Or(l.Pair, s.Pair)
 	if l.Users != nil {
 		s.userLists = append(s.userLists, newUserList(l, state))
 	}
@@ -134,6 +138,8 @@ func mergeEntries(earlier, later store.KeyRevocation) store.KeyRevocation {
 	if later.State == "" {
 		merged.State = earlier.State
 		merged.Since = earlier.Since
+		merged.Revoked = earlier.Revoked
+		merged.PairWide = earlier.PairWide
 	}
 	if earlier.Regions != "" && later.State != store.Destroyed {
 		regions := append(earlier.RegionIDs(), later.RegionIDs()...)

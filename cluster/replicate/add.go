@@ -75,8 +75,9 @@ func (s *Service) findCopy(ctx context.Context, k *snapshot, peer string) (bool,
 		return false, &StateError{k.Key}
 	case peer == s.cfg.RegionID:
 		return false, reject("%s is the key's primary region: name another region", peer)
-	case !s.cfg.ExportKeys():
-		return false, s.errExportOff()
+	}
+	if err := s.checkExport(ctx, peer); err != nil {
+		return false, err
 	}
 	secret, _, err := s.Secret(ctx, peer) // ask would blame the other region for a fault of this node
 	secret.Wipe()

@@ -11,5 +11,8 @@
 // then deliver the change themselves, so that they can report on each region. On the leader, a [Syncer] delivers every
 // other change, retries what has failed, and compares all keys periodically.
 //
+// Paired regions use the same request for their outboxes. A write delivers itself with [Service.Deliver], and on the
+// leader a [PairSyncer] does the rest. docs/design/pairs.md explains that protocol.
+//
 // The package knows neither HTTP nor Raft. A [Region] and a [Transport] stand for them, so it can be simulated.
 package replicate

@@ -24,6 +24,8 @@ const (
 	MaxCommandBytes = maxRequestBytes + MaxVersionsPerRequest*(crypto.WrapOverhead+crypto.FingerprintBytes+8) + 4<<10
 
 	challengeBytes = 16
+	// idsAndFraming is what a secret adds to a request beyond its own length.
+	idsAndFraming = 48
 )
 
 // decode parses a message from another region. An unknown field is an error, because it may change the meaning of the
@@ -52,5 +54,9 @@ func DecodeRequest(encoded []byte, from string) (*storepb.SyncRequest, error) {
 	case len(r.Keys) > MaxKeysPerRequest:
 		return nil, fmt.Errorf("it has more than %d keys", MaxKeysPerRequest)
 	}
-	return r, store.CheckSync(&storepb.SyncReplicas{From: from, Keys: r.Keys})
+	replicas := &storepb.SyncReplicas{From: from, Keys: r.Keys}
+	if r.Pair != nil {
+		return r, store.CheckPairSync(&storepb.SyncPair{Request: r.Pair, Replicas: replicas})
+	}
+	return r, store.CheckSync(replicas)
 }

@@ -20,8 +20,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// pair runs a test with two linked regions that have no Syncers.
-func pair(t *testing.T, test func(w *world, a, b *region)) {
+// withLinkedRegions runs a test with two linked regions that have no Syncers.
+func withLinkedRegions(t *testing.T, test func(w *world, a, b *region)) {
 	simulate(t, 1, func(w *world) {
 		a := w.addRegion("a")
 		b := w.addRegion("b")
@@ -94,7 +94,7 @@ func padTo(request *storepb.SyncRequest, size int) {
 }
 
 func TestLargestRequestFitsInCommand(t *testing.T) {
-	pair(t, func(w *world, _, b *region) {
+	withLinkedRegions(t, func(w *world, _, b *region) {
 		request := b.fullRequest(MaxKeysPerRequest, MaxVersionsPerRequest)
 		padTo(request, maxRequestBytes)
 		w.ok(b.receiveFromA(request))
@@ -105,7 +105,7 @@ func TestLargestRequestFitsInCommand(t *testing.T) {
 }
 
 func TestBadRequestChangesNothing(t *testing.T) {
-	pair(t, func(w *world, a, b *region) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
 		type request = storepb.SyncRequest
 		replaceMaterial := func(r *request, change func(*storepb.VersionMaterial)) {
 			v := assumeAllMaterial(r.Keys)[0]
@@ -167,7 +167,7 @@ func TestBadRequestChangesNothing(t *testing.T) {
 }
 
 func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
-	pair(t, func(w *world, a, b *region) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
 		k := a.createKey(symmetric)
 		w.ok(a.add(k, b))
 		// agree returns a response that acknowledges everything, although b has received nothing.
@@ -227,7 +227,7 @@ func replicateAll(a *region, keys int, prepare func(i int, id crypto.KeyID)) []m
 
 func TestKeysAreSentInBatches(t *testing.T) {
 	for keys, want := range map[int]int{MaxKeysPerRequest: 2, MaxKeysPerRequest + 1: 4} {
-		pair(t, func(w *world, a, b *region) {
+		withLinkedRegions(t, func(w *world, a, b *region) {
 			sent := replicateAll(a, keys, func(int, crypto.KeyID) {})
 			w.require(len(sent) == want && int(b.totals().Keys) == keys,
 				"%d keys took %d requests, want %d; b has %+v", keys, len(sent), want, b.totals())
@@ -253,7 +253,7 @@ func (r *region) addVersions(id crypto.KeyID, count int) {
 
 func TestVersionsAreSentInBatches(t *testing.T) {
 	for versions, want := range map[int]int{MaxVersionsPerRequest: 2, MaxVersionsPerRequest + 1: 3} {
-		pair(t, func(w *world, a, b *region) {
+		withLinkedRegions(t, func(w *world, a, b *region) {
 			sent := replicateAll(a, 1, func(_ int, id crypto.KeyID) { a.addVersions(id, versions-1) })
 			w.require(len(sent) == want && int(b.totals().Versions) == versions,
 				"%d versions took %d requests, want %d; b has %+v", versions, len(sent), want, b.totals())
@@ -262,7 +262,7 @@ func TestVersionsAreSentInBatches(t *testing.T) {
 }
 
 func TestLargeInitialPropertiesAreSentInBatches(t *testing.T) {
-	pair(t, func(w *world, a, b *region) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
 		replicateAll(a, 10, func(_ int, id crypto.KeyID) {
 			a.mustApply(&storepb.UpdateKeyDescription{KeyId: id[:], Description: strings.Repeat("𝄞", 8192)})
 		})
@@ -271,7 +271,7 @@ func TestLargeInitialPropertiesAreSentInBatches(t *testing.T) {
 }
 
 func TestShareSizeLimit(t *testing.T) {
-	pair(t, func(w *world, a, b *region) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
 		var keys []*snapshot
 		for _, size := range []int{MaxShareBytes, MaxShareBytes + 1, MaxShareBytes} {
 			tracked := a.createKey(symmetric)
@@ -294,7 +294,7 @@ func TestShareSizeLimit(t *testing.T) {
 }
 
 func TestOneBadKeyDoesNotBlockOthers(t *testing.T) {
-	pair(t, func(w *world, a, b *region) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
 		for _, material := range [][]byte{[]byte("too short"), nil} {
 			id := crypto.NewKeyID()
 			version := crypto.NewVersionID()
@@ -386,7 +386,7 @@ func FuzzDecodeRequest(f *testing.F) {
 		if len(requests) == 0 {
 			return
 		}
-		pair(t, func(w *world, _, b *region) {
+		withLinkedRegions(t, func(w *world, _, b *region) {
 			for _, request := range requests {
 				c := &storepb.SyncReplicas{From: "a", Keys: request.Keys, Versions: assumeAllMaterial(request.Keys)}
 				for _, v := range c.Versions {

@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -26,29 +25,55 @@ func (s *Service) Receive(
 	if err != nil {
 		return Reply{}, reject("%s rejects the message: %v", s.cfg.RegionID, err)
 	}
-	c := &storepb.SyncReplicas{
+	response := new(storepb.SyncResponse)
+	if request.Pair != nil {
+		response.Pair, err = s.receivePair(ctx, from, request, propose)
+	} else {
+		response.Keys, err = s.receiveKeys(ctx, from, request, propose)
+	}
+	if err != nil {
+		return Reply{}, err
+	}
+	encoded, err = proto.Marshal(response)
+	return Reply{encoded, responseMAC(secret, request.Challenge, encoded)}, err
+}
+
+func (s *Service) receiveKeys(
+	ctx context.Context, from string, request *storepb.SyncRequest, propose ProposeFunc,
+) (reports []*storepb.KeyReport, err error) {
+	p, err := s.readPair(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.HasTakenOver() && p.Partner == from {
+		return nil, reject("%s has declared %s lost: run meridian region rejoin in %[1]s", s.cfg.RegionID, from)
+	}
+	c := s.newSync(from, request.Keys)
+	if request.DryRun {
+		c.Versions = assumeAllMaterial(c.Keys)
+		reports, _, err = s.preview(ctx, c)
+		return reports, err
+	}
+	if c.Versions, err = s.rewrap(ctx, from, request); err != nil {
+		return nil, err
+	}
+	reports, err = s.apply(ctx, c, request.Confirm, propose)
+	if err == nil && request.Confirm && wasCompletedMeanwhile(c, reports) {
+		return s.apply(ctx, c, true, propose)
+	}
+	return reports, err
+}
+
+// newSync returns the command for shares, still without key material.
+func (s *Service) newSync(from string, shares []*storepb.KeyShare) *storepb.SyncReplicas {
+	return &storepb.SyncReplicas{
 		From:         from,
-		Keys:         request.Keys,
+		Keys:         shares,
 		KeyLimit:     uint64(s.cfg.MaxKeys),
 		VersionLimit: uint64(s.cfg.MaxVersions),
 		AliasLimit:   uint64(s.cfg.MaxAliases),
 		Creator:      s.cfg.Account,
 	}
-	var reports []*storepb.KeyReport
-	if request.DryRun {
-		c.Versions = assumeAllMaterial(c.Keys)
-		reports, _, err = s.preview(ctx, c)
-	} else if c.Versions, err = s.rewrap(ctx, from, request); err == nil {
-		reports, err = s.apply(ctx, c, request.Confirm, propose)
-		if err == nil && request.Confirm && wasCompletedMeanwhile(c, reports) {
-			reports, err = s.apply(ctx, c, true, propose)
-		}
-	}
-	if err != nil {
-		return Reply{}, err
-	}
-	response, err := proto.Marshal(&storepb.SyncResponse{Keys: reports})
-	return Reply{response, responseMAC(secret, request.Challenge, response)}, err
 }
 
 // wasCompletedMeanwhile reports whether another request has brought the last versions of a key after the command for c.
@@ -139,39 +164,55 @@ func syncCommand(c *storepb.SyncReplicas) *storepb.Command {
 
 // rewrap decrypts the key material of a request, wraps it with this region's keyring, and checks that it is usable.
 func (s *Service) rewrap(ctx context.Context, from string, r *storepb.SyncRequest) ([]*storepb.VersionMaterial, error) {
-	if len(r.SealedMaterial) == 0 {
-		return nil, nil
-	}
-	plaintext, err := s.open(ctx, from, max(r.TransportVersion, 1), crypto.CarriesKeyMaterial, r.SealedMaterial)
+	received, err := s.openMaterial(ctx, from, r)
+	defer wipeMaterial(received)
 	if err != nil {
 		return nil, err
 	}
-	defer plaintext.Wipe()
-	received := new(storepb.SyncMaterial)
-	defer wipeMaterial(received)
-	err = decode(plaintext, received)
-	if err == nil && len(received.Versions) > MaxVersionsPerRequest {
-		err = fmt.Errorf("it has more than %d versions", MaxVersionsPerRequest)
-	}
-	if err == nil {
-		err = store.CheckSync(&storepb.SyncReplicas{From: from, Keys: r.Keys, Versions: received.Versions})
-	}
-	if err != nil {
-		return nil, reject("%s rejects the key material: %v", s.cfg.RegionID, err)
-	}
+	shares := store.SharesByKey(r.Keys)
 	var wrapped []*storepb.VersionMaterial
 	for _, v := range received.Versions {
-		i := slices.IndexFunc(r.Keys, func(share *storepb.KeyShare) bool { return bytes.Equal(share.KeyId, v.KeyId) })
-		version, err := s.wrapVersion(r.Keys[i], v)
-		if err == nil && r.Keys[i].Origin == replica.OriginExternal {
-			version.SameAs, err = s.findSameImport(ctx, from, v)
-		}
+		version, err := s.rewrapVersion(ctx, from, shares[crypto.KeyID(v.KeyId)], v)
 		if err != nil {
 			return nil, err
 		}
 		wrapped = append(wrapped, version)
 	}
 	return wrapped, nil
+}
+
+// openMaterial decrypts and checks the secrets of a request. The caller must wipe the result, also after an error.
+func (s *Service) openMaterial(ctx context.Context, from string, r *storepb.SyncRequest) (*storepb.SyncMaterial, error) {
+	received := new(storepb.SyncMaterial)
+	if len(r.SealedMaterial) == 0 {
+		return received, nil
+	}
+	plaintext, err := s.open(ctx, from, max(r.TransportVersion, 1), crypto.CarriesKeyMaterial, r.SealedMaterial)
+	if err != nil {
+		return received, err
+	}
+	defer plaintext.Wipe()
+	err = decode(plaintext, received)
+	if err == nil && len(received.Versions)+len(received.Secrets) > MaxVersionsPerRequest {
+		err = fmt.Errorf("it has more than %d versions", MaxVersionsPerRequest)
+	}
+	if err == nil {
+		err = store.CheckSync(&storepb.SyncReplicas{From: from, Keys: r.Keys, Versions: received.Versions})
+	}
+	if err != nil {
+		return received, reject("%s rejects the key material: %v", s.cfg.RegionID, err)
+	}
+	return received, nil
+}
+
+func (s *Service) rewrapVersion(
+	ctx context.Context, from string, share *storepb.KeyShare, v *storepb.VersionMaterial,
+) (*storepb.VersionMaterial, error) {
+	version, err := s.wrapVersion(share, v)
+	if err == nil && share.Origin == replica.OriginExternal {
+		version.SameAs, err = s.findSameImport(ctx, from, v)
+	}
+	return version, err
 }
 
 func (s *Service) wrapVersion(share *storepb.KeyShare, v *storepb.VersionMaterial) (*storepb.VersionMaterial, error) {
@@ -220,5 +261,8 @@ func (s *Service) findSameImport(ctx context.Context, from string, v *storepb.Ve
 func wipeMaterial(m *storepb.SyncMaterial) {
 	for _, v := range m.Versions {
 		clear(v.Material)
+	}
+	for _, s := range m.Secrets {
+		clear(s.Secret)
 	}
 }

@@ -25,6 +25,7 @@ type snapshot struct {
 	// share has no initial properties. Outside the key's primary region, it is only a query.
 	share   *storepb.KeyShare
 	initial *storepb.InitialProperties
+	partner string // set if the key is paired
 }
 
 // readSnapshot reads a key. It returns store.ErrKeyNotFound if the key does not exist.
@@ -33,16 +34,24 @@ func (s *Service) readSnapshot(v *store.View, id crypto.KeyID) (*snapshot, error
 	if err != nil {
 		return nil, err
 	}
-	if !replica.IsPrimary(k.Replication, s.cfg.RegionID) {
-		return &snapshot{Key: k, share: &storepb.KeyShare{KeyId: id[:]}}, nil
+	read := &snapshot{Key: k, share: &storepb.KeyShare{KeyId: id[:]}}
+	if k.Pairing.IsPaired() {
+		p, err := v.Pair()
+		if err != nil {
+			return nil, err
+		}
+		read.partner = p.GetPartner()
 	}
-	share, err := v.KeyShare(id)
+	if !replica.IsPrimary(k.Replication, s.cfg.RegionID) {
+		return read, nil
+	}
+	read.share, err = v.KeyShare(id)
 	if err != nil {
 		return nil, err
 	}
-	initial := share.Initial
-	share.Initial = nil
-	return &snapshot{k, share, initial}, nil
+	read.initial = read.share.Initial
+	read.share.Initial = nil
+	return read, nil
 }
 
 func (s *Service) snapshotOf(ctx context.Context, id crypto.KeyID) (k *snapshot, err error) {
@@ -85,6 +94,9 @@ func (s *Service) deliver(ctx context.Context, peer string, keys []*snapshot, m 
 	outcomes := make([]Outcome, len(keys))
 	secret, trusted, errPeer := s.Secret(ctx, peer)
 	defer secret.Wipe()
+	if errPeer == nil {
+		keys, errPeer = s.prepareForPartner(ctx, peer, keys)
+	}
 	d := delivery{Service: s, peer: trusted, secret: secret, mode: m}
 	var batch []*Outcome
 	size := 0
@@ -190,19 +202,9 @@ func (k *snapshot) shareWithInitial() *storepb.KeyShare {
 // exchange sends one request, whose keys are those of batch, and stores the reports or the error there.
 func (d *delivery) exchange(ctx context.Context, request *storepb.SyncRequest, batch []*Outcome) error {
 	request.Confirm = d.mode == modeConfirm
-	request.Challenge = make([]byte, challengeBytes)
-	rand.Read(request.Challenge)
-	encoded, err := proto.Marshal(request)
-	var reply Reply
-	if err == nil {
-		reply, err = d.cfg.Transport.Send(ctx, d.peer, d.secret, encoded)
-	}
-	response := new(storepb.SyncResponse)
-	if err == nil {
-		isAuthentic := hmac.Equal(reply.MAC, responseMAC(d.secret, request.Challenge, reply.Response))
-		if !isAuthentic || decode(reply.Response, response) != nil || len(response.Keys) != len(batch) {
-			err = errors.New("its response is forged or malformed")
-		}
+	response, err := d.roundTrip(ctx, request)
+	if err == nil && len(response.Keys) != len(batch) {
+		err = errForged
 	}
 	if err != nil {
 		fail(batch, err)
@@ -214,11 +216,32 @@ func (d *delivery) exchange(ctx context.Context, request *storepb.SyncRequest, b
 	return nil
 }
 
+var errForged = errors.New("its response is forged or malformed")
+
+// roundTrip sends a request with a new challenge, and returns the authenticated response.
+func (d *delivery) roundTrip(ctx context.Context, request *storepb.SyncRequest) (*storepb.SyncResponse, error) {
+	request.Challenge = make([]byte, challengeBytes)
+	rand.Read(request.Challenge)
+	encoded, err := proto.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := d.cfg.Transport.Send(ctx, d.peer, d.secret, encoded)
+	if err != nil {
+		return nil, err
+	}
+	response := new(storepb.SyncResponse)
+	isAuthentic := hmac.Equal(reply.MAC, responseMAC(d.secret, request.Challenge, reply.Response))
+	if !isAuthentic || decode(reply.Response, response) != nil {
+		return nil, errForged
+	}
+	return response, nil
+}
+
 // sendMaterial sends as much of the missing key material as one request can hold. Afterwards each key that it has tried
 // lacks fewer versions, or has an error.
 func (d *delivery) sendMaterial(ctx context.Context, lacking []*Outcome) error {
-	if !d.cfg.ExportKeys() {
-		err := d.errExportOff()
+	if err := d.checkExport(ctx, d.peer.Id); err != nil {
 		fail(lacking, err)
 		return err
 	}
@@ -250,7 +273,18 @@ func (d *delivery) sendMaterial(ctx context.Context, lacking []*Outcome) error {
 	return err
 }
 
-func (s *Service) errExportOff() error {
+// checkExport returns an error unless this node may send key material to a peer.
+func (s *Service) checkExport(ctx context.Context, peer string) error {
+	if s.cfg.ExportKeys() {
+		return nil
+	}
+	p, err := s.readPair(ctx)
+	switch {
+	case err != nil:
+		return localError{err}
+	case p.Exists() && p.Partner == peer && s.cfg.ExportToPartner():
+		return nil
+	}
 	return reject("a node of %s may not send key material: set export.keys to on, on all its nodes", s.cfg.RegionID)
 }
 
@@ -270,7 +304,6 @@ func (d *delivery) collectMaterial(
 		}
 		size += proto.Size(o.key.initial)
 		for i, v := range versions {
-			const idsAndFraming = 48
 			size += len(v.Wrapped) + idsAndFraming
 			isFull := size > maxMaterialBytes || len(material.Versions) == MaxVersionsPerRequest
 			if isFull && len(material.Versions) > 0 {

@@ -45,8 +45,10 @@ type Config struct {
 	Transport         Transport
 	// The region's limits, against which replicas count too.
 	MaxKeys, MaxVersions, MaxAliases int
-	// ExportKeys reports whether this node may send key material.
-	ExportKeys func() bool
+	MaxUsers, MaxPolicies            int
+	// ExportKeys reports whether this node may send key material to any linked region. ExportToPartner reports whether it
+	// may send key material and access keys to the region's partner.
+	ExportKeys, ExportToPartner func() bool
 	// RecordTransfer writes the audit record for key material that is about to be sent. After an error, none is sent.
 	RecordTransfer func(peer string, versions []VersionRef) error
 	Now            func() time.Time
@@ -59,10 +61,15 @@ type VersionRef struct {
 }
 
 // Service replicates keys on behalf of one node. It is safe for concurrent use.
-type Service struct{ cfg Config }
+type Service struct {
+	cfg     Config
+	partner partnerLink
+}
 
 // New returns the Service of a node.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, partner: partnerLink{sending: make(chan struct{}, 1)}}
+}
 
 // RejectedError means that a request or an operation cannot succeed as things stand. Its text is one line that says why
 // and what to do.
@@ -75,7 +82,7 @@ func reject(format string, args ...any) error { return &RejectedError{fmt.Sprint
 func isRejected(err error) bool { return errors.As(err, new(*RejectedError)) }
 
 // Explain returns the reason for a region's rejection, and the remedy. primary is the key's primary region according to
-// that region, if known.
+// that region, if known. For the rejections of a pair, it is the partner.
 func Explain(rejection storepb.Rejection, region, primary string) string {
 	switch rejection {
 	case storepb.Rejection_OTHER_PRIMARY:
@@ -112,6 +119,25 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 		return region + " has no room for the key's aliases: raise limits.aliases there"
 	case storepb.Rejection_IS_PRIMARY:
 		return region + " is the key's primary region: promote another region first"
+	case storepb.Rejection_OTHER_HOME:
+		return fmt.Sprintf("its home region is %s: make the change there, or run meridian region takeover --lost %[1]s if "+
+			"that region is lost", primary)
+	case storepb.Rejection_PAIR_SUSPENDED:
+		return fmt.Sprintf("%s may lack changes of its partner %s, so it accepts only revocations: run meridian region "+
+			"rejoin in %[2]s, or meridian region takeover --lost %[2]s here", region, primary)
+	case storepb.Rejection_KEY_IS_PAIRED:
+		return "the key is paired, so it stays in both regions and keeps its home: use meridian region takeover or " +
+			"meridian region unpair"
+	case storepb.Rejection_PAIR_STATE:
+		return "the state of the pair of " + region + " does not allow that: see meridian status, and meridian region " +
+			"rejoin or meridian region unpair"
+	case storepb.Rejection_POLICY_IS_LOCAL:
+		return "the policy is local, but the user follows to " + primary + ": attach a policy that follows too"
+	case storepb.Rejection_PAIR_REVOKED:
+		return "the key is disabled for the pair, or its policy has no equivalent in " + region + ": enable it, or " +
+			"correct its policy, in its home region and without --here (Scope=region)"
+	case storepb.Rejection_ALREADY_PAIRED:
+		return "an object that should be left out is paired already, or does not exist"
 	}
 	return fmt.Sprintf("%s rejects the change for a reason that this build does not know (%d)", region, rejection)
 }
@@ -123,7 +149,7 @@ func (s *Service) propose(ctx context.Context, propose ProposeFunc, c *storepb.C
 	case err != nil:
 		return nil, err
 	case result.Code == storepb.Code_REJECTED:
-		return nil, reject("%s", Explain(result.Rejection, s.cfg.RegionID, ""))
+		return nil, reject("%s", Explain(result.Rejection, s.cfg.RegionID, result.Home))
 	case result.Code != storepb.Code_OK:
 		return nil, fmt.Errorf("replicate: a command was rejected: %s %s", result.Code, result.What)
 	}

@@ -214,12 +214,15 @@ func (y *Syncer) sync(ctx context.Context, ids []crypto.KeyID, wanted func(k *sn
 	return y.finish(ctx, waiting, outcomes)
 }
 
-// peersOf returns the other regions of a key. A copy that was removed from its key has none.
+// peersOf returns the other regions of a key. A copy that was removed from its key has none. The partner
+// gets a paired key through the outbox, and is asked only for acknowledgements.
 func (y *Syncer) peersOf(k *snapshot) []string {
 	if !slices.Contains(k.Replication.GetRegions(), y.service.cfg.RegionID) {
 		return nil
 	}
-	return y.service.others(k)
+	return slices.DeleteFunc(y.service.others(k), func(peer string) bool {
+		return peer == k.partner && !needsAcknowledgements(k)
+	})
 }
 
 // finish switches to the pending versions and confirms the deletions that all regions have acknowledged.

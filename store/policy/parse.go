@@ -169,6 +169,14 @@ func checkSid(raw json.RawMessage) error {
 	return nil
 }
 
+// normalizeResource accepts, for a user, the spelling that principals use.
+func normalizeResource(text string) string {
+	if rest, ok := strings.CutPrefix(text, "acs:ram::"); ok {
+		return "acs:ram:*:" + rest
+	}
+	return text
+}
+
 // parsePatterns parses the field Action or Resource, or its Not form. It rejects entries that could never match,
 // because in a Deny or a Not form they would grant more than the author intended. lenient skips that check, except for
 // a Not form.
@@ -191,10 +199,7 @@ func (o jsonObject) parsePatterns(field string, lenient bool) (ps patternList, _
 		case !isAction && !strings.HasPrefix(text, "acs:"):
 			return ps, fmt.Errorf("%s %.64q is not an ARN such as acs:kms:*:*:key/KEYID", field, text)
 		}
-		if rest, ok := strings.CutPrefix(text, "acs:ram::"); ok { // the spelling that principals use for a user
-			text = "acs:ram:*:" + rest
-		}
-		ps.entries = append(ps.entries, newPattern(text, isAction))
+		ps.entries = append(ps.entries, newPattern(normalizeResource(text), isAction))
 	}
 	if ps.entries == nil {
 		return ps, fmt.Errorf("%s must be a string or a list of strings", field)

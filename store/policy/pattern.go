@@ -90,3 +90,14 @@ func (ps *patternList) match(text string) bool {
 	}
 	return ps.not
 }
+
+// namesKey reports whether an entry of a Resource element matches a key's ARN and ends with the key's id.
+func (ps *patternList) namesKey(arn string) bool {
+	id := arn[strings.LastIndexByte(arn, '/')+1:]
+	for i := range ps.entries {
+		if e := &ps.entries[i]; !ps.not && e.match(arn) && strings.HasSuffix(e.String(), id) {
+			return true
+		}
+	}
+	return false
+}

@@ -51,6 +51,8 @@ type Request struct {
 	// DecryptAction is set for a request that passes a plaintext on to another key or region. It is the permission that
 	// would decrypt the same ciphertext. If a Deny overrides an Allow of that permission, this request is denied too.
 	DecryptAction string
+	// NamedOnly is set if the Allows of the user's policies count only where they name the key by its id.
+	NamedOnly bool
 }
 
 // Allowed reports whether one of the user's policies or the key's policy allows a request, and none denies it. It also
@@ -112,6 +114,9 @@ func (p *Policy) evaluate(r *Request) (allows, denies bool) {
 
 // Covers reports whether the statement matches the request's user, action and resource, ignoring its conditions.
 func (s *Statement) Covers(r *Request) bool {
+	if r.NamedOnly && !s.Deny && s.Principals == nil && !s.resources.namesKey(r.Resource) {
+		return false
+	}
 	return s.appliesTo(r) && s.actions.match(r.Action) && s.resources.match(r.Resource)
 }
 

@@ -57,10 +57,16 @@ func IsBlocked(r *storepb.Replication) bool {
 	return kind == storepb.Order_DISABLE || kind == storepb.Order_DELETE
 }
 
+// IsBlockedByPair reports whether a paired key is revoked, or lacks an equivalent of its policy.
+func IsBlockedByPair(k *storepb.KeyRecord) bool {
+	return k.Pairing != nil && (k.Pairing.Unusable || storepb.IsRevoked(k.Pairing.Revocations))
+}
+
 // State returns the state that callers see. A key is enabled only if both its regional state and the last global change
-// allow that. So no regional command lifts a global change, and no global change lifts a regional disable.
+// allow that. So no regional command lifts a global change, and no global change lifts a regional disable. The same
+// holds for the revocations of a paired key.
 func State(k *storepb.KeyRecord) storepb.KeyState {
-	if k.GetState() == storepb.KeyState_ENABLED && IsBlocked(k.Replication) {
+	if k.GetState() == storepb.KeyState_ENABLED && (IsBlocked(k.Replication) || IsBlockedByPair(k)) {
 		return storepb.KeyState_DISABLED
 	}
 	return k.GetState()
@@ -163,12 +169,17 @@ func RevokeCopy(k *storepb.KeyRecord, env Env) {
 	switch {
 	case !IsPrimary(r, env.Region) || !CanRevokeCopy(r, k.State, env.Region):
 	case k.State == storepb.KeyState_PENDING_DELETION:
-		daysLeft := (k.DeleteAtMs - env.Now + dayMs - 1) / dayMs
-		Give(k, storepb.Order_DELETE, uint32(min(max(daysLeft, minDeletionDays), MaxDeletionDays)), env)
+		GiveDeletion(k, env)
 	case r.Order.GetKind() == storepb.Order_DELETE: // this region has cancelled it, and a repetition would restart it
 	case State(k) == storepb.KeyState_DISABLED:
 		Give(k, storepb.Order_DISABLE, 0, env)
 	}
+}
+
+// GiveDeletion turns a key's pending deletion into a global change, with the rest of its waiting period.
+func GiveDeletion(k *storepb.KeyRecord, env Env) {
+	daysLeft := (k.DeleteAtMs - env.Now + dayMs - 1) / dayMs
+	Give(k, storepb.Order_DELETE, uint32(min(max(daysLeft, minDeletionDays), MaxDeletionDays)), env)
 }
 
 // Remove removes a region from a key in its primary region. It abandons the pending version, which that region may
@@ -262,16 +273,50 @@ func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 		r.StateBeforeOrder = k.State
 		k.State = storepb.KeyState_PENDING_DELETION
 		k.DeleteAtMs = env.Now + int64(order.Days)*dayMs
-	case order.Kind != storepb.Order_DELETE && isPending && r.StateBeforeOrder != 0:
-		k.State = r.StateBeforeOrder
-		if len(k.PrimaryVersion) == 0 { // its imported material has expired or was deleted meanwhile
-			k.State = storepb.KeyState_PENDING_IMPORT
-		}
-		k.DeleteAtMs = 0
-		r.StateBeforeOrder = 0
+	case order.Kind != storepb.Order_DELETE:
+		cancelGlobalDeletion(k)
 	}
 	if State(k) != before {
 		k.StateChangedMs = env.Now
 		k.StateChangedBy = env.Principal
 	}
+}
+
+// cancelGlobalDeletion cancels a key's deletion if a global change has started it.
+func cancelGlobalDeletion(k *storepb.KeyRecord) {
+	r := k.Replication
+	if k.State != storepb.KeyState_PENDING_DELETION || r.StateBeforeOrder == 0 {
+		return
+	}
+	k.State = r.StateBeforeOrder
+	if len(k.PrimaryVersion) == 0 { // its imported material has expired or was deleted meanwhile
+		k.State = storepb.KeyState_PENDING_IMPORT
+	}
+	k.DeleteAtMs = 0
+	r.StateBeforeOrder = 0
+}
+
+// ForgetLostOrder prepares a paired key for its home's last global change, which may be nil. A region that has rejoined
+// may obey one that the survivor never received.
+func ForgetLostOrder(k *storepb.KeyRecord, order *storepb.Order) {
+	r := k.Replication
+	if IsLater(r.Order, order) {
+		r.Order = nil
+	}
+	if order.GetKind() != storepb.Order_DELETE {
+		cancelGlobalDeletion(k)
+	}
+}
+
+// OvertakeOrder makes a new global change if the share of a returning region has a later one than the key, because third
+// regions may obey that. The key's own state wins, unless the share's change takes the key out of use. A deletion then
+// only disables.
+func OvertakeOrder(k *storepb.KeyRecord, s *storepb.KeyShare, env Env) {
+	r := k.Replication
+	if !IsLater(s.Order, r.Order) || s.Revision > env.Now+MaxRevisionLead.Milliseconds() {
+		return
+	}
+	kind := max(r.Order.GetKind(), min(s.Order.Kind, storepb.Order_DISABLE))
+	r.Revision = max(r.Revision, s.Revision)
+	Give(k, kind, r.Order.GetDays(), env)
 }

@@ -50,6 +50,8 @@ type Message struct {
 	AdoptsImport bool
 	// UseVersions is set if every node of the region is known to hold all versions of the share.
 	UseVersions bool
+	// Paired is set if the share comes from the partner's outbox, which never delivers an older state after a newer one.
+	Paired bool
 }
 
 // Plan is what a region must do about a share.
@@ -130,7 +132,8 @@ func (p *Plan) create(local *Local, m Message, env Env) {
 	case local.Room.Aliases < newAliases:
 		p.Rejection = storepb.Rejection_ALIAS_LIMIT
 	}
-	if p.Rejection != storepb.Rejection_NOT_REJECTED || m.Initial == nil || !containsID(m.Offered, m.PrimaryVersion) {
+	canCreate := containsID(m.Offered, m.PrimaryVersion) || m.Paired && len(m.Versions) == 0
+	if p.Rejection != storepb.Rejection_NOT_REJECTED || m.Initial == nil || !canCreate {
 		p.Versions = nil
 		p.Aliases = nil
 		p.Missing = versionIDs(m.Versions)
@@ -138,7 +141,7 @@ func (p *Plan) create(local *Local, m Message, env Env) {
 	}
 	p.Accepted = true
 	p.Key = newRecord(m, local.Awaited, env)
-	if m.Origin == OriginExternal && local.Awaited.GetNoMaterial() {
+	if m.Origin == OriginExternal && (local.Awaited.GetNoMaterial() || len(m.Versions) == 0) {
 		p.Versions = nil
 		p.Key.State = storepb.KeyState_PENDING_IMPORT
 		p.Key.PrimaryVersion = nil
@@ -169,7 +172,7 @@ func newRecord(m Message, awaited *storepb.AwaitedKey, env Env) *storepb.KeyReco
 		PrimaryVersion:                m.PrimaryVersion,
 		Replication:                   &storepb.Replication{PrimaryRegion: m.From},
 	}
-	if m.Origin == OriginExternal {
+	if m.Origin == OriginExternal && len(m.Versions) > 0 {
 		k.ImportVersion = m.PrimaryVersion
 		k.ImportCreatedMs = m.Versions[0].CreatedMs
 		k.MaterialExpiresMs = initial.MaterialExpiresMs
@@ -200,7 +203,7 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	// A share of the same revision is applied again, because versions or room may have arrived since. The first share of
 	// a new primary region is applied at any revision, because the former one may have gone on alone. If that share is a
 	// replay, the properties go back until the current one arrives. Global changes and versions never do.
-	if m.Revision < r.Revision && r.Author == m.From {
+	if m.Revision < r.Revision && r.Author == m.From && !m.Paired {
 		return
 	}
 	p.takeProperties(m)
@@ -327,7 +330,7 @@ func (p *Plan) planAliases(local *Local, m Message) (created int) {
 		case bytes.Equal(here.KeyID, m.KeyId):
 		case here.PrimaryRegion != m.From:
 			p.Conflicts = append(p.Conflicts, alias.Name)
-		case alias.MovedMs >= here.MovedMs:
+		case alias.MovedMs >= here.MovedMs, m.Paired:
 			p.Aliases = append(p.Aliases, alias)
 		}
 	}

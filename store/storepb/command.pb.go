@@ -2938,7 +2938,7 @@ type Result struct {
 	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // ExpireKeyMaterial: the keys whose material was deleted
 	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // AddTransportKey: the new version
 	Rejection        Rejection              `protobuf:"varint,15,opt,name=rejection,proto3,enum=meridian.store.Rejection" json:"rejection,omitempty"`         // with REJECTED
-	Synced           []*SyncResult          `protobuf:"bytes,16,rep,name=synced,proto3" json:"synced,omitempty"`                                              // SyncReplicas: one for each key
+	Synced           []*SyncResult          `protobuf:"bytes,16,rep,name=synced,proto3" json:"synced,omitempty"`                                              // SyncReplicas: one for each key; SyncPair: one for each change
 	ForPartner       []*PairItem            `protobuf:"bytes,17,rep,name=for_partner,json=forPartner,proto3" json:"for_partner,omitempty"`                    // the objects whose change must follow to the partner
 	Revokes          bool                   `protobuf:"varint,18,opt,name=revokes,proto3" json:"revokes,omitempty"`                                           // one of those changes may revoke access
 	Home             string                 `protobuf:"bytes,19,opt,name=home,proto3" json:"home,omitempty"`                                                  // with OTHER_HOME and PAIR_SUSPENDED: the partner
@@ -4038,6 +4038,7 @@ type SyncResult struct {
 	Accepted      bool                   `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // the region has the key and follows the sender
 	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"` // the region has every version
 	Waiting       bool                   `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`   // a command with use_versions would put a version into use
+	Revoked       bool                   `protobuf:"varint,5,opt,name=revoked,proto3" json:"revoked,omitempty"`   // SyncPair: the change has revoked or deleted the object
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4096,6 +4097,13 @@ func (x *SyncResult) GetComplete() bool {
 func (x *SyncResult) GetWaiting() bool {
 	if x != nil {
 		return x.Waiting
+	}
+	return false
+}
+
+func (x *SyncResult) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
 	}
 	return false
 }
@@ -4850,13 +4858,14 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rversion_limit\x18\x06 \x01(\x04R\fversionLimit\x12\x1f\n" +
 	"\valias_limit\x18\a \x01(\x04R\n" +
 	"aliasLimit\x12\x18\n" +
-	"\acreator\x18\b \x01(\tR\acreator\"\x97\x01\n" +
+	"\acreator\x18\b \x01(\tR\acreator\"\xb1\x01\n" +
 	"\n" +
 	"SyncResult\x127\n" +
 	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\bR\awaiting\"\xd0\x01\n" +
+	"\awaiting\x18\x04 \x01(\bR\awaiting\x12\x18\n" +
+	"\arevoked\x18\x05 \x01(\bR\arevoked\"\xd0\x01\n" +
 	"\n" +
 	"SetKeyring\x127\n" +
 	"\akeyring\x18\x01 \x01(\v2\x1d.meridian.store.KeyringRecordR\akeyring\x126\n" +

@@ -1,10 +1,15 @@
 package storepb
 
+import "slices"
+
 // IsPaired reports whether the object follows between the regions of a pair. p may be nil.
-func (p *Pairing) IsPaired() bool { return p != nil && !p.Local }
+func (p *Pairing) IsPaired() bool { return p.GetFollows() }
 
 // IsActive reports whether the revocation has not been lifted.
 func (r *Revocation) IsActive() bool { return r.MadeMs > r.LiftedMs }
+
+// IsRevoked reports whether one of an object's revocations has not been lifted.
+func IsRevoked(all []*Revocation) bool { return slices.ContainsFunc(all, (*Revocation).IsActive) }
 
 // Exists reports whether the region has a partner. p may be nil.
 func (p *Pair) Exists() bool { return p.GetState() != Pair_NONE && p.State != Pair_ENDED }

@@ -298,6 +298,7 @@ type Pair struct {
 	ReceivedAsOf []byte      `protobuf:"bytes,9,opt,name=received_as_of,json=receivedAsOf,proto3" json:"received_as_of,omitempty"` // the partner's position when it sent the last accepted request
 	Acknowledged *PairCursor `protobuf:"bytes,10,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`                      // this region's changes have arrived up to here
 	Split        *PairCursor `protobuf:"bytes,11,opt,name=split,proto3" json:"split,omitempty"`                                    // received, when the region last ceased to be active
+	Settled      *PairCursor `protobuf:"bytes,16,opt,name=settled,proto3" json:"settled,omitempty"`                                // no change of permissions that has left the outbox is later than this
 	// The number of transfers that took several requests, and whether the last one is incomplete.
 	CatchUp           uint64 `protobuf:"varint,12,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	CatchingUp        bool   `protobuf:"varint,13,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
@@ -410,6 +411,13 @@ func (x *Pair) GetAcknowledged() *PairCursor {
 func (x *Pair) GetSplit() *PairCursor {
 	if x != nil {
 		return x.Split
+	}
+	return nil
+}
+
+func (x *Pair) GetSettled() *PairCursor {
+	if x != nil {
+		return x.Settled
 	}
 	return nil
 }
@@ -699,7 +707,7 @@ type PairRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	State      Pair_State             `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.Pair_State" json:"state,omitempty"`
 	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Pending    *PairPending           `protobuf:"bytes,3,opt,name=pending,proto3" json:"pending,omitempty"` // what the sender has beyond through
+	Received   *PairCursor            `protobuf:"bytes,3,opt,name=received,proto3" json:"received,omitempty"` // as in the sender's Pair
 	// The changes are those after from, up to and including through, in the state that the sender had at as_of.
 	AsOf          []byte        `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"` // empty: the request has no changes
 	From          *PairCursor   `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
@@ -758,9 +766,9 @@ func (x *PairRequest) GetGeneration() int64 {
 	return 0
 }
 
-func (x *PairRequest) GetPending() *PairPending {
+func (x *PairRequest) GetReceived() *PairCursor {
 	if x != nil {
-		return x.Pending
+		return x.Received
 	}
 	return nil
 }
@@ -1164,13 +1172,14 @@ func (x *PairedAttachment) GetDenies() bool {
 
 // PairReport is the response to a PairRequest.
 type PairReport struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	State        Pair_State             `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.Pair_State" json:"state,omitempty"`
-	Generation   int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Converting   bool                   `protobuf:"varint,3,opt,name=converting,proto3" json:"converting,omitempty"`
-	Received     *PairCursor            `protobuf:"bytes,4,opt,name=received,proto3" json:"received,omitempty"`
-	Pending      *PairPending           `protobuf:"bytes,5,opt,name=pending,proto3" json:"pending,omitempty"` // what the responding region has beyond the sender's last acknowledgement
-	AppliedIndex uint64                 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	State          Pair_State             `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.Pair_State" json:"state,omitempty"`
+	Generation     int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Converting     bool                   `protobuf:"varint,3,opt,name=converting,proto3" json:"converting,omitempty"`
+	Received       *PairCursor            `protobuf:"bytes,4,opt,name=received,proto3" json:"received,omitempty"`
+	Pending        *PairPending           `protobuf:"bytes,5,opt,name=pending,proto3" json:"pending,omitempty"` // beyond PairRequest.received; only for a request without changes
+	AppliedIndex   uint64                 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	AwaitsComplete bool                   `protobuf:"varint,12,opt,name=awaits_complete,json=awaitsComplete,proto3" json:"awaits_complete,omitempty"` // the region needs a complete request, even one without changes
 	// If either is set, the request has not been applied.
 	MissingVersions []*MissingVersions `protobuf:"bytes,7,rep,name=missing_versions,json=missingVersions,proto3" json:"missing_versions,omitempty"`
 	MissingSecrets  []string           `protobuf:"bytes,8,rep,name=missing_secrets,json=missingSecrets,proto3" json:"missing_secrets,omitempty"` // ids of access keys
@@ -1251,6 +1260,13 @@ func (x *PairReport) GetAppliedIndex() uint64 {
 		return x.AppliedIndex
 	}
 	return 0
+}
+
+func (x *PairReport) GetAwaitsComplete() bool {
+	if x != nil {
+		return x.AwaitsComplete
+	}
+	return false
 }
 
 func (x *PairReport) GetMissingVersions() []*MissingVersions {
@@ -1345,7 +1361,7 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xe0\x05\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x96\x06\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1361,7 +1377,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x0ereceived_as_of\x18\t \x01(\fR\freceivedAsOf\x12>\n" +
 	"\facknowledged\x18\n" +
 	" \x01(\v2\x1a.meridian.store.PairCursorR\facknowledged\x120\n" +
-	"\x05split\x18\v \x01(\v2\x1a.meridian.store.PairCursorR\x05split\x12\x19\n" +
+	"\x05split\x18\v \x01(\v2\x1a.meridian.store.PairCursorR\x05split\x124\n" +
+	"\asettled\x18\x10 \x01(\v2\x1a.meridian.store.PairCursorR\asettled\x12\x19\n" +
 	"\bcatch_up\x18\f \x01(\x04R\acatchUp\x12\x1f\n" +
 	"\vcatching_up\x18\r \x01(\bR\n" +
 	"catchingUp\x12\"\n" +
@@ -1423,13 +1440,13 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\tTOO_LARGE\x10\v\x12\x0e\n" +
 	"\n" +
 	"OTHER_HOME\x10\f\x12\x0f\n" +
-	"\vCLOCK_AHEAD\x10\r\"\xfe\x03\n" +
+	"\vCLOCK_AHEAD\x10\r\"\xff\x03\n" +
 	"\vPairRequest\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x03R\n" +
-	"generation\x125\n" +
-	"\apending\x18\x03 \x01(\v2\x1b.meridian.store.PairPendingR\apending\x12\x13\n" +
+	"generation\x126\n" +
+	"\breceived\x18\x03 \x01(\v2\x1a.meridian.store.PairCursorR\breceived\x12\x13\n" +
 	"\x05as_of\x18\x04 \x01(\fR\x04asOf\x12.\n" +
 	"\x04from\x18\x05 \x01(\v2\x1a.meridian.store.PairCursorR\x04from\x124\n" +
 	"\athrough\x18\x06 \x01(\v2\x1a.meridian.store.PairCursorR\athrough\x12\x1a\n" +
@@ -1481,7 +1498,7 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"attachment\x12\x12\n" +
 	"\x04home\x18\x02 \x01(\tR\x04home\x12\x16\n" +
 	"\x06allows\x18\x03 \x01(\bR\x06allows\x12\x16\n" +
-	"\x06denies\x18\x04 \x01(\bR\x06denies\"\x98\x04\n" +
+	"\x06denies\x18\x04 \x01(\bR\x06denies\"\xc1\x04\n" +
 	"\n" +
 	"PairReport\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
@@ -1493,7 +1510,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"converting\x126\n" +
 	"\breceived\x18\x04 \x01(\v2\x1a.meridian.store.PairCursorR\breceived\x125\n" +
 	"\apending\x18\x05 \x01(\v2\x1b.meridian.store.PairPendingR\apending\x12#\n" +
-	"\rapplied_index\x18\x06 \x01(\x04R\fappliedIndex\x12J\n" +
+	"\rapplied_index\x18\x06 \x01(\x04R\fappliedIndex\x12'\n" +
+	"\x0fawaits_complete\x18\f \x01(\bR\x0eawaitsComplete\x12J\n" +
 	"\x10missing_versions\x18\a \x03(\v2\x1f.meridian.store.MissingVersionsR\x0fmissingVersions\x12'\n" +
 	"\x0fmissing_secrets\x18\b \x03(\tR\x0emissingSecrets\x12#\n" +
 	"\rproblem_count\x18\t \x01(\x04R\fproblemCount\x127\n" +
@@ -1549,38 +1567,39 @@ var file_store_storepb_pair_proto_depIdxs = []int32{
 	5,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
 	5,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
 	5,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
-	1,  // 5: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
-	6,  // 6: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
-	2,  // 7: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
-	0,  // 8: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
-	10, // 9: meridian.store.PairRequest.pending:type_name -> meridian.store.PairPending
-	5,  // 10: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
-	5,  // 11: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
-	11, // 12: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
-	6,  // 13: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
-	6,  // 14: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
-	6,  // 15: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
-	16, // 16: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
-	17, // 17: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
-	12, // 18: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
-	18, // 19: meridian.store.PairChange.user:type_name -> meridian.store.User
-	13, // 20: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
-	19, // 21: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
-	2,  // 22: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
-	3,  // 23: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
-	20, // 24: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
-	21, // 25: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
-	0,  // 26: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
-	5,  // 27: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	10, // 28: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	15, // 29: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	8,  // 30: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	8,  // 31: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	5,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
+	1,  // 6: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
+	6,  // 7: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
+	2,  // 8: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
+	0,  // 9: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
+	5,  // 10: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
+	5,  // 11: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
+	5,  // 12: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
+	11, // 13: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
+	6,  // 14: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
+	6,  // 15: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
+	6,  // 16: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
+	16, // 17: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
+	17, // 18: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
+	12, // 19: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
+	18, // 20: meridian.store.PairChange.user:type_name -> meridian.store.User
+	13, // 21: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
+	19, // 22: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
+	2,  // 23: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
+	3,  // 24: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
+	20, // 25: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
+	21, // 26: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
+	0,  // 27: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
+	5,  // 28: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
+	10, // 29: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	15, // 30: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	8,  // 31: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	8,  // 32: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }

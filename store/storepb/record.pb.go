@@ -467,9 +467,11 @@ type Pairing struct {
 	Origin string                 `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"` // the region in which a user was created
 	// Of a key or user, sorted by region. The object is out of use while one of them is not lifted.
 	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
-	// The policy, or the key's policy, has no equivalent in this region. The policy denies all, and the key is disabled.
+	// The permissions are not those of the home: a policy has no equivalent here, or a user lacks one of its policies. The
+	// policy then denies everything, and the key or user is disabled.
 	Unusable      bool   `protobuf:"varint,5,opt,name=unusable,proto3" json:"unusable,omitempty"`
 	CatchUp       uint64 `protobuf:"varint,6,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"` // the last Pair.catch_up during which the permissions of a user or policy changed
+	Follows       bool   `protobuf:"varint,7,opt,name=follows,proto3" json:"follows,omitempty"`                // the object is paired
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +546,13 @@ func (x *Pairing) GetCatchUp() uint64 {
 		return x.CatchUp
 	}
 	return 0
+}
+
+func (x *Pairing) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
 }
 
 // Revocation records the last time that one region of a pair took an object out of use. Both times are by that
@@ -3560,14 +3569,15 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\rimport_tokens\x18\x1a \x03(\fR\fimportTokens\x12#\n" +
 	"\rterms_changed\x18\x1b \x01(\x04R\ftermsChanged\x12=\n" +
 	"\vreplication\x18\x1c \x01(\v2\x1b.meridian.store.ReplicationR\vreplication\x121\n" +
-	"\apairing\x18\x1d \x01(\v2\x17.meridian.store.PairingR\apairing\"\xc0\x01\n" +
+	"\apairing\x18\x1d \x01(\v2\x17.meridian.store.PairingR\apairing\"\xda\x01\n" +
 	"\aPairing\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\x12\x12\n" +
 	"\x04home\x18\x02 \x01(\tR\x04home\x12\x16\n" +
 	"\x06origin\x18\x03 \x01(\tR\x06origin\x12<\n" +
 	"\vrevocations\x18\x04 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12\x1a\n" +
 	"\bunusable\x18\x05 \x01(\bR\bunusable\x12\x19\n" +
-	"\bcatch_up\x18\x06 \x01(\x04R\acatchUp\"Z\n" +
+	"\bcatch_up\x18\x06 \x01(\x04R\acatchUp\x12\x18\n" +
+	"\afollows\x18\a \x01(\bR\afollows\"Z\n" +
 	"\n" +
 	"Revocation\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x17\n" +

@@ -966,6 +966,7 @@ type PairContents struct {
 	Rejoin        bool                   `protobuf:"varint,2,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
 	Changes       []*PairChange          `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
 	Keys          []*KeyShare            `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	Totals        *PairTotals            `protobuf:"bytes,5,opt,name=totals,proto3" json:"totals,omitempty"` // only on the first page for a pairing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1026,6 +1027,90 @@ func (x *PairContents) GetKeys() []*KeyShare {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *PairContents) GetTotals() *PairTotals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+// PairTotals counts what pairing would add to the other region.
+type PairTotals struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keys          uint64                 `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`
+	Versions      uint64                 `protobuf:"varint,2,opt,name=versions,proto3" json:"versions,omitempty"`
+	Aliases       uint64                 `protobuf:"varint,3,opt,name=aliases,proto3" json:"aliases,omitempty"`
+	Users         uint64                 `protobuf:"varint,4,opt,name=users,proto3" json:"users,omitempty"`
+	Policies      uint64                 `protobuf:"varint,5,opt,name=policies,proto3" json:"policies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PairTotals) Reset() {
+	*x = PairTotals{}
+	mi := &file_store_storepb_replica_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PairTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PairTotals) ProtoMessage() {}
+
+func (x *PairTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_replica_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PairTotals.ProtoReflect.Descriptor instead.
+func (*PairTotals) Descriptor() ([]byte, []int) {
+	return file_store_storepb_replica_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PairTotals) GetKeys() uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *PairTotals) GetVersions() uint64 {
+	if x != nil {
+		return x.Versions
+	}
+	return 0
+}
+
+func (x *PairTotals) GetAliases() uint64 {
+	if x != nil {
+		return x.Aliases
+	}
+	return 0
+}
+
+func (x *PairTotals) GetUsers() uint64 {
+	if x != nil {
+		return x.Users
+	}
+	return 0
+}
+
+func (x *PairTotals) GetPolicies() uint64 {
+	if x != nil {
+		return x.Policies
+	}
+	return 0
 }
 
 var File_store_storepb_replica_proto protoreflect.FileDescriptor
@@ -1104,12 +1189,20 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\bcomplete\x18\n" +
 	" \x01(\bR\bcomplete\x12\x1a\n" +
 	"\bversions\x18\v \x01(\rR\bversions\x12%\n" +
-	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved\"\x9e\x01\n" +
+	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved\"\xd2\x01\n" +
 	"\fPairContents\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x16\n" +
 	"\x06rejoin\x18\x02 \x01(\bR\x06rejoin\x124\n" +
 	"\achanges\x18\x03 \x03(\v2\x1a.meridian.store.PairChangeR\achanges\x12,\n" +
-	"\x04keys\x18\x04 \x03(\v2\x18.meridian.store.KeyShareR\x04keys*\xa9\x03\n" +
+	"\x04keys\x18\x04 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x122\n" +
+	"\x06totals\x18\x05 \x01(\v2\x1a.meridian.store.PairTotalsR\x06totals\"\x88\x01\n" +
+	"\n" +
+	"PairTotals\x12\x12\n" +
+	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x1a\n" +
+	"\bversions\x18\x02 \x01(\x04R\bversions\x12\x18\n" +
+	"\aaliases\x18\x03 \x01(\x04R\aaliases\x12\x14\n" +
+	"\x05users\x18\x04 \x01(\x04R\x05users\x12\x1a\n" +
+	"\bpolicies\x18\x05 \x01(\x04R\bpolicies*\xa9\x03\n" +
 	"\tRejection\x12\x10\n" +
 	"\fNOT_REJECTED\x10\x00\x12\x11\n" +
 	"\rOTHER_PRIMARY\x10\x01\x12\x0e\n" +
@@ -1154,7 +1247,7 @@ func file_store_storepb_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_store_storepb_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_store_storepb_replica_proto_goTypes = []any{
 	(Rejection)(0),            // 0: meridian.store.Rejection
 	(*KeyShare)(nil),          // 1: meridian.store.KeyShare
@@ -1168,34 +1261,36 @@ var file_store_storepb_replica_proto_goTypes = []any{
 	(*SyncResponse)(nil),      // 9: meridian.store.SyncResponse
 	(*KeyReport)(nil),         // 10: meridian.store.KeyReport
 	(*PairContents)(nil),      // 11: meridian.store.PairContents
-	(*Order)(nil),             // 12: meridian.store.Order
-	(*Tag)(nil),               // 13: meridian.store.Tag
-	(*PairRequest)(nil),       // 14: meridian.store.PairRequest
-	(*PairReport)(nil),        // 15: meridian.store.PairReport
-	(KeyState)(0),             // 16: meridian.store.KeyState
-	(*PairChange)(nil),        // 17: meridian.store.PairChange
+	(*PairTotals)(nil),        // 12: meridian.store.PairTotals
+	(*Order)(nil),             // 13: meridian.store.Order
+	(*Tag)(nil),               // 14: meridian.store.Tag
+	(*PairRequest)(nil),       // 15: meridian.store.PairRequest
+	(*PairReport)(nil),        // 16: meridian.store.PairReport
+	(KeyState)(0),             // 17: meridian.store.KeyState
+	(*PairChange)(nil),        // 18: meridian.store.PairChange
 }
 var file_store_storepb_replica_proto_depIdxs = []int32{
-	12, // 0: meridian.store.KeyShare.order:type_name -> meridian.store.Order
+	13, // 0: meridian.store.KeyShare.order:type_name -> meridian.store.Order
 	2,  // 1: meridian.store.KeyShare.versions:type_name -> meridian.store.SharedVersion
 	3,  // 2: meridian.store.KeyShare.aliases:type_name -> meridian.store.SharedAlias
 	4,  // 3: meridian.store.KeyShare.initial:type_name -> meridian.store.InitialProperties
-	13, // 4: meridian.store.InitialProperties.tags:type_name -> meridian.store.Tag
+	14, // 4: meridian.store.InitialProperties.tags:type_name -> meridian.store.Tag
 	1,  // 5: meridian.store.SyncRequest.keys:type_name -> meridian.store.KeyShare
-	14, // 6: meridian.store.SyncRequest.pair:type_name -> meridian.store.PairRequest
+	15, // 6: meridian.store.SyncRequest.pair:type_name -> meridian.store.PairRequest
 	5,  // 7: meridian.store.SyncMaterial.versions:type_name -> meridian.store.VersionMaterial
 	8,  // 8: meridian.store.SyncMaterial.secrets:type_name -> meridian.store.AccessSecret
 	10, // 9: meridian.store.SyncResponse.keys:type_name -> meridian.store.KeyReport
-	15, // 10: meridian.store.SyncResponse.pair:type_name -> meridian.store.PairReport
+	16, // 10: meridian.store.SyncResponse.pair:type_name -> meridian.store.PairReport
 	0,  // 11: meridian.store.KeyReport.rejection:type_name -> meridian.store.Rejection
-	16, // 12: meridian.store.KeyReport.state:type_name -> meridian.store.KeyState
-	17, // 13: meridian.store.PairContents.changes:type_name -> meridian.store.PairChange
+	17, // 12: meridian.store.KeyReport.state:type_name -> meridian.store.KeyState
+	18, // 13: meridian.store.PairContents.changes:type_name -> meridian.store.PairChange
 	1,  // 14: meridian.store.PairContents.keys:type_name -> meridian.store.KeyShare
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	12, // 15: meridian.store.PairContents.totals:type_name -> meridian.store.PairTotals
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_replica_proto_init() }
@@ -1211,7 +1306,7 @@ func file_store_storepb_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_replica_proto_rawDesc), len(file_store_storepb_replica_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

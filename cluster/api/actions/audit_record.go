@@ -21,7 +21,8 @@ var auditedParamNames = []string{
 	ParamUserName, "NewUserName", ParamAccessKeyID, ParamStatus, ParamPolicyName, "VersionId",
 	"NodeId", "Role", "Region", ParamFrom, ParamTo, "Fingerprint", ParamApply, ParamWithAccessKeys,
 	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec",
-	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged", "Force",
+	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged", "Force", "Local", "Generation",
+	"LeaveOutKeys", "LeaveOutUsers", "LeaveOutPolicies",
 }
 
 // auditedParamsOf returns the audited parameters of an action. Crypto actions without rows have none, which keeps

@@ -142,6 +142,7 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 		return err
 	}
 	r := c.policyRequest(action, c.KeyARN(id), terms.Tags)
+	r.NamedOnly = terms.Local && c.Identity.IsForeign
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
 		if c.preconditions != nil {
 			c.preconditions.KeyIds = append(c.preconditions.KeyIds, IDBytes(id))
@@ -169,6 +170,7 @@ func (c *Call) LoadedPoliciesAllow(action, resource string, attributes store.Key
 		return true
 	}
 	r := c.policyRequest(action, resource, attributes.Tags)
+	r.NamedOnly = attributes.Local && c.Identity.IsForeign
 	return policy.Allowed(&r, c.Identity.Policies, attributes.Policy)
 }
 

@@ -29,6 +29,7 @@ type Call struct {
 	Stream      io.ReadCloser        // if set, replaces Response; the sender closes it
 	Denial      *access.Denial       // the permission that was denied, if any
 	Record      *audit.PendingRecord // the audit record, which Wipe does not clear
+	Pending     string               // the value of protocol.HeaderPending, if any
 
 	Crypto *CryptoCall // the state of an action that uses key material
 
@@ -41,8 +42,10 @@ type Call struct {
 	firstKey      *store.Key       // see FirstKey and LastKey
 	lastKey       *store.Key
 	lastResult    *storepb.Result
-	hasProposed   bool   // Proposer has used the request's nonce
-	signedFor     string // the region for which the request is signed, unless that is this one
+	signedFor     string              // the region for which the request is signed, unless that is this one
+	forPartner    []*storepb.PairItem // what the call's commands have changed of paired objects
+	revokes       bool                // one of those changes may revoke access
+	hasProposed   bool                // Proposer has used the request's nonce
 	service       *Service
 	scratch       []byte
 	retired       [][]byte // outgrown scratch buffers that still have to be wiped

@@ -1,5 +1,7 @@
 package actions
 
+import "encoding/json"
+
 // WriteNodeIDs writes a list of node IDs.
 func (c *Call) WriteNodeIDs(name string, ids []string) { c.WriteStrings(name, "NodeId", ids) }
 
@@ -21,4 +23,11 @@ func (c *Call) WriteStrings(outer, inner string, texts []string) {
 		c.Response.ItemText(text)
 	}
 	c.Response.EndList()
+}
+
+// WriteJSON writes a string field that holds a value as JSON.
+func (c *Call) WriteJSON(field string, value any) error {
+	text, err := json.Marshal(value)
+	c.Response.Text(field, string(text))
+	return err
 }

@@ -31,6 +31,7 @@ type Peers struct {
 	Regions     []string // for DescribeRegions
 	ExportToAny bool     // allows exports to any public key that a caller sends
 	ExportKeys  bool     // allows this node to send key material to the replicas of a key
+	ExportOff   bool     // forbids that even for the region's partner
 	// Pinned holds the SHA-256 hashes of other regions' public keys, each of a DER SubjectPublicKeyInfo or of a public
 	// transport key.
 	Pinned [][sha256.Size]byte
@@ -124,6 +125,9 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	defer c.recordContexts()
 	if err := c.handle(x.HTTP.Context()); err != nil {
 		return AsDryRunError(c.Action, c.Params, c.Failure(err))
+	}
+	if len(c.forPartner) > 0 {
+		c.deliver(x.HTTP.Context())
 	}
 	c.Response.Finish(c.RequestID)
 	return nil

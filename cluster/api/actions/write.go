@@ -80,6 +80,8 @@ func (c *Call) ProposeWithoutNonce(
 	}
 	c.Index = result.CommandIndex
 	c.lastResult = result
+	c.forPartner = append(c.forPartner, result.ForPartner...)
+	c.revokes = c.revokes || result.Revokes
 	return result, nil
 }
 
@@ -135,7 +137,11 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
 		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
 	case storepb.Code_REJECTED:
-		return &replicate.RejectedError{Text: replicate.Explain(result.Rejection, c.Config().RegionID, c.primaryRegionOf(ctx, subject.Key))}
+		other := result.Home
+		if other == "" {
+			other = c.primaryRegionOf(ctx, subject.Key)
+		}
+		return &replicate.RejectedError{Text: replicate.Explain(result.Rejection, c.Config().RegionID, other)}
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being initialized", time.Second)
 	}

@@ -104,7 +104,8 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 	return id, authErr
 }
 
-// CheckUsable returns an error if an access key is unknown (id is nil), inactive or expired.
+// CheckUsable returns an error if an access key is unknown (id is nil), inactive or expired, or if the region
+// cannot serve its user now.
 func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 	switch {
 	case id == nil:
@@ -114,6 +115,8 @@ func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 	case !id.Expires.IsZero() && !now.Before(id.Expires):
 		return wire.NewError(protocol.CodeForbiddenAccessKey,
 			id.AccessKeyID+", which expired at "+id.Expires.UTC().Format(wire.TimeLayout)+",")
+	case id.Unavailable != "":
+		return wire.Unavailable(id.Unavailable, time.Second)
 	}
 	return nil
 }

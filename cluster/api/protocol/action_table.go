@@ -200,6 +200,13 @@ var stsActions = []Action{
 var meridianActions = []Action{
 	{Name: ActionLinkRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:LinkRegion", ResourceRegion}}},
 	{Name: ActionSyncKeys, Kind: KindWrite, Permissions: []Permission{{"meridian:SyncKeys", ResourceRegion}}},
+	{Name: ActionDescribePair, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeStatus", ResourceAll}}},
+	{Name: ActionPairRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:PairRegion", ResourceRegion}}},
+	{Name: ActionTakeOverRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:TakeOverRegion", ResourceRegion}}},
+	{Name: ActionRejoinRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:RejoinRegion", ResourceRegion}}},
+	{Name: ActionUnpairRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:UnpairRegion", ResourceRegion}}},
+	{Name: ActionListPairContents, Kind: KindRead, Permissions: []Permission{{"meridian:ListPairContents", ResourceRegion}}},
+	{Name: ActionCheckPairContents, Kind: KindRead, Permissions: []Permission{{"meridian:CheckPairContents", ResourceRegion}}},
 	{Name: ActionReplicateKey, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
 	{Name: ActionRemoveKeyReplica, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
 	{Name: ActionUpdatePrimaryRegion, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},

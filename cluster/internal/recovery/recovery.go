@@ -282,6 +282,7 @@ func (s *newRegion) startEpoch(ctx context.Context, state *store.Store) (err err
 		Cancelled:     s.Cancelled,
 		Lockouts:      s.Lockouts,
 		ResetTime:     s.resetTime,
+		Pair:          s.revocations.Pair,
 	})
 }
 

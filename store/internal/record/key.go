@@ -89,3 +89,22 @@ func DeletedUserKey(originalID string) []byte { return []byte("deleted-user/" + 
 
 // AwaitedKey returns the key in the Region bucket of the note about a replica that a restore has lost.
 func AwaitedKey(id []byte) []byte { return append([]byte("awaited/"), id...) }
+
+// The following keys in the Region bucket belong to a pair of regions. An item is the kind and the name of an object.
+
+// OutboxItemKey returns the key of an object's entry in the outbox.
+func OutboxItemKey(item []byte) []byte { return append([]byte("pair/item/"), item...) }
+
+// OutboxQueueKey returns the key of a position in one of the outbox's queues.
+func OutboxQueueKey(queue byte, position []byte) []byte {
+	return append(append([]byte("pair/queue/"), queue), position...)
+}
+
+// PairProblemKey returns the key of an object's problem.
+func PairProblemKey(item []byte) []byte { return append([]byte("pair/problem/"), item...) }
+
+// LocalKey returns the key of a local object's index entry.
+func LocalKey(item []byte) []byte { return append([]byte("pair/local/"), item...) }
+
+// PairedUserKey returns the key that maps the id of a paired user to its name.
+func PairedUserKey(id string) []byte { return []byte("pair/user/" + id) }

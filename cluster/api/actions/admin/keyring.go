@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"regexp"
 
@@ -38,20 +37,14 @@ func handleDescribeKeyring(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := writeJSON(c, "Keyring", keyring); err != nil {
+	if err := c.WriteJSON("Keyring", keyring); err != nil {
 		return err
 	}
 	if status == nil {
 		c.Response.Text("Key", "")
 		return nil
 	}
-	return writeJSON(c, "Key", status)
-}
-
-func writeJSON(c *actions.Call, field string, value any) error {
-	text, err := json.Marshal(value)
-	c.Response.Text(field, string(text))
-	return err
+	return c.WriteJSON("Key", status)
 }
 
 // readKeyStatus returns the deletion status of the key in the parameter KeyId, or nil if the request names none.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -201,17 +202,20 @@ var listTrustedRegionsAction = actions.Action{
 		{Path: "Regions.Region[].Endpoints", Type: "string", Note: "comma-separated"},
 		{Path: "Regions.Region[].CA", Type: "string", Note: "PEM, or empty"},
 		{Path: "Regions.Region[].Linked", Type: "boolean", Note: "this region has a link to it; see LinkRegion"},
+		{Path: "Regions.Region[].Paired", Type: "boolean", Note: "it is this region's partner; see PairRegion"},
 		{Path: "Peers.RegionId[]", Type: "string", Note: "regions in the peers setting"},
 		{Path: "ExportToAny", Type: "boolean", Note: "true if export.allow is any"},
 		{Path: "ExportKeys", Type: "boolean", Note: "true if export.keys is on"},
+		{Path: "ExportKeysOff", Type: "boolean", Note: "true if export.keys is off, and not merely unset"},
 	},
 	Handle: handleListTrustedRegions,
 }
 
 func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
 	return c.Read(ctx, func(v *store.View) error {
-		trusted, err := v.TrustedRegions()
-		if err != nil {
+		trusted, errTrusted := v.TrustedRegions()
+		pair, errPair := v.Pair()
+		if err := cmp.Or(errTrusted, errPair); err != nil {
 			return err
 		}
 		c.Response.List("Regions", "Region")
@@ -222,6 +226,7 @@ func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
 			c.Response.Text("Endpoints", strings.Join(r.Endpoints, ","))
 			c.Response.Text("CA", r.Ca)
 			c.Response.Bool("Linked", r.Link != nil)
+			c.Response.Bool("Paired", pair.Exists() && pair.Partner == r.Id)
 			c.Response.EndItem()
 		}
 		c.Response.EndList()
@@ -233,6 +238,7 @@ func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
 		c.Response.EndList()
 		c.Response.Bool("ExportToAny", peers.ExportToAny)
 		c.Response.Bool("ExportKeys", peers.ExportKeys)
+		c.Response.Bool("ExportKeysOff", peers.ExportOff)
 		return nil
 	})
 }

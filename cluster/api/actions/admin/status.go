@@ -27,5 +27,5 @@ func handleDescribeStatus(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(c, "Status", protocol.RegionStatus{Status: &own, Members: members})
+	return c.WriteJSON("Status", protocol.RegionStatus{Status: &own, Members: members})
 }

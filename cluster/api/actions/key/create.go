@@ -40,13 +40,14 @@ var createKeyAction = actions.Action{
 			Enum:    []string{actions.ProtectionSoftware, actions.ProtectionHSM},
 			Note:    "HSM is rejected",
 		},
-		autoRotationParam, rotationIntervalParam, tagsParam, actions.KeyPolicyParam,
+		autoRotationParam, rotationIntervalParam, tagsParam, actions.KeyPolicyParam, actions.LocalParam,
 		instanceParam("DKMSInstanceId"),
 		{Name: "KeyStorageMechanism", Note: "ignored"},
 	},
-	ResponseFields: keyMetadataFields,
+	ResponseFields: keyResponseFields,
 	Errors: []string{
 		protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded,
+		protocol.CodeUnsupportedOperation,
 	},
 	Handle: handleCreateKey,
 }
@@ -110,6 +111,7 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 	p := c.Params
 	body := &storepb.CreateKey{
 		KeyId:           actions.IDBytes(crypto.NewKeyID()),
+		Local:           c.IsLocal(),
 		Spec:            c.Param("KeySpec"),
 		Usage:           p.Value("KeyUsage"),
 		Origin:          c.Param("Origin"),

@@ -16,7 +16,7 @@ var describeKeyAction = actions.Action{
 	Name:           protocol.ActionDescribeKey,
 	Summary:        "Returns a key's metadata.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
-	ResponseFields: slices.Concat(keyMetadataFields, actions.MultiRegionFields("KeyMetadata.")),
+	ResponseFields: keyResponseFields,
 	Errors:         actions.AliasOrKeyErrors,
 	Handle:         handleDescribeKey,
 }
@@ -27,6 +27,10 @@ func handleDescribeKey(ctx context.Context, c *actions.Call) error {
 		return nil
 	})
 }
+
+var keyResponseFields = slices.Concat(
+	keyMetadataFields, actions.MultiRegionFields("KeyMetadata."), actions.PairingFields("KeyMetadata."),
+)
 
 // keyMetadataFields documents the object KeyMetadata.
 var keyMetadataFields = []actions.ResponseField{
@@ -108,6 +112,7 @@ func writeKeyMetadata(c *actions.Call, k *store.Key) {
 		resp.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
 	}
 	c.WriteMultiRegion(k)
+	c.WritePairing(k.Pairing, k.Replication.GetPrimaryRegion())
 	resp.End()
 }
 

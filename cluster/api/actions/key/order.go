@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -14,9 +15,10 @@ import (
 // A global change sets a key's state in all its regions. The API and the stored records call it Order.
 
 var scopeParam = actions.ParamSpec{
-	Name: "Scope", Enum: []string{"region", "all"}, Default: "region",
+	Name: "Scope", Enum: []string{"region", "all"},
 	Note: "Meridian's own. In the primary region of a multi-region key, all changes the key in every region, and " +
-		"also needs the permission " + protocol.PermissionReplicateKey,
+		"also needs the permission " + protocol.PermissionReplicateKey + ". region changes only this region's copy. " +
+		"That is the default, except that a paired key changes in both regions of the pair",
 }
 
 var orderFields = []actions.ResponseField{
@@ -33,6 +35,24 @@ var orderFields = []actions.ResponseField{
 }
 
 func isOrder(c *actions.Call) bool { return c.Param(scopeParam.Name) == "all" }
+
+// changeState is changeKey for the actions that take scopeParam. here is set if the request is expressly for this region's
+// copy alone, and the region's feature level lets a command say so. Below that level no key is paired.
+func changeState(ctx context.Context, c *actions.Call, command func(id []byte, here bool) *storepb.Command) error {
+	here := c.Param(scopeParam.Name) == "region"
+	if here {
+		err := c.Read(ctx, func(v *store.View) error {
+			here = actions.HasFeatureLevel(v, store.PairLevel)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return command(id[:], here), nil
+	})
+}
 
 // giveOrder authorizes a global change for the key that KeyId names, makes it, and writes the result in each region.
 func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) error {

@@ -28,10 +28,9 @@ func handleEnableKey(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
 		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_ENABLE})
 	}
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{
-			Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: actions.IDBytes(id)}},
-		}, nil
+	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
+		body := &storepb.EnableKey{KeyId: id, Here: here}
+		return &storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: body}}
 	})
 }
 
@@ -53,10 +52,9 @@ func handleDisableKey(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
 		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE})
 	}
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{
-			Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: actions.IDBytes(id)}},
-		}, nil
+	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
+		body := &storepb.DisableKey{KeyId: id, Here: here}
+		return &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: body}}
 	})
 }
 
@@ -82,10 +80,9 @@ func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
 		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DELETE, Days: uint32(days)})
 	}
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
-			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: actions.IDBytes(id), Days: uint32(days)},
-		}}, nil
+	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
+		body := &storepb.ScheduleKeyDeletion{KeyId: id, Days: uint32(days), Here: here}
+		return &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{ScheduleKeyDeletion: body}}
 	})
 }
 
@@ -104,10 +101,9 @@ func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
 		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_ENABLE, CancelDeletion: true})
 	}
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
-			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id)},
-		}}, nil
+	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
+		body := &storepb.CancelKeyDeletion{KeyId: id, Here: here}
+		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{CancelKeyDeletion: body}}
 	})
 }
 
@@ -129,10 +125,9 @@ func handleKeepKeyDisabled(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
 		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE, CancelDeletion: true})
 	}
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
-			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id), Disabled: true},
-		}}, nil
+	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
+		body := &storepb.CancelKeyDeletion{KeyId: id, Disabled: true, Here: here}
+		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{CancelKeyDeletion: body}}
 	})
 }
 

@@ -115,6 +115,9 @@ func updateAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error
 	}
 	k.Inactive = c.Param(actions.ParamStatus) == statusInactive
 	set.Withdraws = k.Inactive
+	if k.Inactive && set.User.Pairing.IsPaired() {
+		set.Disables = k.Id
+	}
 	writeTransfers(c, k)
 	return nil
 }

@@ -35,6 +35,18 @@ func readModifyWrite(
 	})
 }
 
+// newPairing returns the Pairing that a new user or policy is going to have, for the command and the response.
+func newPairing(c *actions.Call, v *store.View) (*storepb.Pairing, error) {
+	p, err := v.Pair()
+	switch {
+	case c.IsLocal():
+		return &storepb.Pairing{Local: true}, nil
+	case p.Exists():
+		return &storepb.Pairing{Follows: true, Home: c.Config().RegionID}, nil
+	}
+	return nil, err
+}
+
 // scanHandler builds the handler of a read that may scan all users or policies. The read takes a slot of the asymmetric
 // queue.
 func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Context, *actions.Call) error {

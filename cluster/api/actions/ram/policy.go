@@ -93,7 +93,7 @@ var createPolicyAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionCreatePolicy,
 	Summary:        "Creates a custom policy with version v1.",
-	Params:         []actions.ParamSpec{policyNameParam, policyDescriptionParam, documentParam},
+	Params:         []actions.ParamSpec{policyNameParam, policyDescriptionParam, documentParam, actions.LocalParam},
 	ResponseFields: nestFields("Policy", policyFields),
 	Errors: []string{
 		protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeLimitExceededPolicy, protocol.CodeMalformedPolicyDocument,
@@ -108,7 +108,12 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 	now := c.Arrived.UnixMilli()
 	limitErr := wire.NewError(protocol.CodeLimitExceededPolicy, MaxPolicies)
 	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
+		pairing, err := newPairing(c, v)
+		if err != nil {
+			return nil, err
+		}
 		p := &storepb.NamedPolicy{
+			Pairing:        pairing,
 			Name:           c.Param(actions.ParamPolicyName),
 			Description:    c.Param("Description"),
 			CreatedMs:      now,
@@ -416,6 +421,7 @@ func writePolicyFields(c *actions.Call, p *storepb.NamedPolicy) {
 	c.Response.Text("DefaultVersion", policyVersionID(p.DefaultVersion))
 	c.Response.Time("CreateDate", time.UnixMilli(p.CreatedMs))
 	c.Response.Time("UpdateDate", time.UnixMilli(p.UpdatedMs))
+	c.WritePairing(p.Pairing, p.Pairing.GetHome())
 }
 
 func writePolicyVersion(c *actions.Call, name string, p *storepb.NamedPolicy, version *storepb.PolicyVersion) {

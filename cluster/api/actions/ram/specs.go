@@ -67,7 +67,7 @@ func userProfileParams(prefix string) (all []actions.ParamSpec) {
 
 // Response fields that several actions share.
 var (
-	userFields = []actions.ResponseField{
+	userFields = append([]actions.ResponseField{
 		{Path: "UserId", Type: "string", Note: "digits"},
 		{Path: "UserName", Type: "string"},
 		{Path: "DisplayName", Type: "string"},
@@ -88,7 +88,7 @@ var (
 			Type: "string",
 			Note: extensionNote + ": comma-separated regions that the user was imported from",
 		},
-	}
+	}, actions.PairingFields("")...)
 	transferFields = []actions.ResponseField{
 		{
 			Path: "ExportedTo.RegionId[]",
@@ -104,14 +104,14 @@ var (
 		{Path: "ExpireDate", Type: "timestamp", Note: extensionNote + "; empty if the key never expires"},
 		{Path: "MinSignature", Type: "string", Note: extensionNote},
 	}, transferFields)
-	policyFields = []actions.ResponseField{
+	policyFields = append([]actions.ResponseField{
 		{Path: "PolicyName", Type: "string"},
 		{Path: "PolicyType", Type: "string"},
 		{Path: "Description", Type: "string"},
 		{Path: "DefaultVersion", Type: "string"},
 		{Path: "CreateDate", Type: "timestamp"},
 		{Path: "UpdateDate", Type: "timestamp"},
-	}
+	}, actions.PairingFields("")...)
 	policyVersionFields = []actions.ResponseField{
 		{Path: "VersionId", Type: "string"},
 		{Path: "IsDefaultVersion", Type: "boolean"},

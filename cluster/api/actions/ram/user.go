@@ -79,7 +79,7 @@ var createUserAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionCreateUser,
 	Summary:        "Creates a user with no access keys and no permissions.",
-	Params:         append([]actions.ParamSpec{userParam}, userProfileParams("")...),
+	Params:         append([]actions.ParamSpec{userParam, actions.LocalParam}, userProfileParams("")...),
 	ResponseFields: nestFields("User", userFields),
 	Errors: []string{
 		protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser,
@@ -94,7 +94,10 @@ func handleCreateUser(ctx context.Context, c *actions.Call) error {
 	u := &storepb.User{Id: newUserID(), Name: c.UserName(), CreatedMs: now, UpdatedMs: now}
 	copyUserProfile(c, u, "")
 	limitErr := wire.NewError(protocol.CodeLimitExceededUser, MaxUsers)
-	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
+	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (_ *storepb.Command, err error) {
+		if u.Pairing, err = newPairing(c, v); err != nil {
+			return nil, err
+		}
 		writeUser(c, u)
 		set := &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}
 		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}}, checkNameAvailable(v, u.Name)
@@ -177,6 +180,9 @@ func restrictUser(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
 	if status := c.Param(actions.ParamStatus); status != "" {
 		u.Disabled = status == statusInactive
 		set.Withdraws = status == statusInactive
+		if u.Disabled && u.Pairing.IsPaired() {
+			set.Disables = u.Id
+		}
 	}
 	r := cmp.Or(u.Rates, new(storepb.Rates))
 	fields := map[string]*uint32{
@@ -316,6 +322,7 @@ func writeUserFields(c *actions.Call, u *storepb.User) {
 	resp.Number("WriteRate", int64(u.Rates.GetWrites()))
 	resp.Text("OriginalUserId", u.OriginalID())
 	resp.Text("ImportedFrom", strings.Join(importSources(u), ","))
+	c.WritePairing(u.Pairing, u.Pairing.GetHome())
 }
 
 // importSources returns the regions that a user was imported from. Before feature level 7, only its policies and access

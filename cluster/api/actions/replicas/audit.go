@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -23,6 +24,9 @@ func proposeAndRecord(
 	ctx context.Context, c *actions.Call, command *storepb.Command, propose replicate.ProposeFunc,
 ) (*storepb.Result, error) {
 	sync := command.GetSyncReplicas()
+	if sync == nil {
+		return proposeForPair(ctx, c, command, propose)
+	}
 	c.Record.AddParam(actions.ParamFrom, sync.From)
 	for _, v := range sync.Versions {
 		c.Record.AddKeyVersion(crypto.KeyID(v.KeyId), crypto.VersionID(v.VersionId))
@@ -96,4 +100,55 @@ func orderAction(order, last *storepb.Order) string {
 		return protocol.ActionCancelKeyDeletion
 	}
 	return protocol.ActionEnableKey
+}
+
+// proposeForPair is proposeAndRecord for a command that a request of the partner causes.
+func proposeForPair(
+	ctx context.Context, c *actions.Call, command *storepb.Command, propose replicate.ProposeFunc,
+) (*storepb.Result, error) {
+	from := c.Identity.Link
+	c.Record.AddParam(actions.ParamFrom, from)
+	if change := command.GetChangePair(); change != nil {
+		c.Record.AddParam("State", string(replicate.StateName(change.State)))
+	}
+	sync := command.GetSyncPair()
+	for _, v := range sync.GetReplicas().GetVersions() {
+		c.Record.AddKeyVersion(crypto.KeyID(v.KeyId), crypto.VersionID(v.VersionId))
+	}
+	changes := sync.GetRequest().GetChanges()
+	var others []string
+	for _, change := range changes {
+		if change.Item.Kind == storepb.PairItem_KEY {
+			c.Record.AddKeyBytes(change.Item.Name)
+		} else {
+			others = append(others, describeChange(change))
+		}
+	}
+	c.Record.AddParam("Changes", strings.Join(others, ","))
+	result, err := propose(ctx, command)
+	if err != nil {
+		return nil, err
+	}
+	var revoked []audit.KeyUse
+	for i, synced := range result.Synced {
+		if item := changes[i].Item; synced.Revoked && item.Kind == storepb.PairItem_KEY {
+			revoked = append(revoked, audit.KeyUse{Key: crypto.KeyID(item.Name)})
+		}
+	}
+	if len(revoked) > 0 {
+		err = c.Config().Audit.RecordOrder(protocol.ActionDisableKey, c.Record.Who, from, revoked)
+	}
+	return result, err
+}
+
+// describeChange names a changed user, access key or policy for the audit log, as in user/app:disabled.
+func describeChange(change *storepb.PairChange) string {
+	text := strings.ToLower(change.Item.Kind.String()) + "/" + cmp.Or(change.User.GetName(), string(change.Item.Name))
+	switch {
+	case change.Deleted:
+		return text + ":deleted"
+	case storepb.IsRevoked(change.Revocations):
+		return text + ":disabled"
+	}
+	return text
 }

@@ -23,7 +23,7 @@ func comparisonFields(prefix string) []actions.ResponseField {
 		{Path: prefix + "KeyId", Type: "string"},
 		{Path: prefix + "KeyState", Type: "string", Note: "in this region"},
 		{Path: prefix + "Versions", Type: "integer", Note: "in this region"},
-	}, actions.MultiRegionFields(prefix), []actions.ResponseField{
+	}, actions.MultiRegionFields(prefix), actions.PairingFields(prefix), []actions.ResponseField{
 		{Path: other + "RegionId", Type: "string", Note: "each other region of the key"},
 		{Path: other + "KeyState", Type: "string", Note: "empty if the region lacks the key or did not respond"},
 		{Path: other + "PrimaryRegion", Type: "string", Note: "the region that it follows"},
@@ -40,6 +40,7 @@ func writeComparison(c *actions.Call, k replicate.Comparison) {
 	c.Response.Text("KeyState", c.KeyState(k.Key).String())
 	c.Response.Number("Versions", int64(k.Key.Versions))
 	c.WriteMultiRegion(k.Key)
+	c.WritePairing(k.Key.Pairing, k.Key.Replication.GetPrimaryRegion())
 	actions.WriteList(c, "Replicas", "Replica", k.Outcomes, func(o replicate.Outcome) {
 		problem, reason := o.Problem()
 		c.Response.Text("RegionId", o.Region)

@@ -1,5 +1,5 @@
-// Package replicas has the actions for multi-region keys: linking regions, adding and removing replicas, promotion, and
-// the action with which regions synchronize keys. Package replicate does their work. The global changes (Scope=all) and
+// Package replicas has the actions for multi-region keys: linking regions, adding and removing replicas, promotion,
+// pairing, and the action with which regions synchronize. Package replicate does their work. The global changes (Scope=all) and
 // the rotation of such keys belong to the ordinary actions in package key.
 package replicas
 
@@ -16,5 +16,12 @@ func Actions() []actions.Action {
 		describeKeyReplicasAction,
 		listReplicatedKeysAction,
 		listRemainingCopiesAction,
+		describePairAction,
+		pairRegionAction,
+		takeOverRegionAction,
+		rejoinRegionAction,
+		unpairRegionAction,
+		listPairContentsAction,
+		checkPairContentsAction,
 	}
 }

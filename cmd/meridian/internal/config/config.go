@@ -224,7 +224,7 @@ type Limits struct {
 // Export configures where ExportDataKey may send data keys.
 type Export struct {
 	Allow string `key:"allow" help:"pinned-peers exports only to trusted regions and to public keys pinned in peers; any exports to any public key that an authorized caller sends"`
-	Keys  string `key:"keys" kind:"switch" help:"on lets this node send key material to the replicas of multi-region keys; off does not"`
+	Keys  string `key:"keys" kind:"switch" help:"on lets this node send key material to the replicas of multi-region keys; unset, it sends only to a paired region; off forbids both"`
 }
 
 // Values of Export.Allow.
@@ -361,7 +361,7 @@ func Defaults() Config {
 			KeyVersions:           protocol.DefaultMaxKeyVersions,
 			VersionInterval:       protocol.DefaultVersionInterval,
 		},
-		Export:  Export{Allow: ExportPinned, Keys: ExportKeysOff},
+		Export:  Export{Allow: ExportPinned},
 		Backups: Backups{Every: time.Hour, Keep: 48},
 		Audit: Audit{
 			Trail: AuditOn,

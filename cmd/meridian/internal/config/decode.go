@@ -216,6 +216,9 @@ func (r *layer) parseScalar(f *field, text string) (any, error) {
 	case kindBool:
 		return parseBool(text)
 	case kindSwitch:
+		if text == "" && f.path == "export.keys" { // unset is a value of its own, and is shown like this
+			return "", nil
+		}
 		return parseSwitch(text)
 	case kindDuration:
 		return parseDuration(text)

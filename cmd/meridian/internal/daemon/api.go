@@ -20,6 +20,7 @@ func peerRegions(cfg *config.Config) actions.Peers {
 	peers := actions.Peers{
 		ExportToAny: cfg.Export.Allow == config.ExportAny,
 		ExportKeys:  cfg.Export.Keys == config.ExportKeysOn,
+		ExportOff:   cfg.Export.Keys == config.ExportKeysOff,
 	}
 	for _, p := range cfg.Peers {
 		peers.Regions = append(peers.Regions, p.Region)
@@ -127,6 +128,14 @@ func (s *server) checkAPIReady() error {
 		}
 	}
 	return s.api.Ready()
+}
+
+// pairStatus returns the API server's report on the region's pair, or nil until that server has started.
+func (s *server) pairStatus() *protocol.PairStatus {
+	if !s.serving.Load() {
+		return nil
+	}
+	return s.api.PairStatus()
 }
 
 // replicationStatus returns the API server's report on multi-region keys, or nil until that server has started.

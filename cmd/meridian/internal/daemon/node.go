@@ -46,6 +46,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.sockets.cluster, nil }
 	c.API = s.checkAPIReady
 	c.Replication = s.replicationStatus
+	c.Pair = s.pairStatus
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.Exit = s.exit

@@ -1,0 +1,87 @@
+package api
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+)
+
+// PairStatus returns this node's report on the region's pair. It contacts no other node. It returns nil if the region has
+// no partner, or if the node is starting, stopping or has a storage fault, each of which its status already shows.
+func (s *Server) PairStatus() (status *protocol.PairStatus) {
+	err := s.cfg.Backend.ReadWith(context.Background(), cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+		status, err = s.replication.service.PairStatus(v)
+		return err
+	})
+	if err != nil || status.State == protocol.PairNone || status.State == protocol.PairEnded {
+		return nil
+	}
+	return status
+}
+
+var (
+	pairReadyDesc = prometheus.NewDesc("meridian_pair_ready",
+		"1 if either region of the pair could be lost now, and the other would lack nothing. Only on the leader.", nil, nil)
+	pairReachableDesc = prometheus.NewDesc("meridian_pair_partner_reachable",
+		"0 once the partner has not responded for 15 seconds. Only on the leader.", nil, nil)
+	pairStateDesc = prometheus.NewDesc("meridian_pair_state",
+		"1 for the region's state in its pair, and 0 for the other states. Only on the leader.", []string{"state"}, nil)
+	pairMissingDesc = prometheus.NewDesc("meridian_pair_missing",
+		"Keys, users and policies that this region or its partner would lack if the other were lost. Only on the leader.",
+		[]string{"in", "reason"}, nil)
+	pairPendingAgeDesc = prometheus.NewDesc("meridian_pair_pending_age_seconds",
+		"Age of the oldest change that has not reached the other region of the pair. Only on the leader.", nil, nil)
+)
+
+// pairStates are the values of the label state.
+var pairStates = []protocol.PairState{
+	protocol.PairActive, protocol.PairSurvivor, protocol.PairMerging, protocol.PairLost, protocol.PairRestored,
+	protocol.PairReturning,
+}
+
+// pairCollector exports the report of a paired region's leader as metrics.
+type pairCollector struct{ server *Server }
+
+// Describe implements prometheus.Collector.
+func (pairCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- pairReadyDesc
+	out <- pairReachableDesc
+	out <- pairStateDesc
+	out <- pairMissingDesc
+	out <- pairPendingAgeDesc
+}
+
+// Collect implements prometheus.Collector.
+func (c pairCollector) Collect(out chan<- prometheus.Metric) {
+	if c.server.cfg.Backend.LeaderTerm() == nil {
+		return
+	}
+	status := c.server.PairStatus()
+	if status == nil {
+		return
+	}
+	gauge := func(desc *prometheus.Desc, value float64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
+	}
+	flag := func(desc *prometheus.Desc, isSet bool, labels ...string) {
+		value := 0.0
+		if isSet {
+			value = 1
+		}
+		gauge(desc, value, labels...)
+	}
+	flag(pairReadyDesc, status.IsReady())
+	flag(pairReachableDesc, !status.Unreachable)
+	for _, state := range pairStates {
+		flag(pairStateDesc, status.State == state, string(state))
+	}
+	for in, missing := range map[string]protocol.PairBacklog{"here": status.MissingHere, "partner": status.MissingThere} {
+		gauge(pairMissingDesc, float64(missing.Pending.Total()), in, "pending")
+		gauge(pairMissingDesc, float64(missing.Problems), in, "problem")
+	}
+	gauge(pairPendingAgeDesc, max(status.MissingHere.PendingAge, status.MissingThere.PendingAge).Seconds())
+}

@@ -1,0 +1,187 @@
+package replicate
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/pair"
+	"meridian/store/storepb"
+)
+
+// This file predicts what a rejoin would do with the contents of the returning region. store/pair_merge.go does it.
+
+func (r *review) addChange(c *storepb.PairChange, format string, args ...any) {
+	r.add(c, protocol.FindingChange, format, args...)
+}
+
+func (r *review) checkReturning(c *storepb.PairChange, p *storepb.Pair) error {
+	split := p.GetSplit()
+	if p.GetState() == storepb.Pair_ACTIVE { // the takeover is still to come
+		split = p.Received
+	}
+	entry, err := r.view.OutboxEntry(c.Item)
+	if err != nil {
+		return err
+	}
+	// verdict returns the verdict on the object's permissions, and whether the regions differ in them.
+	verdict := func(share *storepb.KeyShare, ours *storepb.User) (_ pair.Verdict, differ bool, err error) {
+		c.Comparison, err = r.view.ComparePermissions(c, share, ours)
+		return store.VerdictOn(c, split, entry), c.Comparison != storepb.PairChange_SAME, err
+	}
+	switch c.Item.Kind {
+	case storepb.PairItem_KEY:
+		return r.checkReturningKey(c, verdict)
+	case storepb.PairItem_USER:
+		return r.checkReturningUser(c, entry != nil, verdict)
+	case storepb.PairItem_POLICY:
+		return r.checkReturningPolicy(c, entry != nil, verdict)
+	}
+	owner, _, err := r.view.Owner(string(c.Item.Name))
+	if owner.GetPairing().IsPaired() && !owner.AccessKey(string(c.Item.Name)).Inactive {
+		r.addChange(c, "is disabled, because %s has deleted it", r.other)
+	}
+	return err
+}
+
+type verdictFunc func(*storepb.KeyShare, *storepb.User) (_ pair.Verdict, differ bool, _ error)
+
+// checkRevocations reports a revocation that only one of the regions has.
+func (r *review) checkRevocations(c *storepb.PairChange, subject string, theirs, ours pair.Revocations) {
+	switch isRevoked := storepb.IsRevoked(pair.Merge(theirs, ours)); {
+	case isRevoked && !storepb.IsRevoked(ours):
+		r.addChange(c, "%sis disabled, because %s has revoked it", subject, r.other)
+	case isRevoked && !storepb.IsRevoked(theirs):
+		r.addChange(c, "%sis taken out of use in %s, as it is in %s", subject, r.other, r.self)
+	case !isRevoked && storepb.IsRevoked(theirs):
+		r.addChange(c, "%sis enabled in %s, because %s has lifted its revocation", subject, r.other, r.self)
+	}
+}
+
+// addVerdict reports what happens to permissions that differ. affected is what a conflict disables.
+func (r *review) addVerdict(c *storepb.PairChange, verdict pair.Verdict, affected, theirs string) {
+	switch verdict {
+	case pair.Keep:
+		r.addChange(c, "gets in %s the permissions that it has in %s, instead of %s", r.other, r.self, theirs)
+	case pair.Adopt:
+		r.addChange(c, "gets the stricter permissions that it has in %s: %s", r.other, theirs)
+	case pair.Disable:
+		r.addChange(c, "%s disabled, because the permissions conflict: those of %s stay, so correct them before you "+
+			"enable again; %s has %s", affected, r.self, r.other, theirs)
+	}
+}
+
+func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) error {
+	id := crypto.KeyID(c.Item.Name)
+	k, errKey := findKey(r.view, id)
+	isDeleted, errDeleted := r.view.IsKeyDeleted(id)
+	switch err := cmp.Or(errKey, errDeleted); {
+	case err != nil, k == nil && c.Key == nil:
+		return err
+	case isDeleted:
+		r.addChange(c, "is deleted in %s, as it is in %s", r.other, r.self)
+		return nil
+	case k == nil:
+		r.count(c)
+		r.addChange(c, "only %s has it, so it is kept and copied", r.other)
+		return nil
+	case c.Deleted && len(c.Revocations) == 0 && k.State == store.Enabled:
+		r.addChange(c, "is disabled, because %s has destroyed it", r.other)
+	}
+	r.checkRevocations(c, "", c.Revocations, k.Pairing.GetRevocations())
+	if c.Key == nil {
+		return nil
+	}
+	theirs := r.shares[id]
+	ours, errShare := r.view.KeyShare(id)
+	missing, errMissing := r.view.MissingVersions(theirs)
+	decision, differ, errVerdict := verdict(theirs, nil)
+	if err := cmp.Or(errShare, errMissing, errVerdict); err != nil {
+		return err
+	}
+	switch {
+	case len(missing) == 0:
+	case k.ImportVersion.IsZero():
+		r.addChange(c, "gets the %d versions that only %s has", len(missing), r.other)
+	case !bytes.Equal(missing[0], k.ImportVersion[:]):
+		r.addChange(c, "was imported separately in both regions; if the material differs, each keeps its own")
+	}
+	if differ {
+		r.addVerdict(c, decision, "is", cmp.Or(c.Key.Policy.GetPolicy(), "no key policy"))
+	}
+	if !haveSameProperties(ours, theirs) {
+		r.addChange(c, "gets in %s the versions, aliases, tags and settings that it has in %s", r.other, r.self)
+	}
+	return nil
+}
+
+func haveSameProperties(a, b *storepb.KeyShare) bool {
+	a.Initial.Disabled = b.Initial.Disabled
+	return bytes.Equal(a.PrimaryVersion, b.PrimaryVersion) && a.RotationIntervalMs == b.RotationIntervalMs &&
+		slices.Equal(aliasNames(a), aliasNames(b)) && proto.Equal(a.Initial, b.Initial)
+}
+
+func (r *review) checkReturningUser(c *storepb.PairChange, isInOutbox bool, verdict verdictFunc) error {
+	ours := r.users[string(c.Item.Name)]
+	switch {
+	case c.Deleted && ours != nil && !ours.Disabled:
+		r.addChange(c, "is disabled, because %s has deleted it", r.other)
+		return nil
+	case c.User == nil:
+		return nil
+	case ours == nil && isInOutbox:
+		r.addChange(c, "is deleted in %s, as it is in %s", r.other, r.self)
+		return nil
+	case ours == nil || ours.Pairing.GetLocal():
+		r.count(c)
+		r.addChange(c, "only %s has it, so it is kept, but disabled", r.other)
+		holder, err := r.view.User(c.User.Name)
+		if holder != nil {
+			r.addChange(c, "is renamed to %s, because %s has another user of its name", c.Item.Name, r.self)
+		}
+		return err
+	}
+	r.checkRevocations(c, "", c.Revocations, ours.Pairing.GetRevocations())
+	for _, theirs := range c.AccessKeys {
+		if k := ours.AccessKey(theirs.Id); k != nil {
+			r.checkRevocations(c, "its access key "+k.Id+" ", theirs.Revocations, k.Revocations)
+		} else if !theirs.Expired(r.now) {
+			r.addChange(c, "its access key %s is deleted in %s, because %s does not have it", theirs.Id, r.other, r.self)
+		}
+	}
+	decision, differ, err := verdict(nil, ours)
+	if differ {
+		var names []string
+		for _, a := range c.Attachments {
+			names = append(names, a.Attachment.Name)
+		}
+		r.addVerdict(c, decision, "is", "the policies ["+strings.Join(names, ", ")+"]")
+	}
+	return err
+}
+
+func (r *review) checkReturningPolicy(c *storepb.PairChange, isInOutbox bool, verdict verdictFunc) error {
+	ours, err := r.view.NamedPolicy(string(c.Item.Name))
+	switch {
+	case err != nil, c.Policy == nil:
+		return err
+	case ours == nil && isInOutbox, ours.GetPairing().GetLocal():
+		r.addChange(c, "is deleted in %s, because %s has deleted it or has a local policy of its name", r.other, r.self)
+		return nil
+	case ours == nil:
+		r.count(c)
+		r.addChange(c, "only %s has it, so it is kept and copied", r.other)
+		return nil
+	}
+	decision, differ, err := verdict(nil, nil)
+	if differ {
+		r.addVerdict(c, decision, "its users are", c.Policy.Default().Document)
+	}
+	return err
+}

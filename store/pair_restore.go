@@ -1,0 +1,112 @@
+package store
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/store/internal/record"
+	"meridian/store/pair"
+	"meridian/store/storepb"
+)
+
+// PairNote is what the revocation list records about a region's pair, so that a restore from an older backup knows it.
+type PairNote struct {
+	Partner    string    `json:"partner"`
+	Account    string    `json:"account"` // the partner's
+	Generation int64     `json:"generation"`
+	Takeover   time.Time `json:"takeover,omitzero"`
+	// These are the deletions that the partner has not acknowledged. A user is named by its original id.
+	DeletedUsers      []string `json:"deleted_users,omitempty"`
+	DeletedAccessKeys []string `json:"deleted_access_keys,omitempty"`
+}
+
+// PairNote returns the note on the region's pair, or nil if the region has no partner.
+func (v *View) PairNote() (*PairNote, error) {
+	p, err := v.Pair()
+	if !p.Exists() {
+		return nil, err
+	}
+	note := &PairNote{p.Partner, p.PartnerAccount, p.Generation, timeFromMs(p.TakeoverMs), nil, nil}
+	positions, err := v.readQueue(storepb.PairItem_USER, nil, math.MaxInt)
+	for _, position := range positions {
+		switch item := parseItem(position[positionTimeBytes:]); item.Kind {
+		case storepb.PairItem_ACCESS_KEY:
+			note.DeletedAccessKeys = append(note.DeletedAccessKeys, string(item.Name))
+		case storepb.PairItem_USER:
+			u, errUser := v.PairedUser(string(item.Name))
+			err = cmp.Or(err, errUser)
+			if u == nil {
+				note.DeletedUsers = append(note.DeletedUsers, string(item.Name))
+			}
+		}
+	}
+	return note, err
+}
+
+// suspendPair marks a restored region as one that may lack revocations of its partner. note is from a newer state, or
+// nil. suspendPair must precede the other changes of a restore, so that those enter the outbox.
+func (a *applier) suspendPair(note *PairNote, resetsTime bool) {
+	p := proto.CloneOf(a.pair())
+	if note != nil && p.GetPartner() != note.Partner {
+		p = &storepb.Pair{Partner: note.Partner, CatchUp: p.GetCatchUp()}
+	}
+	if note == nil && !p.Exists() {
+		return
+	}
+	if note != nil {
+		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: PairLevel}) // the newer state had it
+		a.fail(err)
+		p.PartnerAccount = note.Account
+		p.Generation = max(p.Generation, note.Generation)
+		p.TakeoverMs = max(p.TakeoverMs, note.Takeover.UnixMilli())
+	}
+	pair.Enter(p, storepb.Pair_RESTORED, a.timestamp)
+	a.putPair(p)
+	if resetsTime { // an entry from the future would never be sent
+		for _, key := range a.recordKeysWithPrefix(record.Region, record.OutboxItemKey(nil)) {
+			a.enqueue(parseItem(key[len(record.OutboxItemKey(nil)):]), outboxChange{})
+		}
+	}
+	if note == nil {
+		return
+	}
+	for _, id := range note.DeletedUsers {
+		a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(id)}, outboxChange{revocation: true})
+	}
+	for _, id := range note.DeletedAccessKeys {
+		a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_ACCESS_KEY, Name: []byte(id)}, outboxChange{})
+	}
+}
+
+// restorePairRevocations gives a paired key the revocations that it had in a newer state, with their original times. The
+// partner then knows whether it has lifted them.
+func (a *applier) restorePairRevocations(r KeyRevocation) {
+	revocations, err := pair.Parse(r.Revoked)
+	a.fail(err)
+	awaited := new(storepb.AwaitedKey)
+	switch {
+	case len(revocations) == 0:
+	case a.findPairedKey(r.Key[:]) != nil:
+		_, err := a.updateKey(r.Key[:], func(k *storepb.KeyRecord) error {
+			k.Pairing.Revocations = pair.Merge(k.Pairing.Revocations, revocations)
+			return nil
+		})
+		a.fail(err)
+	case a.load(record.Region, record.AwaitedKey(r.Key[:]), awaited):
+		awaited.Revocations = revocations
+		awaited.PairWide = r.PairWide
+		a.put(record.Region, record.AwaitedKey(r.Key[:]), awaited)
+		a.enqueue(KeyItem(r.Key), outboxChange{revocation: true})
+	}
+}
+
+// withPair adds the revocations of a paired key to its entry. isRegional says that the key is also out of use in this
+// region alone.
+func (r KeyRevocation) withPair(pairing *storepb.Pairing, isRegional bool) KeyRevocation {
+	r.Revoked = pair.Format(pairing.GetRevocations())
+	r.PairWide = r.Revoked != "" && !isRegional
+	return r
+}

@@ -1,0 +1,188 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/store/internal/record"
+	"meridian/store/pair"
+	"meridian/store/storepb"
+)
+
+// This file has what this region's own commands do differently for a paired user or policy.
+
+// newPairing returns the Pairing of a new user or policy before its conversion. Only the flag local is the caller's.
+func newPairing(requested *storepb.Pairing) *storepb.Pairing {
+	if requested.GetLocal() {
+		return &storepb.Pairing{Local: true}
+	}
+	return nil
+}
+
+// prepareUser rejects a change of a user that the pair forbids, and otherwise sets the pair's fields in c.User.
+func (a *applier) prepareUser(c *storepb.SetUser, old *storepb.User) error {
+	u := c.User
+	if old == nil {
+		u.Pairing = newPairing(u.Pairing)
+		if err := a.requireNotReturning(u.Pairing.GetLocal()); err != nil {
+			return err
+		}
+		pair.ConvertUser(u, false, a.pair(), a.replicaEnv())
+	} else if !a.onlyRevokes(old, u) {
+		if err := a.requireHome(old.Pairing, old.Pairing.GetHome()); err != nil {
+			return err
+		}
+	}
+	if !u.GetPairing().IsPaired() {
+		return nil
+	}
+	for _, attached := range u.Policies {
+		isNew := !attached.System && old.Attachment(attached.Name, false) == nil
+		if isNew && a.findNamedPolicy(attached.Name).GetPairing().GetLocal() {
+			return a.rejectByPair(storepb.Rejection_POLICY_IS_LOCAL)
+		}
+	}
+	if c.Disables == u.Id {
+		u.Pairing.Revocations = pair.Revoke(u.Pairing.Revocations, a.replicaEnv())
+	} else if k := u.AccessKey(c.Disables); k != nil {
+		k.Revocations = pair.Revoke(k.Revocations, a.replicaEnv())
+	}
+	return nil
+}
+
+// onlyRevokes reports whether u differs from old, in what follows to the partner, only by disabling the user or its
+// access keys. u may be nil.
+func (a *applier) onlyRevokes(old, u *storepb.User) bool {
+	if u == nil || old.Disabled && !u.Disabled {
+		return false
+	}
+	now := timeFromMs(a.timestamp)
+	for _, k := range old.AccessKeys {
+		next := u.AccessKey(k.Id)
+		if next == nil && !k.Expired(now) || next != nil && k.Inactive && !next.Inactive {
+			return false
+		}
+	}
+	isNew := func(k *storepb.AccessKey) bool { return old.AccessKey(k.Id) == nil }
+	before := sharedProfile(old)
+	before.UpdatedMs = u.UpdatedMs
+	return !slices.ContainsFunc(u.AccessKeys, isNew) && haveSamePolicies(old, u) && proto.Equal(before, sharedProfile(u))
+}
+
+func haveSamePolicies(a, b *storepb.User) bool {
+	return slices.EqualFunc(a.GetPolicies(), b.GetPolicies(), (*storepb.Attachment).SamePolicy)
+}
+
+// sharedProfile returns the fields of a user that follow to the partner, apart from its access keys, policies and state.
+func sharedProfile(u *storepb.User) *storepb.User {
+	return &storepb.User{
+		Name:        u.Name,
+		DisplayName: u.DisplayName,
+		MobilePhone: u.MobilePhone,
+		Email:       u.Email,
+		Comments:    u.Comments,
+		CreatedMs:   u.CreatedMs,
+		UpdatedMs:   u.UpdatedMs,
+		Rates:       u.Rates,
+	}
+}
+
+// trackUser does what a pair needs when a user changes from old to u, either of which may be nil. It may modify u.
+func (a *applier) trackUser(old, u *storepb.User) {
+	if old.GetPairing() == nil && u.GetPairing() == nil {
+		return
+	}
+	either := cmp.Or(u, old)
+	a.trackLocal(&storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(either.Id)}, old.GetPairing(), u.GetPairing())
+	for _, id := range slices.Compact([]string{either.Id, either.OriginalID()}) {
+		switch key := record.PairedUserKey(id); {
+		case u.GetPairing().IsPaired():
+			a.put(record.Region, key, &storepb.AccessKeyOwner{User: u.Name})
+		case old.GetPairing().IsPaired() && a.has(record.Region, key):
+			a.remove(record.Region, key)
+		}
+	}
+	if a.pairing.isQuiet || !either.Pairing.IsPaired() {
+		return
+	}
+	change := outboxChange{userName: either.Name, permissions: old != nil && u != nil && !haveSamePolicies(old, u)}
+	change.revocation = u == nil || a.trackUserRevocations(old, u) || a.restrictsPolicies(old, u)
+	for _, k := range old.GetAccessKeys() {
+		if u.AccessKey(k.Id) == nil && !k.Expired(timeFromMs(a.timestamp)) {
+			change.revocation = true
+			a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_ACCESS_KEY, Name: []byte(k.Id)}, outboxChange{})
+		}
+	}
+	if change.revocation || either.Pairing.Home == a.regionID() {
+		a.enqueue(userItem(either), change)
+	}
+}
+
+// trackUserRevocations makes the revocations of a user and its access keys agree with their flags, and reports whether
+// u has one that old lacks.
+func (a *applier) trackUserRevocations(old, u *storepb.User) bool {
+	u.Pairing.Revocations = pair.Track(u.Pairing.Revocations, u.Disabled, a.replicaEnv())
+	for _, k := range u.AccessKeys {
+		k.Revocations = pair.Track(k.Revocations, k.Inactive, a.replicaEnv())
+	}
+	return addsUserRevocation(old.GetPairing().GetRevocations(), old.GetAccessKeys(), u)
+}
+
+// addsUserRevocation reports whether u or one of its access keys has an active revocation beyond the given ones.
+func addsUserRevocation(ofUser pair.Revocations, accessKeys []*storepb.AccessKey, u *storepb.User) bool {
+	known := &storepb.User{AccessKeys: accessKeys}
+	return addsRevocation(ofUser, u.Pairing.Revocations) || slices.ContainsFunc(u.AccessKeys, func(k *storepb.AccessKey) bool {
+		return known.AccessKey(k.Id) != nil && addsRevocation(known.AccessKey(k.Id).Revocations, k.Revocations)
+	})
+}
+
+// restrictsPolicies reports whether u lacks a policy of old, or has a new one that may deny.
+func (a *applier) restrictsPolicies(old, u *storepb.User) bool {
+	isDetached := func(p *storepb.Attachment) bool { return u.Attachment(p.Name, p.System) == nil }
+	isNewDeny := func(p *storepb.Attachment) bool {
+		return !p.System && old.Attachment(p.Name, false) == nil && mayDeny(a.findNamedPolicy(p.Name))
+	}
+	return old != nil && (slices.ContainsFunc(old.Policies, isDetached) || slices.ContainsFunc(u.Policies, isNewDeny))
+}
+
+// mayDeny reports whether a policy may have a Deny. It does not parse the document, because a later build's parser could
+// give another result for the same command.
+func mayDeny(p *storepb.NamedPolicy) bool {
+	document := p.Default().GetDocument()
+	return strings.Contains(document, "Deny") || strings.Contains(document, `\u`)
+}
+
+// preparePolicy rejects a change of a named policy that the pair forbids, and otherwise sets the pair's fields in p,
+// which is nil for a deletion.
+func (a *applier) preparePolicy(old, p *storepb.NamedPolicy) error {
+	if old == nil {
+		p.Pairing = newPairing(p.Pairing)
+		pair.ConvertPolicy(p, a.pair(), a.replicaEnv())
+		return a.requireNotReturning(p.Pairing.GetLocal())
+	}
+	if p.GetPairing() != nil && !haveSameDocument(old, p) {
+		p.Pairing.Unusable = false
+	}
+	return a.requireHome(old.Pairing, old.Pairing.GetHome())
+}
+
+func haveSameDocument(a, b *storepb.NamedPolicy) bool {
+	return a.Default().GetDocument() == b.Default().GetDocument()
+}
+
+// trackPolicy does what a pair needs when a named policy changes from old to p, either of which may be nil.
+func (a *applier) trackPolicy(name string, old, p *storepb.NamedPolicy) {
+	if old.GetPairing() == nil && p.GetPairing() == nil {
+		return
+	}
+	item := policyItem(name)
+	a.trackLocal(item, old.GetPairing(), p.GetPairing())
+	a.setOwnProblem(item, ownPolicyProblem(p))
+	if !a.pairing.isQuiet && cmp.Or(p, old).Pairing.IsPaired() {
+		isEdit := old != nil && p != nil && !haveSameDocument(old, p)
+		a.enqueue(item, outboxChange{permissions: p != nil && (old == nil || isEdit), revocation: isEdit})
+	}
+}

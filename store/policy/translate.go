@@ -1,0 +1,170 @@
+package policy
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Naming is how the ARNs of a region begin.
+type Naming struct{ Region, Account string }
+
+// Translate returns a policy that means in the region to what document means in the region from. It exchanges the two
+// regions and the two accounts in each resource and principal, and keeps the rest of the text. Translating the result
+// back gives the original. Translate fails if a wildcard in a resource tells the regions apart.
+func Translate(document string, from, to Naming) (string, error) {
+	var errs []error
+	translated, err := mapStrings(document, func(field, value string) string {
+		if field != "Resource" && field != "NotResource" && field != "Principal" {
+			return value
+		}
+		exchanged := exchangeNames(value, from, to)
+		if field != "Principal" && !matchAlike(value, from, exchanged, to) {
+			errs = append(errs, fmt.Errorf("its resource %.128q has no equivalent in %s", value, to.Region))
+		}
+		return exchanged
+	})
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return "", err
+	}
+	return translated, nil
+}
+
+// exchangeNames matches the parts of an ARN by value and not by position, because a * may span several parts.
+func exchangeNames(arn string, a, b Naming) string {
+	parts := strings.Split(arn, ":")
+	for i, part := range parts {
+		switch part {
+		case a.Region:
+			parts[i] = b.Region
+		case b.Region:
+			parts[i] = a.Region
+		case a.Account:
+			parts[i] = b.Account
+		case b.Account:
+			parts[i] = a.Account
+		}
+	}
+	return strings.Join(parts, ":")
+}
+
+// matchAlike reports whether resource p matches the same keys, aliases, users and policies in region a as q in region b.
+func matchAlike(p string, a Naming, q string, b Naming) bool {
+	p = normalizeResource(p)
+	q = normalizeResource(q)
+	kms := func(n Naming) string { return "acs:kms:" + n.Region + ":" + n.Account + ":" }
+	ram := func(n Naming) string { return "acs:ram:*:" + n.Account + ":" }
+	return maps.Equal(remainders(p, kms(a)), remainders(q, kms(b))) &&
+		maps.Equal(remainders(p, ram(a)), remainders(q, ram(b)))
+}
+
+// remainders returns the ends of a pattern that can be left after its start has matched prefix, which is ASCII. It omits
+// those with a colon, which the last part of an ARN never has.
+func remainders(pattern, prefix string) map[string]bool {
+	add := func(set map[string]bool, rest string) {
+		for set[rest] = true; strings.HasPrefix(rest, "*"); set[rest] = true {
+			rest = rest[1:]
+		}
+	}
+	current := map[string]bool{}
+	add(current, pattern)
+	for i := range len(prefix) {
+		next := map[string]bool{}
+		for rest := range current {
+			switch {
+			case rest == "":
+			case rest[0] == '*':
+				add(next, rest)
+			case rest[0] == '?' || rest[0] == prefix[i]:
+				add(next, rest[1:])
+			}
+		}
+		current = next
+	}
+	maps.DeleteFunc(current, func(rest string, _ bool) bool { return strings.Contains(rest, ":") })
+	return current
+}
+
+// mapStrings replaces the string values in a policy document by the results of f, which also gets the name of the
+// statement's field that holds the value.
+func mapStrings(document string, f func(field, value string) string) (string, error) {
+	d := json.NewDecoder(strings.NewReader(document))
+	d.UseNumber()
+	var out strings.Builder
+	copied := 0
+	var walk func(field string) error
+	walk = func(field string) error {
+		before := int(d.InputOffset())
+		token, err := d.Token()
+		if value, ok := token.(string); ok {
+			if mapped := f(field, value); mapped != value {
+				out.WriteString(document[copied : before+strings.IndexByte(document[before:], '"')])
+				out.WriteString(strings.TrimSpace(string(marshal(mapped))))
+				copied = int(d.InputOffset())
+			}
+		}
+		open, isNested := token.(json.Delim)
+		if !isNested {
+			return err
+		}
+		for d.More() {
+			inner := field
+			if open == '{' {
+				name, err := d.Token()
+				if err != nil {
+					return err
+				}
+				if field == "" || field == "Statement" {
+					inner, _ = name.(string) // the decoder returns nothing else here
+				}
+			}
+			if err := walk(inner); err != nil {
+				return err
+			}
+		}
+		_, err = d.Token() // the closing delimiter
+		return err
+	}
+	if err := walk(""); err != nil {
+		return "", err
+	}
+	return out.String() + document[copied:], nil
+}
+
+// IsAsStrictAs reports whether p has every Deny of q, and no Allow that q lacks. It compares whole statements, so false
+// only means that p may permit more. Either policy may be nil.
+func (p *Policy) IsAsStrictAs(q *Policy) bool {
+	return isSubset(p.statementTexts(false), q.statementTexts(false)) &&
+		isSubset(q.statementTexts(true), p.statementTexts(true))
+}
+
+// Has reports whether the policy has a Deny, or an Allow if deny is false.
+func (p *Policy) Has(deny bool) bool { return len(p.statementTexts(deny)) > 0 }
+
+// statementTexts returns the statements with one effect, without white space between their tokens.
+func (p *Policy) statementTexts(deny bool) (texts []string) {
+	if p == nil {
+		return nil
+	}
+	for _, s := range p.Statements {
+		if s.Deny == deny {
+			texts = append(texts, string(marshal(json.RawMessage(s.Text))))
+		}
+	}
+	return texts
+}
+
+func isSubset(part, whole []string) bool {
+	return !slices.ContainsFunc(part, func(text string) bool { return !slices.Contains(whole, text) })
+}
+
+// TestsTags reports whether a condition of the policy depends on a key's tags. p may be nil.
+func (p *Policy) TestsTags() bool {
+	isTag := func(c Condition) bool { return strings.HasPrefix(strings.ToLower(c.Key), KeyTag) }
+	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool {
+		return slices.ContainsFunc(s.Conditions, isTag)
+	})
+}
