@@ -307,7 +307,7 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.job }} cannot reach {{ $labels.peer }}: rotations and changes of multi-region keys wait for it"
+          summary: "{{ $labels.job }} cannot reach {{ $labels.peer }}: rotations and changes of multi-region keys wait for it. See docs/operations/lost-region.md"
           runbook_url: docs/runbooks/replica-unreachable.md
       - alert: MeridianReplicaIncomplete
         expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem=~"lacks_key|lacks_version|refused|unusable"}[3m])) > 0
@@ -336,3 +336,55 @@ groups:
         annotations:
           summary: "A new key version of {{ $labels.job }} has waited for other regions for over an hour: the previous version stays in use"
           runbook_url: docs/runbooks/version-pending.md
+
+      # Paired regions. Only the leader of a paired region reports these series, so the rules drop the instance and look
+      # back over an election. The leader itself waits 15 seconds before it calls the partner unreachable.
+      - alert: MeridianPartnerUnreachable
+        expr: >-
+          min by (job) (min_over_time(meridian_pair_partner_reachable[1m])) == 0
+          unless on (job) max_over_time(meridian_pair_state{state=~"survivor|lost|restored"}[1m]) == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} cannot reach its paired region: changes and revocations do not arrive. See docs/operations/lost-region.md"
+          runbook_url: docs/runbooks/partner-unreachable.md
+      - alert: MeridianPairedUsersRejected
+        expr: max by (job, state) (max_over_time(meridian_pair_state{state=~"lost|restored|returning"}[1m])) == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} is {{ $labels.state }}, and serves no paired user until it has rejoined. See docs/operations/lost-region.md"
+          runbook_url: docs/runbooks/pair-split.md
+      - alert: MeridianPartnerNotRejoined
+        expr: max by (job) (max_over_time(meridian_pair_state{state=~"survivor|merging"}[1m])) == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} has taken over, and no other region has its changes since then. See docs/operations/lost-region.md"
+          runbook_url: docs/runbooks/pair-split.md
+      - alert: MeridianPairChangesPending
+        expr: >-
+          max by (job) (max_over_time(meridian_pair_pending_age_seconds[1m])) > 60
+          and on (job) max_over_time(meridian_pair_state{state="active"}[1m]) == 1
+          unless on (job) min_over_time(meridian_pair_partner_reachable[1m]) == 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "The loss of {{ $labels.job }} or its paired region would lose changes from the last {{ $value | humanizeDuration }}"
+          runbook_url: docs/runbooks/pair-incomplete.md
+      - alert: MeridianPairHasProblems
+        expr: max by (job, in) (max_over_time(meridian_pair_missing{reason="problem"}[1m])) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The pair of {{ $labels.job }} does not protect {{ $value }} of its keys, users and policies (missing: {{ $labels.in }})"
+          runbook_url: docs/runbooks/pair-incomplete.md
+      # This rule covers the causes that the others do not, such as a partner that was restored or has left the pair.
+      - alert: MeridianPairNotReady
+        expr: >-
+          max by (job) (max_over_time(meridian_pair_ready[1m])) == 0
+          and on (job) max_over_time(meridian_pair_state{state="active"}[1m]) == 1
+          unless on (job) min_over_time(meridian_pair_partner_reachable[1m]) == 0
+          unless on (job) max_over_time(meridian_pair_missing[1m]) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} and its paired region exchange no changes, although both respond"
+          runbook_url: docs/runbooks/pair-split.md

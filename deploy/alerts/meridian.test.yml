@@ -720,21 +720,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, peer: b }
             exp_annotations:
-              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it. See docs/operations/lost-region.md"
               runbook_url: docs/runbooks/replica-unreachable.md
       - alertname: MeridianReplicaUnreachable
         eval_time: 13m
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, peer: b }
             exp_annotations:
-              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it. See docs/operations/lost-region.md"
               runbook_url: docs/runbooks/replica-unreachable.md
       - alertname: MeridianReplicaUnreachable
         eval_time: 16m
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, peer: b }
             exp_annotations:
-              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it. See docs/operations/lost-region.md"
               runbook_url: docs/runbooks/replica-unreachable.md
       - { alertname: MeridianReplicaUnreachable, eval_time: 20m, exp_alerts: [] }
 
@@ -809,3 +809,103 @@ tests:
               summary: "A new key version of meridian-a has waited for other regions for over an hour: the previous version stays in use"
               runbook_url: docs/runbooks/version-pending.md
       - { alertname: MeridianKeyVersionPending, eval_time: 10m, exp_alerts: [] }
+
+  # The partner is lost. The alert fires at once and outlasts an election. A takeover replaces it with a ticket.
+  - interval: 30s
+    input_series:
+      - { series: 'meridian_pair_partner_reachable{job="meridian-a", instance="n1"}', values: "1 1 0x3 stale" }
+      - { series: 'meridian_pair_partner_reachable{job="meridian-a", instance="n2"}', values: "_x7 0x33" }
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n1", state="active"}', values: "1x5 stale" }
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n2", state="active"}', values: "_x7 1x12 0x20" }
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n2", state="survivor"}', values: "_x7 0x12 1x20" }
+      - { series: 'meridian_pair_ready{job="meridian-a", instance="n2"}', values: "_x7 0x33" }
+      - { series: 'meridian_pair_pending_age_seconds{job="meridian-a", instance="n2"}', values: "_x7 150+30x33" }
+    alert_rule_test:
+      - { alertname: MeridianPartnerUnreachable, eval_time: 55s, exp_alerts: [] }
+      - alertname: MeridianPartnerUnreachable
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a cannot reach its paired region: changes and revocations do not arrive. See docs/operations/lost-region.md"
+              runbook_url: docs/runbooks/partner-unreachable.md
+      - alertname: MeridianPartnerUnreachable
+        eval_time: 3m15s
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a cannot reach its paired region: changes and revocations do not arrive. See docs/operations/lost-region.md"
+              runbook_url: docs/runbooks/partner-unreachable.md
+      - { alertname: MeridianPairChangesPending, eval_time: 9m, exp_alerts: [] }
+      - { alertname: MeridianPairNotReady, eval_time: 9m30s, exp_alerts: [] }
+      - { alertname: MeridianPartnerUnreachable, eval_time: 10m, exp_alerts: [] }
+      - { alertname: MeridianPartnerNotRejoined, eval_time: 19m, exp_alerts: [] }
+      - alertname: MeridianPartnerNotRejoined
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a has taken over, and no other region has its changes since then. See docs/operations/lost-region.md"
+              runbook_url: docs/runbooks/pair-split.md
+
+  # A restored region rejects its users until it has rejoined.
+  - interval: 30s
+    input_series:
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n1", state="restored"}', values: "1x3 0x6" }
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n1", state="active"}', values: "0x3 1x6" }
+      - { series: 'meridian_pair_partner_reachable{job="meridian-a", instance="n1"}', values: "0x1 1x8" }
+    alert_rule_test:
+      - alertname: MeridianPairedUsersRejected
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a, state: restored }
+            exp_annotations:
+              summary: "meridian-a is restored, and serves no paired user until it has rejoined. See docs/operations/lost-region.md"
+              runbook_url: docs/runbooks/pair-split.md
+      - { alertname: MeridianPartnerUnreachable, eval_time: 30s, exp_alerts: [] }
+      - { alertname: MeridianPairedUsersRejected, eval_time: 3m, exp_alerts: [] }
+
+  # A busy region has a recent change pending at every scrape, which is normal. Later, a change gets stuck.
+  - interval: 30s
+    input_series:
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n1", state="active"}', values: "1x30" }
+      - { series: 'meridian_pair_partner_reachable{job="meridian-a", instance="n1"}', values: "1x30" }
+      - { series: 'meridian_pair_ready{job="meridian-a", instance="n1"}', values: "0x30" }
+      - { series: 'meridian_pair_missing{job="meridian-a", instance="n1", in="partner", reason="pending"}', values: "3x30" }
+      - { series: 'meridian_pair_pending_age_seconds{job="meridian-a", instance="n1"}', values: "1x19 30 60 90" }
+    alert_rule_test:
+      - { alertname: MeridianPairNotReady, eval_time: 9m, exp_alerts: [] }
+      - { alertname: MeridianPairHasProblems, eval_time: 9m, exp_alerts: [] }
+      - { alertname: MeridianPairChangesPending, eval_time: 10m30s, exp_alerts: [] }
+      - alertname: MeridianPairChangesPending
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "The loss of meridian-a or its paired region would lose changes from the last 1m 30s"
+              runbook_url: docs/runbooks/pair-incomplete.md
+
+  # The partner rejects two objects. Later, the pair is not ready although nothing is missing.
+  - interval: 30s
+    input_series:
+      - { series: 'meridian_pair_state{job="meridian-a", instance="n1", state="active"}', values: "1x30" }
+      - { series: 'meridian_pair_partner_reachable{job="meridian-a", instance="n1"}', values: "1x30" }
+      - { series: 'meridian_pair_ready{job="meridian-a", instance="n1"}', values: "0x30" }
+      - { series: 'meridian_pair_missing{job="meridian-a", instance="n1", in="partner", reason="problem"}', values: "2x11 0x18" }
+    alert_rule_test:
+      - { alertname: MeridianPairHasProblems, eval_time: 4m30s, exp_alerts: [] }
+      - alertname: MeridianPairHasProblems
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, in: partner }
+            exp_annotations:
+              summary: "The pair of meridian-a does not protect 2 of its keys, users and policies (missing: partner)"
+              runbook_url: docs/runbooks/pair-incomplete.md
+      - { alertname: MeridianPairNotReady, eval_time: 11m, exp_alerts: [] }
+      - alertname: MeridianPairNotReady
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a and its paired region exchange no changes, although both respond"
+              runbook_url: docs/runbooks/pair-split.md
