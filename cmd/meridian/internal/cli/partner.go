@@ -121,7 +121,8 @@ func (s *Session) withPair(t *Target) (*Session, error) {
 	}
 	paired.Target = t
 	paired.OnOutage = func(error) {
-		s.Warn("Warning: region %s is unreachable, so the command calls its partner %s", t.Region, t.Partner.ID)
+		s.Warn("Warning: region %s is unreachable, so the command calls its partner %s. See %s",
+			t.Region, t.Partner.ID, protocol.LostRegionPage)
 	}
 	return paired, nil
 }

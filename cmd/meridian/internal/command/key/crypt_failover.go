@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
@@ -59,6 +60,7 @@ func (r decryptRequest) sendWithFailover(
 		return result, clierr.Wrap(err, "%s is unreachable (%v), and the failover region %s also failed: ",
 			failover.First, firstErr, failover.ID)
 	}
-	s.Warn("Warning: %s is unreachable, so the failover region %s served the request", failover.First, failover.ID)
+	s.Warn("Warning: %s is unreachable, so the failover region %s served the request. See %s",
+		failover.First, failover.ID, protocol.LostRegionPage)
 	return result, nil
 }

@@ -96,7 +96,8 @@ func TestCryptographicCommandsFailOverToThePartner(t *testing.T) {
 		west := newServingRegion(t)
 		setPairEnv(t, east, west)
 		stderr, err := runLine(line, stdin)
-		const warning = "Warning: region east is unreachable, so the command calls its partner west\n"
+		const warning = "Warning: region east is unreachable, so the command calls its partner west. " +
+			"See docs/operations/lost-region.md\n"
 		if err != nil || stderr != warning || east.requests.Load() != 1 || west.failovers.Load() != west.requests.Load() {
 			t.Errorf("%s: got %v and %q after %d requests to east; want one request and one warning",
 				line, err, stderr, east.requests.Load())

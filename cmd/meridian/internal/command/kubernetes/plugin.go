@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/k8splugin"
@@ -66,7 +67,8 @@ func logRegions(log *slog.Logger, s *cli.Session) {
 	if t.Partner != nil {
 		log.Info("the partner serves while the region is unreachable", "region", t.Region, "partner", t.Partner.ID)
 		s.OnOutage = func(err error) {
-			log.Warn("the region is unreachable, so calls go to its partner", "partner", t.Partner.ID, "error", err.Error())
+			log.Warn("the region is unreachable, so calls go to its partner", "partner", t.Partner.ID, "error", err.Error(),
+				"see", protocol.LostRegionPage)
 		}
 	}
 	if unused := t.UnusedRegions(); len(unused) > 0 {
