@@ -24,7 +24,8 @@ type Changes struct {
 	// Deletions lists all pending deletions, because any of them may have been cancelled since.
 	Deletions []Deletion             `json:"deletions,omitempty"`
 	Lockouts  []store.UserRevocation `json:"lockouts,omitempty"` // users and access keys that are revoked again
-	// WithoutPrimary lists the replicated keys that have no primary region until a region is promoted.
+	// WithoutPrimary lists the replicated keys that have no primary region until a region is promoted. It omits paired
+	// keys, which get one from a rejoin or a takeover.
 	WithoutPrimary []crypto.KeyID `json:"without_primary,omitempty"`
 	// HeldElsewhere lists the keys that the restored state lacks, but that other regions hold.
 	HeldElsewhere []crypto.KeyID `json:"held_elsewhere,omitempty"`
@@ -63,7 +64,7 @@ func (c *Changes) addKey(k *store.Key, region string, later *Revocations) {
 		c.addSoftDeleted(k.ID, k.DeleteAt)
 	default:
 		c.addRevocationEffect(k, later)
-		if w.State != store.Destroyed && lacksPrimaryAfterRestore(k, w, region) {
+		if w.State != store.Destroyed && !k.Pairing.IsPaired() && lacksPrimaryAfterRestore(k, w, region) {
 			c.WithoutPrimary = append(c.WithoutPrimary, k.ID)
 		}
 	}

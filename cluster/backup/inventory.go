@@ -31,13 +31,14 @@ const (
 	kindAccessKeyStatus = "access key status"
 	kindTrustedRegion   = "trusted region"
 	kindLink            = "link"
+	kindPartner         = "partner"
 	kindCA              = "CA"
 )
 
 func (i Item) id() string { return i.Kind + " " + i.Name }
 
-// Inventory is the items that control access: users, access keys, policies, trusted regions, links and CAs. The
-// [RevocationList] includes it, so that a restore can report which changes it undoes.
+// Inventory is the items that control access: users, access keys, policies, trusted regions, links, the partner and
+// CAs. The [RevocationList] includes it, so that a restore can report which changes it undoes.
 type Inventory []Item
 
 // InventoryOf returns the inventory of a state.
@@ -47,10 +48,12 @@ func InventoryOf(v *store.View) (Inventory, error) {
 	keyPolicies, errKeyPolicies := v.KeyPolicies()
 	trusted, errTrusted := v.TrustedRegions()
 	membership, errMembership := v.DesiredMembership()
-	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errMembership); err != nil {
+	pair, errPair := v.Pair()
+	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errMembership, errPair); err != nil {
 		return nil, err
 	}
-	all := slices.Concat(inventoryItems(membership), inventoryItems(&storepb.TrustRecord{Regions: trusted}))
+	all := slices.Concat(
+		inventoryItems(membership), inventoryItems(&storepb.TrustRecord{Regions: trusted}), inventoryItems(pair))
 	for _, u := range users {
 		all = append(all, inventoryItems(u)...)
 	}
@@ -88,6 +91,10 @@ func inventoryItems(decoded any) (items []Item) {
 			if r.Link != nil {
 				items = append(items, Item{kindLink, r.Id, digest(string(r.Link.Wrapped)), trusted.id()})
 			}
+		}
+	case *storepb.Pair:
+		if it.Exists() {
+			return []Item{{Kind: kindPartner, Name: it.Partner, Value: "paired"}}
 		}
 	case *storepb.Roster:
 		if chain := it.GetApi().GetChain(); chain != nil {
@@ -206,8 +213,8 @@ func compareItems(backup, region []Item) []Difference {
 }
 
 // Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users
-// and access keys that the restore revokes again, and the links, which it always deletes. It returns nil if the newest
-// list has no inventory.
+// and access keys that the restore revokes again, the links, which it always deletes, and a later pair, which it
+// keeps. It returns nil if the newest list has no inventory.
 func (s *Revocations) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil
@@ -215,7 +222,7 @@ func (s *Revocations) Undone(state Inventory) []Difference {
 	return slices.DeleteFunc(compareItems(state, s.inventory), func(d Difference) bool {
 		revoked := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
 		isCredential := slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus}, d.Kind)
-		return revoked && d.Backup != "" && isCredential || d.Kind == kindLink
+		return revoked && d.Backup != "" && isCredential || d.Kind == kindLink || d.Kind == kindPartner && d.Backup == ""
 	})
 }
 
@@ -228,4 +235,15 @@ func (s *Revocations) LinkedRegions(state Inventory) (regions []string) {
 	}
 	slices.Sort(regions)
 	return slices.Compact(regions)
+}
+
+// Partner returns the region with which a state with the given inventory is paired after a restore, or "".
+func (s *Revocations) Partner(state Inventory) string {
+	if s.Pair != nil {
+		return s.Pair.Partner
+	}
+	if i := slices.IndexFunc(state, func(item Item) bool { return item.Kind == kindPartner }); i >= 0 {
+		return state[i].Name
+	}
+	return ""
 }

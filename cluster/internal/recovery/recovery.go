@@ -71,6 +71,8 @@ type Report struct {
 	Trust []backup.Item `json:"trust,omitempty"`
 	// Unlinked lists the regions that must be linked again before keys replicate to or from them.
 	Unlinked []string `json:"unlinked,omitempty"`
+	// Partner is the paired region, if there is one. No paired user is served until a rejoin or a takeover.
+	Partner string `json:"partner,omitempty"`
 	// KeyHolders lists the shared and recovery keys that open the keyring from now on. It is empty if the region keeps
 	// its single root key.
 	KeyHolders []protocol.KeyHolder `json:"key_holders,omitempty"`
@@ -147,7 +149,9 @@ func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, lat
 func (s *newRegion) recordDifferences(inventory backup.Inventory) {
 	s.Differences = s.revocations.Undone(inventory)
 	s.Trust = inventory.Trust()
-	s.Unlinked = s.revocations.LinkedRegions(inventory)
+	s.Partner = s.revocations.Partner(inventory)
+	isPartner := func(region string) bool { return region == s.Partner } // a rejoin links it
+	s.Unlinked = slices.DeleteFunc(s.revocations.LinkedRegions(inventory), isPartner)
 }
 
 // planKeyring decides which key holders the new region keeps. k is the keyring of the source data, and must stay open

@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // restoredNodeView is the output of restore and recover.
@@ -97,7 +99,7 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printReplicationSteps(w, s)
 	printKeyHolders(w, s)
 	exception := ""
-	if len(s.Unlinked)+len(s.WithoutPrimary)+len(s.HeldElsewhere) > 0 {
+	if s.Partner != "" || len(s.Unlinked)+len(s.WithoutPrimary)+len(s.HeldElsewhere) > 0 {
 		exception = ", unless another region holds them"
 	}
 	fmt.Fprintf(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
@@ -130,11 +132,17 @@ func printKeyHolders(w io.Writer, s *cluster.RecoveryReport) {
 
 // printReplicationSteps prints what the operator must do before keys replicate again.
 func printReplicationSteps(w io.Writer, s *cluster.RecoveryReport) {
+	heldElsewhere := "! Keys that only other regions hold; "
+	if s.Partner != "" {
+		fmt.Fprintf(w, "! The region is paired with %s, and serves no paired user yet. %s. See %s\n",
+			s.Partner, regionstatus.RestoredPairAdvice(s.Partner), protocol.LostRegionPage)
+		heldElsewhere += "the paired ones return with the rejoin. As for the others, "
+	}
 	printList(w, "! The links with these regions are gone, so no key replicates; link each again "+
 		"(meridian region trust - --both --replicas --create-user)", s.Unlinked)
 	printList(w, "! Keys that have no primary region and do not rotate; after linking, promote the region that has "+
 		"their latest changes (there: meridian key promote KEY)", s.WithoutPrimary)
-	printList(w, "! Keys that only other regions hold; after linking, they return from their primary region. If that "+
+	printList(w, heldElsewhere+"after linking, they return from their primary region. If that "+
 		"was this region, promote another one (there: meridian key promote KEY)", s.HeldElsewhere)
 }
 

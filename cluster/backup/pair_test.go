@@ -1,0 +1,76 @@
+package backup
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// newLinkedRegion returns a region that can be paired with r2.
+func newLinkedRegion(t *testing.T) *region {
+	r := newRegion(t)
+	r.link("r2")
+	level := &storepb.RaiseFeatureLevel{Level: store.PairLevel}
+	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: level}})
+	return r
+}
+
+// changePair changes the state of the pair with r2, and converts the region's objects.
+func (r *region) changePair(state storepb.Pair_State, generation int64) {
+	change := &storepb.ChangePair{State: state, Partner: "r2", PartnerAccount: "2", Generation: generation}
+	r.apply(&storepb.Command{Body: &storepb.Command_ChangePair{ChangePair: change}})
+	r.apply(&storepb.Command{Body: &storepb.Command_ConvertPair{ConvertPair: new(storepb.ConvertPair)}})
+}
+
+func TestRestoreNamesThePartner(t *testing.T) {
+	r := newLinkedRegion(t)
+	unpaired := r.backup()
+	r.changePair(storepb.Pair_ACTIVE, 1)
+	paired := r.backup()
+	pairedList := r.listFile()
+	r.changePair(storepb.Pair_ENDED, 0)
+	ended := r.backup()
+	endedList := r.listFile()
+
+	for name, c := range map[string]struct {
+		backup, list []byte
+		partner      string
+		undone       []Difference
+	}{
+		"never paired":            {unpaired, nil, "", nil},
+		"paired in the backup":    {paired, nil, "r2", nil},
+		"paired after the backup": {unpaired, pairedList, "r2", nil},
+		"ended in the backup":     {ended, endedList, "", nil},
+		"ended after the backup":  {paired, endedList, "r2", []Difference{{"partner", "r2", "paired", ""}}},
+	} {
+		checked := must(r.check(c.backup, c.list))
+		if got := checked.Sequel.Partner(checked.Inventory); got != c.partner {
+			t.Errorf("%s: the partner is %q; want %q", name, got, c.partner)
+		}
+		if got := checked.Sequel.Undone(checked.Inventory); !slices.Equal(got, c.undone) {
+			t.Errorf("%s: the restore undoes %v; want %v", name, got, c.undone)
+		}
+	}
+}
+
+func TestDiffNamesANewPartner(t *testing.T) {
+	r := newLinkedRegion(t)
+	before := r.backup()
+	r.changePair(storepb.Pair_ACTIVE, 1)
+	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	want := []Difference{{"partner", "r2", "", "paired"}}
+	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, want) {
+		t.Errorf("got %v; want %v", got, want)
+	}
+}
+
+func TestRestoreAdvisesNoPromotionOfPairedKeys(t *testing.T) {
+	r := newLinkedRegion(t)
+	r.key(1, "r1")
+	r.changePair(storepb.Pair_ACTIVE, 1)
+	checked := must(r.check(r.backup(), r.listFile()))
+	r.wantIDs("without a primary region", checked.Changes.WithoutPrimary)
+}
