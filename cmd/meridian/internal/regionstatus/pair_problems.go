@@ -97,7 +97,7 @@ func (p *Pair) linkFault() Problem {
 			"meridian status there", p.Partner, p.PartnerState, p.region)
 		return Problem{text + seeLostRegion, runbookPairSplit}
 	case p.Converting:
-		text := fmt.Sprintf("%s is still pairing its keys, users and policies with %s, which it began %s. That ends "+
+		text := fmt.Sprintf("%s and %s are still pairing their keys, users and policies, which began %s. That ends "+
 			"without a command", p.region, p.Partner, ago(p.StateAge))
 		return Problem{text, runbookPairIncomplete}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -139,7 +140,10 @@ func scrapeNode(t *testing.T) metricSet {
 	t.Helper()
 	r := harness.StartRegions(t, 2, 1)
 	region := r.Layout.Regions[0]
-	linkTwoRegions(r) // some series exist only for linked regions
+	linkTwoRegions(r) // some series exist only for linked or paired regions
+	harness.MustMeridian[struct{}](t, r.Client(region), protocol.ActionPairRegion, map[string]string{
+		"Region": r.Layout.Regions[1].ID, "Account": devregion.Account, "Generation": "1",
+	})
 	harness.CreateKey(t, r.Client(region))
 	status, text := r.Get(region.Nodes[0], "/metrics")
 	if status != http.StatusOK {
