@@ -18,6 +18,9 @@ import (
 // ReadTries is the maximum number of attempts of a read.
 const ReadTries = maxReadAttempts
 
+// MaxCommandSize is the size limit of a command, in bytes.
+const MaxCommandSize = maxCommandSize
+
 // JobBatch is how many keys the leader's jobs process in one batch.
 const JobBatch = jobs.BatchSize
 

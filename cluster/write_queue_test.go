@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"meridian/cluster/internal/raftnode"
-	"meridian/cluster/replicate"
 )
 
 // What arrives while a batch is under way goes together with the next one, in its
@@ -130,11 +129,5 @@ func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
 	if w.dispatch(p.to); w.forwardsInFlight.Load() != 0 || len(w.queue.waiting) != 0 {
 		t.Errorf("%d calls, %d writes wait; want forwardsInFlight = 0 and w.queue.waiting to be empty",
 			w.forwardsInFlight.Load(), len(w.queue.waiting))
-	}
-}
-
-func TestLargestRequestOfLinkedRegionFitsInCommand(t *testing.T) {
-	if replicate.MaxCommandBytes > maxCommandSize {
-		t.Errorf("a request can become a command of %d bytes, but the limit is %d", replicate.MaxCommandBytes, maxCommandSize)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -471,4 +472,11 @@ func cancelDeletion(key crypto.KeyID) *storepb.Command {
 
 func deleteAlias(name string) *storepb.Command {
 	return &storepb.Command{Body: &storepb.Command_DeleteAlias{DeleteAlias: &storepb.DeleteAlias{Name: name}}}
+}
+
+func TestLargestRequestOfLinkedRegionFitsInCommand(t *testing.T) {
+	if replicate.MaxCommandBytes > cluster.MaxCommandSize {
+		t.Errorf("a request can become a command of %d bytes, but the limit is %d",
+			replicate.MaxCommandBytes, cluster.MaxCommandSize)
+	}
 }

@@ -11,7 +11,7 @@ import (
 // LocalParam keeps a new key, user or policy from following to a partner.
 var LocalParam = ParamSpec{
 	Name: "Local", Type: TypeBoolean, Default: "false",
-	Note: "Meridian's own: the object does not follow to a partner, now or later; needs feature level 8",
+	Note: "Meridian extension: the object does not follow to a partner, now or later; needs feature level 8",
 }
 
 // IsLocal reports whether the request sets LocalParam.
