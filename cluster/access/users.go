@@ -156,7 +156,7 @@ func whyUnavailable(v *store.View, user *storepb.User) (string, error) {
 	}
 	if p.IsSuspended() {
 		return "the region may lack revocations of its partner " + p.Partner + ", and serves no paired user until it has " +
-			"rejoined or has taken over", nil
+			"rejoined or has taken over. See " + protocol.LostRegionPage, nil
 	}
 	if isHeld, err := v.IsHeld(user); !isHeld {
 		return "", err

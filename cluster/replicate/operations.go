@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
@@ -154,7 +155,8 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		case errors.As(o.Err, new(localError)):
 			return reject("%s", o.reason())
 		case o.Err != nil:
-			return reject("%s; if that region is lost for good, pass --lost %s", strings.TrimSuffix(o.reason(), "."), o.Region)
+			return reject("%s; if that region is permanently lost, pass --lost %s. See %s",
+				strings.TrimSuffix(o.reason(), "."), o.Region, protocol.LostRegionPage)
 		case o.hasRemovedSender() && o.isOutOfUse() && k.StateAt(s.cfg.Now()) == store.Enabled:
 			return reject("%s has removed %s from the key, and has taken the key out of use: run %s",
 				o.Region, s.cfg.RegionID, o.rejoinCommand())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
@@ -121,10 +122,10 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 		return region + " is the key's primary region: promote another region first"
 	case storepb.Rejection_OTHER_HOME:
 		return fmt.Sprintf("its home region is %s: make the change there, or run meridian region takeover --lost %[1]s if "+
-			"that region is lost", primary)
+			"that region is lost. See %s", primary, protocol.LostRegionPage)
 	case storepb.Rejection_PAIR_SUSPENDED:
 		return fmt.Sprintf("%s may lack changes of its partner %s, so it accepts only revocations: run meridian region "+
-			"rejoin in %[2]s, or meridian region takeover --lost %[2]s here", region, primary)
+			"rejoin in %[2]s, or meridian region takeover --lost %[2]s here. See %s", region, primary, protocol.LostRegionPage)
 	case storepb.Rejection_KEY_IS_PAIRED:
 		return "the key is paired, so it stays in both regions and keeps its home: use meridian region takeover or " +
 			"meridian region unpair"

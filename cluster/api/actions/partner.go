@@ -78,7 +78,7 @@ func (c *Call) checkWriteForPartner(pair *storepb.Pair) error {
 	case !pair.HasTakenOver():
 		return errWriteForPartner(pair, "this is its partner "+own+", which has not taken over",
 			"Send the write to "+pair.Partner+", or sign it for "+own+" and use that region's ARNs. If "+
-				pair.Partner+" is lost: meridian region takeover --lost "+pair.Partner)
+				pair.Partner+" is lost: meridian region takeover --lost "+pair.Partner+". See "+protocol.LostRegionPage)
 	case !c.Time.After(takeover):
 		return errWriteForPartner(pair,
 			"it is not dated after "+takeover.UTC().Format(wire.TimeLayout)+", when "+own+" took over",

@@ -146,6 +146,7 @@ func failoverCallError(err *client.FailoverError, node, keySource string, now ti
 	if errors.Is(err, client.ErrUnreachable) {
 		code = clierr.ExitUnavailable
 	}
-	text := fmt.Sprintf("the region is unreachable (%v), and its partner also failed: %v", err.First, second)
+	text := fmt.Sprintf("the region is unreachable (%v), and its partner also failed: %v. See %s",
+		err.First, second, protocol.LostRegionPage)
 	return clierr.Fail(code, &explainedError{strings.ReplaceAll(text, "\n", "; "), err})
 }
