@@ -85,7 +85,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *c
 		}
 		isPrimary := k.IsShared() && k.MultiRegion.Primary == k.Region
 		if !isPrimary {
-			warnRegional(s, k, "Only the primary region's aliases are replicated")
+			warnRegional(ctx, s, k, "Only the primary region's aliases are replicated")
 		}
 		if dryRun && !s.Explain {
 			return dryRunSetAlias(ctx, s, subcommand, name, id)

@@ -241,7 +241,7 @@ func confirmAndApply(
 	var scope scopeFlags
 	if change.scope != nil {
 		scope = *change.scope
-		if err := scope.check(s, k, change.operation); err != nil {
+		if err := scope.check(ctx, s, k, change.operation); err != nil {
 			return err
 		}
 	}

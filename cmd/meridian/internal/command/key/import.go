@@ -219,7 +219,7 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 			k.ID,
 		))
 	}
-	warnMaterialIsRegional(s, k)
+	warnMaterialIsRegional(ctx, s, k)
 	return k, cli.RejectStates(k, "import", "PendingDeletion")
 }
 
@@ -267,7 +267,7 @@ the root key.`,
 				"meridian key import with the same material; without it, all data encrypted under the key is lost",
 			},
 			check: func(k kms.Key) error {
-				warnMaterialIsRegional(s, k)
+				warnMaterialIsRegional(ctx, s, k)
 				return checkExternalOrigin(k)
 			},
 		})

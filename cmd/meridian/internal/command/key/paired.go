@@ -1,15 +1,50 @@
 package key
 
 import (
+	"context"
 	"slices"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
 // hasThirdRegion reports whether a paired key also has a replica outside its pair.
-func hasThirdRegion(k kms.Key) bool { return k.IsShared() && len(k.MultiRegion.Regions) > 2 }
+func hasThirdRegion(ctx context.Context, s *cli.Session, k kms.Key) bool {
+	switch {
+	case !k.IsShared():
+		return false
+	case len(k.MultiRegion.Regions) > 2:
+		return true
+	case k.Pairing.Home != k.Region:
+		return false
+	}
+	// The other region is the partner, unless a takeover has removed that from the key. The region enforces its own
+	// rules, so a caller who cannot look up the partner only misses advice.
+	trust, err := s.Probe().Trust(ctx)
+	return err == nil && !k.MultiRegion.Has(trust.Partner)
+}
+
+// checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the
+// change leaves out a third region. operation is the name of the subcommand.
+func checkChangeOfPair(ctx context.Context, s *cli.Session, k kms.Key, operation string) error {
+	if operation != "disable" {
+		if err := k.CheckPrimary("key " + operation); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !hasThirdRegion(ctx, s, k):
+	case operation == "delete", operation != "disable" && k.MultiRegion.IsBlocked():
+		return clierr.UsageError("key %s is in the regions %s, and not only in its pair: pass --everywhere to %s it",
+			k.ID, k.MultiRegion, operation)
+	default:
+		s.WarnAlways("this command affects only the pair, but key %s is in the regions %s. To %s it in all of them, "+
+			"pass --everywhere.", k.ID, k.MultiRegion, operation)
+	}
+	return nil
+}
 
 // skipPairedKeys removes the paired keys from those that --all has selected, except for those that keep returns true
 // for. It says how many it removed, followed by advice.

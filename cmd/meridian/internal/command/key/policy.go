@@ -134,7 +134,7 @@ func putKeyPolicy(
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
-		warnRegional(s, k, policyIsRegional)
+		warnRegional(ctx, s, k, policyIsRegional)
 	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
 		return err
 	}

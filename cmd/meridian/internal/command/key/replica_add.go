@@ -96,7 +96,7 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *repli
 		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
 	}
 	if f.all {
-		isReplica := func(k kms.Key) bool { return k.MultiRegion.Has(f.to) && hasThirdRegion(k) }
+		isReplica := func(k kms.Key) bool { return k.MultiRegion.Has(f.to) && len(k.MultiRegion.Regions) > 2 }
 		keys = skipPairedKeys(s, keys, isReplica, "To bring the partner back, run meridian region rejoin. To replicate "+
 			"a paired key to a third region, name the key.")
 	}

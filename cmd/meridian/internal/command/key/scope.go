@@ -58,18 +58,11 @@ func (f scopeFlags) flag() string {
 }
 
 // check returns an error if the flags do not suit the key. operation is the name of the subcommand.
-func (f scopeFlags) check(s *cli.Session, k kms.Key, operation string) error {
+func (f scopeFlags) check(ctx context.Context, s *cli.Session, k kms.Key, operation string) error {
 	r := k.MultiRegion
 	switch {
 	case f.appliesToPair(k):
-		if hasThirdRegion(k) {
-			s.WarnAlways("this command affects only the pair, but key %s is in the regions %s. To %s it in all of them, "+
-				"pass --everywhere.", k.ID, r, operation)
-		}
-		if operation == "disable" {
-			return nil
-		}
-		return k.CheckPrimary("key " + operation)
+		return checkChangeOfPair(ctx, s, k, operation)
 	case r == nil:
 		return nil
 	case f.everywhere:
@@ -144,19 +137,19 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
 			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
 	}
-	return k.ID, f.check(s, k, operation)
+	return k.ID, f.check(ctx, s, k, operation)
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
-func warnMaterialIsRegional(s *cli.Session, k kms.Key) {
-	warnRegional(s, k, "Imported material and its expiry are regional")
+func warnMaterialIsRegional(ctx context.Context, s *cli.Session, k kms.Key) {
+	warnRegional(ctx, s, k, "Imported material and its expiry are regional")
 }
 
 // warnRegional warns that a command does not reach the other regions of a replicated key, for the given reason.
-func warnRegional(s *cli.Session, k kms.Key, reason string) {
+func warnRegional(ctx context.Context, s *cli.Session, k kms.Key, reason string) {
 	affected := k.Region
 	if k.Pairing.IsPaired() {
-		if !hasThirdRegion(k) {
+		if !hasThirdRegion(ctx, s, k) {
 			return
 		}
 		affected = "the pair"
@@ -170,7 +163,7 @@ func warnRegional(s *cli.Session, k kms.Key, reason string) {
 // warnIfReplicated is like warnRegional for a key that has not been described yet.
 func warnIfReplicated(ctx context.Context, s *cli.Session, id, reason string) error {
 	k, err := describeIfVisible(ctx, s, id)
-	warnRegional(s, k, reason)
+	warnRegional(ctx, s, k, reason)
 	return err
 }
 

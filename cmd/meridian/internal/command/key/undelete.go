@@ -145,7 +145,7 @@ func (f *undeleteFlags) previewCancellation(ctx context.Context, s *cli.Session,
 	switch {
 	case k.PrimaryVersion == "":
 		effect = ", which has no material"
-	case f.disabled, !f.scope.everywhere && k.MultiRegion.IsBlocked():
+	case f.disabled, !f.scope.everywhere && !f.scope.appliesToPair(k) && k.MultiRegion.IsBlocked():
 		effect = " and leave it disabled"
 	}
 	return printDryRun(s, "undelete", f.scope.subject(k)+effect, "")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -40,7 +41,7 @@ the other region's trust in this one, or exports that the configuration allows
 It also deletes the link with that region. Keys that are in both regions keep
 working in both, but their changes no longer get through, and a rotation waits
 until you link the regions again or run "meridian key replica remove". The
-partner of a pair needs "meridian region unpair" first.`,
+partner of a pair needs "meridian region unpair" or "takeover" first.`,
 		Example: `  meridian region untrust cn-local-2 --dry-run
   meridian region untrust cn-local-2`,
 		Args: cobra.ExactArgs(1),
@@ -60,8 +61,10 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	if err != nil {
 		return err
 	}
-	if trust.Partner == id && dryRun { // the region rejects the real request
-		return fmt.Errorf("%s is paired with %s: first run meridian region unpair %[2]s", trust.Region, id)
+	if trust.Partner == id && dryRun {
+		if err := checkLinkIsSpare(ctx, s); err != nil {
+			return err
+		}
 	}
 	view := untrustView{
 		Untrusted:     id,
@@ -110,6 +113,17 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 		}
 	}
 	return s.Value(view, view.write)
+}
+
+// checkLinkIsSpare returns an error if the region would refuse to untrust its partner, because they exchange changes.
+func checkLinkIsSpare(ctx context.Context, s *cli.Session) error {
+	status, info, err := s.DescribePair(ctx)
+	switch status.State {
+	case protocol.PairActive, protocol.PairMerging, protocol.PairReturning:
+		return fmt.Errorf("%s is paired with %s: first run meridian region unpair or, if that region is lost, "+
+			"meridian region takeover", info.Region, status.Partner)
+	}
+	return err
 }
 
 // remainingExportRule describes the configuration setting that still allows data keys to be exported to region id, or
