@@ -27,6 +27,9 @@ type Promotion struct {
 	Lost            []string // the regions to remove from the keys without asking them
 	KeepDifferences bool     // see NewCopyCheck
 	DryRun          bool
+	// IsTakeover promotes a key only once all its other regions follow, so that a repeated takeover finds the keys that
+	// are not finished. A dry run then asks only those regions, because this one has not taken over yet.
+	IsTakeover bool
 
 	// isStalled is set once a key has not reached a region in time. The remaining keys then do not wait.
 	isStalled atomic.Bool
@@ -59,8 +62,10 @@ func (p *Promotion) Run(ctx context.Context, s *cli.Session, others *Sessions, k
 func (p *Promotion) promote(
 	ctx context.Context, s *cli.Session, others *Sessions, k kms.Key,
 ) (*PromotedKey, error) {
-	if err := p.promoteHere(ctx, s, k, true); err != nil {
-		return nil, err
+	if !p.IsTakeover || !p.DryRun {
+		if err := p.promoteHere(ctx, s, k, true); err != nil {
+			return nil, err
+		}
 	}
 	followers, removed := p.splitRegions(k)
 	result := &PromotedKey{Key: k.ID, Regions: []kms.RegionResult{}, Removed: removed}
@@ -70,6 +75,9 @@ func (p *Promotion) promote(
 		if err != nil && region == k.MultiRegion.Primary {
 			return nil, clierr.Wrap(err, "the key was not promoted, because its primary region %s was not told: ",
 				region)
+		}
+		if err != nil && p.IsTakeover {
+			return nil, clierr.Wrap(err, "the key was not promoted, because its region %s was not told: ", region)
 		}
 		result.Regions = append(result.Regions, followResult(region, err))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -135,14 +136,19 @@ func (t takeover) run(ctx context.Context) (remainingKeys, error) {
 
 // promoteRemainingKeys promotes the paired keys that have a third region.
 func (t takeover) promoteRemainingKeys(ctx context.Context, dryRun bool) (result remainingKeys, _ error) {
-	keys, unpaired, err := t.findRemainingKeys(ctx, dryRun)
+	keys, unpaired, err := t.findRemainingKeys(ctx)
 	if err != nil {
 		return result, err
 	}
 	result.Unpaired = unpaired
 	others := replicas.NewSessions(t.command, t.session)
 	defer others.Close()
-	promotion := replicas.Promotion{Lost: []string{t.lost}, KeepDifferences: t.keepDifferences, DryRun: dryRun}
+	promotion := replicas.Promotion{
+		Lost:            []string{t.lost},
+		KeepDifferences: t.keepDifferences,
+		DryRun:          dryRun,
+		IsTakeover:      true,
+	}
 	result.Promoted, err = promotion.Run(ctx, t.session, others, keys)
 	if err == nil {
 		return result, nil
@@ -162,21 +168,21 @@ func (t takeover) promoteRemainingKeys(ctx context.Context, dryRun bool) (result
 
 // findRemainingKeys returns the paired keys that have a third region and need a promotion. It also returns the ids of the
 // other keys whose primary region is the lost one.
-func (t takeover) findRemainingKeys(ctx context.Context, dryRun bool) (keys []kms.Key, unpaired []string, _ error) {
+func (t takeover) findRemainingKeys(ctx context.Context) (keys []kms.Key, unpaired []string, _ error) {
 	s := t.session
 	listed, err := replicas.List(ctx, s, func(k kms.Key) bool {
 		r := k.MultiRegion
-		isOrphan := r.Primary == t.lost || r.Primary == ""
-		return isOrphan && r.Has(k.Region) && (!dryRun || len(r.Regions) > 2)
+		return (r.Primary == t.lost || r.Primary == "") && r.Has(k.Region)
 	})
 	if err != nil || s.Explain {
 		return listed, nil, err
 	}
+	isThird := func(region string) bool { return region != t.lost && region != listed[0].Region }
 	for _, k := range listed {
 		switch {
-		case k.Pairing.IsPaired():
+		case k.Pairing.IsPaired() && slices.ContainsFunc(k.MultiRegion.Regions, isThird):
 			keys = append(keys, k)
-		case k.MultiRegion.Primary == t.lost:
+		case !k.Pairing.IsPaired() && k.MultiRegion.Primary == t.lost:
 			unpaired = append(unpaired, k.ID)
 		}
 	}
