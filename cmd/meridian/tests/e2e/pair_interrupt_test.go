@@ -1,0 +1,74 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// pairStep matches the requests with which the commands for pairs change a region.
+var pairStep = regexp.MustCompile(`(?i)x-acs-action: (TrustRegion|LinkRegion|PairRegion|TakeOverRegion|RejoinRegion)\r`)
+
+// Each command is cut off before its first step, then repeated and cut off before its second, and so on.
+func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
+	t.Parallel()
+	regions := harness.StartRegions(t, 2, 1)
+	first := regions.Client(regions.Layout.Regions[0])
+	second := regions.Client(regions.Layout.Regions[1])
+
+	var stepsLeft atomic.Int64
+	cutOff := func(_ context.Context, m harness.Message) bool {
+		return m.IsResponse || !pairStep.Match(m.Text) || stepsLeft.Add(-1) >= 0
+	}
+	var routes cli.ReadyFile
+	for _, region := range regions.Layout.Regions {
+		route := regions.ProxyRoute(region, cutOff)
+		routes.Regions = append(routes.Regions, cli.ReadyRegion{
+			ID:              region.ID,
+			Endpoints:       route.Endpoints,
+			CA:              string(route.CA),
+			AccessKeyID:     devregion.AccessKeyID,
+			AccessKeySecret: devregion.AccessKeySecret,
+		})
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "regions.json")
+	if err := routes.Write(file); err != nil {
+		t.Fatal(err)
+	}
+
+	// repeat fails unless the command succeeds as soon as all its steps pass, and no earlier.
+	repeat := func(steps int64, args ...string) {
+		t.Helper()
+		for allowed := range steps + 1 {
+			stepsLeft.Store(allowed)
+			c := exec.CommandContext(t.Context(), harness.Binary, append(args, "--regions", file)...)
+			c.Env = append(os.Environ(), cli.DirVariable+"="+dir)
+			out, err := c.CombinedOutput()
+			if wasCutOff := stepsLeft.Load() < 0; wasCutOff != (allowed < steps) || wasCutOff != (err != nil) {
+				t.Fatalf("%s with %d of %d steps: cut off: %t, error: %v\n%s", args[1], allowed, steps, wasCutOff, err, out)
+			}
+		}
+	}
+	const linkSteps = 6 // in each region: a dry run of the trust, the trust, and the link
+
+	key := map[string]string{"KeyId": harness.CreateKey(t, second)}
+	repeat(linkSteps+2, "region", "pair", file)
+	harness.Must[harness.KeyResponse](t, first, protocol.ActionDescribeKey, key)
+
+	repeat(1, "region", "takeover", "--lost", regions.Layout.Regions[1].ID, "--yes", "--reason", "test")
+	key["KeyId"] = harness.CreateKey(t, first)
+	repeat(linkSteps+3, "region", "rejoin", file, "--yes", "--reason", "test")
+	harness.Must[harness.KeyResponse](t, second, protocol.ActionDescribeKey, key)
+}
