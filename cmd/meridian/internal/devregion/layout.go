@@ -72,6 +72,14 @@ type Region struct {
 	CAFile string `json:"-"` // the CA that clients trust, as PEM
 }
 
+// Endpoints returns the URL of each node's API over TLS.
+func (r *Region) Endpoints() (endpoints []string) {
+	for _, n := range r.Nodes {
+		endpoints = append(endpoints, n.Endpoint())
+	}
+	return endpoints
+}
+
 // Node is one server of a Region. Addresses are host:port.
 type Node struct {
 	ID      string `json:"id"`

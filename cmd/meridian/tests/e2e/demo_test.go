@@ -23,7 +23,7 @@ func TestDemo(t *testing.T) {
 	}
 	for _, want := range []string{
 		"kill -9", "the cn-local-1 ciphertext is rejected", "Decrypt the data locally: it matches the original",
-		"Kill all three nodes of cn-local-1", "Decrypt that data key with the replica", "steps passed",
+		"Kill all three nodes of cn-local-1", "The loop goes on, and no call has failed", "steps passed",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the story has no %q:\n%s", want, out.String())

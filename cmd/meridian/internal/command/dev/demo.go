@@ -20,7 +20,7 @@ import (
 func NewDemoCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "demo",
-		Short: "Run a demo that migrates and replicates keys, and survives the loss of a region",
+		Short: "Run a demo that migrates data keys, pairs two regions, and survives the loss of one",
 		Long: `Starts two regions of three nodes each on this machine, and then:
 
   - generates a data key in the first region and encrypts data with it
@@ -29,7 +29,9 @@ func NewDemoCommand() *cobra.Command {
   - decrypts the data key on a surviving node and reads the data back
   - moves 1000 data keys in bulk, as "meridian migrate" does, without seeing any
     in plaintext, and has both regions verify that they are unchanged
-  - replicates a key, kills all of the first region, and decrypts in the second
+  - pairs the regions, and starts an application as an ordinary user
+  - kills all of the first region, while the application goes on encrypting and
+    decrypting without a failed call
 
 Each step is checked and printed with its region, node, request id and duration.
 The exit code is 0 only if every step passes. The demo leaves nothing behind.`,

@@ -105,9 +105,7 @@ func newRemoteRegion(r *devregion.Region) (*remote.Region, error) {
 		return nil, err
 	}
 	cfg := client.Config{AccessKeyID: devregion.AccessKeyID, Secret: crypto.Secret(devregion.AccessKeySecret), CA: ca}
-	for _, n := range r.Nodes {
-		cfg.Endpoints = append(cfg.Endpoints, n.Endpoint())
-	}
+	cfg.Endpoints = r.Endpoints()
 	return remote.NewRegion(r.ID, cfg)
 }
 

@@ -55,10 +55,7 @@ func describeRegion(ctx context.Context, r *devregion.Region) (*kms.RegionDescri
 	if err != nil {
 		return nil, err
 	}
-	region := cli.ReadyRegion{ID: r.ID, CAFile: r.CAFile, TransportKey: key.Fingerprint}
-	for _, n := range r.Nodes {
-		region.Endpoints = append(region.Endpoints, n.Endpoint())
-	}
+	region := cli.ReadyRegion{ID: r.ID, CAFile: r.CAFile, TransportKey: key.Fingerprint, Endpoints: r.Endpoints()}
 	return region.Descriptor()
 }
 
