@@ -233,6 +233,7 @@ func (r *testRegion) view(f func(v *store.View) error) error {
 }
 
 func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
+	c.Version = cmp.Or(c.Version, store.CommandVersion)
 	if r.step("propose"); r.proposing != nil {
 		r.proposing(c)
 	}

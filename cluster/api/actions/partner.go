@@ -18,10 +18,10 @@ import (
 // This file lets a paired region serve requests that are meant for its partner. A request is meant for the partner if
 // it is signed for that region, or names a key by an ARN of that region. Other requests never read the pair's record.
 
-// ReadPair returns the record of the region's pair, or nil if the region has no partner.
+// ReadPair returns the record of the region's pair, even if that has ended, or nil if there has been none.
 func (c *Call) ReadPair(ctx context.Context) (pair *storepb.Pair, err error) {
 	err = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
-		pair, err = currentPair(v)
+		pair, err = v.Pair()
 		return err
 	})
 	return pair, err
@@ -130,7 +130,7 @@ func (c *Call) mayMeanPartner(name KeyRef) bool {
 
 // IsARNOfPartner reports whether a reference is an ARN with the partner's region and account. pair may be nil.
 func (r KeyRef) IsARNOfPartner(pair *storepb.Pair) bool {
-	return pair != nil && r.Kind == RefOtherRegion && r.Region == pair.Partner && r.hasAccount(pair.PartnerAccount)
+	return pair.Exists() && r.Kind == RefOtherRegion && r.Region == pair.Partner && r.hasAccount(pair.PartnerAccount)
 }
 
 // hasAccount reports whether an ARN has the account, in full or as the AWS API writes it.

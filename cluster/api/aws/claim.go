@@ -101,7 +101,7 @@ func (x *Exchange) checkScopeRegion() {
 		x.reject(x.call.Failure(err))
 		return
 	}
-	if region == pair.GetPartner() {
+	if pair.Exists() && region == pair.Partner {
 		return
 	}
 	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto/strictjson"
+	"meridian/store/storepb"
 )
 
 const (
@@ -60,6 +61,8 @@ type state struct {
 	sourceAlgorithm string    // the encryption algorithm of the source key of ReEncrypt
 	offset          int       // of the first entry that a list operation returns
 	limit           int       // the maximum number of entries
+
+	pair *storepb.Pair // read only for DescribeKey; nil if the region has never been paired
 
 	errorType string // set if the response is an error
 }

@@ -2,6 +2,7 @@ package aws
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"meridian/cluster/api/actions"
@@ -22,6 +23,15 @@ func translateKeyOnly(x *Exchange) { x.keyPrefix = x.passKey(fieldKeyID, actions
 // respondKeyID writes the ARN of the key that the action used. The Encryption SDK cannot decrypt if this is a bare id.
 func respondKeyID(x *Exchange, _ object, out *wire.Response) {
 	out.Text(fieldKeyID, x.keyARN(x.keyPrefix, x.call.LastKey().ID))
+}
+
+func translateDescribeKey(x *Exchange) {
+	translateKeyOnly(x)
+	pair, err := x.call.ReadPair(x.request.HTTP.Context())
+	if err != nil {
+		x.reject(x.call.Failure(err))
+	}
+	x.pair = pair
 }
 
 func translateCreateKey(x *Exchange) {
@@ -96,10 +106,26 @@ func writeKeyType(k *store.Key, out *wire.Response) {
 	out.EndArray()
 }
 
+// isMultiRegion reports whether a key has been replicated explicitly. MultiRegion never changes in AWS, and Terraform
+// replaces a key for which it does. So pairing, a takeover and unpairing must not change it.
+func (x *Exchange) isMultiRegion(k *store.Key) bool {
+	switch {
+	case k.Replication == nil:
+		return false
+	case x.pair == nil: // a paired key is then new
+		return !k.Pairing.IsPaired()
+	}
+	return slices.ContainsFunc(k.Replication.Regions, func(region string) bool {
+		isPartner := k.Pairing.IsPaired() && region == x.pair.Partner
+		return region != x.cfg.Region && !isPartner
+	})
+}
+
 // writeReplicas writes whether a key has replicas, and where.
 func (x *Exchange) writeReplicas(k *store.Key, out *wire.Response) {
-	out.Bool("MultiRegion", k.Replication != nil)
-	if k.Replication == nil {
+	isMultiRegion := x.isMultiRegion(k)
+	out.Bool("MultiRegion", isMultiRegion)
+	if !isMultiRegion {
 		return
 	}
 	writeRegion := func(region string) {

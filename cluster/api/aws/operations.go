@@ -37,7 +37,7 @@ var operations = map[string]*operation{
 	"Verify":       kms(protocol.ActionAsymmetricVerify, translateVerify, respondVerify),
 
 	"CreateKey":            kms(protocol.ActionCreateKey, translateCreateKey, respondKeyMetadata),
-	"DescribeKey":          kms(protocol.ActionDescribeKey, translateKeyOnly, respondKeyMetadata),
+	"DescribeKey":          kms(protocol.ActionDescribeKey, translateDescribeKey, respondKeyMetadata),
 	"EnableKey":            kms(protocol.ActionEnableKey, translateKeyOnly, nil),
 	"DisableKey":           kms(protocol.ActionDisableKey, translateKeyOnly, nil),
 	"ScheduleKeyDeletion":  kms(protocol.ActionScheduleKeyDeletion, translateDeletion, respondDeletion),

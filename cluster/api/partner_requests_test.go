@@ -1,0 +1,233 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+// failoverFixture is a pair whose second region gets the requests that are meant for the first.
+type failoverFixture struct {
+	lost, partner           *peer
+	paired, local           string // alias/paired, and the partner's alias/local
+	lostDefault, ownDefault string // alias/default in each region
+}
+
+func newFailoverFixture(t *testing.T) *failoverFixture {
+	f := new(failoverFixture)
+	f.lost = newPeer(t, regionA, Limits{})
+	f.partner = asPeer(t, newHarnessOf(t, Limits{}, regionB, "6543210987654321"))
+	f.paired = f.lost.newKeyWithAlias(t, "alias/paired", nil)
+	f.lostDefault = f.lost.newKeyWithAlias(t, protocol.FirstAlias, nil)
+	f.ownDefault = f.partner.newKeyWithAlias(t, protocol.FirstAlias, nil)
+	f.local = f.partner.newKeyWithAlias(t, "alias/local", params{"Local": "true"})
+	link(t, f.lost, f.partner)
+	f.lost.ok(t, "PairRegion", params{"Region": regionB, "Account": f.partner.account, "Generation": "1"})
+	f.partner.ok(t, "PairRegion", params{"Region": regionA, "Account": f.lost.account, "Generation": "1"})
+	f.settle(t)
+	return f
+}
+
+// settle does the work of both leaders, until each region has converted its objects and sent them to the other.
+func (f *failoverFixture) settle(t *testing.T) {
+	for _, p := range []*peer{f.lost, f.partner, f.lost, f.partner} {
+		syncer := p.server.replication.service.NewPairSyncer()
+		for pause := time.Duration(0); pause == 0; {
+			var err error
+			pause, err = syncer.Step(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func (h *harness) newKeyWithAlias(t *testing.T, alias string, p params) string {
+	id := h.ok(t, "CreateKey", p).text("KeyMetadata.KeyId")
+	h.ok(t, "CreateAlias", params{"KeyId": id, "AliasName": alias})
+	return id
+}
+
+func (h *harness) arn(resource string) string {
+	return "acs:kms:" + h.id + ":" + h.account + ":" + resource
+}
+
+func (h *harness) arnInAWS(resource string) string {
+	return "arn:aws:kms:" + h.id + ":" + protocol.AWSAccount(h.account) + ":" + resource
+}
+
+// callAWSFor sends an operation that is signed for a region.
+func (h *harness) callAWSFor(t *testing.T, region, operation string, f fields) reply {
+	body := f.json(t)
+	return h.sendAWS(t, h.signV4(h.newAWSRequest(operation, body), body, region, "kms"))
+}
+
+func TestPartnerResolvesKeysAsTheCallerMeansThem(t *testing.T) {
+	f := newFailoverFixture(t)
+	lost, partner := f.lost, f.partner
+	const rejected = ""
+	for _, test := range []struct {
+		signedFor string
+		arnOf     *peer // nil for a bare id or alias
+		resource  string
+		want      string
+	}{
+		{regionA, nil, "key/" + f.paired, f.paired},
+		{regionA, nil, "alias/paired", f.paired},
+		{regionA, nil, "alias/default", f.lostDefault},
+		{regionA, nil, "alias/local", rejected},
+		{regionA, nil, "key/" + f.local, rejected},
+		{regionA, lost, "key/" + f.paired, f.paired},
+		{regionA, partner, "alias/default", f.ownDefault},
+		{regionA, partner, "alias/local", f.local},
+		{regionB, lost, "key/" + f.paired, f.paired},
+		{regionB, lost, "alias/paired", f.paired},
+		{regionB, lost, "alias/default", f.lostDefault},
+		{regionB, lost, "alias/local", rejected},
+		{regionB, lost, "key/" + f.local, rejected},
+		{regionB, nil, "alias/default", f.ownDefault},
+		{regionB, nil, "alias/local", f.local},
+	} {
+		native := strings.TrimPrefix(test.resource, "key/")
+		inAWS := native
+		if test.arnOf != nil {
+			native = test.arnOf.arn(test.resource)
+			inAWS = test.arnOf.arnInAWS(test.resource)
+		}
+		for _, param := range []string{protocol.ParamRegionID, protocol.ParamFailoverFrom} {
+			p := params{param: test.signedFor, "KeyId": native, "Plaintext": b64("x")}
+			batch := params{param: test.signedFor, "Items": jsonArray(t, with(p, param, "-"))}
+			for _, r := range []reply{partner.call(t, "Encrypt", p), partner.ok(t, "BatchEncrypt", batch).items()[0]} {
+				isRejected := r.text("Code") == protocol.CodeInvalidParameterWrongRegion
+				if r.text("KeyId") != test.want || isRejected != (test.want == rejected) {
+					t.Errorf("%s with %s=%s: got %v, want the key %q", native, param, test.signedFor, r.body, test.want)
+				}
+			}
+		}
+		r := partner.callAWSFor(t, test.signedFor, "DescribeKey", fields{"KeyId": inAWS})
+		if r.text("KeyMetadata.KeyId") != test.want || (r.code == "NotFoundException") != (test.want == rejected) {
+			t.Errorf("%s signed for %s: got %s, want the key %q", inAWS, test.signedFor, r.raw, test.want)
+		}
+	}
+
+	partner.newUser(t, allow("kms:Decrypt", "*")).failsSaying(t, protocol.CodeForbiddenNoPermission,
+		"the key behind alias/default", "Encrypt", params{"KeyId": lost.arn("alias/default"), "Plaintext": b64("x")})
+
+	lost.ok(t, "TagResource", params{"KeyId": f.paired, "Tags": `[{"TagKey":"team","TagValue":"pay"}]`})
+	tags := partner.ok(t, "ListTagResources", params{"ResourceType": "key", "ResourceId.1": lost.arn("key/" + f.paired)})
+	if !strings.Contains(tags.raw, f.paired) {
+		t.Errorf("ListTagResources by the other region's ARN: got %s, want the key's tag", tags.raw)
+	}
+}
+
+func TestOnlyThePartnersRegionAndAccountAreAccepted(t *testing.T) {
+	f := newFailoverFixture(t)
+	describe := func(ref string) reply { return f.partner.call(t, "DescribeKey", params{"KeyId": ref}) }
+	for prefix, want := range map[string]string{
+		regionA + ":" + protocol.AWSAccount(f.lost.account):    "",
+		regionB + ":" + protocol.AWSAccount(f.partner.account): "",
+		regionA + ":" + f.partner.account:                      protocol.CodeInvalidParameterWrongRegion,
+		regionB + ":" + f.lost.account:                         protocol.CodeForbiddenKeyNotFound,
+		regionC + ":" + f.lost.account:                         protocol.CodeInvalidParameterWrongRegion,
+	} {
+		if r := describe("acs:kms:" + prefix + ":key/" + f.paired); r.code != want {
+			t.Errorf("an ARN of %s: got %s, want the code %q", prefix, r.raw, want)
+		}
+	}
+
+	// The AWS API ignores the account of a replica's ARN, but must still resolve the alias in the ARN's region.
+	otherAccount := "arn:aws:kms:" + regionA + ":000000000001:alias/default"
+	wantTexts(t, f.partner.okAWS(t, "DescribeKey", fields{"KeyId": otherAccount}), "KeyMetadata.KeyId", f.lostDefault)
+	if r := f.partner.callAWSFor(t, regionC, "DescribeKey", fields{"KeyId": f.paired}); r.code != "InvalidSignatureException" {
+		t.Errorf("signed for a third region: got %s, want InvalidSignatureException", r.raw)
+	}
+	third := params{"KeyId": "alias/default", protocol.ParamRegionID: regionC}
+	wantTexts(t, f.partner.ok(t, "DescribeKey", third), "KeyMetadata.KeyId", f.ownDefault)
+	f.partner.failsSaying(t, protocol.CodeInvalidParameter, "not paired with "+regionC, "DescribeKey",
+		with(third, protocol.ParamFailoverFrom, regionC))
+}
+
+func TestUnpairedRegionIgnoresRegionIDAndRejectsAFailover(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.ok(t, "CreateKey", params{protocol.ParamRegionID: regionB}).text("KeyMetadata.KeyId")
+	p := params{"KeyId": key, protocol.ParamRegionID: regionB}
+	h.ok(t, "DescribeKey", p)
+	h.ok(t, "DisableKey", p)
+	h.failsSaying(t, protocol.CodeInvalidParameter, "not paired with "+regionB, "DescribeKey",
+		with(p, protocol.ParamFailoverFrom, regionB))
+}
+
+func TestWriteForThePartnerNeedsAnEarlierTakeover(t *testing.T) {
+	f := newFailoverFixture(t)
+	partner := f.partner
+	signed := params{protocol.ParamRegionID: regionA}
+	writes := []func() reply{
+		func() reply { return partner.call(t, "CreateKey", signed) },
+		func() reply { return partner.call(t, "DisableKey", with(signed, "KeyId", f.paired)) },
+		func() reply { return partner.call(t, "DisableKey", params{"KeyId": f.lost.arn("key/" + f.paired)}) },
+		func() reply { return partner.callAWSFor(t, regionA, "CreateKey", fields{}) },
+		func() reply {
+			return partner.callAWS(t, "DisableKey", fields{"KeyId": f.lost.arnInAWS("key/" + f.paired)})
+		},
+	}
+	wantRejected := func(reason string) {
+		t.Helper()
+		for i, write := range writes {
+			if r := write(); !strings.Contains(r.raw, reason) {
+				t.Errorf("write %d: got %s, want it to say %q", i, r.raw, reason)
+			}
+		}
+		wantKeyState(t, f.paired, "Enabled", partner)
+	}
+	wantRejected("has not taken over")
+	partner.ok(t, "TakeOverRegion", params{"Region": regionA})
+	f.settle(t)
+	wantRejected("not dated after")
+
+	partner.clock.advance(time.Second)
+	for i, write := range writes {
+		if r := write(); r.code != "" {
+			t.Errorf("write %d after the takeover: got %s, want success", i, r.raw)
+		}
+	}
+	wantKeyState(t, f.paired, "Disabled", partner)
+
+	partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "DisableKey", with(signed, "KeyId", f.local))
+	for _, alias := range []string{"alias/default", "alias/local"} {
+		partner.failsSaying(t, protocol.CodeInvalidParameter, "alone", "DeleteAlias", with(signed, "AliasName", alias))
+	}
+	partner.ok(t, "DeleteAlias", with(signed, "AliasName", "alias/paired"))
+}
+
+func TestPairingDoesNotMakeAKeyMultiRegionInAWS(t *testing.T) {
+	f := newFailoverFixture(t)
+	want := func(p *peer, key string, isMultiRegion bool) {
+		t.Helper()
+		r := p.okAWS(t, "DescribeKey", fields{"KeyId": key})
+		if !strings.Contains(r.raw, fmt.Sprintf(`"MultiRegion":%t`, isMultiRegion)) ||
+			strings.Contains(r.raw, "MultiRegionConfiguration") != isMultiRegion {
+			t.Errorf("in %s: got %s, want MultiRegion to be %t", p.id, r.raw, isMultiRegion)
+		}
+	}
+	if r := f.partner.okAWS(t, "CreateKey", fields{}); !strings.Contains(r.raw, `"MultiRegion":false`) {
+		t.Errorf("a new key: got %s, want MultiRegion to be false", r.raw)
+	}
+	link(t, f.partner, newPeer(t, regionC, Limits{}))
+	replicated := f.partner.newKey(t)
+	f.partner.ok(t, "ReplicateKey", params{"KeyId": replicated, "Region": regionC})
+	f.settle(t)
+	for _, p := range []*peer{f.lost, f.partner} {
+		want(p, f.paired, false)
+		want(p, replicated, true)
+	}
+	for _, action := range []string{"TakeOverRegion", "UnpairRegion"} {
+		f.partner.ok(t, action, params{"Region": regionA})
+		f.settle(t)
+		want(f.partner, f.paired, false)
+		want(f.partner, f.local, false)
+		want(f.partner, replicated, true)
+	}
+}
