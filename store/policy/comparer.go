@@ -15,6 +15,7 @@ type Comparer struct {
 	indexOf map[string]int // maps Statement.scopeText to an index of scopes
 
 	resource            Request
+	isLocal             bool
 	generation          int // counts calls of SetResource
 	keyBefore, keyAfter StatementSet
 }
@@ -29,6 +30,7 @@ type scope struct {
 // Subject is a user whose permissions are compared. Its statements are grouped by how the change affects their policy.
 type Subject struct {
 	user                      Request
+	isForeign                 bool
 	unchanged, removed, added []scopedStatement
 }
 
@@ -42,9 +44,23 @@ type scopedStatement struct {
 // within one process.
 type Sums struct{ Before, After uint64 }
 
+// User identifies a user to a [Comparer].
+type User struct {
+	ID, Name  string
+	IsForeign bool // the user was created in the region's partner, so Request.NamedOnly holds for local keys
+}
+
+// Resource describes a resource to a [Comparer]. Only a key has more than an ARN.
+type Resource struct {
+	ARN           string
+	Tags          map[string]string
+	IsLocal       bool
+	Before, After *Policy // the key's policy before and after the change; each may be nil
+}
+
 // AddSubject registers a user with the user's policies before and after the change. Policies are compared by pointer.
-func (c *Comparer) AddSubject(id, name string, before, after []*Policy) *Subject {
-	h := &Subject{user: Request{User: id, UserName: name}}
+func (c *Comparer) AddSubject(u User, before, after []*Policy) *Subject {
+	h := &Subject{user: Request{User: u.ID, UserName: u.Name}, isForeign: u.IsForeign}
 	for _, p := range before {
 		if slices.Contains(after, p) {
 			h.unchanged = c.appendScoped(h.unchanged, p)
@@ -79,13 +95,13 @@ func (c *Comparer) appendScoped(all []scopedStatement, p *Policy) []scopedStatem
 	return all
 }
 
-// SetResource selects the resource for the following calls. A key also has tags, and a policy before and after the
-// change; each may be nil.
-func (c *Comparer) SetResource(resource string, tags map[string]string, keyBefore, keyAfter *Policy) {
-	c.resource = Request{Resource: resource, Tags: tags}
+// SetResource selects the resource for the following calls.
+func (c *Comparer) SetResource(r Resource) {
+	c.resource = Request{Resource: r.ARN, Tags: r.Tags}
+	c.isLocal = r.IsLocal
 	c.generation++
-	c.keyBefore = c.appendInScope(c.keyBefore[:0], keyBefore)
-	c.keyAfter = c.appendInScope(c.keyAfter[:0], keyAfter)
+	c.keyBefore = c.appendInScope(c.keyBefore[:0], r.Before)
+	c.keyAfter = c.appendInScope(c.keyAfter[:0], r.After)
 }
 
 // appendInScope appends the statements of a key's policy that match the selected resource. key may be nil.
@@ -104,19 +120,19 @@ func (c *Comparer) appendInScope(b StatementSet, key *Policy) StatementSet {
 // Sums returns the hashes of a user's statements on the selected resource. If the change does not affect those
 // statements, it returns zero sums and false.
 func (c *Comparer) Sums(h *Subject) (sums Sums, changed bool) {
-	sums.Before = c.sumUserStatements(h.removed) + h.sumKeyStatements(c.keyBefore)
-	sums.After = c.sumUserStatements(h.added) + h.sumKeyStatements(c.keyAfter)
+	sums.Before = c.sumUserStatements(h, h.removed) + h.sumKeyStatements(c.keyBefore)
+	sums.After = c.sumUserStatements(h, h.added) + h.sumKeyStatements(c.keyAfter)
 	if sums.Before == sums.After {
 		return Sums{}, false
 	}
-	unchanged := c.sumUserStatements(h.unchanged)
+	unchanged := c.sumUserStatements(h, h.unchanged)
 	return Sums{sums.Before + unchanged, sums.After + unchanged}, true
 }
 
 // sumUserStatements adds up the hashes of the statements that match the selected resource.
-func (c *Comparer) sumUserStatements(statements []scopedStatement) (sum uint64) {
+func (c *Comparer) sumUserStatements(h *Subject, statements []scopedStatement) (sum uint64) {
 	for _, s := range statements {
-		if c.scopeMatches(s.scope) {
+		if c.reaches(h, s) {
 			sum += s.sum
 		}
 	}
@@ -133,6 +149,12 @@ func (h *Subject) sumKeyStatements(statements StatementSet) (sum uint64) {
 	return sum
 }
 
+// reaches reports whether a statement of a user's policies applies to the selected resource.
+func (c *Comparer) reaches(h *Subject, s scopedStatement) bool {
+	isNamedOnly := c.isLocal && h.isForeign
+	return c.scopeMatches(s.scope) && !(isNamedOnly && s.allowsByPattern(c.resource.Resource))
+}
+
 // scopeMatches reports whether a scope matches the selected resource. It caches the result until the next SetResource.
 func (c *Comparer) scopeMatches(index int) bool {
 	s := &c.scopes[index]
@@ -147,7 +169,7 @@ func (c *Comparer) scopeMatches(index int) bool {
 func (c *Comparer) Statements(h *Subject) (before, after StatementSet) {
 	collect := func(userPolicies []scopedStatement, ofKey StatementSet) (b StatementSet) {
 		for _, s := range slices.Concat(h.unchanged, userPolicies) {
-			if c.scopeMatches(s.scope) {
+			if c.reaches(h, s) {
 				b = append(b, s.Statement)
 			}
 		}

@@ -8,8 +8,8 @@ type Reason struct {
 	Policy    string // the policy's name; empty for the key's policy
 	Statement int    // starts at 1; 0 if no Allow applies to the user
 	Text      string // the statement's JSON
-	// Mismatch lists the parts of the closest Allow that do not match: "Action", "Resource", and the operator and key
-	// of the first unmet condition.
+	// Mismatch lists the parts of the closest Allow that do not match: "Action", "Resource" or "LocalKey" (see
+	// Request.NamedOnly), and the operator and key of the first unmet condition.
 	Mismatch []string
 }
 
@@ -55,6 +55,9 @@ func (s *Statement) distance(r *Request) (mismatch []string, distance int) {
 	if !s.resources.match(r.Resource) {
 		mismatch = append(mismatch, "Resource")
 		distance += 4
+	} else if r.NamedOnly && s.allowsByPattern(r.Resource) {
+		mismatch = append(mismatch, "LocalKey")
+		distance++
 	}
 	if c := s.firstUnmetCondition(r); c != nil {
 		mismatch = append(mismatch, c.Operator+" "+c.Key)

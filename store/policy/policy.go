@@ -114,10 +114,15 @@ func (p *Policy) evaluate(r *Request) (allows, denies bool) {
 
 // Covers reports whether the statement matches the request's user, action and resource, ignoring its conditions.
 func (s *Statement) Covers(r *Request) bool {
-	if r.NamedOnly && !s.Deny && s.Principals == nil && !s.resources.namesKey(r.Resource) {
+	if r.NamedOnly && s.allowsByPattern(r.Resource) {
 		return false
 	}
 	return s.appliesTo(r) && s.actions.match(r.Action) && s.resources.match(r.Resource)
+}
+
+// allowsByPattern reports whether the statement is an Allow of a user's policy that does not name the key by its id.
+func (s *Statement) allowsByPattern(keyARN string) bool {
+	return !s.Deny && s.Principals == nil && !s.resources.namesKey(keyARN)
 }
 
 func (s *Statement) isFor(user string) bool { return s.allUsers || slices.Contains(s.users, user) }

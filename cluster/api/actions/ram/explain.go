@@ -60,7 +60,12 @@ var explainRefusalAction = actions.Action{
 			Type: "string",
 			Note: "the first 1024 bytes; requires ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key",
 		},
-		{Path: "Mismatches.Mismatch[]", Type: "string", Note: "Action, Resource, or the operator and key of a condition"},
+		{
+			Path: "Mismatches.Mismatch[]",
+			Type: "string",
+			Note: "Action, Resource, the operator and key of a condition, or LocalKey if a user of the region's partner " +
+				"reaches a local key only through a wildcard",
+		},
 	})...),
 	Errors: []string{protocol.CodeForbiddenResourceNotFound},
 	Handle: handleExplainRefusal,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
@@ -255,7 +256,7 @@ func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
 		return nil, err
 	}
 	custom, errCustom := u.view.NamedPolicies("", math.MaxInt)
-	held, errHeld := attachedPolicyNames(u.view)
+	reach, errHeld := u.attachedPolicies()
 	if err := cmp.Or(errCustom, errHeld); err != nil {
 		return nil, err
 	}
@@ -273,23 +274,26 @@ func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
 			return nil, err
 		}
 		namesKey := slices.ContainsFunc(p.Resources(), u.isNamedBy)
-		if namesKey || held[named.Name] && u.isCoveredBy(p) {
+		wildcardsReach, isAttached := reach[named.Name]
+		if namesKey || isAttached && u.isCoveredBy(p, wildcardsReach) {
 			found = append(found, matchingPolicy{named.Name, !namesKey})
 		}
 	}
 	return found, nil
 }
 
-// attachedPolicyNames returns the names of the policies that are attached to at least one user.
-func attachedPolicyNames(v *store.View) (map[string]bool, error) {
-	users, err := v.Users("", math.MaxInt)
-	held := map[string]bool{}
+// attachedPolicies returns the names of the policies that are attached to at least one user, each with whether the
+// wildcards of one of those users reach the key.
+func (u *keyUsageWriter) attachedPolicies() (map[string]bool, error) {
+	users, err := u.view.Users("", math.MaxInt)
+	reach := map[string]bool{}
 	for _, user := range users {
+		isNamedOnly := u.key.Pairing.GetLocal() && access.IsForeign(user, u.Config().RegionID)
 		for _, a := range user.Policies {
-			held[a.Name] = true
+			reach[a.Name] = reach[a.Name] || !isNamedOnly
 		}
 	}
-	return held, err
+	return reach, err
 }
 
 // isNamedBy reports whether a policy's resource explicitly names the key or one of its aliases.
@@ -302,8 +306,8 @@ func (u *keyUsageWriter) isNamedBy(resource string) bool {
 }
 
 // isCoveredBy reports whether any statement of p covers an action on the key, ignoring conditions.
-func (u *keyUsageWriter) isCoveredBy(p *policy.Policy) bool {
-	r := policy.Request{Resource: u.KeyARN(u.key.ID)}
+func (u *keyUsageWriter) isCoveredBy(p *policy.Policy, wildcardsReach bool) bool {
+	r := policy.Request{Resource: u.KeyARN(u.key.ID), NamedOnly: !wildcardsReach}
 	for _, r.Action = range u.PermissionsOn(protocol.ResourceKey) {
 		if slices.ContainsFunc(p.Statements, func(s policy.Statement) bool { return s.Covers(&r) }) {
 			return true

@@ -172,9 +172,14 @@ func (s *keyUserSearch) missingPermission(u *storepb.User) string {
 // apply are evaluated once.
 func (s *keyUserSearch) evaluate(b *userBatch) {
 	var comparer policy.Comparer
-	comparer.SetResource(s.KeyARN(b.key), b.attributes.Tags, nil, b.attributes.Policy)
+	comparer.SetResource(policy.Resource{
+		ARN:     s.KeyARN(b.key),
+		Tags:    b.attributes.Tags,
+		IsLocal: b.attributes.Local,
+		After:   b.attributes.Policy,
+	})
 	for _, u := range b.users {
-		subject := comparer.AddSubject(u.Id, u.Name, nil, u.policies)
+		subject := comparer.AddSubject(comparedUser(s.Call, u.User), nil, u.policies)
 		sums, _ := comparer.Sums(subject) // the sums are zero if no statement applies
 		grants, known := s.evaluated[sums]
 		if !known {
@@ -186,7 +191,7 @@ func (s *keyUserSearch) evaluate(b *userBatch) {
 			s.evaluated[sums] = grants
 		}
 		if len(grants) > 0 {
-			s.found = append(s.found, keyUser{u.Name, u.Disabled, grants})
+			s.found = append(s.found, keyUser{u.Name, u.Disabled || u.Pairing.GetUnusable(), grants})
 		}
 	}
 }

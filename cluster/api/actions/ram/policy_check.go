@@ -378,7 +378,7 @@ func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
 	if err != nil {
 		return err
 	}
-	k := checkedKey{id: id, tags: terms.Tags, before: terms.Policy, after: terms.Policy}
+	k := checkedKey{id: id, tags: terms.Tags, isLocal: terms.Local, before: terms.Policy, after: terms.Policy}
 	switch pc.change {
 	case changeKeyPolicy:
 		k.after = pc.keyPolicy

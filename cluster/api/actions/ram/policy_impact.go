@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
@@ -47,16 +48,21 @@ const maxCachedComparisons = 64
 // addUser registers the user's policies before and after the change with the comparer, and appends the user to
 // im.users.
 func (im *policyImpact) addUser(user affectedUser) {
-	user.statements = im.comparer.AddSubject(user.user.Id, user.user.Name, user.before, user.after)
+	user.statements = im.comparer.AddSubject(comparedUser(im.call, user.user), user.before, user.after)
 	user.principal = policy.UserARN(im.call.Config().Account, user.user.Name)
 	user.rows = map[comparison][]*impactRow{}
 	im.users = append(im.users, user)
+}
+
+func comparedUser(c *actions.Call, u *storepb.User) policy.User {
+	return policy.User{ID: u.Id, Name: u.Name, IsForeign: access.IsForeign(u, c.Config().RegionID)}
 }
 
 // checkedKey is a key with its policy before and after the change.
 type checkedKey struct {
 	id            crypto.KeyID
 	tags          map[string]string
+	isLocal       bool
 	before, after *policy.Policy
 	bound         *boundKeyPolicy
 }
@@ -97,7 +103,7 @@ func (im *policyImpact) compareKeys(keys []checkedKey) {
 			return
 		}
 		arn := im.call.ARN(actions.KeyPrefix, k.id.String())
-		im.comparer.SetResource(arn, k.tags, k.before, k.after)
+		im.comparer.SetResource(policy.Resource{ARN: arn, Tags: k.tags, IsLocal: k.isLocal, Before: k.before, After: k.after})
 		uses := im.recent.byKey[k.id]
 		for i := range im.users {
 			user := &im.users[i]
@@ -124,7 +130,7 @@ type namedResource struct {
 // compareNamed adds each user's changed permissions on the resources to the result.
 func (im *policyImpact) compareNamed(resources []namedResource) {
 	for _, r := range resources {
-		im.comparer.SetResource(r.arn, nil, nil, nil)
+		im.comparer.SetResource(policy.Resource{ARN: r.arn})
 		for i := range im.users {
 			for _, row := range im.changedRows(&im.users[i], r.form) {
 				row.addResource(r.arn)
@@ -178,7 +184,7 @@ func (user *affectedUser) names(kind string) []string {
 
 // compareFuture compares a resource that need not exist.
 func (im *policyImpact) compareFuture(user *affectedUser, form protocol.Resource, resource string) {
-	im.comparer.SetResource(resource, nil, nil, nil)
+	im.comparer.SetResource(policy.Resource{ARN: resource})
 	for _, row := range im.changedRows(user, form) {
 		if !slices.Contains(row.resources, resource) { // otherwise it was already added as an existing resource
 			row.addResource(resource)

@@ -127,6 +127,8 @@ func mismatchText(mismatch string) string {
 		return "it applies to other actions"
 	case "Resource":
 		return "it applies to other resources"
+	case "LocalKey":
+		return "the key is local and the user is from the other region, so the statement must name the key's id"
 	}
 	return "its condition " + mismatch + " is not met"
 }
