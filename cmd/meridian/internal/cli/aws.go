@@ -30,7 +30,7 @@ func AWSEnviron(r *ReadyRegion) []string {
 		"AWS_ENDPOINT_URL_STS=" + r.Endpoints[0],
 		"AWS_EC2_METADATA_DISABLED=true",
 	}
-	if r.CAFile == "" {
+	if !r.hasCompleteCAFile() {
 		return environ
 	}
 	// The bundle replaces the system's CAs for every AWS service, so a file that includes them is better.

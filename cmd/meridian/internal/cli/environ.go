@@ -45,7 +45,7 @@ func Environ(r *ReadyRegion) []string {
 		)
 	}
 	environ = append(environ, CAEnviron(r)...)
-	if r.CAFile == "" {
+	if !r.hasCompleteCAFile() {
 		return environ
 	}
 	environ = append(environ, "NODE_EXTRA_CA_CERTS="+r.CAFile)
@@ -54,6 +54,12 @@ func Environ(r *ReadyRegion) []string {
 		environ = append(environ, "SSL_CERT_FILE="+trust)
 	}
 	return environ
+}
+
+// hasCompleteCAFile reports whether the region has a CA file that may be named to SDKs. A file without the partner's CA
+// would work until the day on which the region is lost.
+func (r *ReadyRegion) hasCompleteCAFile() bool {
+	return r.CAFile != "" && (r.Partner == nil || joinCAs(r.CA, r.Partner.CA) == r.CA)
 }
 
 // CAEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA file.
@@ -66,8 +72,10 @@ func CAEnviron(r *ReadyRegion) []string {
 	switch {
 	case ca != "" && len(ca) <= maxCAVariableBytes:
 		return []string{caVariable + "=" + base64.StdEncoding.EncodeToString([]byte(ca))}
-	case r.CAFile != "":
+	case r.hasCompleteCAFile():
 		return []string{"MERIDIAN_CA_FILE=" + r.CAFile}
+	case r.CAFile != "":
+		return append(CAEnviron(&ReadyRegion{CA: r.Partner.CA}), "MERIDIAN_CA_FILE="+r.CAFile)
 	}
 	return nil
 }

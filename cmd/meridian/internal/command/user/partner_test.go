@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -113,6 +115,25 @@ func TestEnvFileNamesThePartnerOfAPairedUser(t *testing.T) {
 		}
 		if !strings.Contains(stderr, test.warning) || (stderr == "") != (test.warning == "") {
 			t.Errorf("%s with %v: stderr is %q, want %q", test.line, test.bodies, stderr, test.warning)
+		}
+	}
+}
+
+func TestEnvFileNamesNoCAFileThatLacksThePartner(t *testing.T) {
+	for line, variable := range map[string]string{
+		"user create app":       "\nNODE_EXTRA_CA_CERTS=",
+		"user create app --aws": "\nAWS_CA_BUNDLE=",
+	} {
+		for user, want := range map[string]bool{plainUser: true, pairedUser: false} {
+			r := newScriptedRegion(t, map[string]string{"CreateUser": user})
+			file := filepath.Join(t.TempDir(), "ca.crt")
+			if err := os.WriteFile(file, r.ca, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("MERIDIAN_CA_FILE", file)
+			if stdout, _, err := runLine(line); err != nil || strings.Contains(stdout, variable) != want {
+				t.Errorf("%s for %s: got %v and\n%s\nwant %q: %t", line, user, err, stdout, variable, want)
+			}
 		}
 	}
 }
