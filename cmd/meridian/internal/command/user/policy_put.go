@@ -51,6 +51,8 @@ they were last used, and asks for confirmation.`,
 	}
 	in := addInFlag(c)
 	f.AddTo(c)
+	var local bool
+	c.Flags().BoolVar(&local, "local", false, "keep a new policy out of a paired region; only local users can have it")
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
@@ -64,25 +66,31 @@ they were last used, and asks for confirmation.`,
 		if err := lint.Check(ctx, s, kms.PolicyDocument{Name: p.Name, Text: document}); err != nil {
 			return err
 		}
-		return putPolicy(ctx, s, p.Name, document, &f)
+		return putPolicy(ctx, s, p.Name, document, local, &f)
 	})
 }
 
 // putPolicy creates a custom policy, or stores document as the new default version of an existing one, which deletes
 // the oldest version if there are too many. It changes nothing in a dry run or if the stored document is equivalent,
 // and asks for confirmation if a user would lose a permission.
-func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
+func putPolicy(ctx context.Context, s *cli.Session, name, document string, local bool, f *cli.ConfirmFlags) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
-	_, stored, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
+	existing, stored, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
 	switch {
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
 		result.Version = "v1"
 		return result.apply(s, "policy "+name, f.DryRun, func() (kms.ResponseInfo, error) {
+			if local {
+				return createLocalPolicy(ctx, s.WithReason(f.Reason), name, document, "")
+			}
 			return s.WithReason(f.Reason).CreatePolicy(ctx, name, document, "")
 		})
 	case err != nil:
 		return err
+	case local && !existing.Pairing.IsLocal() && !s.Explain:
+		return fmt.Errorf("policy %s exists and is not local, so nothing was changed: omit --local, or choose another "+
+			"name", name)
 	case canonicalJSON(stored.Document) == canonicalJSON(document):
 		result.Done = "unchanged"
 		result.Version = stored.Version

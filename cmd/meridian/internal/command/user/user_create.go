@@ -118,14 +118,8 @@ func (uc *userCreation) createOwnPolicy(ctx context.Context, s *cli.Session) err
 		_, err := s.CreatePolicy(ctx, name, uc.document, description)
 		return err
 	}
-	if _, err := s.CreateLocalPolicy(ctx, name, uc.document, description); err != nil {
-		return err
-	}
-	created, _, err := s.GetPolicy(ctx, kms.CustomPolicy(name))
-	if err != nil {
-		return err
-	}
-	return requireLocal(s, created.Pairing, "policy "+name)
+	_, err := createLocalPolicy(ctx, &s.Client, name, uc.document, description)
+	return err
 }
 
 // ownPolicyName returns the name of the new user's own policy, or "" if it gets none.
@@ -205,7 +199,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created kms.User, region *cli.ReadyRegion) error {
 	var err error
 	if uc.local {
-		err = requireLocal(s, created.Pairing, "user "+uc.name)
+		err = requireLocal(&s.Client, created.Pairing, "user "+uc.name)
 	} else if created.Pairing.IsPaired() {
 		region.Partner, err = describePartner(ctx, s)
 	}
