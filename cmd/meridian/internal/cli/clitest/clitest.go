@@ -28,7 +28,11 @@ func Isolate(t *testing.T) (home string) {
 		"ALIBABACLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_SECRET",
 		"ALICLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_SECRET",
 	} {
-		t.Setenv(name, "")
+		// The variable must be absent, because a server of an older release rejects names that it does not know.
+		t.Setenv(name, "") // restores the value when the test ends
+		if err := os.Unsetenv(name); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return home
 }
