@@ -15,13 +15,28 @@ import (
 // Regions are upgraded separately, so a region of this build and one of a release with multi-region keys must accept
 // each other's messages: as the primary region, as the replica, and across the older region's upgrade.
 func TestReplicationWithAnOlderRelease(t *testing.T) {
+	r, newer, older := startWithOlderRelease(t)
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	o.run(newer, "region", "trust", o.regionsFile, "--both", "--replicas")
+
+	fromNewer := o.replicateAndPromote(newer, older)
+	fromOlder := o.replicateAndPromote(older, newer)
+
+	restartWithThisBuild(r, older, fromNewer)
+	o.run(older, "cluster", "upgrade")
+	o.change(fromNewer, older, newer)
+	o.change(fromOlder, newer, older)
+}
+
+// startWithOlderRelease starts a region of this build and one of the older release.
+func startWithOlderRelease(t *testing.T) (r *harness.Regions, newer, older *devregion.Region) {
 	if *olderBinary == "" {
 		t.Fatal("-upgrade.from must name the binary of an older release")
 	}
 	clitest.Isolate(t)
-	r := harness.PrepareRegions(t, 2, 1)
-	newer := r.Layout.Regions[0]
-	older := r.Layout.Regions[1]
+	r = harness.PrepareRegions(t, 2, 1)
+	newer = r.Layout.Regions[0]
+	older = r.Layout.Regions[1]
 	r.Start(newer.Nodes...)
 	r.Launcher.Binary = *olderBinary
 	r.Start(older.Nodes...)
@@ -29,25 +44,21 @@ func TestReplicationWithAnOlderRelease(t *testing.T) {
 	r.WaitReady(r.Layout.Nodes()...)
 	transportKey(t, r.Client(newer))
 	transportKey(t, r.Client(older))
-	o := &operator{t: t, regionsFile: r.RegionsFile()}
-	o.run(newer, "region", "trust", o.regionsFile, "--both", "--replicas")
+	return r, newer, older
+}
 
-	fromNewer := o.replicateAndPromote(newer, older)
-	fromOlder := o.replicateAndPromote(older, newer)
-
+// restartWithThisBuild updates the nodes of the older region, and waits until it uses a key again.
+func restartWithThisBuild(r *harness.Regions, older *devregion.Region, key string) {
 	r.Stop(older.Nodes...)
 	r.Start(older.Nodes...)
 	r.WaitReady(older.Nodes...)
 	usable := func() bool { // A restarted node rejects requests that were signed in the second of its start.
-		_, err := r.Client(older).Call(t.Context(), "GenerateDataKey", params{"KeyId": fromNewer}, nil)
+		_, err := r.Client(older).Call(r.T.Context(), "GenerateDataKey", params{"KeyId": key}, nil)
 		return err == nil
 	}
 	if !clitest.Eventually(usable) {
-		t.Fatalf("%s uses no keys after its restart", older.ID)
+		r.T.Fatalf("%s uses no keys after its restart", older.ID)
 	}
-	o.run(older, "cluster", "upgrade")
-	o.change(fromNewer, older, newer)
-	o.change(fromOlder, newer, older)
 }
 
 // operator runs this build's command line.

@@ -1,0 +1,48 @@
+//go:build faults && upgrade
+
+package failover
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store"
+)
+
+// A region of a release without pairs cannot be paired, and neither can one that runs this build at its old feature
+// level. The attempts change nothing. Pairing works once the level has been raised, and covers the keys of the release.
+func TestPairWithAnOlderRelease(t *testing.T) {
+	r, newer, older := startWithOlderRelease(t)
+	atNewer := r.Client(newer)
+	atOlder := r.Client(older)
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	o.run(newer, "key", "create")
+	o.run(older, "key", "create", "--alias", "alias/old")
+	ciphertext := o.run(older, "encrypt", "alias/old", "hello")
+
+	wantRejected := func() {
+		t.Helper()
+		want := fmt.Sprintf("region %s: a pair needs feature level %d, but the region is at level", older.ID, store.PairLevel)
+		for _, in := range []*devregion.Region{newer, older} {
+			before := describe(t, atNewer) + describe(t, atOlder)
+			out, err := o.command(in, "region", "pair", o.regionsFile).CombinedOutput()
+			if err == nil || !strings.Contains(string(out), want) || strings.Count(string(out), "\n") != 1 {
+				t.Errorf("pairing in %s: %v: %s\nwant a failure with one line that says %q", in.ID, err, out, want)
+			}
+			if after := describe(t, atNewer) + describe(t, atOlder); after != before {
+				t.Errorf("pairing in %s has changed the regions from\n%s\nto\n%s", in.ID, before, after)
+			}
+		}
+	}
+	wantRejected()
+	restartWithThisBuild(r, older, "alias/old")
+	wantRejected()
+
+	o.run(older, "cluster", "upgrade")
+	o.run(newer, "region", "pair", o.regionsFile)
+	if got := o.run(newer, "decrypt", ciphertext); got != "hello" {
+		t.Errorf(`%s decrypts a ciphertext of the older release to %q; want "hello"`, newer.ID, got)
+	}
+}
