@@ -24,14 +24,37 @@ type Hosts struct {
 	Spare     []*devregion.Node // the hosts that have not joined
 	Providers map[*devregion.Node]*Provider
 	Dir       string // contains the hosts' directories and logs
+
+	advertised map[*devregion.Node]string // the address of each host's proxy, if it has one
 }
 
 // PrepareHosts reserves the addresses of count hosts for the first of some regions. It starts nothing. set holds extra
 // settings as PATH=VALUE.
 func PrepareHosts(t testing.TB, regions, count int, set ...string) *Hosts {
 	t.Helper()
-	r := PrepareRegions(t, regions, count, set...)
-	h := &Hosts{Regions: r, Providers: map[*devregion.Node]*Provider{}, Dir: t.TempDir()}
+	return PrepareRegions(t, regions, count, set...).prepareHosts()
+}
+
+// PrepareHostsOf is like PrepareHosts for one region with the given id. The hosts' names begin with prefix.
+func PrepareHostsOf(t testing.TB, region, prefix string, count int, set ...string) *Hosts {
+	t.Helper()
+	r := PrepareRegions(t, 1, count, set...)
+	r.Layout.Regions[0].ID = region
+	for i, n := range r.Layout.Nodes() {
+		n.ID = fmt.Sprint(prefix, i+1)
+		n.Region = region
+	}
+	return r.prepareHosts()
+}
+
+func (r *Regions) prepareHosts() *Hosts {
+	t := r.T
+	h := &Hosts{
+		Regions:    r,
+		Providers:  map[*devregion.Node]*Provider{},
+		Dir:        t.TempDir(),
+		advertised: map[*devregion.Node]string{},
+	}
 	h.Region = &devregion.Region{ID: r.Layout.Regions[0].ID, Dir: r.Layout.Regions[0].Dir}
 	h.Spare = slices.Clone(r.Layout.Regions[0].Nodes)
 	for _, n := range h.Spare {
@@ -74,6 +97,9 @@ func (h *Hosts) TakeSpare() (n *devregion.Node, flags []string) {
 		"listen.cluster.address="+n.Cluster,
 		"listen.cluster.advertise="+n.Cluster,
 		"disk.reserve=1MiB")
+	if address, ok := h.advertised[n]; ok {
+		settings = append(settings, "listen.api.advertise="+address)
+	}
 	for _, s := range settings {
 		flags = append(flags, "--set", s)
 	}
@@ -89,6 +115,15 @@ func (h *Hosts) Init(flags ...string) {
 		"--set", "access.root.id=" + devregion.AccessKeyID,
 	}
 	h.MustRun(n, slices.Concat(region, hostFlags, flags)...)
+	h.Region.CAFile = filepath.Join(HostDir(n), "ca.crt")
+	h.StartMember(n)
+}
+
+// Restore creates the region on a spare host from a backup, with extra flags for backup restore.
+func (h *Hosts) Restore(backup string, flags ...string) {
+	h.T.Helper()
+	n, hostFlags := h.TakeSpare()
+	h.MustRun(n, slices.Concat([]string{"backup", "restore", backup}, hostFlags, flags)...)
 	h.Region.CAFile = filepath.Join(HostDir(n), "ca.crt")
 	h.StartMember(n)
 }
@@ -123,8 +158,13 @@ func (r *Regions) Run(on *devregion.Node, args ...string) (string, error) {
 
 // RunBelow is like Run, but passes the subcommand to another program, such as strace.
 func (r *Regions) RunBelow(program []string, on *devregion.Node, args ...string) (string, error) {
+	return RunContext(r.T.Context(), program, on, args...)
+}
+
+// RunContext is like RunBelow, but kills the subcommand with SIGKILL when ctx is done.
+func RunContext(ctx context.Context, program []string, on *devregion.Node, args ...string) (string, error) {
 	var stderr bytes.Buffer
-	ctx, cancel := context.WithTimeout(r.T.Context(), 5*clitest.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*clitest.Timeout)
 	defer cancel()
 	line := slices.Concat(program, []string{Binary}, args)
 	c := exec.CommandContext(ctx, line[0], line[1:]...)

@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"os"
+	"path/filepath"
 	"strings"
+	"testing"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
@@ -78,23 +81,57 @@ func (r *Regions) ProxyRoute(region *devregion.Region, filter Filter) Route {
 	r.T.Cleanup(upstream.CloseIdleConnections)
 	route := Route{Region: region, CA: ca.CertPEM()}
 	for _, n := range region.Nodes {
-		server := httptest.NewUnstartedServer(&proxy{node: n, filter: filter, upstream: upstream})
-		server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
-		server.Config.ErrorLog = log.New(io.Discard, "", 0) // killed nodes interrupt handshakes
-		server.StartTLS()
-		r.T.Cleanup(func() {
-			server.CloseClientConnections()
-			server.Close()
-		})
-		route.Endpoints = append(route.Endpoints, server.URL)
+		p := &proxy{node: n, filter: filter, upstream: upstream}
+		address := p.start(r.T, &tls.Config{Certificates: []tls.Certificate{cert}})
+		route.Endpoints = append(route.Endpoints, "https://"+address)
 	}
 	return route
+}
+
+// AdvertiseProxies makes each spare host advertise a proxy in front of its API, so that other regions and the commands
+// on other hosts call it through the filter. A proxy presents its node's certificate.
+func (h *Hosts) AdvertiseProxies(filter Filter) {
+	for _, n := range h.Spare {
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			ca, err := os.ReadFile(filepath.Join(HostDir(n), "ca.crt"))
+			if err != nil {
+				return nil, err
+			}
+			config, err := (&client.Config{CA: ca, OnlyCA: true}).TLS()
+			if err != nil {
+				return nil, err
+			}
+			return (&tls.Dialer{Config: config}).DialContext(ctx, network, address)
+		}
+		certificate := func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			base := filepath.Join(HostDir(n), n.ID+"-api")
+			cert, err := tls.LoadX509KeyPair(base+".crt", base+".key")
+			return &tls.Config{Certificates: []tls.Certificate{cert}}, err
+		}
+		upstream := &http.Transport{DialTLSContext: dial, MaxIdleConnsPerHost: 64}
+		h.T.Cleanup(upstream.CloseIdleConnections)
+		p := &proxy{node: n, filter: filter, upstream: upstream}
+		h.advertised[n] = p.start(h.T, &tls.Config{GetConfigForClient: certificate})
+	}
 }
 
 type proxy struct {
 	node     *devregion.Node
 	filter   Filter
 	upstream *http.Transport
+}
+
+// start serves until the test ends, and returns the proxy's address.
+func (p *proxy) start(t testing.TB, config *tls.Config) string {
+	server := httptest.NewUnstartedServer(p)
+	server.TLS = config
+	server.Config.ErrorLog = log.New(io.Discard, "", 0) // killed nodes interrupt handshakes
+	server.StartTLS()
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	return server.Listener.Addr().String()
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, request *http.Request) {

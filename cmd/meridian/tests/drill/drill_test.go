@@ -1,0 +1,312 @@
+//go:build faults
+
+package drill
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// drill is two regions under load, and what their operator knows about them.
+type drill struct {
+	t          *testing.T
+	west, east *region
+	load       *load
+	filter     atomic.Pointer[harness.Filter] // for the calls from other hosts; nil passes everything
+
+	paired       bool
+	connected    bool // a change in one region is in force in the other when its command returns
+	tookOver     map[*region]bool
+	applications []*application
+	revoked      map[*application]revocation
+	reader       *application // may decrypt with every key
+}
+
+// startDrill starts two regions that are not paired yet. Each has an application.
+func startDrill(t *testing.T) *drill {
+	d := &drill{t: t, tookOver: map[*region]bool{}, revoked: map[*application]revocation{}}
+	filter := func(ctx context.Context, m harness.Message) bool {
+		current := d.filter.Load()
+		return current == nil || (*current)(ctx, m)
+	}
+	d.west = &region{t: t, id: "west", filter: filter}
+	d.east = &region{t: t, id: "east", filter: filter, partner: d.west}
+	d.west.partner = d.east
+	d.west.create()
+	d.east.create()
+	d.load = startLoad(t)
+	d.load.connect(d.west)
+	d.load.connect(d.east)
+	d.reader = &application{name: "reader", home: d.west}
+	d.createUser(d.reader, "--policy", "AliyunKMSCryptoUserAccess")
+	d.addApplication(d.west, "first")
+	d.addApplication(d.east, "first")
+	return d
+}
+
+// startPaired is like startDrill, and pairs the regions.
+func startPaired(t *testing.T) *drill {
+	d := startDrill(t)
+	d.west.run(d.west.pairCommand()...)
+	d.wantReady()
+	return d
+}
+
+func (d *drill) setFilter(f harness.Filter) { d.filter.Store(&f) }
+
+// reachedFrom returns the regions in which a change in r is in force when its command returns.
+func (d *drill) reachedFrom(r *region) []*region {
+	if d.connected {
+		return []*region{r, r.partner}
+	}
+	return []*region{r}
+}
+
+func (d *drill) addApplication(home *region, purpose string) *application {
+	d.t.Helper()
+	a := &application{name: fmt.Sprintf("%s-%s-%d", home, purpose, len(d.applications)), home: home}
+	a.keyID = home.run("key", "create", "--alias", "alias/"+a.name, "--quiet")
+	d.createUser(a, "--key", a.keyID, "--allow", "encrypt,decrypt")
+	d.applications = append(d.applications, a)
+	for _, r := range d.reachedFrom(home) {
+		d.load.expect(mustServe, a, r)
+		d.encrypt(a, r)
+	}
+	return a
+}
+
+func (d *drill) createUser(a *application, flags ...string) {
+	d.t.Helper()
+	environment := a.home.run(append([]string{"user", "create", a.name}, flags...)...)
+	for line := range strings.Lines(environment) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name {
+		case "ALIBABA_CLOUD_ACCESS_KEY_ID":
+			a.accessKeyID = value
+		case "ALIBABA_CLOUD_ACCESS_KEY_SECRET":
+			a.secret = value
+		}
+	}
+}
+
+// withoutOutage repeats a call while it finds its node unavailable.
+func withoutOutage(call func() error) (err error) {
+	clitest.Eventually(func() bool {
+		err = call()
+		return !errors.Is(err, errOutage)
+	})
+	return err
+}
+
+func (d *drill) tryEncrypt(a *application, r *region) (c ciphertext, err error) {
+	err = withoutOutage(func() error {
+		c, err = d.load.encrypt(a, r)
+		return err
+	})
+	return c, err
+}
+
+func (d *drill) encrypt(a *application, r *region) ciphertext {
+	d.t.Helper()
+	c, err := d.tryEncrypt(a, r)
+	if err != nil {
+		d.t.Fatalf("%s cannot encrypt in %s: %v", a, r, err)
+	}
+	return c
+}
+
+// rotate rotates an application's key in r, which must then encrypt under a new version.
+func (d *drill) rotate(a *application, r *region) {
+	d.t.Helper()
+	old := d.encrypt(a, r).version
+	if !d.connected {
+		d.load.expect(either, a, r.partner)
+	}
+	r.run("key", "rotate", a.keyID)
+	if d.encrypt(a, r).version == old {
+		d.t.Errorf("%s still encrypts under version %s after it has rotated the key of %s", r, old, a)
+	}
+}
+
+// lose kills all nodes of a region, and checks that the partner serves everything without a command.
+func (d *drill) lose(r *region) {
+	d.t.Helper()
+	r.Kill(r.Region.Nodes...)
+	d.connected = false
+	d.load.waitForProgress(r.partner)
+	d.wantDuties(r.partner)
+	d.wantDecryptable(r.partner)
+}
+
+// isSync reports whether a message is a request from one region to the other.
+func isSync(m harness.Message) bool { return !m.IsResponse && action(m) == protocol.ActionSyncKeys }
+
+// action returns the action of a request.
+func action(m harness.Message) string {
+	_, rest, _ := bytes.Cut(m.Text, []byte("\r\nX-Acs-Action: "))
+	name, _, _ := bytes.Cut(rest, []byte("\r"))
+	return string(name)
+}
+
+// partition holds the requests between the regions without a response, and waits until both report that. heal drops
+// the requests and lets later ones pass.
+func (d *drill) partition() (heal func()) {
+	d.t.Helper()
+	healed := make(chan struct{})
+	d.setFilter(func(ctx context.Context, m harness.Message) bool {
+		if !isSync(m) {
+			return true
+		}
+		select {
+		case <-healed:
+		case <-ctx.Done():
+		}
+		return false
+	})
+	d.connected = false
+	began := time.Now()
+	for _, r := range []*region{d.west, d.east} {
+		r.waitForStatus("an unreachable partner", func(s *regionstatus.Pair) bool { return s.Unreachable && !s.Ready })
+	}
+	if took := time.Since(began); took > 30*time.Second {
+		d.t.Errorf("the regions report the partition after %v; want at most 30s", took)
+	}
+	return func() {
+		d.filter.Store(nil)
+		close(healed)
+	}
+}
+
+func (d *drill) takeOver(survivor *region) {
+	d.t.Helper()
+	survivor.run(survivor.takeoverCommand()...)
+	d.tookOver[survivor] = true
+}
+
+// expectAll sets the duty of a region towards all applications.
+func (d *drill) expectAll(duty duty, r *region) {
+	for _, a := range d.applications {
+		d.load.expect(duty, a, r)
+	}
+}
+
+// expectRevocations requires a region to deny every revoked application, and sets its duty towards the others.
+func (d *drill) expectRevocations(r *region, others duty) {
+	for _, a := range d.applications {
+		if _, isRevoked := d.revoked[a]; isRevoked {
+			d.load.expect(mustDeny, a, r)
+		} else {
+			d.load.expect(others, a, r)
+		}
+	}
+}
+
+func (d *drill) rejoin(survivor *region) {
+	d.t.Helper()
+	command := survivor.rejoinCommand()
+	survivor.run(append(command, "--dry-run")...)
+	survivor.run(command...)
+	d.wantReady()
+}
+
+// wantReady waits until both regions report that either could be lost, and checks that this is true.
+func (d *drill) wantReady() {
+	d.t.Helper()
+	both := []*region{d.west, d.east}
+	for _, r := range both {
+		r.waitForStatus("a ready pair", func(s *regionstatus.Pair) bool { return s.Ready })
+	}
+	d.paired = true
+	d.connected = true
+	clear(d.tookOver)
+	for _, r := range both {
+		d.expectRevocations(r, mustServe)
+		d.wantDuties(r)
+		d.wantDecryptable(r)
+	}
+}
+
+// wantDuties checks every duty of a region, which must be available.
+func (d *drill) wantDuties(r *region) {
+	d.t.Helper()
+	for _, a := range d.applications {
+		promise := d.load.promise(assignment{a, r})
+		if promise == nil || promise.duty == either {
+			continue
+		}
+		_, err := d.tryEncrypt(a, r)
+		if promise.duty == mustServe && err != nil {
+			d.t.Errorf("%s cannot encrypt in %s: %v", a, r, err)
+		}
+		if promise.duty == mustDeny && !errors.As(err, new(deniedError)) {
+			d.t.Errorf("Encrypt of the revoked application %s returns %v in %s; want a denial", a, err, r)
+		}
+	}
+}
+
+// hasRevokedKey reports whether an application's key is disabled or pending deletion.
+func (d *drill) hasRevokedKey(a *application) bool {
+	return slices.Contains([]string{disableKey.name, deleteKey.name}, d.revoked[a].name)
+}
+
+// wantDecryptable checks that a region decrypts every ciphertext whose key is not revoked.
+func (d *drill) wantDecryptable(r *region) {
+	d.t.Helper()
+	var calls errgroup.Group
+	calls.SetLimit(4)
+	for _, c := range d.load.ciphertextsSoFar() {
+		if d.hasRevokedKey(c.owner) {
+			continue
+		}
+		calls.Go(func() error {
+			if err := withoutOutage(func() error { return d.load.decrypt(d.reader, r, c) }); err != nil {
+				return fmt.Errorf("%s cannot decrypt %v: %w", r, c, err)
+			}
+			return nil
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// finish makes the revoked keys usable again, so that their ciphertexts are checked too. survivor is the region that has
+// taken over last, or nil.
+func (d *drill) finish(survivor *region) {
+	d.t.Helper()
+	for _, a := range d.applications {
+		if !d.hasRevokedKey(a) {
+			continue
+		}
+		home := a.home
+		if survivor != nil {
+			home = survivor
+		}
+		var key struct{ State string }
+		if err := home.query(&key, "key", "describe", a.keyID); err != nil {
+			d.t.Fatal(err)
+		}
+		d.load.expect(either, a, d.west, d.east)
+		if key.State == "PendingDeletion" {
+			home.run("key", "undelete", a.keyID)
+		}
+		home.run("key", "enable", a.keyID)
+		delete(d.revoked, a)
+	}
+	d.wantReady()
+	d.t.Logf("both regions decrypt all %d ciphertexts, and deny %d of %d applications",
+		len(d.load.ciphertextsSoFar()), len(d.revoked), len(d.applications))
+}

@@ -1,0 +1,179 @@
+//go:build faults
+
+package drill
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storepb"
+)
+
+// The tests in this file kill a command, or the leaders of both regions, at the command's first step. They repeat the
+// command, and check the result. They then do the same with the second step, and so on, until the command ends first.
+
+type victim string
+
+const (
+	theCommand victim = "command"
+	theLeaders victim = "leaders"
+)
+
+func forEachVictim(t *testing.T, test func(*testing.T, victim)) {
+	for _, v := range []victim{theCommand, theLeaders} {
+		t.Run(string(v), func(t *testing.T) { test(t, v) })
+	}
+}
+
+// forEachStep calls run until it reports that the step was not reached. There must be at least minSteps.
+func forEachStep(t *testing.T, minSteps int, run func(step int) (reached bool)) {
+	t.Helper()
+	step := 1
+	for run(step) && !t.Failed() {
+		step++
+	}
+	if step <= minSteps && !t.Failed() {
+		t.Errorf("the command has ended after %d steps; want at least %d", step-1, minSteps)
+	}
+}
+
+// linkSteps counts the steps that trust and link two regions: in each, a dry run of the trust, the trust, and the link.
+const linkSteps = 6
+
+func TestKillDuringPair(t *testing.T) {
+	forEachVictim(t, func(t *testing.T, v victim) {
+		forEachStep(t, linkSteps+4, func(step int) (reached bool) {
+			t.Run(fmt.Sprint("step=", step), func(t *testing.T) {
+				d := startDrill(t)
+				d.revoke(d.west, d.addTargets(d.west, disableUser)...)
+				d.revoke(d.east, d.addTargets(d.east, disableKey)...)
+				reached = d.killAtStep(v, step, isChange, d.west, d.west.pairCommand())
+				d.wantReady()
+				d.finish(nil)
+			})
+			return reached
+		})
+	})
+}
+
+func TestKillDuringTakeover(t *testing.T) {
+	isOfCommand := func(m harness.Message) bool { return !m.IsResponse && !isSync(m) }
+	forEachVictim(t, func(t *testing.T, v victim) {
+		d := startPaired(t)
+		forEachStep(t, 3, func(step int) (reached bool) {
+			d.splitAndRejoin(func(survivor *region) {
+				reached = d.killAtStep(v, step, isOfCommand, survivor, survivor.takeoverCommand())
+				d.tookOver[survivor] = true
+			}, d.rejoin)
+			return reached
+		})
+	})
+}
+
+func TestKillDuringRejoin(t *testing.T) {
+	forEachVictim(t, func(t *testing.T, v victim) {
+		d := startPaired(t)
+		forEachStep(t, linkSteps+5, func(step int) (reached bool) {
+			d.splitAndRejoin(d.takeOver, func(survivor *region) {
+				reached = d.killAtStep(v, step, isChange, survivor, survivor.rejoinCommand())
+				d.wantReady()
+			})
+			return reached
+		})
+	})
+}
+
+// splitAndRejoin cuts the link, lets east take over, makes changes on both sides, and rejoins west.
+func (d *drill) splitAndRejoin(takeOver, rejoin func(survivor *region)) {
+	d.t.Helper()
+	rotated := d.addApplication(d.west, "rotated")
+	inEast := d.addTargets(d.west, revocations[rand.IntN(len(revocations))])
+	inWest := d.addTargets(d.west, revocations[rand.IntN(len(revocations))])
+
+	d.setFilter(func(_ context.Context, m harness.Message) bool { return !isSync(m) })
+	d.connected = false
+	takeOver(d.east)
+	d.revoke(d.east, inEast...)
+	d.rotate(rotated, d.east)
+	d.revoke(d.west, inWest...)
+	onlyInWest := d.addApplication(d.west, "apart")
+	d.revoked[onlyInWest] = disableUser // by the rejoin
+	d.load.expect(mustDeny, onlyInWest, d.east)
+
+	d.expectAll(either, d.west)
+	d.filter.Store(nil)
+	d.waitUntilLost(d.west)
+	rejoin(d.east)
+	d.finish(d.east)
+}
+
+// isChange reports whether a message is a request that changes a region's part in the pair, or carries an outbox.
+func isChange(m harness.Message) bool {
+	if isSync(m) {
+		request := new(storepb.SyncRequest)
+		return proto.Unmarshal(m.Body, request) == nil && len(request.GetPair().GetAsOf()) > 0
+	}
+	changes := []string{
+		protocol.ActionTrustRegion, protocol.ActionLinkRegion,
+		protocol.ActionPairRegion, protocol.ActionTakeOverRegion, protocol.ActionRejoinRegion,
+	}
+	return slices.Contains(changes, action(m))
+}
+
+// killAtStep runs a command in r, and kills the victim at one of the messages that isStep selects. That message still
+// reaches its node. killAtStep then starts the killed nodes and repeats the command, which must succeed. It reports
+// whether the command has reached the step.
+func (d *drill) killAtStep(v victim, step int, isStep func(harness.Message) bool, r *region, command []string) bool {
+	d.t.Helper()
+	ctx, killCommand := context.WithCancel(d.t.Context())
+	defer killCommand()
+	kill := func() { killCommand() }
+	if v == theLeaders {
+		r.waitForVoters()
+		r.partner.waitForVoters()
+		here := r.Leader(r.Region)
+		there := r.partner.Leader(r.partner.Region)
+		kill = func() {
+			time.Sleep(rand.N(20 * time.Millisecond)) // so that the kill falls before, between or after the step's writes
+			r.Kill(here)
+			r.partner.Kill(there)
+		}
+	}
+	// With this flag, the command's calls to its own region pass through the proxies too.
+	throughProxies := append(slices.Clone(command), "--regions", r.describe())
+
+	var seen atomic.Int64
+	killedAt := make(chan string, 1)
+	previous := d.filter.Load()
+	d.setFilter(func(ctx context.Context, m harness.Message) bool {
+		if isStep(m) && seen.Add(1) == int64(step) {
+			go func() {
+				kill()
+				killedAt <- action(m) + " in " + m.Node.Region
+			}()
+		}
+		return previous == nil || (*previous)(ctx, m)
+	})
+	_, err := harness.RunContext(ctx, nil, r.Region.Nodes[0], throughProxies...)
+	d.filter.Store(previous)
+	if seen.Swap(int64(step)) < int64(step) {
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		return false
+	}
+	d.t.Logf("step %d, %s: the command returns %v", step, <-killedAt, err)
+	r.restart()
+	r.partner.restart()
+	r.run(command...)
+	return true
+}

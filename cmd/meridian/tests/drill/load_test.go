@@ -1,0 +1,232 @@
+//go:build faults
+
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/wait"
+)
+
+// application is a user with an access key, whose own policy allows it to use its own key.
+type application struct {
+	name                string // of the user and the policy
+	home                *region
+	keyID               string
+	accessKeyID, secret string
+}
+
+func (a *application) String() string { return a.name }
+
+// duty is what a region must do with the calls of an application.
+type duty int
+
+const (
+	either    duty = iota // a change is on its way, or the region cannot know of it
+	mustServe             // unless the node is unavailable
+	mustDeny              // with any error
+)
+
+type assignment struct {
+	application *application
+	region      *region
+}
+
+// promise is a duty for a period. A call is checked only if the same promise held before and after it.
+type promise struct{ duty duty }
+
+// endpoints is what an application's host knows of a region.
+type endpoints struct {
+	addresses []string
+	ca        string
+}
+
+type ciphertext struct {
+	owner           *application
+	madeIn          *region
+	version         string
+	blob, plaintext string
+}
+
+func (c ciphertext) String() string {
+	return fmt.Sprintf("a ciphertext that %s made in %s under version %s", c.owner, c.madeIn, c.version)
+}
+
+var errWrongPlaintext = errors.New("the plaintext is wrong")
+
+// load lets random applications encrypt in one region and decrypt in the other. It keeps every ciphertext.
+type load struct {
+	t   *testing.T
+	sdk sdk
+
+	mu          sync.Mutex
+	endpoints   map[*region]endpoints
+	promises    map[assignment]*promise
+	ciphertexts []ciphertext
+	served      map[*region]int
+}
+
+func startLoad(t *testing.T) *load {
+	l := &load{
+		t:         t,
+		sdk:       startSDK(t),
+		endpoints: map[*region]endpoints{},
+		promises:  map[assignment]*promise{},
+		served:    map[*region]int{},
+	}
+	var workers sync.WaitGroup
+	t.Cleanup(workers.Wait)
+	for range 4 {
+		workers.Go(func() { l.run(t.Context()) })
+	}
+	return l
+}
+
+func (l *load) run(ctx context.Context) {
+	for wait.Sleep(ctx, 200*time.Millisecond, nil) == nil {
+		all := l.assignments()
+		if len(all) == 0 {
+			continue
+		}
+		picked := all[rand.IntN(len(all))]
+		a := picked.application
+		var c ciphertext
+		encrypted := l.check("Encrypt", picked, func() (err error) {
+			c, err = l.encrypt(a, picked.region)
+			return err
+		})
+		if other := picked.region.partner; encrypted {
+			l.check("Decrypt", assignment{a, other}, func() error { return l.decrypt(a, other, c) })
+		}
+	}
+}
+
+// check makes a call, compares its result with the region's duty, and reports whether the call succeeded.
+func (l *load) check(action string, of assignment, call func() error) bool {
+	before := l.promise(of)
+	err := call()
+	switch {
+	case errors.Is(err, errWrongPlaintext):
+		l.t.Errorf("%s of %s in %s: %v", action, of.application, of.region, err)
+	case before == nil || before != l.promise(of) || errors.Is(err, errOutage):
+	case before.duty == mustServe && err != nil:
+		l.t.Errorf("%s of %s fails in %s: %v", action, of.application, of.region, err)
+	case before.duty == mustDeny && err == nil:
+		l.t.Errorf("%s of the revoked application %s succeeds in %s", action, of.application, of.region)
+	}
+	return err == nil
+}
+
+// connect gives the applications the region's current nodes and CA.
+func (l *load) connect(r *region) {
+	ca, err := os.ReadFile(r.Region.CAFile)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	e := endpoints{ca: string(ca)}
+	for _, n := range r.Region.Nodes {
+		e.addresses = append(e.addresses, n.API)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.endpoints[r] = e
+}
+
+// expect sets the duty of regions towards an application.
+func (l *load) expect(d duty, a *application, regions ...*region) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range regions {
+		if old := l.promises[assignment{a, r}]; old == nil || old.duty != d {
+			l.promises[assignment{a, r}] = &promise{d}
+		}
+	}
+}
+
+func (l *load) promise(of assignment) *promise {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.promises[of]
+}
+
+func (l *load) assignments() []assignment {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.promises))
+}
+
+// ciphertextsSoFar returns the ciphertexts that have been made until now.
+func (l *load) ciphertextsSoFar() []ciphertext {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.ciphertexts)
+}
+
+// call calls a random node. The SDK signs for the application's home, as it would after a change of the endpoint alone.
+func (l *load) call(action string, a *application, r *region, data string) (sdkResponse, error) {
+	l.mu.Lock()
+	e := l.endpoints[r]
+	l.mu.Unlock()
+	response, err := l.sdk.call(action, sdkRequest{
+		Region:      a.home.id,
+		Address:     e.addresses[rand.IntN(len(e.addresses))],
+		CA:          e.ca,
+		AccessKeyID: a.accessKeyID,
+		Secret:      a.secret,
+		Key:         "alias/" + a.name,
+		Data:        data,
+	})
+	if err == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.served[r]++
+	}
+	return response, err
+}
+
+func (l *load) encrypt(a *application, r *region) (ciphertext, error) {
+	plaintext := fmt.Sprint(rand.Uint64())
+	response, err := l.call("Encrypt", a, r, plaintext)
+	if err != nil {
+		return ciphertext{}, err
+	}
+	c := ciphertext{owner: a, madeIn: r, version: response.Version, blob: response.Data, plaintext: plaintext}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ciphertexts = append(l.ciphertexts, c)
+	return c, nil
+}
+
+func (l *load) decrypt(a *application, r *region, c ciphertext) error {
+	response, err := l.call("Decrypt", a, r, c.blob)
+	if err == nil && response.Data != c.plaintext {
+		return errWrongPlaintext
+	}
+	return err
+}
+
+// waitForProgress waits until a region has served some more calls.
+func (l *load) waitForProgress(r *region) {
+	l.t.Helper()
+	served := func() int {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.served[r]
+	}
+	goal := served() + 10
+	eventually(l.t, "waiting for calls in "+r.id, func() error {
+		if missing := goal - served(); missing > 0 {
+			return fmt.Errorf("%d more calls must succeed", missing)
+		}
+		return nil
+	})
+}

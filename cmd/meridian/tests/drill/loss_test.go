@@ -1,0 +1,108 @@
+//go:build faults
+
+package drill
+
+import (
+	"testing"
+
+	"meridian/cluster/api/protocol"
+)
+
+// backups are two backups of the region that is going to be lost.
+type backups struct{ unpaired, paired string }
+
+// West is lost. East serves without a command, then takes over, revokes and rotates. West returns and rejoins. East is
+// then lost in turn, and returns too.
+func TestLossAndReturn(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		bringBack func(*drill, backups)
+	}{
+		{"data", func(d *drill, _ backups) { d.restart(d.west) }},
+		{"backup", func(d *drill, b backups) {
+			d.west.restore(b.paired)
+			d.expectAll(mustDeny, d.west)
+			d.load.connect(d.west)
+			d.west.waitForState(protocol.PairRestored)
+			d.wantUnserved(d.west)
+		}},
+		{"backup-before-pairing", func(d *drill, b backups) {
+			d.west.restore(b.unpaired)
+			d.expectAll(either, d.west) // it knows nothing of the pair
+			d.load.connect(d.west)
+		}},
+		{"empty", func(d *drill, _ backups) {
+			d.west.create()
+			d.expectRevocations(d.west, either)
+			d.load.connect(d.west)
+		}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			d := startDrill(t)
+			west := d.west
+			east := d.east
+			fromWest := d.applications[0]
+			fromEast := d.applications[1]
+			targets := d.addTargets(west, revocations...)
+			beforeLoss := d.addTargets(west, disableKey, deleteUser)
+			var saved backups
+			saved.unpaired = west.saveBackup()
+			west.run(west.pairCommand()...)
+			d.wantReady()
+			targets = append(targets, d.addTargets(east, revocations...)...)
+			saved.paired = west.saveBackup()
+
+			afterBackup := d.addApplication(west, "after-backup")
+			inTurn := d.addTargets(east, disableUser, deleteKey)
+			d.rotate(fromWest, west)
+			d.revoke(west, beforeLoss...)
+			west.waitForVoters()
+			east.waitForVoters()
+
+			d.lose(west)
+			d.addApplication(east, "before-takeover")
+			d.takeOver(east)
+			d.revoke(east, targets...)
+			for _, a := range []*application{fromWest, fromEast, afterBackup, d.addApplication(east, "after-takeover")} {
+				d.rotate(a, east)
+			}
+			test.bringBack(d, saved)
+			d.rejoin(east)
+			d.rotate(fromWest, east)
+			d.addApplication(west, "after-rejoin")
+
+			d.lose(east)
+			d.takeOver(west)
+			d.revoke(west, inTurn...)
+			d.rotate(fromEast, west)
+			d.restart(east)
+			d.rejoin(west)
+			d.finish(west)
+		})
+	}
+}
+
+// restart starts a region that its partner has declared lost, and waits until it has learned of that.
+func (d *drill) restart(lost *region) {
+	d.t.Helper()
+	lost.restart()
+	d.waitUntilLost(lost)
+}
+
+// waitUntilLost waits until a region knows that its partner has taken over. It must then serve no application.
+func (d *drill) waitUntilLost(r *region) {
+	d.t.Helper()
+	r.waitForState(protocol.PairLost)
+	d.wantUnserved(r)
+}
+
+// wantUnserved checks that a region serves no application. Until the end of its rejoin, it must serve no revoked one.
+func (d *drill) wantUnserved(r *region) {
+	d.t.Helper()
+	for _, a := range d.applications {
+		if _, err := d.load.encrypt(a, r); err == nil {
+			d.t.Errorf("%s serves %s before its rejoin", r, a)
+		}
+	}
+	d.expectRevocations(r, either)
+}

@@ -1,0 +1,190 @@
+//go:build faults
+
+package drill
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+const nodesPerRegion = 3
+
+// confirmed are the flags with which a command asks no question.
+var confirmed = []string{"--yes", "--reason", "drill"}
+
+// region is a region as its operator sees it. It gets new hosts when it is restored or created again.
+type region struct {
+	*harness.Hosts
+	t           *testing.T
+	id          string
+	partner     *region
+	filter      harness.Filter
+	recoveryKey string
+	setups      int // how often it has got new hosts
+}
+
+func (r *region) String() string { return r.id }
+
+func (r *region) prepareHosts() {
+	r.setups++
+	prefix := fmt.Sprintf("%s-%d-n", r.id, r.setups)
+	r.Hosts = harness.PrepareHostsOf(r.t, r.id, prefix, nodesPerRegion, "limits.version_interval=0s")
+	r.AdvertiseProxies(r.filter)
+}
+
+// create sets up an empty region on new hosts.
+func (r *region) create() {
+	r.prepareHosts()
+	r.recoveryKey = filepath.Join(r.t.TempDir(), "recovery.key")
+	r.Init("--recovery-key", r.recoveryKey)
+	r.joinSpareHosts()
+}
+
+// restore sets up the region on new hosts from a backup. It has no revocation list, so only the partner knows what has
+// been revoked since.
+func (r *region) restore(backup string) {
+	r.prepareHosts()
+	r.Restore(backup, "--root-key", r.recoveryKey, "--destroyed", "none")
+	r.joinSpareHosts()
+}
+
+func (r *region) joinSpareHosts() {
+	token := r.Token()
+	for len(r.Spare) > 0 {
+		r.Join(token)
+	}
+}
+
+// waitForVoters waits until the region tolerates the loss of a node.
+func (r *region) waitForVoters() {
+	r.t.Helper()
+	eventually(r.t, "waiting for the voters of "+r.id, func() error {
+		var members kms.Members
+		if err := r.query(&members, "cluster", "status"); err != nil {
+			return err
+		}
+		isNonVoter := func(m kms.Member) bool { return m.Role == "non-voter" }
+		if len(members.Nodes) != nodesPerRegion || slices.ContainsFunc(members.Nodes, isNonVoter) {
+			return fmt.Errorf("the members are %+v", members.Nodes)
+		}
+		return nil
+	})
+}
+
+// restart starts the nodes that have been killed.
+func (r *region) restart() {
+	r.t.Helper()
+	for _, n := range r.Region.Nodes {
+		if !r.Running[n].Running() {
+			r.Start(n)
+		}
+	}
+	r.WaitReady(r.Region.Nodes...)
+}
+
+// run runs a command on the region's first host. The command must succeed.
+func (r *region) run(args ...string) string {
+	r.t.Helper()
+	return r.MustRun(r.Region.Nodes[0], args...)
+}
+
+// runPending runs a command whose change cannot reach the partner. The command must say so in its exit code.
+func (r *region) runPending(args ...string) {
+	r.t.Helper()
+	_, err := r.Run(r.Region.Nodes[0], args...)
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != clierr.ExitUnavailable {
+		r.t.Fatalf("%q in %s returns %v; want exit code %d", args, r, err, clierr.ExitUnavailable)
+	}
+}
+
+// query decodes the result of a command, which may also exit with an error.
+func (r *region) query(result any, args ...string) error {
+	out, err := r.Run(r.Region.Nodes[0], append(args, "--output", "json")...)
+	if errDecode := json.Unmarshal([]byte(out), result); errDecode != nil {
+		return errors.Join(err, errDecode)
+	}
+	return nil
+}
+
+// describe returns a file that describes the region, with its root access key.
+func (r *region) describe() string {
+	r.t.Helper()
+	file := filepath.Join(r.t.TempDir(), r.id+".region")
+	if err := os.WriteFile(file, []byte(r.run("region", "describe", "--with-access-key")), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	return file
+}
+
+func (r *region) saveBackup() string {
+	r.t.Helper()
+	file := filepath.Join(r.t.TempDir(), r.id+".backup")
+	r.run("backup", "save", file)
+	return file
+}
+
+// The three commands of the drill.
+
+func (r *region) pairCommand() []string { return []string{"region", "pair", r.partner.describe()} }
+
+func (r *region) takeoverCommand() []string {
+	return append([]string{"region", "takeover", "--lost", r.partner.id}, confirmed...)
+}
+
+func (r *region) rejoinCommand() []string {
+	return append([]string{"region", "rejoin", r.partner.describe()}, confirmed...)
+}
+
+// waitForStatus waits until `meridian status` reports a pair for which the condition holds.
+func (r *region) waitForStatus(want string, holds func(*regionstatus.Pair) bool) {
+	r.t.Helper()
+	eventually(r.t, fmt.Sprintf("waiting for %s to report %s", r, want), func() error {
+		var status struct {
+			Regions []struct{ Pair *regionstatus.Pair }
+		}
+		if err := r.query(&status, "status", "--region", r.id); err != nil {
+			return err
+		}
+		if len(status.Regions) != 1 || status.Regions[0].Pair == nil {
+			return fmt.Errorf("the status has no pair: %+v", status)
+		}
+		if pair := status.Regions[0].Pair; !holds(pair) {
+			return fmt.Errorf("the pair is %+v", pair)
+		}
+		return nil
+	})
+}
+
+func (r *region) waitForState(state protocol.PairState) {
+	r.t.Helper()
+	r.waitForStatus("the state "+string(state), func(s *regionstatus.Pair) bool { return s.State == state })
+}
+
+// eventually repeats an operation until it succeeds.
+func eventually(t *testing.T, what string, operation func() error) {
+	t.Helper()
+	const pause = 200 * time.Millisecond // most operations start a process
+	for deadline := time.Now().Add(clitest.Timeout); ; time.Sleep(pause) {
+		err := operation()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+}
