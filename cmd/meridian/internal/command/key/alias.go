@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -125,7 +126,7 @@ func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
 // deletion, if create finds that the alias exists, or if retarget finds that it does not.
 func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) error {
 	k, err := describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
-	if err != nil {
+	if err := cmp.Or(err, checkAliasHome(name, k)); err != nil {
 		return err
 	}
 	old, err := s.Probe().Describe(ctx, name)
@@ -137,6 +138,9 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	case subcommand == "create" && clierr.ExitCode(err) == clierr.ExitNotFound:
 		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
+		return err
+	}
+	if err := checkAliasHome(name, old); err != nil {
 		return err
 	}
 	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
@@ -193,7 +197,7 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		k, err := s.Describe(ctx, name)
-		if err != nil {
+		if err := cmp.Or(err, checkAliasHome(name, k)); err != nil {
 			return err
 		}
 		effect := "that use " + name + " fail once this command returns; " +

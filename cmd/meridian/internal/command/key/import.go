@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -220,7 +221,7 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 		))
 	}
 	warnMaterialIsRegional(ctx, s, k)
-	return k, cli.RejectStates(k, "import", "PendingDeletion")
+	return k, cmp.Or(checkHome(k), cli.RejectStates(k, "import", "PendingDeletion"))
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
@@ -268,7 +269,7 @@ the root key.`,
 			},
 			check: func(k kms.Key) error {
 				warnMaterialIsRegional(ctx, s, k)
-				return checkExternalOrigin(k)
+				return cmp.Or(checkExternalOrigin(k), checkHome(k))
 			},
 		})
 	})

@@ -1,9 +1,11 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -24,6 +26,30 @@ func hasThirdRegion(ctx context.Context, s *cli.Session, k kms.Key) bool {
 	// rules, so a caller who cannot look up the partner only misses advice.
 	trust, err := s.Probe().Trust(ctx)
 	return err == nil && !k.MultiRegion.Has(trust.Partner)
+}
+
+// checkHome returns an error if a key is paired and has its home elsewhere. The region rejects such a change
+// itself, but dry runs and previews do not send it.
+func checkHome(k kms.Key) error {
+	if !k.Pairing.IsPaired() {
+		return nil
+	}
+	return k.CheckPrimary("this change")
+}
+
+// checkAliasHome is checkHome for a change of one of a key's aliases. alias/default belongs to each region alone.
+func checkAliasHome(alias string, k kms.Key) error {
+	if alias == protocol.FirstAlias {
+		return nil
+	}
+	return checkHome(k)
+}
+
+// describeForChange is describeAndCheckState for the dry run of a change that needs the home of a paired key, and that a
+// pending deletion rules out.
+func describeForChange(ctx context.Context, s *cli.Session, id, operation string) (kms.Key, error) {
+	k, err := describeAndCheckState(ctx, s, id, operation, "PendingDeletion")
+	return k, cmp.Or(err, checkHome(k))
 }
 
 // checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the

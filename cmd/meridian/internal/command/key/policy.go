@@ -134,6 +134,9 @@ func putKeyPolicy(
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
+		if err := checkHome(k); err != nil {
+			return err
+		}
 		warnRegional(ctx, s, k, policyIsRegional)
 	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
 		return err

@@ -39,7 +39,7 @@ protection is turned off with --off. A protected key can still be disabled, and
 			outcome = "no longer protected"
 		}
 		if dryRun && !s.Explain {
-			k, err := describeAndCheckState(ctx, s, id, "protect", "PendingDeletion")
+			k, err := describeForChange(ctx, s, id, "protect")
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -113,6 +114,10 @@ func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Com
 
 // dryRunTags prints the dry-run result of a tag change. It fails if the key would have more than maxTags tags.
 func dryRunTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, remove []string) error {
+	k, err := describeIfVisible(ctx, s, id)
+	if err := cmp.Or(err, checkHome(k)); err != nil {
+		return err
+	}
 	current, err := s.ListTags(ctx, id)
 	if err != nil {
 		return err

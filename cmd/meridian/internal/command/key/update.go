@@ -29,7 +29,7 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		if dryRun && !s.Explain {
-			k, err := describeAndCheckState(ctx, s, id, "update", "PendingDeletion")
+			k, err := describeForChange(ctx, s, id, "update")
 			if err != nil {
 				return err
 			}

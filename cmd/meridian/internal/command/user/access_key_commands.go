@@ -128,6 +128,9 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 // dryRunCreate prints the dry-run result of `ak create`, or fails if the user is at the limit. Permanent and expiring
 // access keys have separate limits.
 func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user string) error {
+	if err := checkUserHome(ctx, s, user, true); err != nil {
+		return err
+	}
 	keys, err := s.AccessKeys(ctx, user)
 	if err != nil {
 		return err
@@ -213,6 +216,9 @@ func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	cli.AddDryRun(c, &dryRun)
 	noCheck := func(*cli.Session) error { return nil }
 	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k kms.AccessKey) error {
+		if err := checkUserHome(ctx, s, k.User, dryRun); err != nil {
+			return err
+		}
 		result := changeResult{Done: "enabled", User: k.User, AccessKey: k.ID}
 		return result.apply(s, "access key "+k.ID, dryRun, func() (kms.ResponseInfo, error) {
 			return s.UpdateAccessKey(ctx, &k, statusActive)
@@ -234,8 +240,8 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 	c := &cobra.Command{
 		Use:   w.subcommand + " ID",
 		Short: w.short,
-		Long: w.short + " in this region only. The command lists any other\nregions that the access key was " +
-			"exported to or imported from.",
+		Long: w.short + " in this region and, if its user is paired, in the partner.\nThe command lists any " +
+			"other regions that the access key was exported to or\nimported from.",
 		Example: "  meridian ak " + w.subcommand + " MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason \"rotated\"",
 	}
 	f.AddTo(c)
@@ -249,6 +255,9 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 func (w accessKeyRevocation) run(
 	ctx context.Context, s *cli.Session, k kms.AccessKey, f *cli.ConfirmFlags,
 ) error {
+	if err := checkUserHome(ctx, s, k.User, f.DryRun && w.newStatus == ""); err != nil {
+		return err
+	}
 	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
 	if !f.Yes || f.DryRun {
 		keys := []kms.AccessKey{k}
@@ -282,7 +291,7 @@ func (w accessKeyRevocation) run(
 			return err
 		}
 	}
-	result.OtherRegions = k.OtherRegions()
+	result.OtherRegions = withoutPartner(ctx, s, k.User, k.OtherRegions())
 	defer warnOtherRegions(s, result.OtherRegions, "ak "+w.subcommand+" "+k.ID)
 	return result.report(s, "access key "+k.ID, f.DryRun)
 }

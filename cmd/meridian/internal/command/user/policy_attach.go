@@ -74,7 +74,7 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			return result.report(s, subject, false)
 		}
 		if skipsWrite(s, f.DryRun) {
-			if _, _, err := s.GetPolicy(ctx, p); err != nil {
+			if err := checkAttachment(ctx, s, p, user); err != nil {
 				return err
 			}
 		}
@@ -88,6 +88,22 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			return s.WithReason(f.Reason).AttachPolicy(ctx, p, user)
 		})
 	})
+}
+
+// checkAttachment returns an error if the region would not attach a policy to a user.
+func checkAttachment(ctx context.Context, s *cli.Session, ref kms.PolicyRef, user string) error {
+	p, _, err := s.GetPolicy(ctx, ref)
+	if err != nil {
+		return err
+	}
+	pairing, err := userPairing(ctx, s, user)
+	switch {
+	case err != nil:
+		return err
+	case pairing.IsPaired() && p.Pairing.IsLocal():
+		return errLocalPolicy(ref.Name, user)
+	}
+	return checkHome(ctx, &s.Client, "user "+user, pairing)
 }
 
 func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
@@ -109,6 +125,9 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 				"user %s has no policy %s; to list the user's policies: meridian user describe %[1]s", user, policy,
 			))
+		}
+		if err := checkUserHome(ctx, s, user, f.DryRun); err != nil {
+			return err
 		}
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error

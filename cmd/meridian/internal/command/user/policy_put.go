@@ -96,6 +96,9 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, local
 		result.Version = stored.Version
 		return result.report(s, "policy "+name, false)
 	}
+	if err := checkHome(ctx, &s.Client, "policy "+name, existing.Pairing); err != nil {
+		return err
+	}
 	check := kms.PolicyChange{Change: "PolicyVersion", PolicyName: name, PolicyDocument: document}
 	result.Rights, err = confirmPermissionLoss(ctx, s, f, check, name, "replace it")
 	if err != nil {
@@ -126,6 +129,9 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p kms.PolicyRef) error {
 		name := p.Name
 		if err := cmp.Or(checkCustomPolicyName(p), f.Check(s)); err != nil {
+			return err
+		}
+		if err := checkPolicyHome(ctx, s, name, f.DryRun); err != nil {
 			return err
 		}
 		users, err := s.PolicyUsers(ctx, name)

@@ -168,7 +168,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	for _, name := range uc.policies {
 		p, err := resolvePolicy(ctx, s, name)
 		if err == nil {
-			_, _, err = s.GetPolicy(ctx, p)
+			err = uc.checkExistingPolicy(ctx, s, p)
 		}
 		if err != nil {
 			return err
@@ -193,6 +193,22 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 		)
 	}
 	return ignoreNotFound(err)
+}
+
+// checkExistingPolicy returns an error if a policy does not exist, or if it is local and the user would be paired.
+func (uc *userCreation) checkExistingPolicy(ctx context.Context, s *cli.Session, ref kms.PolicyRef) error {
+	p, _, err := s.GetPolicy(ctx, ref)
+	if err != nil || uc.local || !p.Pairing.IsLocal() {
+		return err
+	}
+	trust, err := s.Probe().Trust(ctx)
+	switch {
+	case cli.IsPermissionDenied(err): // the region rejects the attachment itself
+		return nil
+	case err == nil && trust.Partner != "":
+		return fmt.Errorf("%w, or pass --local", errLocalPolicy(ref.Name, uc.name))
+	}
+	return err
 }
 
 // provision creates the user's own policy, attaches all policies, and finally creates and prints the access key.

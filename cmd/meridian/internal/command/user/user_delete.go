@@ -35,7 +35,11 @@ granted to the deleted user.`,
 		if err != nil {
 			return err
 		}
-		result := changeResult{Done: "deleted", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
+		if err := checkHome(ctx, &s.Client, "user "+name, d.Pairing); err != nil {
+			return err
+		}
+		result := changeResult{Done: "deleted", User: name, Reason: f.Reason}
+		result.OtherRegions = withoutPartner(ctx, s, name, d.otherRegions())
 		result.Policy, err = findOwnPolicy(ctx, s, name)
 		if err != nil {
 			return err

@@ -16,12 +16,15 @@ import (
 const takesEffect = "on every node when this command returns"
 
 // restrictUser calls RestrictUser, which sets a user's status or rate limits, and returns the updated user. A dry run
-// only checks that the user exists.
+// only checks that the user exists and, unless it is disabled, that this region is its home.
 func restrictUser(
 	ctx context.Context, c *kms.Client, r kms.Restriction, dryRun bool,
 ) (kms.User, kms.ResponseInfo, error) {
 	if dryRun && !c.Explain {
 		u, err := c.WithReason("").GetUser(ctx, r.UserName)
+		if err == nil && r.Status != statusInactive {
+			err = checkHome(ctx, c, "user "+u.Name, u.Pairing)
+		}
 		return u, kms.ResponseInfo{}, err
 	}
 	return c.RestrictUser(ctx, r)
@@ -66,7 +69,8 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		result := changeResult{Done: "disabled", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
+		result := changeResult{Done: "disabled", User: name, Reason: f.Reason}
+		result.OtherRegions = withoutPartner(ctx, s, name, d.otherRegions())
 		disable := kms.Restriction{UserName: name, Status: statusInactive}
 		_, result.ResponseInfo, err = restrictUser(ctx, s.WithReason(f.Reason), disable, f.DryRun)
 		if err != nil {
