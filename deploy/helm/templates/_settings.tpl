@@ -76,8 +76,11 @@ false
 {{- end -}}
 {{- end }}
 
+{{/* An empty export.keys is neither on nor off: it allows export to the region's partner alone. */}}
 {{- define "meridian-region.format.switch" -}}
+{{- if not (and (eq .path "export.keys") (eq (toString .value) "")) -}}
 {{- eq (include "meridian-region.format.boolean" .) "true" | ternary "on" "off" -}}
+{{- end -}}
 {{- end }}
 
 {{/* Helm keeps numbers as floats, which are exact up to 15 digits, and prints a million as 1e+06. */}}
