@@ -15,6 +15,8 @@ func (rs Regions) CheckRejoin() error {
 	switch {
 	case here.Client.Explain:
 		return nil
+	case here.wasUnpairedFrom(there) && !there.isActive() && !there.HasTakenOver():
+		return nil // the regions have changed their copies since, so only a merge can pair them again
 	case !HasPartner(here.status) && HasPartner(there.status):
 		return fmt.Errorf("%s is not paired, but %s is: run meridian region rejoin in %[2]s", here.ID, there.ID)
 	case !HasPartner(here.status):
@@ -27,6 +29,10 @@ func (rs Regions) CheckRejoin() error {
 			here.ID, here.status.State, there.ID, there.status.State)
 	}
 	return nil
+}
+
+func (r *Region) wasUnpairedFrom(other *Region) bool {
+	return r.status.State == protocol.PairEnded && r.status.Partner == other.ID
 }
 
 // HasTakenOver reports whether the region had taken over when Inspect asked it.
