@@ -2,6 +2,8 @@ package store
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 
 	"google.golang.org/protobuf/proto"
 
@@ -267,6 +269,22 @@ func (v *View) IsHeld(u *storepb.User) (bool, error) {
 		return named
 	})
 	return held, err
+}
+
+// HeldUsers returns the names of the users for which IsHeld is true.
+func (v *View) HeldUsers() (names []string, _ error) {
+	if p, err := v.Pair(); !p.GetCatchingUp() {
+		return nil, err
+	}
+	all, err := v.Users("", math.MaxInt)
+	for _, u := range all {
+		isHeld, errHeld := v.IsHeld(u)
+		err = cmp.Or(err, errHeld)
+		if isHeld {
+			names = append(names, u.Name)
+		}
+	}
+	return names, err
 }
 
 // PairedUser returns the paired user that has an id in this region or in the one that created it, or nil.

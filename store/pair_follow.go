@@ -278,16 +278,22 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 	} else if bytes.Equal(s.next.PartnerDefaultKey, id[:]) {
 		s.next.PartnerDefaultKey = nil
 	}
-	s.undeleteCopy(id)
+	isReplaced := s.undeleteCopy(id) || s.next.State == storepb.Pair_RETURNING
 	if k := s.findLiveKey(id); k != nil {
 		if k.Replication.GetPrimaryRegion() != s.partner() {
 			return newProblem(storepb.PairProblem_OTHER_HOME, "")
+		}
+		if isReplaced && c.Key.PendingDeletion { // the copy has obeyed this deletion before, and must do so again
+			s.changeKey(id, func(k *storepb.KeyRecord) { k.Replication.Order = nil })
 		}
 		s.takeProperties(c, share)
 		s.takeImport(share)
 		s.removeOtherAliases(share)
 	}
 	plan, problem := s.receiveShare(c, s.command.Replicas)
+	if !c.Key.PendingDeletion && s.findLiveKey(id) != nil {
+		s.changeKey(id, replica.CancelGlobalDeletion)
+	}
 	if plan.Accepted && share.Origin == originExternal {
 		s.changeKey(id, func(k *storepb.KeyRecord) {
 			switch {
@@ -302,11 +308,11 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 }
 
 // undeleteCopy reinstates a key that was soft-deleted because its home had deleted it, or that a returning region has
-// deleted. The key's revocations keep it disabled until the home lifts them.
-func (s *pairSync) undeleteCopy(id crypto.KeyID) {
+// deleted. The key's revocations keep it disabled until the home lifts them. It reports whether it has done so.
+func (s *pairSync) undeleteCopy(id crypto.KeyID) bool {
 	k := s.findDeletedKey(id)
 	if !k.GetPairing().IsPaired() || k.Replication.StateBeforeOrder == 0 && s.next.State != storepb.Pair_RETURNING {
-		return
+		return false
 	}
 	s.reinstateKey(id, k)
 	s.changeKey(id, func(k *storepb.KeyRecord) {
@@ -314,6 +320,7 @@ func (s *pairSync) undeleteCopy(id crypto.KeyID) {
 			k.State = storepb.KeyState_ENABLED
 		}
 	})
+	return true
 }
 
 // receiveShare applies a key's share by the rules for replicas, within the limits of a command.
@@ -347,6 +354,9 @@ func (s *pairSync) receiveShare(
 		s.takeProperties(c, share)
 	}
 	s.result.Waiting = plan.Waiting
+	if local.Destroyed {
+		return plan, newProblem(storepb.PairProblem_DESTROYED_HERE, "")
+	}
 	return plan, problemOf(&plan)
 }
 

@@ -20,7 +20,7 @@ import (
 var errMalformedPair = errors.New("a key lacks its description")
 
 // PairLimits bound the changes of one request.
-type PairLimits struct{ Keys, Bytes int }
+type PairLimits struct{ Changes, Keys, Bytes int }
 
 // PairBatch is a list of changes with the shares of its keys.
 type PairBatch struct {
@@ -71,7 +71,7 @@ func (d *describer) addQueue(
 	kind storepb.PairItem_Kind, from *storepb.PairCursor,
 ) (through []byte, isComplete bool, _ error) {
 	through = pair.PositionIn(from, kind)
-	positions, err := d.readQueue(kind, from, pair.MaxChanges+1)
+	positions, err := d.readQueue(kind, from, d.limits.Changes+1)
 	if err != nil {
 		return nil, false, err
 	}
@@ -100,7 +100,7 @@ func (d *describer) fit(c *storepb.PairChange, share *storepb.KeyShare) bool {
 		share = nil
 		size = proto.Size(c) + framing
 	}
-	if len(d.Changes) == pair.MaxChanges || len(d.Shares) == d.limits.Keys || d.bytes+size > d.limits.Bytes {
+	if len(d.Changes) == d.limits.Changes || len(d.Shares) == d.limits.Keys || d.bytes+size > d.limits.Bytes {
 		return false
 	}
 	d.bytes += size
@@ -187,7 +187,10 @@ func (d *describer) describeKey(c *storepb.PairChange) (*storepb.KeyShare, error
 	share.Initial.Disabled = false // the revocations say that
 	aliases := len(share.Aliases)
 	share.Aliases = slices.DeleteFunc(share.Aliases, func(a *storepb.SharedAlias) bool { return a.Name == pair.RegionalAlias })
-	c.Key = &storepb.PairedKey{IsDefault: len(share.Aliases) < aliases}
+	c.Key = &storepb.PairedKey{
+		IsDefault:       len(share.Aliases) < aliases,
+		PendingDeletion: replica.IsPendingGlobalDeletion(k),
+	}
 	c.Unusable = k.Pairing.Unusable
 	if !k.Policy {
 		return share, nil

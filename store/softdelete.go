@@ -7,6 +7,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/pair"
 	"meridian/store/storepb"
 )
 
@@ -102,6 +103,9 @@ func (a *applier) undeleteKey(c *storepb.UndeleteKey) (*storepb.Result, error) {
 	k := a.findDeletedKey(id)
 	if k == nil {
 		return nil, reject(storepb.Code_KEY_NOT_FOUND)
+	}
+	if pair.AwaitsHome(k, a.regionID()) && k.Replication.PrimaryRegion != "" { // the home's undelete restores both copies
+		return nil, a.requireHome(k.Pairing, k.Replication.PrimaryRegion)
 	}
 	a.reinstateKey(id, k)
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k}, nil

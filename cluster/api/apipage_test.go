@@ -60,6 +60,7 @@ The protocol is the Alibaba Cloud KMS RPC API, version %s: signed `+
 - `+"`DryRun=true`"+` runs all checks without performing the action. It always returns an error, which is `+"`DryRunOperationError`"+` if the call would have succeeded.
 - In a [paired region](guides/clients.md#paired-regions), a request is meant for the partner if `+"`RegionId`"+` or a key's ARN names that region. `+"`FailoverFrom=REGION`"+` is like `+"`RegionId`"+`, but is rejected unless REGION is the partner.
 - Every action can return signature errors and these errors: %s.
+- In a paired region, every write can return `+"`Rejected.Replication`"+`, for example outside the home region of its object.
 
 | action | kind | permission |
 | --- | --- | --- |

@@ -45,6 +45,9 @@ func checkCode(tb testing.TB, action, code string) {
 	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
 	}
+	if code == protocol.CodeRejectedReplication && a.Kind == protocol.KindWrite {
+		return // a paired region, on every action that changes an object
+	}
 	if code == protocol.CodeNoPermission && a.Version == protocol.RAMVersion {
 		return
 	}

@@ -133,7 +133,7 @@ func (s *Service) ListContents(v *store.View, r ContentsRequest) (Contents, erro
 		target.State = storepb.Pair_RETURNING
 	}
 	isLeftOut := func(item *storepb.PairItem) bool { return containsItem(leftOut, item) }
-	batch, next, err := v.ReadPairContents(target, r.From, isLeftOut, pairLimits)
+	batch, next, err := v.ReadPairContents(target, r.From, isLeftOut, s.pairLimits())
 	page := &storepb.PairContents{From: s.cfg.RegionID, Rejoin: r.Rejoin, Changes: batch.Changes, Keys: batch.Shares}
 	if err == nil && r.From == nil && !r.Rejoin {
 		page.Totals, err = v.CountUnshared(target, isLeftOut)

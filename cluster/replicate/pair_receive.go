@@ -206,9 +206,10 @@ func (s *Service) reportOnPair(ctx context.Context, r *storepb.PairRequest) (rep
 		}
 		report.Converting = p.ConvertFrom != nil
 		report.Received = p.Received
+		report.Acknowledged = p.Acknowledged
 		report.AppliedIndex = v.Index()
-		report.AwaitsComplete = p.Received == nil || p.CatchingUp || p.State == storepb.Pair_MERGING ||
-			p.State == storepb.Pair_RETURNING
+		report.AwaitsComplete = p.State == storepb.Pair_ACTIVE && (p.Received == nil || p.CatchingUp) ||
+			p.State == storepb.Pair_MERGING || p.State == storepb.Pair_RETURNING
 		for _, item := range r.Ask {
 			problem, err := v.PairProblem(item)
 			if err != nil {
@@ -218,10 +219,13 @@ func (s *Service) reportOnPair(ctx context.Context, r *storepb.PairRequest) (rep
 			}
 		}
 		report.Problems, report.ProblemCount, err = v.PairProblems(r.ProblemsFrom, maxReportedProblems)
-		if err == nil && len(r.AsOf) == 0 {
-			report.Pending, _, err = v.Pending(pair.Later(p.Acknowledged, r.Received), s.cfg.Now(), 0)
+		if err != nil || len(r.AsOf) > 0 {
+			return err
 		}
-		return err
+		held, errHeld := v.HeldUsers()
+		report.HeldUsers = uint64(len(held))
+		report.Pending, _, err = v.Pending(pair.Later(p.Acknowledged, r.Received), s.cfg.Now(), 0)
+		return cmp.Or(errHeld, err)
 	})
 	return report, err
 }

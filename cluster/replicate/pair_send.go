@@ -18,7 +18,11 @@ import (
 
 // This file sends a region's outbox to its partner. docs/design/pairs.md explains the protocol.
 
-var pairLimits = store.PairLimits{Keys: MaxKeysPerRequest, Bytes: MaxShareBytes}
+// pairLimits returns the bounds of one request to the partner.
+func (s *Service) pairLimits() store.PairLimits {
+	changes := cmp.Or(s.cfg.MaxPairChanges, pair.MaxChanges)
+	return store.PairLimits{Changes: changes, Keys: MaxKeysPerRequest, Bytes: MaxShareBytes}
+}
 
 // partnerMemory is what a node has learned from its last request to the partner.
 type partnerMemory struct {
@@ -143,7 +147,7 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 		memory := s.partner.recall(p)
 		if mode := memory.mode(p); call.changes && mode != pair.ModeNone {
 			r.From = memory.cursor(p)
-			request.Keys, err = v.ReadOutbox(r, mode, call.again, pairLimits)
+			request.Keys, err = v.ReadOutbox(r, mode, call.again, s.pairLimits())
 		}
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/pair"
 	"meridian/store/storepb"
 )
 
@@ -59,7 +60,7 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 	return status, cmp.Or(
 		s.describeMissingHere(status, v, p, memory),
 		s.describeMissingThere(status, v, p, memory),
-		describeLocal(status, v, p),
+		describeLocal(status, v),
 	)
 }
 
@@ -90,6 +91,8 @@ func (s *Service) describeContact(status *protocol.PairStatus, p *storepb.Pair, 
 		status.Mismatch = p.Partner + " has not been paired with " + self + " yet: repeat meridian region pair"
 	case report.Generation != p.Generation, report.State == storepb.Pair_RESTORED, memory.hasGap:
 		status.Mismatch = fmt.Sprintf("%s does not have the state that %s expects: %s", p.Partner, self, rejoin)
+	case !pair.Reaches(p.Received, report.Acknowledged):
+		status.Mismatch = fmt.Sprintf("%s has lost changes that it had received from %s: %s", self, p.Partner, rejoin)
 	default:
 		status.Converting = status.Converting || report.Converting && p.State == storepb.Pair_ACTIVE
 	}
@@ -105,9 +108,12 @@ func (s *Service) describeMissingHere(
 	if missing.Pending.Total() > 0 {
 		missing.PendingAge += s.cfg.Now().Sub(memory.pendingAt)
 	}
+	held, errHeld := v.HeldUsers()
+	status.HeldUsers = held
+	missing.Pending.Users = max(missing.Pending.Users, len(held))
 	problems, total, err := v.PairProblems(nil, maxExamples)
 	s.setProblems(missing, problems, total, s.cfg.RegionID, p.Partner)
-	return err
+	return cmp.Or(errHeld, err)
 }
 
 func (s *Service) describeMissingThere(
@@ -116,6 +122,7 @@ func (s *Service) describeMissingThere(
 	missing := &status.MissingThere
 	pending, revocations, err := v.Pending(memory.cursor(p), s.cfg.Now(), maxNamedRevoked)
 	setPending(missing, pending)
+	missing.Pending.Users = max(missing.Pending.Users, count(memory.report.GetHeldUsers()))
 	for _, entry := range revocations {
 		missing.Revoked = append(missing.Revoked, objectOf(store.ItemAt(entry), entry.UserName))
 	}
@@ -148,23 +155,12 @@ func (s *Service) setProblems(b *protocol.PairBacklog, problems []*storepb.PairP
 	}
 }
 
-func describeLocal(status *protocol.PairStatus, v *store.View, p *storepb.Pair) error {
+func describeLocal(status *protocol.PairStatus, v *store.View) error {
 	keys, errKeys := v.CountLocal(storepb.PairItem_KEY)
 	users, errUsers := v.CountLocal(storepb.PairItem_USER)
 	policies, errPolicies := v.CountLocal(storepb.PairItem_POLICY)
 	status.Local = protocol.PairCounts{Keys: count(keys), Users: count(users), Policies: count(policies)}
-	if err := cmp.Or(errKeys, errUsers, errPolicies); err != nil || !p.CatchingUp {
-		return err
-	}
-	all, err := v.Users("", math.MaxInt)
-	for _, u := range all {
-		isHeld, errHeld := v.IsHeld(u)
-		err = cmp.Or(err, errHeld)
-		if isHeld {
-			status.HeldUsers = append(status.HeldUsers, u.Name)
-		}
-	}
-	return err
+	return cmp.Or(errKeys, errUsers, errPolicies)
 }
 
 // objectOf names an item that has passed pair.CheckItem. userName may be empty.
@@ -221,6 +217,9 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 	case storepb.PairProblem_DELETED_HERE:
 		return fmt.Sprintf("the key was deleted in %s alone: run meridian key undelete %s --here --region %[1]s, or "+
 			"reencrypt with a new key and delete this one", in, object.Name)
+	case storepb.PairProblem_DESTROYED_HERE:
+		return fmt.Sprintf("%s has destroyed its copy, and never accepts the key again: reencrypt with a new key, and delete "+
+			"this one", in)
 	case storepb.PairProblem_OUT_OF_USE_HERE:
 		return cmp.Or(protocol.ExplainRegionalState(object.Name, in, detail), "the key is out of use in "+in+" alone")
 	case storepb.PairProblem_TOO_LARGE:

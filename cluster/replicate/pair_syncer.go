@@ -175,7 +175,7 @@ func (y *PairSyncer) send(ctx context.Context, view pairView) bool {
 	awaitsComplete := report.AwaitsComplete && (report.State != storepb.Pair_MERGING || report.ProblemCount == 0)
 	if view.hasPending || awaitsComplete {
 		x := y.call(ctx, pairCall{changes: true})
-		return x != nil && x.hasAdvanced()
+		return x != nil && x.hasAdvanced() && (view.hasPending || !x.report.AwaitsComplete)
 	}
 	return y.retry(ctx, view)
 }

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"meridian/crypto"
 	"meridian/store/replica"
 	"meridian/store/storepb"
@@ -76,11 +74,6 @@ func Active(all Revocations) (active Revocations) {
 		}
 	}
 	return active
-}
-
-// Equal reports whether two lists are the same.
-func Equal(a, b Revocations) bool {
-	return slices.EqualFunc(a, b, func(x, y *storepb.Revocation) bool { return proto.Equal(x, y) })
 }
 
 // checkRevocations returns an error unless revocations from another region are well formed. They may name a former

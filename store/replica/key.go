@@ -274,7 +274,7 @@ func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 		k.State = storepb.KeyState_PENDING_DELETION
 		k.DeleteAtMs = env.Now + int64(order.Days)*dayMs
 	case order.Kind != storepb.Order_DELETE:
-		cancelGlobalDeletion(k)
+		CancelGlobalDeletion(k)
 	}
 	if State(k) != before {
 		k.StateChangedMs = env.Now
@@ -282,12 +282,17 @@ func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 	}
 }
 
-// cancelGlobalDeletion cancels a key's deletion if a global change has started it.
-func cancelGlobalDeletion(k *storepb.KeyRecord) {
-	r := k.Replication
-	if k.State != storepb.KeyState_PENDING_DELETION || r.StateBeforeOrder == 0 {
+// IsPendingGlobalDeletion reports whether a key is pending a deletion that a global change has started.
+func IsPendingGlobalDeletion(k *storepb.KeyRecord) bool {
+	return k.State == storepb.KeyState_PENDING_DELETION && k.Replication.GetStateBeforeOrder() != 0
+}
+
+// CancelGlobalDeletion cancels a key's deletion if a global change has started it.
+func CancelGlobalDeletion(k *storepb.KeyRecord) {
+	if !IsPendingGlobalDeletion(k) {
 		return
 	}
+	r := k.Replication
 	k.State = r.StateBeforeOrder
 	if len(k.PrimaryVersion) == 0 { // its imported material has expired or was deleted meanwhile
 		k.State = storepb.KeyState_PENDING_IMPORT
@@ -299,12 +304,8 @@ func cancelGlobalDeletion(k *storepb.KeyRecord) {
 // ForgetLostOrder prepares a paired key for its home's last global change, which may be nil. A region that has rejoined
 // may obey one that the survivor never received.
 func ForgetLostOrder(k *storepb.KeyRecord, order *storepb.Order) {
-	r := k.Replication
-	if IsLater(r.Order, order) {
+	if r := k.Replication; IsLater(r.Order, order) {
 		r.Order = nil
-	}
-	if order.GetKind() != storepb.Order_DELETE {
-		cancelGlobalDeletion(k)
 	}
 }
 

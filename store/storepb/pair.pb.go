@@ -165,6 +165,7 @@ const (
 	PairProblem_TOO_LARGE        PairProblem_Kind = 11
 	PairProblem_OTHER_HOME       PairProblem_Kind = 12
 	PairProblem_CLOCK_AHEAD      PairProblem_Kind = 13
+	PairProblem_DESTROYED_HERE   PairProblem_Kind = 14
 )
 
 // Enum value maps for PairProblem_Kind.
@@ -184,6 +185,7 @@ var (
 		11: "TOO_LARGE",
 		12: "OTHER_HOME",
 		13: "CLOCK_AHEAD",
+		14: "DESTROYED_HERE",
 	}
 	PairProblem_Kind_value = map[string]int32{
 		"NONE":             0,
@@ -200,6 +202,7 @@ var (
 		"TOO_LARGE":        11,
 		"OTHER_HOME":       12,
 		"CLOCK_AHEAD":      13,
+		"DESTROYED_HERE":   14,
 	}
 )
 
@@ -1050,11 +1053,14 @@ func (x *PairChange) GetComparison() PairChange_Comparison {
 
 // PairedKey is what follows of a key beyond its KeyShare.
 type PairedKey struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        *PolicyRecord          `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	IsDefault     bool                   `protobuf:"varint,2,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"` // alias/default names the key in the sender's region
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Policy    *PolicyRecord          `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	IsDefault bool                   `protobuf:"varint,2,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"` // alias/default names the key in the sender's region
+	// The sender's last global change is a deletion that is still pending there. An undelete or a restore cancels a deletion
+	// without a new global change.
+	PendingDeletion bool `protobuf:"varint,3,opt,name=pending_deletion,json=pendingDeletion,proto3" json:"pending_deletion,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PairedKey) Reset() {
@@ -1097,6 +1103,13 @@ func (x *PairedKey) GetPolicy() *PolicyRecord {
 func (x *PairedKey) GetIsDefault() bool {
 	if x != nil {
 		return x.IsDefault
+	}
+	return false
+}
+
+func (x *PairedKey) GetPendingDeletion() bool {
+	if x != nil {
+		return x.PendingDeletion
 	}
 	return false
 }
@@ -1177,9 +1190,11 @@ type PairReport struct {
 	Generation     int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Converting     bool                   `protobuf:"varint,3,opt,name=converting,proto3" json:"converting,omitempty"`
 	Received       *PairCursor            `protobuf:"bytes,4,opt,name=received,proto3" json:"received,omitempty"`
-	Pending        *PairPending           `protobuf:"bytes,5,opt,name=pending,proto3" json:"pending,omitempty"` // beyond PairRequest.received; only for a request without changes
+	Acknowledged   *PairCursor            `protobuf:"bytes,14,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // how much of the region's outbox the sender has acknowledged
+	Pending        *PairPending           `protobuf:"bytes,5,opt,name=pending,proto3" json:"pending,omitempty"`            // beyond PairRequest.received; only for a request without changes
 	AppliedIndex   uint64                 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	AwaitsComplete bool                   `protobuf:"varint,12,opt,name=awaits_complete,json=awaitsComplete,proto3" json:"awaits_complete,omitempty"` // the region needs a complete request, even one without changes
+	HeldUsers      uint64                 `protobuf:"varint,13,opt,name=held_users,json=heldUsers,proto3" json:"held_users,omitempty"`                // those that wait for that request; only for a request without changes
 	// If either is set, the request has not been applied.
 	MissingVersions []*MissingVersions `protobuf:"bytes,7,rep,name=missing_versions,json=missingVersions,proto3" json:"missing_versions,omitempty"`
 	MissingSecrets  []string           `protobuf:"bytes,8,rep,name=missing_secrets,json=missingSecrets,proto3" json:"missing_secrets,omitempty"` // ids of access keys
@@ -1248,6 +1263,13 @@ func (x *PairReport) GetReceived() *PairCursor {
 	return nil
 }
 
+func (x *PairReport) GetAcknowledged() *PairCursor {
+	if x != nil {
+		return x.Acknowledged
+	}
+	return nil
+}
+
 func (x *PairReport) GetPending() *PairPending {
 	if x != nil {
 		return x.Pending
@@ -1267,6 +1289,13 @@ func (x *PairReport) GetAwaitsComplete() bool {
 		return x.AwaitsComplete
 	}
 	return false
+}
+
+func (x *PairReport) GetHeldUsers() uint64 {
+	if x != nil {
+		return x.HeldUsers
+	}
+	return 0
 }
 
 func (x *PairReport) GetMissingVersions() []*MissingVersions {
@@ -1416,13 +1445,13 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"revocation\x18\x03 \x01(\fR\n" +
 	"revocation\x12\x1b\n" +
-	"\tuser_name\x18\x04 \x01(\tR\buserName\"\xbb\x03\n" +
+	"\tuser_name\x18\x04 \x01(\tR\buserName\"\xcf\x03\n" +
 	"\vPairProblem\x12,\n" +
 	"\x04item\x18\x01 \x01(\v2\x18.meridian.store.PairItemR\x04item\x124\n" +
 	"\x04kind\x18\x02 \x01(\x0e2 .meridian.store.PairProblem.KindR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x1b\n" +
 	"\tuser_name\x18\x04 \x01(\tR\buserName\x12\x19\n" +
-	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\xf7\x01\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\x8b\x02\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1440,7 +1469,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\tTOO_LARGE\x10\v\x12\x0e\n" +
 	"\n" +
 	"OTHER_HOME\x10\f\x12\x0f\n" +
-	"\vCLOCK_AHEAD\x10\r\"\xff\x03\n" +
+	"\vCLOCK_AHEAD\x10\r\x12\x12\n" +
+	"\x0eDESTROYED_HERE\x10\x0e\"\xff\x03\n" +
 	"\vPairRequest\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
 	"\n" +
@@ -1487,18 +1517,19 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x04SAME\x10\x01\x12\f\n" +
 	"\bSTRICTER\x10\x02\x12\n" +
 	"\n" +
-	"\x06LOOSER\x10\x03\"`\n" +
+	"\x06LOOSER\x10\x03\"\x8b\x01\n" +
 	"\tPairedKey\x124\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1c.meridian.store.PolicyRecordR\x06policy\x12\x1d\n" +
 	"\n" +
-	"is_default\x18\x02 \x01(\bR\tisDefault\"\x92\x01\n" +
+	"is_default\x18\x02 \x01(\bR\tisDefault\x12)\n" +
+	"\x10pending_deletion\x18\x03 \x01(\bR\x0fpendingDeletion\"\x92\x01\n" +
 	"\x10PairedAttachment\x12:\n" +
 	"\n" +
 	"attachment\x18\x01 \x01(\v2\x1a.meridian.store.AttachmentR\n" +
 	"attachment\x12\x12\n" +
 	"\x04home\x18\x02 \x01(\tR\x04home\x12\x16\n" +
 	"\x06allows\x18\x03 \x01(\bR\x06allows\x12\x16\n" +
-	"\x06denies\x18\x04 \x01(\bR\x06denies\"\xc1\x04\n" +
+	"\x06denies\x18\x04 \x01(\bR\x06denies\"\xa0\x05\n" +
 	"\n" +
 	"PairReport\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
@@ -1508,10 +1539,13 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"converting\x18\x03 \x01(\bR\n" +
 	"converting\x126\n" +
-	"\breceived\x18\x04 \x01(\v2\x1a.meridian.store.PairCursorR\breceived\x125\n" +
+	"\breceived\x18\x04 \x01(\v2\x1a.meridian.store.PairCursorR\breceived\x12>\n" +
+	"\facknowledged\x18\x0e \x01(\v2\x1a.meridian.store.PairCursorR\facknowledged\x125\n" +
 	"\apending\x18\x05 \x01(\v2\x1b.meridian.store.PairPendingR\apending\x12#\n" +
 	"\rapplied_index\x18\x06 \x01(\x04R\fappliedIndex\x12'\n" +
-	"\x0fawaits_complete\x18\f \x01(\bR\x0eawaitsComplete\x12J\n" +
+	"\x0fawaits_complete\x18\f \x01(\bR\x0eawaitsComplete\x12\x1d\n" +
+	"\n" +
+	"held_users\x18\r \x01(\x04R\theldUsers\x12J\n" +
 	"\x10missing_versions\x18\a \x03(\v2\x1f.meridian.store.MissingVersionsR\x0fmissingVersions\x12'\n" +
 	"\x0fmissing_secrets\x18\b \x03(\tR\x0emissingSecrets\x12#\n" +
 	"\rproblem_count\x18\t \x01(\x04R\fproblemCount\x127\n" +
@@ -1591,15 +1625,16 @@ var file_store_storepb_pair_proto_depIdxs = []int32{
 	21, // 26: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
 	0,  // 27: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
 	5,  // 28: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	10, // 29: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	15, // 30: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	8,  // 31: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	8,  // 32: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	5,  // 29: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
+	10, // 30: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	15, // 31: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	8,  // 32: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	8,  // 33: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }
