@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 )
 
@@ -79,6 +80,8 @@ type Config struct {
 	Metrics  prometheus.Registerer // default: none
 
 	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests substitute a faster function
+	// adjustReplication lets a simulation substitute its network.
+	adjustReplication func(*replicate.Config)
 }
 
 // check fills in defaults and reports all configuration errors together.

@@ -1,11 +1,17 @@
 package api
 
 import (
+	"slices"
 	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
 	"meridian/store"
+	"meridian/store/pair"
 	"meridian/store/storepb"
 )
 
@@ -21,4 +27,128 @@ func TestPairsNeedTheirFeatureLevel(t *testing.T) {
 	} {
 		h.failsSaying(t, protocol.CodeUnsupportedOperation, "needs feature level 8", action, p)
 	}
+}
+
+// pairedPeers returns two paired regions that talk over TLS.
+func pairedPeers(t *testing.T) (a, b *peer) {
+	a, b = linkedPair(t, Limits{})
+	a.ok(t, "PairRegion", params{"Region": b.id, "Account": b.account, "Generation": "1"})
+	b.ok(t, "PairRegion", params{"Region": a.id, "Account": a.account, "Generation": "1"})
+	for _, p := range []*peer{a, b} {
+		if _, err := p.server.replication.service.NewPairSyncer().Step(t.Context()); err != nil { // the conversion
+			t.Fatal(err)
+		}
+	}
+	return a, b
+}
+
+func hasChanges(r *storepb.SyncRequest) bool { return len(r.Pair.GetChanges()) > 0 }
+
+func TestForgedOrReplayedRequestOfThePartnerChangesNothing(t *testing.T) {
+	a, b := pairedPeers(t)
+	third := newPeer(t, regionC, Limits{})
+	link(t, b, third)
+	key := a.newKey(t)
+	message, enabling := b.lastRequest(t, hasChanges)
+	a.ok(t, "DisableKey", params{"KeyId": key})
+	_, forged := b.lastRequest(t, hasChanges)
+	forged.Pair.Changes[0].Revocations[0].LiftedMs = forged.Pair.Changes[0].Revocations[0].MadeMs
+	unchanged(t, []*peer{b}, func() {
+		if code := b.resend(t, message); code != protocol.CodeSignatureNonceUsed {
+			t.Errorf("a replay gets %q, want SignatureNonceUsed", code)
+		}
+		b.asLink(t, a).ok(t, "SyncKeys", syncParams(t, enabling)) // a request that was delayed has a fresh nonce
+		b.asLink(t, third).failsSaying(t, protocol.CodeRejectedReplication, "the sender", "SyncKeys", syncParams(t, forged))
+		b.failsSaying(t, protocol.CodeUnsupportedOperation, "only a linked region", "SyncKeys", syncParams(t, forged))
+		forger := b.asLink(t, a)
+		forger.secret = b.asLink(t, third).secret
+		forger.fails(t, protocol.CodeSignatureDoesNotMatch, "SyncKeys", syncParams(t, forged))
+	})
+	wantKeyState(t, key, "Disabled", b)
+	b.asLink(t, a).ok(t, "SyncKeys", syncParams(t, forged))
+	wantKeyState(t, key, "Enabled", b)
+}
+
+func TestMalformedOrOversizedRequestOfThePartnerChangesNothing(t *testing.T) {
+	a, b := pairedPeers(t)
+	key := a.newKey(t)
+	_, valid := b.lastRequest(t, hasChanges)
+	valid.Pair.Changes[0].Revocations = []*storepb.Revocation{{Region: regionA, MadeMs: 1}}
+	fill := func(r *storepb.SyncRequest, changes int) {
+		for len(r.Pair.Changes) < changes {
+			item := &storepb.PairItem{Kind: storepb.PairItem_KEY, Name: randomID()}
+			r.Pair.Changes = append(r.Pair.Changes, &storepb.PairChange{Item: item, Deleted: true})
+		}
+	}
+	sender := b.asLink(t, a)
+	for text, change := range map[string]func(*storepb.SyncRequest){
+		"more than 256 changes": func(r *storepb.SyncRequest) { fill(r, pair.MaxChanges+1) },
+		" bytes":                func(r *storepb.SyncRequest) { r.SealedMaterial = make([]byte, 2*replicate.MaxShareBytes) },
+		"listed twice":          func(r *storepb.SyncRequest) { r.Pair.Changes = append(r.Pair.Changes, r.Pair.Changes[0]) },
+		"lacks its description": func(r *storepb.SyncRequest) { r.Keys = nil },
+		"name of an object":     func(r *storepb.SyncRequest) { r.Pair.Changes[0].Item.Name = nil },
+		"revocation is":         func(r *storepb.SyncRequest) { r.Pair.Changes[0].Revocations[0].LiftedMs = 2 },
+		"does not know": func(r *storepb.SyncRequest) {
+			r.Pair.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
+		},
+	} {
+		request := proto.CloneOf(valid)
+		change(request)
+		unchanged(t, []*peer{b}, func() {
+			sender.failsSaying(t, rejectedReplication, text, "SyncKeys", syncParams(t, request))
+		})
+	}
+	fill(valid, pair.MaxChanges)
+	sender.ok(t, "SyncKeys", syncParams(t, valid))
+	wantKeyState(t, key, "Disabled", b)
+}
+
+// FuzzPartnerRequest alters a real request, reviews it as the contents of a dry run, and sends it to a region that follows
+// or merges. The region must stay intact, and able to take over.
+func FuzzPartnerRequest(f *testing.F) {
+	for seed := range uint16(4) {
+		f.Add(uint8(seed), seed*7, []byte{})
+	}
+	f.Add(uint8(0), uint16(1), []byte{0x18, 0x01})
+	f.Fuzz(func(t *testing.T, state uint8, which uint16, suffix []byte) {
+		s := newPairScene(t, 0)
+		s.a.setKeyPolicy(s.key, s.user)
+		s.a.write("CreateKeyVersion", params{"KeyId": s.key.id})
+		s.a.deleteUser(s.a.createUser())
+		sent := slices.DeleteFunc(s.sent, func(m simMessage) bool {
+			request, err := replicate.DecodeRequest(m.request, regionA)
+			return err != nil || m.from != s.a || !hasChanges(request)
+		})
+		// Protocol buffers merge what follows a message into it.
+		encoded := slices.Concat(sent[int(which)%len(sent)].request, suffix)
+		request, err := replicate.DecodeRequest(encoded, regionA)
+		if err != nil || request.Pair == nil {
+			return
+		}
+		page := &storepb.PairContents{From: regionA, Rejoin: state%2 == 1, Changes: request.Pair.Changes, Keys: request.Keys}
+		encoded, err = proto.Marshal(page)
+		s.must(err)
+		if r := s.b.call(t, protocol.ActionCheckPairContents, params{rowsParam: string(encoded)}); r.status >= 500 {
+			t.Errorf("the review fails: %s", r.raw)
+		}
+
+		s.pairModel = newPairModel() // the request may change anything
+		if page.Rejoin {
+			s.b.rejoin()
+			s.b.stepPair()
+		}
+		request.Pair.State = s.a.pairRecord().State
+		request.Pair.Generation = s.b.pairRecord().Generation
+		request.Pair.From = nil
+		request.Pair.AsOf = pair.LaterPosition(request.Pair.AsOf, s.b.pairRecord().ReceivedAsOf)
+		request.Pair.Final = true
+		encoded, err = proto.Marshal(request)
+		s.must(err)
+		secret, _, err := s.a.server.replication.service.Secret(t.Context(), regionB)
+		s.must(err)
+		_, _ = s.deliver(simMessage{from: s.a, secret: secret, request: encoded}) // it checks the error itself
+		s.must(s.b.store.Check(t.Context()))
+		s.b.takeOver()
+		s.must(s.b.store.Check(t.Context()))
+	})
 }

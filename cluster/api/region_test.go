@@ -256,6 +256,7 @@ func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Re
 	if r.errAfter != nil {
 		defer func() { r.proposeErr, r.errAfter = r.errAfter, nil }()
 	}
+	c.Version = store.CommandVersion
 	if len(c.Id) == 0 {
 		c.Id = randomID()
 	}

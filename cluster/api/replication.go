@@ -38,7 +38,7 @@ func (r localRegion) Read(ctx context.Context, f func(*store.View) error) error 
 func newReplication(s *Server) *replication {
 	cfg := &s.cfg
 	r := &replication{transport: newLinkTransport(cfg.RegionID, cfg.Now), stop: func() {}}
-	r.service = replicate.New(replicate.Config{
+	service := replicate.Config{
 		RegionID:        cfg.RegionID,
 		Account:         cfg.Account,
 		Region:          localRegion{cfg.Backend},
@@ -58,7 +58,11 @@ func newReplication(s *Server) *replication {
 			return cfg.Audit.RecordTransfer(peer, uses)
 		},
 		Now: cfg.Now,
-	})
+	}
+	if cfg.adjustReplication != nil {
+		cfg.adjustReplication(&service)
+	}
+	r.service = replicate.New(service)
 	return r
 }
 

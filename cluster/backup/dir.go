@@ -104,9 +104,9 @@ func (d Dir) ListPath(region string) string { return d.path(region + listSuffix)
 var errOtherRegion = errors.New("belongs to a newer region with the same name: stop the region that should not be " +
 	"serving, or give each region its own directory")
 
-// putList writes l into the region's revocation file, replacing a file that is invalid. It does nothing if another node
+// PutList writes l into the region's revocation file, replacing a file that is invalid. It does nothing if another node
 // has already written a later list of the same data epoch, and fails if the file is of a later epoch.
-func (d Dir) putList(l *RevocationList, node string, ring keys.Ring) (err error) {
+func (d Dir) PutList(l *RevocationList, node string, ring keys.Ring) (err error) {
 	p, err := d.createPartial(l.Region, node, listSuffix)
 	if err != nil {
 		return err

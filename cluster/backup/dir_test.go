@@ -53,13 +53,13 @@ func TestListInASharedFolderGoesForward(t *testing.T) {
 	key := r.key(1, "r1")
 	backup, lagging := r.backup(), r.list()
 	r.disable(key)
-	r.ok(f.putList(r.list(), "a", r.ring))
-	r.ok(f.putList(lagging, "b", r.ring))
+	r.ok(f.PutList(r.list(), "a", r.ring))
+	r.ok(f.PutList(lagging, "b", r.ring))
 	restored := *lagging
 	restored.DataEpoch, restored.Began, restored.Time = "next", r.now, r.now.Add(time.Hour)
-	r.ok(f.putList(&restored, "c", r.ring))
-	r.ok(f.putList(&restored, "d", r.ring))
-	if f.putList(r.list(), "a", r.ring) == nil {
+	r.ok(f.PutList(&restored, "c", r.ring))
+	r.ok(f.PutList(&restored, "d", r.ring))
+	if f.PutList(r.list(), "a", r.ring) == nil {
 		t.Error("the former region writes over the list of its successor")
 	}
 	// The restore was made without the list, and is made again with it.

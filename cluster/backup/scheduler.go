@@ -200,7 +200,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	list.Writer = s.writerID
 	err = s.checkRollback(ctx, dir, list.Origin)
 	if err == nil {
-		err = cmp.Or(dir.putList(list, s.cfg.Node, s.cfg.Ring), dir.pendingRollback(list.Region))
+		err = cmp.Or(dir.PutList(list, s.cfg.Node, s.cfg.Ring), dir.pendingRollback(list.Region))
 	}
 	s.setResult(ctx, &s.errList, "cannot write the list of destroyed keys", err)
 	if err != nil {

@@ -2,8 +2,6 @@ package replicate
 
 import (
 	"flag"
-	"os/exec"
-	"regexp"
 	"testing"
 
 	"meridian/cluster/clustertest/mutant"
@@ -85,25 +83,11 @@ func TestMutants(t *testing.T) {
 			if !*tryMutants {
 				return
 			}
-			binary := t.TempDir() + "/mutant.test"
-			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-vet=off",
-				"-o", binary, ".")
-			if out, err := build.CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
 			tests := []string{m.schedule}
 			if m.random {
 				tests = append(tests, "TestRandomSchedules")
 			}
-			for _, test := range tests {
-				args := []string{"-test.run", "^" + test + "$", "-test.failfast", "-replicate.seeds", "200"}
-				out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput()
-				caught := regexp.MustCompile(regexp.QuoteMeta(m.violation) + ": .*").Find(out)
-				if err == nil || caught == nil {
-					t.Errorf("%s does not report that %s: %v\n%.2000s", test, m.violation, err, out)
-				}
-				t.Logf("%s: %s", test, caught)
-			}
+			mutant.RequireCaught(t, overlay, tests, m.violation, "-replicate.seeds", "200")
 		})
 	}
 }

@@ -47,6 +47,8 @@ type Config struct {
 	// The region's limits, against which replicas count too.
 	MaxKeys, MaxVersions, MaxAliases int
 	MaxUsers, MaxPolicies            int
+	// MaxPairChanges bounds the changes in one request to the partner. Zero means as many as the partner accepts.
+	MaxPairChanges int
 	// ExportKeys reports whether this node may send key material to any linked region. ExportToPartner reports whether it
 	// may send key material and access keys to the region's partner.
 	ExportKeys, ExportToPartner func() bool

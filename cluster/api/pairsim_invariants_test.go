@@ -1,0 +1,326 @@
+package api
+
+// The simulation checks the invariants of package pair against a model of what the operators have done and have been
+// told. It learns what a region serves by calling it.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// violation names a broken invariant.
+type violation string
+
+const (
+	ciphertextLost  violation = "a ciphertext is lost"
+	revokedServes   violation = "something revoked serves"
+	neverAllowed    violation = "a call is allowed that its home never allowed"
+	regionsDisagree violation = "ready regions disagree"
+	isStuck         violation = "no command leaves the state"
+)
+
+func (w *pairWorld) violate(v violation, format string, args ...any) {
+	w.t.Helper()
+	w.t.Fatalf("%s: %s", v, fmt.Sprintf(format, args...))
+}
+
+type simKey struct {
+	id          string
+	isImported  bool
+	isProtected bool // status has called it protected, and the regions have not been split since
+	isDeleted   bool // a region that was its home has deleted it
+	isRegional  bool // a region may have disabled its copy alone
+	ciphertexts []simCiphertext
+}
+
+type simCiphertext struct{ blob, version string }
+
+// simUser is a user with two policies: NAME-allow, its only source of permissions, and NAME-deny.
+type simUser struct{ name, id string }
+
+type simAccessKey struct {
+	user       *simUser
+	id, secret string
+}
+
+// simCall is an Encrypt. Root makes it if caller is nil.
+type simCall struct {
+	caller *simAccessKey
+	key    *simKey
+}
+
+func (c simCall) isBy(u *simUser) bool { return c.caller != nil && c.caller.user == u }
+
+func (c simCall) String() string {
+	if c.caller == nil {
+		return "root's use of " + c.key.id
+	}
+	return fmt.Sprintf("%s's use of %s with %s", c.caller.user.name, c.key.id, c.caller.id)
+}
+
+// revocation is a write that takes access away.
+type revocation struct {
+	event        int
+	subject      string // names the write that can lift it
+	forbids      func(simCall) bool
+	isPermission bool                // a restore reports such a revocation, but does not repeat it
+	binds        map[*simRegion]bool // the regions that must enforce it
+}
+
+type pairModel struct {
+	keys        []*simKey
+	users       []*simUser
+	accessKeys  []*simAccessKey
+	revocations map[*revocation]bool // those that are not lifted
+	// allowedAtHome has the calls that a home of their user or key has allowed since the pair was last ready.
+	allowedAtHome map[simCall]bool
+}
+
+func newPairModel() pairModel {
+	return pairModel{revocations: map[*revocation]bool{}, allowedAtHome: map[simCall]bool{}}
+}
+
+type regionModel struct {
+	known     map[*revocation]bool // the revocations that the region may have seen
+	decisions map[simCall]string   // the error codes of the calls, as of decidedAt
+	decidedAt decisionTime
+}
+
+type decisionTime struct {
+	state *testRegion
+	index uint64
+	calls int
+}
+
+func newRegionModel() regionModel { return regionModel{known: map[*revocation]bool{}} }
+
+// learn notes that a message of the partner has arrived.
+func (r *simRegion) learn(known map[*revocation]bool) {
+	if r.pairRecord().GetState() != storepb.Pair_SURVIVOR {
+		maps.Copy(r.known, known)
+	}
+}
+
+func (w *pairWorld) calls() (all []simCall) {
+	for _, k := range w.keys {
+		all = append(all, simCall{nil, k})
+		for _, caller := range w.accessKeys {
+			all = append(all, simCall{caller, k})
+		}
+	}
+	return all
+}
+
+// decide returns the error code of a call, which is empty if the region serves it.
+func (r *simRegion) decide(c simCall) string {
+	if now := (decisionTime{r.testRegion, r.index, len(r.w.keys) + len(r.w.accessKeys)}); now != r.decidedAt {
+		r.decidedAt = now
+		r.decisions = map[simCall]string{}
+	}
+	code, isDecided := r.decisions[c]
+	if !isDecided {
+		h := r.root()
+		if c.caller != nil {
+			h.accessKey = c.caller.id
+			h.secret = c.caller.secret
+		}
+		code = h.call(r.w.t, "Encrypt", params{"KeyId": c.key.id, "Plaintext": b64("text")}).code
+		r.decisions[c] = code
+	}
+	return code
+}
+
+func (r *simRegion) serves(c simCall) bool { return r.decide(c) == "" }
+
+// findKey returns the region's copy of a key, or nil.
+func (r *simRegion) findKey(k *simKey) *store.Key {
+	return read(r, func(v *store.View) (*store.Key, error) {
+		id, _ := crypto.ParseKeyID(k.id)
+		found, err := v.Key(id)
+		if errors.Is(err, store.ErrKeyNotFound) {
+			return nil, nil
+		}
+		return found, err
+	})
+}
+
+func (r *simRegion) findUser(u *simUser) *storepb.User {
+	return read(r, func(v *store.View) (*storepb.User, error) { return v.User(u.name) })
+}
+
+func (r *simRegion) isHomeOfKey(k *simKey) bool {
+	found := r.findKey(k)
+	return found != nil && (!found.Pairing.IsPaired() || found.Replication.PrimaryRegion == r.id)
+}
+
+func (r *simRegion) isHomeOfUser(u *simUser) bool {
+	found := r.findUser(u)
+	return found != nil && (!found.Pairing.IsPaired() || found.Pairing.Home == r.id)
+}
+
+// holds reports whether the region has the material that a ciphertext needs.
+func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
+	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
+}
+
+// observe checks the third invariant. It must see every state of both regions.
+func (w *pairWorld) observe() {
+	for _, c := range w.calls() {
+		for _, r := range w.regions() {
+			if c.caller == nil || c.key.isRegional || w.allowedAtHome[c] || !r.serves(c) {
+				continue
+			}
+			// A region that has taken over is the home of everything, although its conversion may be incomplete.
+			isHome := r.isHomeOfKey(c.key) || r.isHomeOfUser(c.caller.user) || r.pairRecord().ConvertFrom != nil
+			if !isHome && !r.other().serves(c) {
+				w.violate(neverAllowed, "%s serves %s", r.id, c)
+			}
+			w.allowedAtHome[c] = true
+		}
+	}
+}
+
+// checkInvariants checks the invariants that hold between any two steps.
+func (w *pairWorld) checkInvariants() {
+	w.observe()
+	if w.isNested {
+		return
+	}
+	for _, c := range w.calls() {
+		for v := range w.revocations {
+			for r := range v.binds {
+				if v.forbids(c) && r.serves(c) {
+					w.violate(revokedServes, "%s serves %s despite event %d: %s", r.id, c, v.event, w.events[v.event])
+				}
+			}
+		}
+	}
+}
+
+// status asks for the region's status, and checks what it promises if it says that the pair is ready.
+func (r *simRegion) status() *protocol.PairStatus {
+	w := r.w
+	status := new(protocol.PairStatus)
+	w.must(json.Unmarshal([]byte(r.ok(w.t, protocol.ActionDescribePair, nil).text("Status")), status))
+	w.logf("%s is %s, its partner %s; ready: %t", r.id, status.State, status.PartnerState, status.IsReady())
+	if status.IsReady() {
+		w.checkReady()
+	}
+	return status
+}
+
+func (w *pairWorld) checkReady() {
+	clear(w.allowedAtHome)
+	for _, c := range w.calls() {
+		if w.a.decide(c) != w.b.decide(c) {
+			w.violate(regionsDisagree, "%s gets %q and %q", c, w.a.decide(c), w.b.decide(c))
+		}
+	}
+	for _, k := range w.keys {
+		k.isProtected = true
+		k.isRegional = k.isRegional && !w.a.serves(simCall{nil, k})
+		if a, b := w.a.describe(k), w.b.describe(k); a != b {
+			w.violate(regionsDisagree, "the key %s is\n%s\nand\n%s", k.id, a, b)
+		}
+		for _, c := range k.ciphertexts {
+			w.checkHeld(k, c)
+		}
+	}
+	for v := range w.revocations {
+		if len(v.binds) > 0 {
+			v.binds = map[*simRegion]bool{w.a: true, w.b: true}
+		}
+	}
+	w.checkInvariants()
+}
+
+// describe returns the properties of a key that must be the same in both regions.
+func (r *simRegion) describe(k *simKey) string {
+	p := params{"KeyId": k.id}
+	key := r.call(r.w.t, "DescribeKey", p)
+	if key.code != "" {
+		return key.code
+	}
+	return fmt.Sprint(
+		[]string{key.text("KeyMetadata.KeyState"), key.text("KeyMetadata.Description")},
+		key.text("KeyMetadata.Pairing.HomeRegion"),
+		r.ok(r.w.t, "ListAliasesByKeyId", p).list("Aliases", "Alias", "AliasName"),
+		r.ok(r.w.t, "ListResourceTags", p).list("Tags", "Tag", "TagValue"),
+	)
+}
+
+// checkHeld checks that both regions could decrypt a ciphertext. An operator may have deleted imported material.
+func (w *pairWorld) checkHeld(k *simKey, c simCiphertext) {
+	for _, r := range w.regions() {
+		if !k.isDeleted && !r.holds(k, c) && (!k.isImported || r.other().holds(k, c)) {
+			w.violate(ciphertextLost, "%s lacks the version %s of %s", r.id, c.version, k.id)
+		}
+	}
+}
+
+// noteSplit notes that a region may use key versions from now on that the other lacks.
+func (w *pairWorld) noteSplit() {
+	for _, k := range w.keys {
+		k.isProtected = false
+	}
+}
+
+// noteLoss notes that the region has lost data.
+func (r *simRegion) noteLoss(keepsRevocations bool) {
+	w := r.w
+	w.noteSplit()
+	for v := range w.revocations {
+		if v.isPermission || !keepsRevocations {
+			delete(v.binds, r)
+		}
+	}
+	for _, k := range w.keys {
+		isLost := func(c simCiphertext) bool { return !w.a.holds(k, c) && !w.b.holds(k, c) }
+		k.ciphertexts = slices.DeleteFunc(k.ciphertexts, isLost)
+	}
+	w.checkInvariants()
+}
+
+// forgetRevocationsOfAbsent notes that a revocation list applies only to the keys and access keys that a backup has.
+func (r *simRegion) forgetRevocationsOfAbsent() {
+	isAbsent := func(c simCall) bool {
+		isCaller := func(k *storepb.AccessKey) bool { return k.Id == c.caller.id }
+		return r.findKey(c.key) == nil ||
+			c.caller != nil && !slices.ContainsFunc(r.findUser(c.caller.user).GetAccessKeys(), isCaller)
+	}
+	for v := range r.w.revocations {
+		if !slices.ContainsFunc(r.w.calls(), func(c simCall) bool { return v.forbids(c) && !isAbsent(c) }) {
+			delete(v.binds, r)
+		}
+	}
+}
+
+// noteDeletions returns a function that checks which keys the region has deleted in the meantime.
+func (r *simRegion) noteDeletions() func() {
+	isHome := map[*simKey]bool{}
+	for _, k := range r.w.keys {
+		if r.findKey(k) != nil {
+			isHome[k] = r.isHomeOfKey(k)
+		}
+	}
+	return func() {
+		for k, wasHome := range isHome {
+			switch {
+			case r.findKey(k) != nil:
+			case wasHome:
+				k.isDeleted = true
+			default:
+				r.w.violate(ciphertextLost, "%s has deleted %s without being its home", r.id, k.id)
+			}
+		}
+		r.w.checkInvariants()
+	}
+}

@@ -1,0 +1,60 @@
+package api
+
+import (
+	"flag"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryPairMutants = flag.Bool("pair.mutants", false, "show that the simulation of pairs catches each planted bug")
+
+// pairMutants each remove one rule. Their schedule, and the random ones, must then break the given invariant.
+var pairMutants = []struct {
+	name, schedule string
+	violation      violation
+	edit           mutant.Edit
+}{
+	{
+		"a rejoin drops the versions of the returning region", "TestRejoinMergesTwoRegionsThatHaveTakenOver", ciphertextLost,
+		mutant.Edit{Path: "store", Old: "k.Origin != originExternal && !s.takeVersions(k, share) ||", New: ""},
+	},
+	{
+		"the follower deletes a key on its own", "TestFollowerDeletesKeyOnlyWhenItsHomeHas", ciphertextLost,
+		mutant.Edit{Path: "store/pair", Old: "return k.Pairing.IsPaired() && !replica", New: "return false && !replica"},
+	},
+	{
+		"an enable lifts revocations that it has not seen", "TestEnableLiftsOnlyTheRevocationsThatItHasSeen", revokedServes,
+		mutant.Edit{Path: "store/pair", Old: "made = max(made, r.MadeMs+1)", New: "made = r.MadeMs"},
+	},
+	{
+		"an older request is applied", "TestReplayedRequestsOfThePartnerChangeNothing", regionsDisagree,
+		mutant.Edit{Path: "store/pair", Old: "p.GetReceivedAsOf()) < 0", New: "p.GetReceivedAsOf()) < -1"},
+	},
+	{
+		"a user is served during a transfer", "TestAllowIsNeverInForceBeforeAnEarlierDeny", neverAllowed,
+		mutant.Edit{Path: "store", Old: "if !p.GetCatchingUp() || u.Pairing", New: "if true || u.Pairing"},
+	},
+	{
+		"status ignores pending changes", "TestStatusIsNotReadyWhileChangesArePending", regionsDisagree,
+		mutant.Edit{Path: "cluster/api/protocol", Old: "b.Pending.Total() == 0 && b.Problems", New: "b.Problems"},
+	},
+	{
+		"a rejoin never ends", "TestRegionRejoinsWithItsDataFromBackupOrEmpty", isStuck,
+		mutant.Edit{Path: "store/pair", Old: "(isFree || isPartner)", New: "isPartner && p.State == storepb.Pair_LOST"},
+	},
+}
+
+// TestPairMutants shows, with -pair.mutants, that the simulation catches each bug. Without the flag it only checks that
+// each can still be planted.
+func TestPairMutants(t *testing.T) {
+	for _, m := range pairMutants {
+		t.Run(m.name, func(t *testing.T) {
+			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			if *tryPairMutants {
+				tests := []string{m.schedule, "TestRandomPairSchedules"}
+				mutant.RequireCaught(t, overlay, tests, string(m.violation), "-pair.seeds", "100")
+			}
+		})
+	}
+}

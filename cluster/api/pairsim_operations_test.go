@@ -1,0 +1,295 @@
+package api
+
+// This file has what operators do in the simulation of paired regions. A region may reject any of it.
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storepb"
+)
+
+// effect is what a write means for the model if it succeeds.
+type effect struct {
+	revokes []*revocation
+	lifts   []string // subjects
+}
+
+func (r *simRegion) write(action string, p params) reply { return r.writeWith(effect{}, action, p) }
+
+// writeWith makes a write on any node of the region.
+func (r *simRegion) writeWith(e effect, action string, p params) reply {
+	w := r.w
+	node := []*harness{r.harness, r.follower}[w.rng.IntN(2)]
+	if w.isNested {
+		node = r.spare
+	}
+	event := len(w.events)
+	w.logf("%s: %s %v", r.id, action, p)
+	seen := maps.Clone(r.known)
+	for _, v := range e.revokes { // the partner may see and lift it before the call returns
+		v.event = event
+		w.revocations[v] = true
+		r.known[v] = true
+	}
+	isActive := r.pairRecord().GetState() == storepb.Pair_ACTIVE
+	w.advance(time.Duration(w.rng.IntN(3)) * time.Millisecond)
+	reply := node.call(w.t, action, p)
+	pending := reply.header.Get(protocol.HeaderPending)
+	w.events[event] += fmt.Sprintf(" => [%d] %s %.150s %s", event, reply.code, reply.message(), pending)
+	if reply.code == protocol.CodeInternalFailure {
+		w.t.Fatalf("%s fails: %s", action, reply.raw)
+	}
+	if reply.code == "" {
+		for _, v := range e.revokes {
+			v.binds = map[*simRegion]bool{r: true}
+			if isActive && pending == "" && r.pairRecord().State == storepb.Pair_ACTIVE {
+				v.binds[r.other()] = true
+			}
+		}
+		maps.DeleteFunc(w.revocations, func(v *revocation, _ bool) bool {
+			return seen[v] && slices.Contains(e.lifts, v.subject)
+		})
+	}
+	w.checkInvariants()
+	return reply
+}
+
+func revokes(subject string, forbids func(simCall) bool) effect {
+	return effect{revokes: []*revocation{{subject: subject, forbids: forbids}}}
+}
+
+func lifts(subjects ...string) effect { return effect{lifts: subjects} }
+
+// createKey returns nil if the region rejects the key.
+func (r *simRegion) createKey(isImported bool) *simKey {
+	origin := "Aliyun_KMS"
+	if isImported {
+		origin = "EXTERNAL"
+	}
+	reply := r.write("CreateKey", params{"Origin": origin})
+	if reply.code != "" {
+		return nil
+	}
+	k := &simKey{id: reply.text("KeyMetadata.KeyId"), isImported: isImported}
+	r.w.logf("  that is the key %s", k.id)
+	r.w.keys = append(r.w.keys, k)
+	if isImported {
+		r.importMaterial(k)
+	}
+	return k
+}
+
+// encrypt makes a ciphertext, which must not be lost.
+func (r *simRegion) encrypt(k *simKey) {
+	reply := r.call(r.w.t, "Encrypt", params{"KeyId": k.id, "Plaintext": b64("text")})
+	if reply.code != "" {
+		return
+	}
+	c := simCiphertext{reply.text("CiphertextBlob"), reply.text("KeyVersionId")}
+	r.w.logf("%s encrypts with the version %s of %s", r.id, c.version, k.id)
+	k.ciphertexts = append(k.ciphertexts, c)
+	if k.isProtected && !k.isImported {
+		r.w.checkHeld(k, c)
+	}
+}
+
+// revokeKey calls an action that takes a key out of use.
+func (r *simRegion) revokeKey(k *simKey, action string, more ...string) reply {
+	e := revokes(k.id, func(c simCall) bool { return c.key == k })
+	return r.writeWith(e, action, with(params{"KeyId": k.id}, more...))
+}
+
+func (r *simRegion) disableKey(k *simKey) reply { return r.revokeKey(k, "DisableKey") }
+
+func (r *simRegion) deleteKey(k *simKey) reply {
+	return r.revokeKey(k, "ScheduleKeyDeletion", "PendingWindowInDays", "7")
+}
+
+// reviveKey calls an action that puts a key into use. That also accepts the key's policy after a conflict.
+func (r *simRegion) reviveKey(k *simKey, action string, p params) reply {
+	e := lifts(k.id)
+	for _, u := range r.w.users {
+		e.lifts = append(e.lifts, denySubject(k, u))
+	}
+	return r.writeWith(e, action, with(p, "KeyId", k.id))
+}
+
+func (r *simRegion) enableKey(k *simKey) reply { return r.reviveKey(k, "EnableKey", nil) }
+
+func (r *simRegion) disableCopy(k *simKey) reply {
+	k.isRegional = true
+	return r.write("DisableKey", params{"KeyId": k.id, "Scope": "region"})
+}
+
+// enableCopy must lift no revocation of a paired key.
+func (r *simRegion) enableCopy(k *simKey) reply {
+	if found := r.findKey(k); found != nil && !found.Pairing.IsPaired() {
+		return r.reviveKey(k, "EnableKey", params{"Scope": "region"})
+	}
+	return r.write("EnableKey", params{"KeyId": k.id, "Scope": "region"})
+}
+
+func (r *simRegion) importMaterial(k *simKey) {
+	const scheme = "RSAES_OAEP_SHA_256"
+	request := params{"KeyId": k.id, "WrappingAlgorithm": scheme, "WrappingKeySpec": "RSA_2048"}
+	if r.call(r.w.t, "GetParametersForImport", request).code == "" {
+		r.reviveKey(k, "ImportKeyMaterial", r.importParams(r.w.t, k.id, scheme, testMaterial))
+	}
+}
+
+func denySubject(k *simKey, u *simUser) string  { return k.id + " denies " + u.name }
+func allowSubject(u *simUser, k *simKey) string { return u.name + " may use " + k.id }
+func attachSubject(u *simUser) string           { return u.name + " has permissions" }
+
+// changePermission adds to e that a user is allowed or forbidden to use a key.
+func (r *simRegion) changePermission(e *effect, subject string, u *simUser, k *simKey, isAllowed bool) {
+	forbids := func(c simCall) bool { return c.isBy(u) && (k == nil || c.key == k) }
+	isServed := func(c simCall) bool { return forbids(c) && r.serves(c) }
+	if isAllowed {
+		e.lifts = append(e.lifts, subject)
+	} else if slices.ContainsFunc(r.w.calls(), isServed) {
+		e.revokes = append(e.revokes, &revocation{subject: subject, forbids: forbids, isPermission: true})
+	}
+}
+
+// setKeyPolicy gives a key a policy that denies it to some users.
+func (r *simRegion) setKeyPolicy(k *simKey, denied ...*simUser) reply {
+	var e effect
+	statements := []string{allow("kms:*", "*", `"Principal":{"RAM":["acs:ram::`+r.account+`:*"]}`)}
+	for _, u := range r.w.users {
+		isDenied := slices.Contains(denied, u)
+		r.changePermission(&e, denySubject(k, u), u, k, !isDenied)
+		if isDenied {
+			statements = append(statements, deny("kms:*", "*", `"Principal":{"RAM":["acs:ram::`+r.account+`:user/`+u.name+`"]}`))
+		}
+	}
+	return r.writeWith(e, "SetKeyPolicy", params{"KeyId": k.id, "Policy": document(statements...)})
+}
+
+// policyOn returns a document with one statement for each key.
+func (r *simRegion) policyOn(statement func(actions, resources string, more ...string) string, keys []*simKey) string {
+	prefix := "acs:kms:" + r.id + ":" + r.account + ":key/"
+	statements := []string{statement("kms:Encrypt", prefix+absentKey)}
+	for _, k := range keys {
+		statements = append(statements, statement("kms:Encrypt", prefix+k.id))
+	}
+	return document(statements...)
+}
+
+// createUser creates a user with an access key and the permission to use keys. It returns nil if the region rejects that.
+func (r *simRegion) createUser(keys ...*simKey) *simUser {
+	w := r.w
+	u := &simUser{name: fmt.Sprint("user", len(w.events))}
+	reply := r.write("CreateUser", params{"UserName": u.name})
+	if reply.code != "" {
+		return nil
+	}
+	u.id = reply.text("User.UserId")
+	w.users = append(w.users, u)
+	r.write("CreatePolicy", params{"PolicyName": u.name + "-allow", "PolicyDocument": r.policyOn(allow, keys)})
+	r.write("CreatePolicy", params{"PolicyName": u.name + "-deny", "PolicyDocument": r.policyOn(deny, nil)})
+	r.attachDeny(u, true)
+	r.attachAllow(u, true)
+	r.createAccessKey(u)
+	return u
+}
+
+func (r *simRegion) createAccessKey(u *simUser) {
+	reply := r.write("CreateAccessKey", params{"UserName": u.name})
+	if reply.code == "" {
+		k := &simAccessKey{u, reply.text("AccessKey.AccessKeyId"), reply.text("AccessKey.AccessKeySecret")}
+		r.w.accessKeys = append(r.w.accessKeys, k)
+		r.w.observe()
+	}
+}
+
+func (r *simRegion) setPolicy(e effect, name, document string) reply {
+	return r.writeWith(e, "CreatePolicyVersion",
+		params{"PolicyName": name, "PolicyDocument": document, "SetAsDefault": "true", "RotateStrategy": rotateOldest})
+}
+
+// setAllowed replaces the keys in a user's Allow policy.
+func (r *simRegion) setAllowed(u *simUser, keys ...*simKey) reply {
+	var e effect
+	for _, k := range r.w.keys {
+		r.changePermission(&e, allowSubject(u, k), u, k, slices.Contains(keys, k))
+	}
+	return r.setPolicy(e, u.name+"-allow", r.policyOn(allow, keys))
+}
+
+// setDenied replaces the keys in a user's Deny policy. The model counts that as no revocation, because the other region
+// may detach the policy at the same time.
+func (r *simRegion) setDenied(u *simUser, keys ...*simKey) reply {
+	return r.setPolicy(effect{}, u.name+"-deny", r.policyOn(deny, keys))
+}
+
+func (r *simRegion) attach(e effect, u *simUser, suffix string, isAttached bool) reply {
+	action := "DetachPolicyFromUser"
+	if isAttached {
+		action = "AttachPolicyToUser"
+	}
+	return r.writeWith(e, action, params{"UserName": u.name, "PolicyName": u.name + suffix, "PolicyType": "Custom"})
+}
+
+func (r *simRegion) attachAllow(u *simUser, isAttached bool) reply {
+	var e effect
+	r.changePermission(&e, attachSubject(u), u, nil, isAttached)
+	return r.attach(e, u, "-allow", isAttached)
+}
+
+func (r *simRegion) attachDeny(u *simUser, isAttached bool) reply {
+	return r.attach(effect{}, u, "-deny", isAttached)
+}
+
+func (r *simRegion) disableUser(u *simUser) reply {
+	e := revokes(u.name, func(c simCall) bool { return c.isBy(u) })
+	return r.writeWith(e, protocol.ActionRestrictUser, params{"UserName": u.name, "Status": "Inactive"})
+}
+
+// enableUser also accepts the user's permissions after a conflict.
+func (r *simRegion) enableUser(u *simUser) reply {
+	e := lifts(u.name, attachSubject(u))
+	for _, k := range r.w.keys {
+		e.lifts = append(e.lifts, allowSubject(u, k))
+	}
+	return r.writeWith(e, protocol.ActionRestrictUser, params{"UserName": u.name, "Status": "Active"})
+}
+
+// deleteUser deletes a user after its access keys and attachments, as the API requires.
+func (r *simRegion) deleteUser(u *simUser) reply {
+	for _, k := range r.w.accessKeys {
+		if k.user == u {
+			r.deleteAccessKey(k)
+		}
+	}
+	r.attachAllow(u, false)
+	r.attachDeny(u, false)
+	e := revokes(u.name, func(c simCall) bool { return c.isBy(u) })
+	reply := r.writeWith(e, "DeleteUser", params{"UserName": u.name})
+	r.write("DeletePolicy", params{"PolicyName": u.name + "-allow"})
+	return reply
+}
+
+func (k *simAccessKey) params(more ...string) params {
+	return with(params{"UserName": k.user.name, "UserAccessKeyId": k.id}, more...)
+}
+
+func (k *simAccessKey) revocation() effect {
+	return revokes(k.id, func(c simCall) bool { return c.caller == k })
+}
+
+func (r *simRegion) disableAccessKey(k *simAccessKey) reply {
+	return r.writeWith(k.revocation(), "UpdateAccessKey", k.params("Status", "Inactive"))
+}
+
+func (r *simRegion) enableAccessKey(k *simAccessKey) reply {
+	return r.writeWith(lifts(k.id), "UpdateAccessKey", k.params("Status", "Active"))
+}
+
+func (r *simRegion) deleteAccessKey(k *simAccessKey) reply {
+	return r.writeWith(k.revocation(), "DeleteAccessKey", k.params())
+}

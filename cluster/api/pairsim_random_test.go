@@ -1,0 +1,364 @@
+package api
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+)
+
+var pairSeeds = flag.Uint64("pair.seeds", 2, "the number of random schedules of each mix in the simulation of pairs")
+
+// pairMix says what a random schedule may do besides writing on a faulty network.
+type pairMix struct {
+	name                         string
+	takeovers, restores, unpairs bool
+}
+
+var pairMixes = []pairMix{
+	{name: "network"},
+	{name: "takeovers", takeovers: true},
+	{name: "restores", takeovers: true, restores: true},
+	{name: "unpairs", takeovers: true, unpairs: true},
+}
+
+// TestRandomPairSchedules checks the invariants during random writes and faults. It then does what an operator would,
+// and requires a ready pair. To repeat one schedule, pass -run TestRandomPairSchedules/MIX/SEED$ and a higher number of
+// seeds.
+func TestRandomPairSchedules(t *testing.T) {
+	for _, mix := range pairMixes {
+		for seed := range *pairSeeds {
+			t.Run(fmt.Sprint(mix.name, "/", seed), func(t *testing.T) {
+				maxChanges := []int{1, 0, 2}[seed%3]
+				run := &pairRun{pairWorld: newPairWorld(t, seed, maxChanges), mix: mix}
+				run.start()
+				for range 200 {
+					run.step()
+				}
+				run.heal()
+			})
+		}
+	}
+}
+
+type pairRun struct {
+	*pairWorld
+	mix     pairMix
+	backups map[*simRegion][]simBackup
+	command []func() bool // the remaining steps of a rejoin
+}
+
+func pickFrom[T any](w *pairWorld, from ...T) T { return from[w.rng.IntN(len(from))] }
+
+func subsetOf[T any](w *pairWorld, from []T, share float64) []T {
+	return slices.DeleteFunc(slices.Clone(from), func(T) bool { return w.rng.Float64() >= share })
+}
+
+// choice is something that a schedule can do. Its weight is relative to those of the other choices.
+type choice struct {
+	weight int
+	do     func()
+}
+
+func weightIf(isPossible bool, weight int) int {
+	if isPossible {
+		return weight
+	}
+	return 0
+}
+
+func (w *pairWorld) doOneOf(choices []choice) {
+	total := 0
+	for _, c := range choices {
+		total += c.weight
+	}
+	n := w.rng.IntN(total)
+	for _, c := range choices {
+		if n -= c.weight; n < 0 {
+			c.do()
+			return
+		}
+	}
+}
+
+func (run *pairRun) start() {
+	w := run.pairWorld
+	w.b.clock.advance(pickFrom(w, 0, 10*time.Second, -10*time.Second))
+	run.backups = map[*simRegion][]simBackup{}
+	for _, r := range w.regions() {
+		r.encrypt(r.createKey(false))
+		r.createUser(w.keys...)
+		run.backups[r] = append(run.backups[r], r.backUp())
+	}
+	w.pair()
+	if w.rng.IntN(4) > 0 {
+		w.requireReady()
+	}
+	w.loss = pickFrom(w, 0, 0.05, 0.2)
+	w.meanwhile = func() {
+		if w.rng.IntN(20) == 0 {
+			w.logf("meanwhile:")
+			run.operate()
+		}
+	}
+}
+
+// step causes one fault, lets a leader work, or makes one change.
+func (run *pairRun) step() {
+	w := run.pairWorld
+	r := pickFrom(w, w.a, w.b)
+	isPaired := r.pairRecord().Exists()
+	w.advance(time.Duration(w.rng.ExpFloat64() * float64(time.Second)))
+	w.doOneOf([]choice{
+		{160, run.operate},
+		{100, func() {
+			w.logf("the leader of %s works", r.id)
+			for r.stepPair() && w.rng.IntN(4) > 0 {
+			}
+		}},
+		{20, r.stepKeys},
+		{30, func() { w.undisturbed(func() { r.status() }) }},
+		{weightIf(!w.isCut, 3), w.settle},
+		{weightIf(!w.isCut, 8), func() { w.setCut(true) }},
+		{weightIf(w.isCut, 25), func() { w.setCut(false) }},
+		{weightIf(len(w.sent) > 0, 20), run.replay},
+		{6, r.elect},
+		{3, func() { r.restart(Limits{}) }},
+		{3, run.skipDays},
+		{weightIf(run.mix.takeovers && isPaired, 3), func() { r.changePair(protocol.ActionTakeOverRegion) }},
+		{weightIf(run.mix.takeovers && run.command == nil, 8), run.startRejoin},
+		{weightIf(run.command != nil, 80), run.continueRejoin},
+		{weightIf(run.mix.unpairs && isPaired, 2), func() { r.changePair(protocol.ActionUnpairRegion) }},
+		{weightIf(run.mix.restores, 10), func() { run.backups[r] = append(run.backups[r], r.backUp()) }},
+		{weightIf(run.mix.restores, 3), func() { r.restore(pickFrom(w, run.backups[r]...), w.rng.IntN(4) > 0) }},
+		{weightIf(run.mix.restores, 1), func() {
+			r.reinstall()
+			run.backups[r] = []simBackup{r.backUp()}
+		}},
+	})
+}
+
+func (w *pairWorld) setCut(isCut bool) {
+	w.logf("the link is cut: %t", isCut)
+	w.isCut = isCut
+}
+
+// undisturbed runs f while no other write happens.
+func (w *pairWorld) undisturbed(f func()) {
+	meanwhile := w.meanwhile
+	w.meanwhile = nil
+	f()
+	w.meanwhile = meanwhile
+}
+
+// replay delivers one of the recent requests late, or again.
+func (run *pairRun) replay() {
+	m := pickFrom(run.pairWorld, run.sent[max(0, len(run.sent)-30):]...)
+	run.logf("an earlier request of %s arrives", m.from.id)
+	_, _ = run.deliver(m) // nobody waits for the response
+	run.checkInvariants()
+}
+
+func (w *pairWorld) skipDays() {
+	w.logf("eight days pass")
+	w.advance(8 * 24 * time.Hour)
+	for _, r := range w.regions() {
+		r.deleteDueKeys()
+	}
+}
+
+// survivors returns the regions in which the command rejoin does not ask for an explicit takeover.
+func (w *pairWorld) survivors() []*simRegion {
+	rank := func(r *simRegion) int {
+		switch p := r.pairRecord(); {
+		case p.HasTakenOver():
+			return 4
+		case p.Exists() && !p.IsSuspended():
+			return 3
+		case p.Exists():
+			return 2
+		case p != nil:
+			return 1
+		}
+		return 0
+	}
+	return slices.DeleteFunc(w.regions(), func(r *simRegion) bool { return rank(r) == 0 || rank(r) < rank(r.other()) })
+}
+
+func (w *pairWorld) areConnected() bool {
+	isConnected := true
+	w.undisturbed(func() { isConnected = w.a.status().IsConnected() && w.b.status().IsConnected() })
+	return isConnected
+}
+
+func (run *pairRun) startRejoin() {
+	if survivors := run.survivors(); len(survivors) > 0 && !run.areConnected() {
+		run.command = pickFrom(run.pairWorld, survivors...).rejoinSteps()
+	}
+}
+
+// continueRejoin runs the next step of the command, which is then sometimes killed.
+func (run *pairRun) continueRejoin() {
+	goesOn := run.command[0]()
+	run.command = run.command[1:]
+	if !goesOn || len(run.command) == 0 || run.rng.IntN(15) == 0 {
+		run.command = nil
+	}
+}
+
+var simAliases = []string{"alias/one", "alias/two"}
+
+// operate makes one change, mostly in the home of its object.
+func (run *pairRun) operate() {
+	w := run.pairWorld
+	r := pickFrom(w, w.a, w.b)
+	k := pickFrom(w, w.keys...)
+	accessKey := pickFrom(w, w.accessKeys...)
+	u := accessKey.user
+	home := func(isHome bool) *simRegion {
+		if isHome || w.rng.IntN(8) == 0 {
+			return r
+		}
+		return r.other()
+	}
+	keyHome := home(r.isHomeOfKey(k))
+	userHome := home(r.isHomeOfUser(u))
+	key := params{"KeyId": k.id}
+	alias := with(key, "AliasName", pickFrom(w, simAliases...))
+	text := fmt.Sprint("text", len(w.events))
+	w.doOneOf([]choice{
+		{weightIf(len(w.keys) < 5, 6), func() { r.createKey(w.rng.IntN(4) == 0) }},
+		{12, func() { r.encrypt(k) }},
+		{weightIf(!k.isImported, 8), func() {
+			keyHome.write("CreateKeyVersion", key)
+			keyHome.encrypt(k)
+		}},
+		{5, func() { r.disableKey(k) }},
+		{12, func() { keyHome.enableKey(k) }},
+		{2, func() { keyHome.deleteKey(k) }},
+		{6, func() { keyHome.reviveKey(k, "CancelKeyDeletion", nil) }},
+		{weightIf(k.isDeleted, 6), func() { r.write(protocol.ActionUndeleteKey, key) }},
+		{weightIf(k.isImported, 6), func() { keyHome.revokeKey(k, "DeleteKeyMaterial") }},
+		{weightIf(k.isImported, 12), func() { keyHome.importMaterial(k) }},
+		{1, func() { r.disableCopy(k) }},
+		{4, func() { r.enableCopy(k) }},
+		{6, func() { keyHome.setKeyPolicy(k, subsetOf(w, w.users, 0.3)...) }},
+		{2, func() { keyHome.write("UpdateKeyDescription", with(key, "Description", text)) }},
+		{2, func() { keyHome.write("TagResource", with(key, "Tags", `[{"TagKey":"k","TagValue":"`+text+`"}]`)) }},
+		{2, func() { keyHome.write("CreateAlias", alias) }},
+		{2, func() { keyHome.write("UpdateAlias", alias) }},
+		{2, func() { r.write("DeleteAlias", with(alias, "KeyId", "-")) }},
+
+		{weightIf(len(w.users) < 4, 3), func() { r.createUser(subsetOf(w, w.keys, 0.7)...) }},
+		{weightIf(len(w.accessKeys) < 6, 2), func() { userHome.createAccessKey(u) }},
+		{3, func() { r.disableUser(u) }},
+		{10, func() { userHome.enableUser(u) }},
+		{weightIf(w.rng.IntN(2) == 0, 1), func() { userHome.deleteUser(u) }},
+		{3, func() { r.disableAccessKey(accessKey) }},
+		{8, func() { userHome.enableAccessKey(accessKey) }},
+		{1, func() { userHome.deleteAccessKey(accessKey) }},
+		{10, func() { userHome.setAllowed(u, subsetOf(w, w.keys, 0.7)...) }},
+		{8, func() { userHome.setDenied(u, subsetOf(w, w.keys, 0.3)...) }},
+		{5, func() { userHome.attachAllow(u, w.rng.IntN(4) > 0) }},
+		{5, func() { userHome.attachDeny(u, w.rng.IntN(2) > 0) }},
+	})
+}
+
+// heal ends the faults, and does what an operator would. Every remaining ciphertext must then decrypt in both regions.
+func (run *pairRun) heal() {
+	w := run.pairWorld
+	w.setCut(false)
+	w.loss = 0
+	w.meanwhile = nil
+	w.settle()
+	switch survivors := w.survivors(); {
+	case w.areConnected():
+	case len(survivors) > 0:
+		pickFrom(w, survivors...).rejoin()
+	default:
+		for _, r := range w.regions() {
+			r.allowUsers(w.t)
+		}
+		w.link()
+		w.pair()
+	}
+	for range 2 { // a key can have a second problem behind the first
+		w.settle()
+		for _, r := range w.regions() {
+			r.followAdvice()
+		}
+	}
+	w.requireReady()
+	for _, k := range w.keys {
+		w.requireDecrypts(k)
+	}
+}
+
+// followAdvice does what status advises about the problems that operators have caused.
+func (r *simRegion) followAdvice() {
+	w := r.w
+	for _, problem := range r.status().MissingHere.Examples {
+		w.logf("%s: %s: %s", r.id, problem.PairObject, problem.Text)
+		i := slices.IndexFunc(w.keys, func(k *simKey) bool { return k.id == problem.Name })
+		switch advises := func(text string) bool { return i >= 0 && strings.Contains(problem.Text, text) }; {
+		case advises("delete the alias"):
+			for _, alias := range simAliases {
+				r.write("DeleteAlias", params{"AliasName": alias})
+			}
+		case advises("meridian key enable"):
+			r.enableCopy(w.keys[i])
+		case advises("meridian key undelete"):
+			r.write(protocol.ActionUndeleteKey, params{"KeyId": problem.Name})
+			r.enableCopy(w.keys[i])
+		case advises("delete this one"):
+			r.other().deleteKey(w.keys[i])
+			w.settle()
+			w.skipDays()
+		}
+	}
+}
+
+// requireReady lets the leaders work, and requires that both then report a ready pair.
+func (w *pairWorld) requireReady() {
+	w.t.Helper()
+	w.settle()
+	for _, r := range w.regions() {
+		if status := r.status(); !status.IsReady() {
+			w.violate(isStuck, "%s reports %+v", r.id, status)
+		}
+	}
+}
+
+// requireDecrypts puts a key into use at its home, and decrypts its ciphertexts in both regions.
+func (w *pairWorld) requireDecrypts(k *simKey) {
+	if k.isDeleted || len(k.ciphertexts) == 0 {
+		return
+	}
+	home := w.a
+	if !home.isHomeOfKey(k) {
+		home = w.b
+	}
+	if home.findKey(k) == nil {
+		w.violate(ciphertextLost, "no region is the home of %s", k.id)
+	}
+	if home.findKey(k).State == store.PendingDeletion {
+		home.reviveKey(k, "CancelKeyDeletion", nil)
+	}
+	if home.findKey(k).State == store.PendingImport {
+		home.importMaterial(k)
+	}
+	home.enableKey(k)
+	for _, r := range w.regions() {
+		r.enableCopy(k)
+		for _, c := range k.ciphertexts {
+			if reply := r.call(w.t, "Decrypt", params{"CiphertextBlob": c.blob}); reply.text("Plaintext") != b64("text") {
+				w.violate(ciphertextLost, "%s responds %s for the version %s of %s", r.id, reply.raw, c.version, k.id)
+			}
+		}
+	}
+}

@@ -1,0 +1,430 @@
+package api
+
+// This file has fixed schedules for the simulation of paired regions. The simulation checks its invariants in each.
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storepb"
+)
+
+// pairScene is a ready pair. The region a is the home of a key, and of a user who may use it.
+type pairScene struct {
+	*pairWorld
+	key       *simKey
+	user      *simUser
+	accessKey *simAccessKey
+}
+
+func newPairScene(t *testing.T, maxChanges int) *pairScene {
+	s := &pairScene{pairWorld: newPairedWorld(t, maxChanges)}
+	s.key = s.a.createKey(false)
+	s.a.encrypt(s.key)
+	s.user = s.a.createUser(s.key)
+	s.accessKey = s.accessKeys[0]
+	s.requireReady()
+	s.wantCode("", s.a, s.b)
+	return s
+}
+
+// wantCode requires that the user's Encrypt gets an error code, which is empty for success.
+func (s *pairScene) wantCode(want string, regions ...*simRegion) {
+	s.t.Helper()
+	for _, r := range regions {
+		if got := r.decide(simCall{s.accessKey, s.key}); got != want {
+			s.t.Fatalf("%s responds %q, want %q", r.id, got, want)
+		}
+	}
+}
+
+// wantProblem requires that both regions report one problem in the given region.
+func (w *pairWorld) wantProblem(in *simRegion, text string) {
+	w.t.Helper()
+	w.settle()
+	for _, missing := range []protocol.PairBacklog{in.status().MissingHere, in.other().status().MissingThere} {
+		if missing.Problems != 1 || !strings.Contains(missing.Examples[0].Text, text) {
+			w.t.Fatalf("status reports %#v, want one problem with %q", missing.Examples, text)
+		}
+	}
+}
+
+func wantPending(t *testing.T, r reply, want string) {
+	t.Helper()
+	if got := r.header.Get(protocol.HeaderPending); r.code != "" || got != want {
+		t.Errorf("got %s with the pending header %q, want success with %q", r.raw, got, want)
+	}
+}
+
+func TestPairedWriteDeliversItselfOrSaysThatItIsPending(t *testing.T) {
+	s := newPairScene(t, 0)
+	wantPending(t, s.a.disableKey(s.key), "")
+	s.wantCode(protocol.CodeRejectedDisabled, s.b)
+	wantPending(t, s.a.enableKey(s.key), "")
+
+	s.setCut(true)
+	wantPending(t, s.a.write("CreateAlias", params{"KeyId": s.key.id, "AliasName": "alias/one"}), regionB)
+	wantPending(t, s.b.disableUser(s.user), regionA+protocol.PendingRevocation)
+	s.settle()
+	status := s.b.status()
+	revoked := []protocol.PairObject{{Kind: protocol.PairUser, Name: s.user.name}}
+	if !status.Unreachable || !slices.Equal(status.MissingThere.Revoked, revoked) {
+		t.Errorf("status is %+v, want an unreachable partner that lacks the user's revocation", status)
+	}
+
+	s.setCut(false)
+	sent := len(s.sent)
+	wantPending(t, s.a.disableKey(s.key), regionB+protocol.PendingRevocation)
+	if len(s.sent) != sent {
+		t.Error("a write has waited for a partner that is known to be away")
+	}
+	s.requireReady()
+}
+
+func TestStatusIsNotReadyWhileChangesArePending(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.a.setKeyPolicy(s.key, s.user)
+	s.setCut(false)
+	for _, missing := range []protocol.PairBacklog{s.a.status().MissingThere, s.b.status().MissingHere} {
+		if missing.Pending != (protocol.PairCounts{Keys: 1}) || missing.PendingRevocations != 1 {
+			t.Errorf("status reports %+v, want one pending revocation of a key", missing)
+		}
+	}
+	s.requireReady()
+	s.wantCode(forbidden, s.a, s.b)
+}
+
+func TestOnlyRevocationsAreAcceptedOutsideTheHome(t *testing.T) {
+	s := newPairScene(t, 0)
+	key := params{"KeyId": s.key.id}
+	s.succeeds(s.b.disableKey(s.key))
+	s.succeeds(s.b.disableUser(s.user))
+	s.succeeds(s.b.disableAccessKey(s.accessKey))
+	for _, r := range []reply{
+		s.b.enableKey(s.key),
+		s.b.deleteKey(s.key),
+		s.b.setKeyPolicy(s.key),
+		s.b.write("UpdateKeyDescription", with(key, "Description", "text")),
+		s.b.write("CreateAlias", with(key, "AliasName", "alias/one")),
+		s.b.enableUser(s.user),
+		s.b.enableAccessKey(s.accessKey),
+		s.b.deleteAccessKey(s.accessKey),
+		s.b.setAllowed(s.user),
+		s.b.attachDeny(s.user, false),
+		s.b.write("CreateAccessKey", params{"UserName": s.user.name}),
+	} {
+		if r.code != rejectedReplication || !strings.Contains(r.message(), "its home region is "+regionA) {
+			t.Errorf("got %s, want a rejection that names the home", r.raw)
+		}
+	}
+	s.requireReady()
+}
+
+func TestEnableLiftsOnlyTheRevocationsThatItHasSeen(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.disableKey(s.key)
+	s.a.disableUser(s.user)
+	s.setCut(true)
+	s.b.disableKey(s.key)
+	s.b.disableAccessKey(s.accessKey)
+	s.a.enableKey(s.key)
+	s.a.enableUser(s.user)
+	s.wantCode("", s.a)
+	s.setCut(false)
+	s.requireReady()
+	s.wantCode(protocol.CodeForbiddenAccessKey, s.a, s.b)
+	s.a.enableAccessKey(s.accessKey)
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+	s.a.enableKey(s.key)
+	s.wantCode("", s.a, s.b)
+}
+
+func TestAllowIsNeverInForceBeforeAnEarlierDeny(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.a.setAllowed(s.user)
+	s.requireReady()
+	s.setCut(true)
+	s.a.setDenied(s.user, s.key)
+	s.a.setAllowed(s.user, s.key)
+	s.a.setDenied(s.user, s.key) // the Deny now follows the Allow in the outbox
+	s.setCut(false)
+	s.a.stepPair()
+	s.wantCode(protocol.CodeServiceUnavailableTemporary, s.b)
+	if status := s.b.status(); !slices.Equal(status.HeldUsers, []string{s.user.name}) {
+		t.Errorf("status is %+v, want it to name the user that waits", status)
+	}
+	s.requireReady()
+	s.wantCode(forbidden, s.a, s.b)
+}
+
+func TestReplayedRequestsOfThePartnerChangeNothing(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.a.setAllowed(s.user)
+	s.a.deleteAccessKey(s.accessKey)
+	s.requireReady()
+	for _, m := range slices.Clone(s.sent) {
+		_, err := s.deliver(m)
+		s.must(err)
+		s.checkReady()
+	}
+}
+
+func TestRotationWaitsForThePartnerUntilTakeover(t *testing.T) {
+	s := newPairScene(t, 0)
+	key := params{"KeyId": s.key.id}
+	s.setCut(true)
+	if r := s.a.write("CreateKeyVersion", key); r.code != replicationPending {
+		t.Errorf("got %s, want a pending rotation", r.raw)
+	}
+	s.a.encrypt(s.key)
+	s.a.takeOver()
+	s.succeeds(s.a.write("CreateKeyVersion", key))
+	s.a.encrypt(s.key)
+	if c := s.key.ciphertexts; c[0].version != c[1].version || c[1].version == c[2].version {
+		t.Errorf("the ciphertexts are %v, want a new version only in the last one", c)
+	}
+}
+
+func TestFollowerDeletesKeyOnlyWhenItsHomeHas(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.deleteKey(s.key)
+	s.settle()
+	s.setCut(true)
+	s.a.reviveKey(s.key, "CancelKeyDeletion", nil)
+	s.skipDays()
+	s.setCut(false)
+	s.requireReady()
+	s.wantCode("", s.a, s.b)
+
+	s.a.deleteKey(s.key)
+	s.settle()
+	s.skipDays()
+	s.requireReady()
+	s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)
+	key := params{"KeyId": s.key.id}
+	s.b.failsSaying(t, rejectedReplication, "its home region is "+regionA, protocol.ActionUndeleteKey, key)
+	s.succeeds(s.a.write(protocol.ActionUndeleteKey, key))
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+	s.a.enableKey(s.key)
+	s.wantCode("", s.a, s.b)
+}
+
+func TestReturningRegionRepeatsTheSurvivorsPendingDeletion(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.deleteKey(s.key)
+	s.settle()
+	s.setCut(true)
+	s.skipDays()
+	s.b.takeOver()
+	s.setCut(false)
+	s.b.rejoin()
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedPendingDeletion, s.a, s.b)
+	s.skipDays()
+	s.requireReady()
+	s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)
+}
+
+func TestKeyThatTheReturningRegionHasDestroyedIsReported(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.deleteKey(s.key)
+	s.settle()
+	s.setCut(true)
+	s.b.takeOver()
+	s.b.reviveKey(s.key, "CancelKeyDeletion", nil)
+	s.skipDays()
+	s.skipDays()
+	s.setCut(false)
+	s.b.rejoin()
+	s.wantProblem(s.a, "has destroyed its copy")
+	s.a.followAdvice()
+	s.requireReady()
+}
+
+func TestLostRegionObeysTheSurvivorAtFirstContact(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.setCut(true)
+	s.b.takeOver()
+	s.b.disableKey(s.key)
+	created := s.a.createKey(false)
+	s.wantCode("", s.a)
+	s.setCut(false)
+	s.settle()
+	s.wantCode(protocol.CodeServiceUnavailableTemporary, s.a)
+	if code := s.a.decide(simCall{nil, s.key}); code != protocol.CodeRejectedDisabled {
+		t.Errorf("root gets %q in the lost region, want a disabled key", code)
+	}
+	if s.b.findKey(created) != nil {
+		t.Error("the survivor has accepted a key from a region that it has declared lost")
+	}
+}
+
+func TestRegionRejoinsWithItsDataFromBackupOrEmpty(t *testing.T) {
+	for name, bringBack := range map[string]func(*simRegion, simBackup){
+		"data":                func(*simRegion, simBackup) {},
+		"backup":              func(r *simRegion, b simBackup) { r.restore(b, true) },
+		"backup without list": func(r *simRegion, b simBackup) { r.restore(b, false) },
+		"empty":               func(r *simRegion, _ simBackup) { r.reinstall() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			backup := s.a.backUp()
+			s.a.write("CreateKeyVersion", params{"KeyId": s.key.id})
+			s.a.encrypt(s.key)
+			s.setCut(true)
+			s.b.takeOver()
+			s.succeeds(s.b.write("CreateKeyVersion", params{"KeyId": s.key.id}))
+			s.b.encrypt(s.key)
+			s.b.encrypt(s.b.createKey(true))
+			s.succeeds(s.b.deleteUser(s.user))
+			bringBack(s.a, backup)
+			s.setCut(false)
+			s.b.rejoin()
+			s.requireReady()
+			s.wantCode(protocol.CodeInvalidAccessKeyIdNotFound, s.a, s.b)
+			for _, k := range s.keys {
+				s.requireDecrypts(k)
+			}
+		})
+	}
+}
+
+func TestRejoinMergesTwoRegionsThatHaveTakenOver(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	for _, r := range s.regions() {
+		r.takeOver()
+		s.succeeds(r.write("CreateKeyVersion", params{"KeyId": s.key.id}))
+		r.encrypt(s.key)
+		r.encrypt(r.createKey(false))
+	}
+	s.a.createUser(s.key)
+	s.a.setAllowed(s.user)
+	s.setCut(false)
+	s.settle()
+	if status := s.a.status(); !strings.Contains(status.Mismatch, "both regions have taken over") {
+		t.Errorf("status is %+v, want it to say that both regions have taken over", status)
+	}
+	s.b.rejoin()
+	s.requireReady()
+	s.wantCode(forbidden, s.a, s.b) // the returning region has only restricted the policy
+	if code := s.b.decide(simCall{s.accessKeys[1], s.key}); code != protocol.CodeForbiddenAccessKey {
+		t.Errorf("the user of the returning region gets %q, want it to be kept but disabled", code)
+	}
+	for _, k := range s.keys {
+		s.requireDecrypts(k)
+	}
+}
+
+func TestRejoinDisablesUserWhosePolicyBothRegionsHaveChanged(t *testing.T) {
+	s := newPairScene(t, 0)
+	other := s.a.createKey(false)
+	s.setCut(true)
+	s.b.takeOver()
+	s.a.setAllowed(s.user, other)
+	s.b.setAllowed(s.user, s.key, other)
+	s.setCut(false)
+	s.b.rejoin()
+	s.requireReady()
+	s.wantCode(protocol.CodeForbiddenAccessKey, s.a, s.b)
+	s.b.enableUser(s.user)
+	s.wantCode("", s.a, s.b)
+}
+
+func TestRestoredRegionSendsNothingAndServesNoPairedUser(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.restore(s.a.backUp(), true)
+	s.sent = nil
+	s.settle()
+	s.wantCode(protocol.CodeServiceUnavailableTemporary, s.a)
+	if slices.ContainsFunc(s.sent, func(m simMessage) bool { return m.from == s.a }) {
+		t.Error("the restored region has sent a request")
+	}
+	s.a.takeOver()
+	s.wantCode("", s.a)
+}
+
+func TestUnpairLeavesEachRegionItsCopies(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	if state := s.a.pairRecord().State; state != storepb.Pair_ENDED {
+		t.Errorf("the partner is %s, want it to have ended the pair", state)
+	}
+	s.wantCode("", s.a, s.b)
+	s.succeeds(s.b.setAllowed(s.user))
+	s.settle()
+	s.wantCode("", s.a)
+	s.wantCode(forbidden, s.b)
+
+	s.a.rejoin()
+	s.requireReady()
+	s.wantCode(forbidden, s.a, s.b)
+}
+
+func TestFullRegionReportsWhatItLacksAndStillAppliesRevocations(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.restart(Limits{Keys: 1})
+	reply := s.a.write("CreateKey", nil)
+	wantPending(t, reply, regionB)
+	s.wantProblem(s.b, "raise limits.keys")
+	wantPending(t, s.a.disableKey(s.key), "")
+	s.wantCode(protocol.CodeRejectedDisabled, s.b)
+	s.b.restart(Limits{Keys: 2})
+	s.requireReady()
+	s.b.ok(t, "DescribeKey", params{"KeyId": reply.text("KeyMetadata.KeyId")})
+}
+
+func TestLaterNameConflictOverwritesNothing(t *testing.T) {
+	w := newPairedWorld(t, 0)
+	name := params{"UserName": "app"}
+	ids := map[*simRegion]string{}
+	w.setCut(true)
+	for _, r := range w.regions() {
+		ids[r] = r.write("CreateUser", name).text("User.UserId")
+	}
+	w.setCut(false)
+	for _, r := range w.regions() {
+		w.wantProblem(r, "has another user of that name")
+		if got := r.ok(t, "GetUser", name).text("User.UserId"); got != ids[r] {
+			t.Errorf("the user in %s is %s, want %s", r.id, got, ids[r])
+		}
+	}
+	w.succeeds(w.a.write("UpdateUser", with(name, "NewUserName", "other")))
+	w.requireReady()
+}
+
+func TestPolicyWithoutEquivalentDeniesEverythingInThePartner(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.setPolicy(effect{}, s.user.name+"-deny", document(deny("kms:Decrypt", "acs:kms:cn-hang*:*:key/*")))
+	s.wantProblem(s.b, "has no equivalent")
+	s.wantCode("", s.a)
+	s.wantCode(forbidden, s.b)
+	s.a.setDenied(s.user)
+	s.requireReady()
+	s.wantCode("", s.a, s.b)
+}
+
+func TestLocalObjectsStayAndNoForeignWildcardReachesThem(t *testing.T) {
+	s := newPairScene(t, 0)
+	local := &simKey{id: s.b.write("CreateKey", params{"Local": "true"}).text("KeyMetadata.KeyId")}
+	s.succeeds(s.b.write("CreateUser", params{"UserName": "local", "Local": "true"}))
+	s.a.setPolicy(effect{}, s.user.name+"-allow", document(allow("kms:*", "*")))
+	s.requireReady()
+	if counts := s.b.status().Local; counts != (protocol.PairCounts{Keys: 1, Users: 1}) {
+		t.Errorf("status counts %+v as local, want one key and one user", counts)
+	}
+	s.a.fails(t, protocol.CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": local.id})
+	s.a.fails(t, protocol.CodeEntityNotExistUser, "GetUser", params{"UserName": "local"})
+	if code := s.b.decide(simCall{s.accessKey, local}); code != forbidden {
+		t.Errorf("a wildcard gets %q for a local key, want a denial", code)
+	}
+	s.a.setAllowed(s.user, local)
+	if code := s.b.decide(simCall{s.accessKey, local}); code != "" {
+		t.Errorf("a statement that names the local key gets %q, want success", code)
+	}
+}

@@ -1,0 +1,432 @@
+package api
+
+// The simulation of paired regions runs the real API, stores and syncers of two regions. One goroutine runs all of it, on
+// a simulated clock and a simulated network, so that a seed decides everything. See pairsim_invariants_test.go for what
+// it checks.
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/backup"
+	"meridian/cluster/replicate"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
+)
+
+// pairWorld is two regions with the network between them.
+type pairWorld struct {
+	pairModel
+	t      *testing.T
+	rng    *rand.Rand
+	a, b   *simRegion
+	events []string
+
+	maxChanges int     // in one request; 0 for the product's limit
+	loss       float64 // the probability that a request is lost, and again that its response is
+	isCut      bool
+	sent       []simMessage // any of these can arrive again
+	// meanwhile, if set, runs before and after the delivery of a request.
+	meanwhile func()
+	isNested  bool // meanwhile is running
+}
+
+// simRegion is a region with three nodes on one store. The embedded harness is the leader.
+type simRegion struct {
+	*harness
+	w          *pairWorld
+	follower   *harness
+	spare      *harness // serves the writes that happen while another one waits for the partner
+	pairSyncer *replicate.PairSyncer
+	keySyncer  *replicate.Syncer
+	lists      backup.Dir
+	regionModel
+}
+
+// simMessage is a request on the network. Its secret stands for the signature.
+type simMessage struct {
+	from    *simRegion
+	secret  crypto.Secret
+	request []byte
+	known   map[*revocation]bool // what the sender could see
+}
+
+// newPairWorld returns two linked regions with different accounts. It prints the events if the test fails.
+func newPairWorld(t *testing.T, seed uint64, maxChanges int) *pairWorld {
+	cryptotest.SetGlobalRandom(t, seed)
+	w := &pairWorld{t: t, rng: rand.New(rand.NewPCG(seed, 0)), maxChanges: maxChanges, pairModel: newPairModel()}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("events:\n%s", strings.Join(w.events, "\n"))
+		}
+	})
+	w.a = w.newRegion(regionA, testAccount)
+	w.b = w.newRegion(regionB, "6543210987654321")
+	w.link()
+	return w
+}
+
+// newPairedWorld is like newPairWorld, but pairs the regions.
+func newPairedWorld(t *testing.T, maxChanges int) *pairWorld {
+	w := newPairWorld(t, 1, maxChanges)
+	w.pair()
+	w.requireReady()
+	return w
+}
+
+func (w *pairWorld) newRegion(id, account string) *simRegion {
+	r := &simRegion{harness: newHarnessOf(w.t, Limits{}, id, account), w: w, regionModel: newRegionModel()}
+	r.install(r.testRegion)
+	return r
+}
+
+func (w *pairWorld) logf(format string, args ...any) {
+	w.events = append(w.events, fmt.Sprintf(format, args...))
+}
+
+func (w *pairWorld) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *pairWorld) regions() []*simRegion { return []*simRegion{w.a, w.b} }
+
+func (r *simRegion) other() *simRegion {
+	if r == r.w.a {
+		return r.w.b
+	}
+	return r.w.a
+}
+
+func (w *pairWorld) advance(d time.Duration) {
+	w.a.clock.advance(d)
+	w.b.clock.advance(d)
+}
+
+// install starts the region on a newly initialized state.
+func (r *simRegion) install(state *testRegion) {
+	r.testRegion = state
+	r.lists = backup.Dir(memdir.New(r.w.t))
+	r.restart(Limits{})
+	r.allowUsers(r.w.t)
+	r.ok(r.w.t, "RotateTransportKey", nil)
+}
+
+// restart replaces all nodes, so that they forget what they knew about the partner.
+func (r *simRegion) restart(limits Limits) {
+	start := func() *harness {
+		node := *r.harness
+		node.server, node.identity = node.newServer(r.w.t, limits, func(cfg *Config) {
+			cfg.Audit = nil
+			cfg.adjustReplication = func(service *replicate.Config) {
+				service.Transport = r
+				service.MaxPairChanges = r.w.maxChanges
+			}
+		})
+		return &node
+	}
+	r.harness = start()
+	r.follower = start()
+	r.spare = start()
+	r.elect()
+}
+
+// elect makes the follower the leader.
+func (r *simRegion) elect() {
+	r.harness, r.follower = r.follower, r.harness
+	r.pairSyncer = r.server.replication.service.NewPairSyncer()
+	r.keySyncer = r.server.replication.service.NewSyncer()
+}
+
+// read returns what f reads from a region's state.
+func read[T any](r *simRegion, f func(*store.View) (T, error)) T {
+	r.w.t.Helper()
+	value, err := store.FromView(r.store, f)
+	r.w.must(err)
+	return value
+}
+
+func (r *simRegion) pairRecord() *storepb.Pair { return read(r, (*store.View).Pair) }
+
+// Send implements replicate.Transport.
+func (r *simRegion) Send(
+	_ context.Context, _ *storepb.TrustedRegion, secret crypto.Secret, request []byte,
+) (replicate.Reply, error) {
+	w := r.w
+	if w.isCut {
+		return replicate.Reply{}, errors.New("connection refused")
+	}
+	m := simMessage{r, bytes.Clone(secret), request, maps.Clone(r.known)}
+	w.sent = append(w.sent, m)
+	if w.rng.Float64() < w.loss {
+		w.logf("  a request of %s is lost", r.id)
+		return replicate.Reply{}, errors.New("connection reset")
+	}
+	w.runMeanwhile()
+	reply, err := w.deliver(m)
+	w.runMeanwhile()
+	if w.rng.Float64() < w.loss {
+		w.logf("  the response to %s is lost", r.id)
+		return replicate.Reply{}, context.DeadlineExceeded
+	}
+	return reply, err
+}
+
+func (w *pairWorld) runMeanwhile() {
+	if w.meanwhile == nil || w.isNested {
+		return
+	}
+	w.observe()
+	w.isNested = true
+	w.meanwhile()
+	w.isNested = false
+}
+
+// deliver authenticates a request and passes it on. Unlike the API, it accepts a signature any number of times.
+func (w *pairWorld) deliver(m simMessage) (replicate.Reply, error) {
+	to := m.from.other()
+	service := to.follower.server.replication.service
+	secret, _, err := service.Secret(w.t.Context(), m.from.id)
+	if err != nil || !bytes.Equal(secret, m.secret) {
+		return replicate.Reply{}, &replicate.RejectedError{Text: to.id + " does not accept the link"}
+	}
+	request, err := replicate.DecodeRequest(m.request, m.from.id)
+	w.must(err)
+	if changes := request.Pair.GetChanges(); len(changes)+len(request.Keys) > 0 {
+		w.logf("  %s receives %d changes and %d shares", to.id, len(changes), len(request.Keys))
+		to.learn(m.known)
+	}
+	reply, err := service.Receive(w.t.Context(), m.from.id, secret, m.request, to.Propose)
+	if err != nil && !errors.As(err, new(*replicate.RejectedError)) {
+		w.t.Errorf("%s fails to serve a request of its partner: %v", to.id, err)
+	}
+	w.observe()
+	return reply, err
+}
+
+// stepPair runs one step of the leader's work for the pair, and reports whether the next is due at once.
+func (r *simRegion) stepPair() bool {
+	pause, err := r.pairSyncer.Step(r.w.t.Context())
+	r.w.must(err)
+	r.w.checkInvariants()
+	return pause == 0
+}
+
+// stepKeys runs one step of the leader's work for replicated keys.
+func (r *simRegion) stepKeys() {
+	_, err := r.keySyncer.Step(r.w.t.Context())
+	r.w.must(err)
+	r.w.checkInvariants()
+}
+
+// settle lets both leaders work for a simulated minute.
+func (w *pairWorld) settle() {
+	w.logf("the leaders work for a minute")
+	for range time.Minute / replicate.CheckInterval {
+		w.advance(replicate.CheckInterval)
+		for _, r := range w.regions() {
+			const maxSteps = 1000
+			for steps := 0; r.stepPair(); steps++ {
+				if steps == maxSteps {
+					w.violate(isStuck, "the leader of %s never pauses", r.id)
+				}
+			}
+			r.stepKeys()
+		}
+	}
+}
+
+// deleteDueKeys deletes and purges the keys whose time has come, as the leader does.
+func (r *simRegion) deleteDueKeys() {
+	due := func(find func(*store.View, time.Time, int) ([]crypto.KeyID, error)) (ids [][]byte) {
+		for _, id := range read(r, func(v *store.View) ([]crypto.KeyID, error) { return find(v, r.now(), 100) }) {
+			ids = append(ids, id[:])
+		}
+		return ids
+	}
+	if ids := due((*store.View).DuePurges); len(ids) > 0 {
+		r.w.logf("%s purges %x", r.id, ids)
+		r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}}})
+	}
+	if ids := due((*store.View).DueDeletions); len(ids) > 0 {
+		r.w.logf("%s deletes %x", r.id, ids)
+		defer r.noteDeletions()()
+		r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: ids}}})
+	}
+}
+
+// simBackup is a copy of a region's state, with the installation that it belongs to.
+type simBackup struct {
+	state   []byte
+	keyring *crypto.Keyring
+	lists   backup.Dir
+}
+
+func (r *simRegion) backUp() simBackup {
+	r.w.logf("%s is backed up at index %d", r.id, r.index)
+	v, err := r.store.Snapshot()
+	r.w.must(err)
+	defer v.Close()
+	var state bytes.Buffer
+	r.w.must(v.Persist(&state))
+	return simBackup{state.Bytes(), r.keyring, r.lists}
+}
+
+// writeList writes the revocation list that a region keeps beside its backups.
+func (r *simRegion) writeList() {
+	list := read(r, func(v *store.View) (*backup.RevocationList, error) { return backup.NewRevocationList(v, r.now()) })
+	r.w.must(r.lists.PutList(list, "node", r.testRegion))
+}
+
+// restore replaces the region's state as meridian restore does. The backup must be of the current installation.
+func (r *simRegion) restore(from simBackup, usesList bool) {
+	w := r.w
+	r.writeList()
+	w.advance(time.Second)
+	state, err := store.Open(store.Config{Path: filepath.Join(memdir.New(w.t), "state.db")})
+	w.must(err)
+	w.t.Cleanup(func() { w.must(state.Close()) })
+	w.must(state.Restore(bytes.NewReader(from.state)))
+	index := r.index + 1
+	r.testRegion = &testRegion{id: r.id, account: r.account, store: state, keyring: r.keyring, now: r.now, index: index}
+	r.testRegion.settled = index
+	origin := read(r, func(v *store.View) (backup.Origin, error) { return backup.OriginOf(v, r.now()), nil })
+	w.logf("%s is restored to index %d; list: %t", r.id, origin.Index, usesList)
+	var later backup.Revocations
+	if usesList {
+		file, err := backup.ReadRevocationFile(r.lists.ListPath(r.id))
+		w.must(err)
+		later, err = file.RevocationsSince(origin, r.testRegion)
+		w.must(err)
+	}
+	r.forgetRevocationsOfAbsent()
+	changes := read(r, func(v *store.View) (backup.Changes, error) { return backup.ChangesOf(v, &later) })
+	w.must(state.ForceNewCluster(&store.NewClusterConfig{
+		DataEpoch:   randomID(),
+		Index:       index,
+		Term:        1,
+		At:          r.now(),
+		Roster:      new(storepb.Roster),
+		Withdrawals: later.Keys(),
+		Cancelled:   changes.Cancelled,
+		Lockouts:    changes.Lockouts,
+		Pair:        later.Pair,
+	}))
+	r.restart(Limits{})
+	r.noteLoss(usesList)
+}
+
+// reinstall replaces the region by an empty one of the same name.
+func (r *simRegion) reinstall() {
+	r.w.logf("%s is installed again", r.id)
+	r.install(newRegionOf(r.w.t, r.now, r.id, r.account))
+	r.noteLoss(false)
+}
+
+// link gives the regions a new secret, as the commands pair and rejoin do.
+func (w *pairWorld) link() {
+	w.logf("the regions are linked")
+	describe := func(r *simRegion) params {
+		key := r.ok(w.t, "GetTransportKey", nil)
+		return params{
+			"Region":              r.id,
+			"PublicKey":           key.text("PublicKey"),
+			"TransportKeyVersion": fmt.Sprint(key.body["TransportKeyVersion"]),
+			"Fingerprint":         fmt.Sprintf("sha256:%x", sha256.Sum256(unb64(w.t, key.text("PublicKey")))),
+			"Endpoints":           "https://" + r.id + ".invalid",
+		}
+	}
+	for _, r := range w.regions() {
+		if len(read(r, (*store.View).TrustedRegions)) == 0 {
+			r.ok(w.t, "TrustRegion", describe(r.other()))
+		}
+	}
+	invitation := w.a.ok(w.t, "LinkRegion", describe(w.b)).text("Invitation")
+	w.b.ok(w.t, "LinkRegion", with(describe(w.a), "Invitation", invitation))
+}
+
+// nextGeneration returns the generation that the commands pair and rejoin would choose.
+func (w *pairWorld) nextGeneration() string {
+	return fmt.Sprint(max(w.a.now().UnixMilli(), w.a.pairRecord().GetGeneration()+1, w.b.pairRecord().GetGeneration()+1))
+}
+
+// changePair calls one of the actions that change the state of the pair.
+func (r *simRegion) changePair(action string, more ...string) reply {
+	p := params{"Region": r.other().id}
+	if action == protocol.ActionPairRegion || action == protocol.ActionRejoinRegion {
+		p["Account"] = r.other().account
+	}
+	r.w.noteSplit()
+	return r.write(action, with(p, more...))
+}
+
+func (w *pairWorld) pair() {
+	generation := w.nextGeneration()
+	for _, r := range w.regions() {
+		w.succeeds(r.changePair(protocol.ActionPairRegion, "Generation", generation))
+	}
+}
+
+// takeOver is the command takeover.
+func (r *simRegion) takeOver() {
+	r.w.succeeds(r.changePair(protocol.ActionTakeOverRegion))
+	for r.pairRecord().ConvertFrom != nil {
+		r.stepPair()
+	}
+}
+
+// rejoinSteps returns the steps of the command rejoin in this region. Each reports whether the command goes on.
+func (r *simRegion) rejoinSteps() []func() bool {
+	var generation string
+	rejoin := func(r *simRegion, role string) bool {
+		return r.changePair(protocol.ActionRejoinRegion, "Generation", generation, "Role", role).code == ""
+	}
+	return []func() bool{
+		func() bool {
+			r.w.link()
+			return r.pairRecord() != nil
+		},
+		func() bool {
+			if r.pairRecord() != nil && !r.pairRecord().HasTakenOver() {
+				r.takeOver()
+			}
+			return true
+		},
+		func() bool {
+			generation = r.w.nextGeneration()
+			return rejoin(r, protocol.RoleSurvivor)
+		},
+		func() bool { return rejoin(r.other(), protocol.RoleReturning) },
+	}
+}
+
+// rejoin is the command rejoin, up to its wait.
+func (r *simRegion) rejoin() {
+	for _, step := range r.rejoinSteps() {
+		if !step() {
+			r.w.violate(isStuck, "the rejoin in %s fails", r.id)
+		}
+	}
+}
+
+func (w *pairWorld) succeeds(r reply) {
+	w.t.Helper()
+	if r.code != "" {
+		w.t.Fatalf("got %s, want success", r.raw)
+	}
+}

@@ -1,0 +1,119 @@
+package policy
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+var (
+	east = Naming{Region: "east", Account: "111"}
+	west = Naming{Region: "west", Account: "222"}
+)
+
+func policyOnResource(resource string) string {
+	return `{"Version":"1", "Statement":[{"Effect":"Allow","Action":"kms:*","Resource":` + string(marshal(resource)) + `}]}`
+}
+
+func TestTranslateExchangesRegionsAndAccounts(t *testing.T) {
+	const noEquivalent = ""
+	for resource, want := range map[string]string{
+		"*":                            "*",
+		"acs:kms:*:*:key/*":            "acs:kms:*:*:key/*",
+		"acs:kms:east:111:key/k":       "acs:kms:west:222:key/k",
+		"acs:kms:west:222:key/k":       "acs:kms:east:111:key/k",
+		"acs:kms:*:111:alias/east":     "acs:kms:*:222:alias/east",
+		"acs:kms:east:*":               "acs:kms:west:*",
+		"acs:ram:*:111:user/app":       "acs:ram:*:222:user/app",
+		"acs:kms:north:111:key/k":      "acs:kms:north:222:key/k",
+		"acs:kms:??st:*:key/k":         "acs:kms:??st:*:key/k",
+		"acs:kms:ea*:111:key/k":        noEquivalent,
+		"acs:kms:w*:*:key/k":           noEquivalent,
+		"acs:kms:east:1*:key/k":        noEquivalent,
+		"acs:kms:*:*:alias/x:east:111": "acs:kms:*:*:alias/x:west:222",
+	} {
+		got, err := Translate(policyOnResource(resource), east, west)
+		switch {
+		case want == noEquivalent && (err == nil || !strings.Contains(err.Error(), resource)):
+			t.Errorf("%s: got %s and %v, want an error that names the resource", resource, got, err)
+		case want != noEquivalent && (err != nil || got != policyOnResource(want)):
+			t.Errorf("%s: got %s and %v, want %s", resource, got, err, want)
+		}
+	}
+}
+
+func TestTranslateChangesOnlyResourcesAndPrincipals(t *testing.T) {
+	document := func(account string) string {
+		return `{"Statement": [ {"Sid":"east", "Principal":{"RAM":["acs:ram::` + account + `:user/app"]},
+			"Condition":{"StringEquals":{"Resource":"east"}}} ]}`
+	}
+	if got, err := Translate(document("111"), east, west); err != nil || got != document("222") {
+		t.Errorf("got %s and %v, want %s", got, err, document("222"))
+	}
+}
+
+func allowsResource(p *Policy, resource string) bool {
+	return Allowed(&Request{Action: "kms:Encrypt", Resource: resource}, []*Policy{p}, nil)
+}
+
+// FuzzTranslate checks that a translated resource matches in the partner exactly what the original matches at home.
+func FuzzTranslate(f *testing.F) {
+	for _, resource := range []string{"*", "acs:kms:east:111:key/*", "acs:*:1*1:*k", "*st:*", "acs:kms:*:222:*", `"\u`} {
+		f.Add(resource, "key/k")
+	}
+	f.Fuzz(func(t *testing.T, resource, name string) {
+		if got, err := Translate(resource, east, west); err == nil && json.Valid([]byte(resource)) != json.Valid([]byte(got)) {
+			t.Fatalf("the document %q has become %q", resource, got)
+		}
+		document := policyOnResource(resource)
+		original, errParse := Parse("p", document)
+		text, errTranslate := Translate(document, east, west)
+		if errParse != nil || errTranslate != nil || strings.Contains(name, ":") {
+			return
+		}
+		translated, err := Parse("p", text)
+		if err != nil {
+			t.Fatalf("%s has become %s: %v", document, text, err)
+		}
+		if allowsResource(original, "acs:kms:east:111:"+name) != allowsResource(translated, "acs:kms:west:222:"+name) {
+			t.Errorf("%s and %s decide differently about %q", document, text, name)
+		}
+		if back, err := Translate(text, west, east); err != nil || back != document {
+			t.Errorf("%s has come back as %s, %v", document, back, err)
+		}
+	})
+}
+
+func TestIsAsStrictAs(t *testing.T) {
+	parse := func(effects string) *Policy {
+		var statements []string
+		for effect := range strings.FieldsSeq(effects) {
+			effect, key, _ := strings.Cut(effect, ":")
+			statements = append(statements, `{"Effect":"`+effect+`", "Action":"kms:*","Resource":"acs:kms:*:*:key/`+key+`"}`)
+		}
+		if statements == nil {
+			return nil
+		}
+		p, err := Parse("p", `{"Version":"1","Statement":[`+strings.Join(statements, ",")+`]}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	for _, test := range []struct {
+		p, q string
+		want bool
+	}{
+		{"Allow:a Deny:b", "Deny:b Allow:a", true},
+		{"Allow:a", "Allow:a Allow:b", true},
+		{"Allow:a Deny:b", "Allow:a", true},
+		{"", "Allow:a", true},
+		{"Allow:a Allow:b", "Allow:a", false},
+		{"Allow:a", "Allow:a Deny:b", false},
+		{"", "Deny:a", false},
+	} {
+		if got := parse(test.p).IsAsStrictAs(parse(test.q)); got != test.want {
+			t.Errorf("%q against %q: got %t", test.p, test.q, got)
+		}
+	}
+}
