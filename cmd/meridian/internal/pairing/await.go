@@ -17,17 +17,23 @@ const (
 	// stallTimeout is how long a wait goes on without progress. It covers an election, and a region's first check of a
 	// partner that was away.
 	stallTimeout = 30 * time.Second
+	// problemTimeout is how long a wait goes on while only problems remain. Some pass by themselves: a new key version is a
+	// problem until a second write puts it into use. If that write is lost, the sender repeats it after five seconds.
+	problemTimeout = 10 * time.Second
 )
 
 // Await waits until either region could be lost, and returns their status. It fails, and names the causes, if only
 // problems remain or if the regions make no progress. progress gets the number of objects that are waiting to be sent.
 func (rs Regions) Await(ctx context.Context, progress func(pending int)) (here, there protocol.PairStatus, _ error) {
-	last, err := rs.await(ctx, stallTimeout, progress)
+	last, err := rs.await(ctx, stallTimeout, problemTimeout, progress)
 	return last[0], last[1], err
 }
 
-func (rs Regions) await(ctx context.Context, timeout time.Duration, progress func(int)) (snapshot, error) {
+func (rs Regions) await(
+	ctx context.Context, timeout, problemTimeout time.Duration, progress func(int),
+) (snapshot, error) {
 	var last snapshot
+	var problemsSince time.Time
 	err := poll(ctx, timeout, func() (pollResult, error) {
 		now, err := rs.snapshot(ctx)
 		if err != nil || rs.Here.Client.Explain {
@@ -36,10 +42,13 @@ func (rs Regions) await(ctx context.Context, timeout time.Duration, progress fun
 		before := last
 		last = now
 		progress(now.pending())
+		if !before.hasOnlyProblems() {
+			problemsSince = time.Now()
+		}
 		switch {
 		case now[0].IsReady() && now[1].IsReady():
 			return finished, nil
-		case now.hasOnlyProblems() && before.hasOnlyProblems(): // one snapshot may combine different moments
+		case now.hasOnlyProblems() && time.Since(problemsSince) >= problemTimeout:
 			return finished, rs.notReady(now)
 		case now.isAheadOf(before):
 			return advancing, nil

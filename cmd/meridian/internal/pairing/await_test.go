@@ -88,7 +88,7 @@ func TestAwait(t *testing.T) {
 		{"progress outlasts the timeout", statuses{converting, converting, pending(0)}, 0, 0, ""},
 		{"a shrinking backlog", statuses{pending(3), pending(2), pending(1), ready}, 0, 0, ""},
 		{"a short outage", statuses{nil, cutOff, ready}, time.Minute, 0, ""},
-		{"a problem that passes", statuses{conflict, ready}, time.Minute, 0, ""},
+		{"a problem that passes", statuses{conflict, conflict, conflict, ready}, time.Minute, 0, ""},
 		{"only problems", statuses{conflict}, time.Hour, clierr.ExitFailed, "user app in west: taken; 2 more problems in west"},
 		{"a stuck backlog", statuses{pending(2)}, 0, clierr.ExitFailed, "west has yet to send 2 keys"},
 		{"no route", statuses{cutOff}, 0, clierr.ExitUnavailable, "west cannot call east: connection refused"},
@@ -97,7 +97,11 @@ func TestAwait(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			regions := regionsOf(reporting(t, "east", ready), reporting(t, "west", test.west...))
-			_, err := regions.await(t.Context(), test.timeout, func(int) {})
+			problemTimeout := time.Minute
+			if test.wantErr != "" {
+				problemTimeout = 3 * pollInterval
+			}
+			_, err := regions.await(t.Context(), test.timeout, problemTimeout, func(int) {})
 			switch {
 			case test.wantErr == "" && err != nil:
 				t.Errorf("got the error %v, want none", err)
