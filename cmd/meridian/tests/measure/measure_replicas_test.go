@@ -94,23 +94,33 @@ func BenchmarkReplicaDisable(b *testing.B) {
 	}
 }
 
-func measureDisable(b *testing.B, delay time.Duration) {
-	r := harness.StartRegions(b, 2, 3)
-	primary := r.Layout.Regions[0]
-	replica := r.Layout.Regions[1]
-	slow := func(ctx context.Context, _ harness.Message) bool {
+// delayBy returns a filter that adds a delay to each round trip.
+func delayBy(delay time.Duration) harness.Filter {
+	return func(ctx context.Context, _ harness.Message) bool {
 		return delay == 0 || wait.Sleep(ctx, delay/2, nil) == nil
 	}
-	route := r.ProxyRoute(replica, slow)
-	r.Link(r.ProxyRoute(primary, slow), route)
+}
+
+// linkThroughProxies links two regions, and returns a client that calls the second one through its proxies.
+func linkThroughProxies(r *harness.Regions, filter harness.Filter) *client.Client {
+	route := r.ProxyRoute(r.Layout.Regions[1], filter)
+	r.Link(r.ProxyRoute(r.Layout.Regions[0], filter), route)
 	remote, err := client.New(client.Config{
 		Endpoints: route.Endpoints, CA: route.CA,
 		AccessKeyID: devregion.AccessKeyID, Secret: crypto.Secret(devregion.AccessKeySecret),
 	})
 	if err != nil {
-		b.Fatal(err)
+		r.T.Fatal(err)
 	}
-	defer remote.Close()
+	r.T.Cleanup(remote.Close)
+	return remote
+}
+
+func measureDisable(b *testing.B, delay time.Duration) {
+	r := harness.StartRegions(b, 2, 3)
+	primary := r.Layout.Regions[0]
+	replica := r.Layout.Regions[1]
+	remote := linkThroughProxies(r, delayBy(delay))
 	c := r.Client(primary)
 	ordinary := map[string]string{"KeyId": harness.CreateKey(b, c)}
 	everywhere := map[string]string{"KeyId": createReplicatedKey(b, c, replica), "Scope": "all"}

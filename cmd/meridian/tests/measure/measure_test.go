@@ -86,16 +86,10 @@ func runRound(t testing.TB, cfg loadgen.Config, c loadgen.Case, serverCPU func()
 // settle waits until the regions are idle.
 func settle(r *harness.Regions) {
 	r.T.Helper()
-	all := func() (used time.Duration) {
-		for _, region := range r.Layout.Regions {
-			used += cpu(r, region.Nodes[0])
-		}
-		return used
-	}
 	const rest = 2 * time.Second
-	for limit, before := time.Now().Add(2*time.Minute), all(); ; {
+	for limit, before := time.Now().Add(2*time.Minute), cpuOfAll(r); ; {
 		time.Sleep(rest)
-		used := all() - before
+		used := cpuOfAll(r) - before
 		if before += used; used < rest/5 {
 			return
 		}
@@ -113,6 +107,14 @@ func cpu(r *harness.Regions, n *devregion.Node) time.Duration {
 		if node.Region == n.Region {
 			used += cpuOf(r.T, p.PID())
 		}
+	}
+	return used
+}
+
+// cpuOfAll returns the CPU time that the servers of all regions have used.
+func cpuOfAll(r *harness.Regions) (used time.Duration) {
+	for _, region := range r.Layout.Regions {
+		used += cpu(r, region.Nodes[0])
 	}
 	return used
 }

@@ -26,11 +26,13 @@ type user struct {
 }
 
 // newUser creates a key, a user and its policy in the first region.
-func newUser(r *harness.Regions) *user {
+func newUser(r *harness.Regions) *user { return newNamedUser(r, "application") }
+
+func newNamedUser(r *harness.Regions, name string) *user {
 	r.T.Helper()
-	const name = "application"
 	region := r.Layout.Regions[0]
 	root := r.Client(region)
+	defer root.Close()
 	keyID := harness.CreateKey(r.T, root)
 	policy := fmt.Sprintf(`{"Version":"1","Statement":[{"Effect":"Allow",
 		"Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey","kms:UpdateKeyDescription"],

@@ -1,0 +1,145 @@
+//go:build measure
+
+package measure
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// BenchmarkPairWrites compares the time of a write in a paired region with that of the same write in an unpaired one.
+// All regions have three nodes, and a proxy adds the delay to each round trip between the partners. The limit is the
+// unpaired write, plus two more and two round trips. The proxy then hangs, and the limit is the unpaired write alone.
+func BenchmarkPairWrites(b *testing.B) {
+	for _, delay := range []time.Duration{0, 100 * time.Millisecond} {
+		b.Run(fmt.Sprint("delay=", delay), func(b *testing.B) {
+			w := startPairWrites(b, delay)
+			for _, action := range pairWriteActions {
+				w.measure(action)
+			}
+			if delay > 0 {
+				return
+			}
+			w.away.Store(true)
+			waitForPair(b, w.paired, "an unreachable partner", func(s *protocol.PairStatus) bool { return s.Unreachable })
+			for _, action := range pairWriteActions {
+				w.measure(action)
+			}
+		})
+	}
+}
+
+// pairWriteActions has a write that sends no key material and one that does.
+var pairWriteActions = []string{protocol.ActionUpdateKeyDescription, protocol.ActionCreateKey}
+
+type pairWrites struct {
+	b                         *testing.B
+	paired, unpaired, partner *client.Client // each calls its region's leader, but partner calls through the proxy
+	away                      atomic.Bool
+	requests                  atomic.Int64 // to the partner
+}
+
+func startPairWrites(b *testing.B, delay time.Duration) *pairWrites {
+	w := &pairWrites{b: b}
+	r := harness.StartRegions(b, 2, 3)
+	home := r.Layout.Regions[0]
+	slow := delayBy(delay)
+	w.partner = linkThroughProxies(r, func(ctx context.Context, m harness.Message) bool {
+		if !m.IsResponse && m.Node.Region != home.ID {
+			w.requests.Add(1)
+		}
+		if w.away.Load() {
+			<-ctx.Done()
+			return false
+		}
+		return slow(ctx, m)
+	})
+	// `region pair` would replace the proxies with the nodes' own endpoints.
+	for i, region := range r.Layout.Regions {
+		harness.MustMeridian[struct{}](b, r.Client(region), protocol.ActionPairRegion, map[string]string{
+			"Region": r.Layout.Regions[1-i].ID, "Account": devregion.Account, "Generation": "1",
+		})
+	}
+	w.paired = r.Client(home, r.Leader(home))
+	waitForPair(b, w.paired, "a ready pair", (*protocol.PairStatus).IsReady)
+	alone := harness.StartRegions(b, 1, 3)
+	w.unpaired = alone.Client(alone.Layout.Regions[0], alone.Leader(alone.Layout.Regions[0]))
+	settle(r)
+	return w
+}
+
+func waitForPair(b *testing.B, c *client.Client, want string, holds func(*protocol.PairStatus) bool) {
+	var status protocol.PairStatus
+	found := clitest.Eventually(func() bool {
+		status = protocol.PairStatus{}
+		response := harness.MustMeridian[struct{ Status string }](b, c, protocol.ActionDescribePair, nil)
+		if err := json.Unmarshal([]byte(response.Status), &status); err != nil {
+			b.Fatal(err)
+		}
+		return holds(&status)
+	})
+	if !found {
+		b.Fatalf("the status is %+v; want %s", status, want)
+	}
+}
+
+func (w *pairWrites) measure(action string) {
+	const rounds = 101
+	b := w.b
+	away := w.away.Load()
+	keys := map[*client.Client]string{}
+	for _, c := range []*client.Client{w.paired, w.unpaired} {
+		keys[c] = harness.CreateKey(b, c)
+	}
+	write := func(c *client.Client, round int) float64 {
+		params := map[string]string{"Description": fmt.Sprint(round)}
+		if action != protocol.ActionCreateKey {
+			params["KeyId"] = keys[c]
+		}
+		began := time.Now()
+		response := harness.Must[struct{ PendingRegion string }](b, c, action, params)
+		took := time.Since(began)
+		if isPending := response.PendingRegion != ""; isPending != (away && c == w.paired) {
+			b.Fatalf("%s returns %+v while the partner is away: %t", action, response, away)
+		}
+		return took.Seconds() * 1e3
+	}
+	var paired, unpaired, trips, limits, requests []float64
+	for round := range rounds {
+		local := write(w.unpaired, round)
+		unpaired = append(unpaired, local)
+		before := w.requests.Load()
+		paired = append(paired, write(w.paired, round))
+		requests = append(requests, float64(w.requests.Load()-before))
+		if away {
+			limits = append(limits, local)
+			continue
+		}
+		began := time.Now()
+		harness.Must[struct{}](b, w.partner, protocol.ActionDescribeRegions, nil)
+		trip := time.Since(began).Seconds() * 1e3
+		trips = append(trips, trip)
+		limits = append(limits, 3*local+2*trip)
+	}
+	name := action
+	if away {
+		name += "-away"
+	} else {
+		b.ReportMetric(middle(trips), name+"-ms-round-trip")
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(middle(unpaired), name+"-ms-unpaired")
+	b.ReportMetric(middle(paired), name+"-ms-paired")
+	b.ReportMetric(middle(requests), name+"-requests")
+	b.ReportMetric(medianRatio(paired, limits), name+"-paired/limit")
+}
