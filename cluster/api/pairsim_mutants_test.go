@@ -25,10 +25,14 @@ var pairMutants = []struct {
 	},
 	{
 		"an enable lifts revocations that it has not seen", "TestEnableLiftsOnlyTheRevocationsThatItHasSeen", revokedServes,
-		mutant.Edit{Path: "store/pair", Old: "made = max(made, r.MadeMs+1)", New: "made = r.MadeMs"},
+		mutant.Edit{
+			Path: "store/pair",
+			Old:  "merged[i].LiftedMs = max(merged[i].LiftedMs, r.LiftedMs)",
+			New:  "if merged[0].LiftedMs+r.LiftedMs > 0 { for _, m := range merged { m.LiftedMs = m.MadeMs } }",
+		},
 	},
 	{
-		"an older request is applied", "TestReplayedRequestsOfThePartnerChangeNothing", regionsDisagree,
+		"an older request is applied", "TestReplayedRequestsOfThePartnerChangeNothing", neverAllowed,
 		mutant.Edit{Path: "store/pair", Old: "p.GetReceivedAsOf()) < 0", New: "p.GetReceivedAsOf()) < -1"},
 	},
 	{
