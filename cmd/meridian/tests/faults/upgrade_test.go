@@ -65,29 +65,35 @@ type upgrade struct {
 	otherKey string   // a key that user has no permission for
 }
 
+// nodeStatus is what the upgrade needs from the status page of a node.
+type nodeStatus struct {
+	FeatureLevel uint32 `json:"feature_level"`
+	BuildLevel   uint32 `json:"build_level"` // The first release reports none.
+	LastLog      int    `json:"last_log"`
+}
+
+func (n *node) readStatus() (nodeStatus, error) {
+	resp, err := opsClient.Get("http://" + n.ops + "/status")
+	if err != nil {
+		return nodeStatus{}, err
+	}
+	defer resp.Body.Close()
+	var page struct{ Status nodeStatus }
+	err = json.NewDecoder(resp.Body).Decode(&page)
+	return page.Status, err
+}
+
 // earlierLevel waits until the new region has the highest feature level that the earlier release knows, and returns it.
 func (u *upgrade) earlierLevel() uint32 {
-	var page struct {
-		Status struct {
-			FeatureLevel uint32 `json:"feature_level"`
-			BuildLevel   uint32 `json:"build_level"` // The first release reports none.
-		}
-	}
-	u.until(func() error {
-		resp, err := opsClient.Get("http://" + u.region.nodes[0].ops + "/status")
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if err := json.NewDecoder(resp.Body).Decode(&page); err != nil {
-			return err
-		}
-		if s := page.Status; s.FeatureLevel < s.BuildLevel {
+	var s nodeStatus
+	u.until(func() (err error) {
+		s, err = u.region.nodes[0].readStatus()
+		if err == nil && s.FeatureLevel < s.BuildLevel {
 			return fmt.Errorf("the region has feature level %d, and its build knows %d", s.FeatureLevel, s.BuildLevel)
 		}
-		return nil
+		return err
 	})
-	return max(page.Status.BuildLevel, store.FirstFeatureLevel)
+	return max(s.BuildLevel, store.FirstFeatureLevel)
 }
 
 // fromReleaseWithoutUsers upgrades a region of be14486, which has no users, joins or audit log. Users and joins must
@@ -140,7 +146,7 @@ func (u *upgrade) replaceAll(build string) {
 			u.region.waitReady(n)
 			u.waitUsable(n)
 		})
-		if i == 0 && n.logged(mark) == before {
+		if i == 0 && !eventually(patience, func() bool { return n.logged(mark) > before }) {
 			u.Errorf("%s took no snapshot from a node of the other build", n.id)
 		}
 		u.exchange()
@@ -207,18 +213,26 @@ func (u *upgrade) addVoter(flags ...string) {
 	u.promote(n)
 }
 
-// outrun waits until the leader's log no longer has all that a stopped node lacks.
-func (u *upgrade) outrun(n *node) {
+// outrun waits until no running node's log has all the entries that a stopped node lacks.
+func (u *upgrade) outrun(stopped *node) {
 	u.Helper()
-	last := u.newestSnapshot(n) // made as it stopped
+	// The log of the stopped node may reach past its own snapshot, but not past the leader's log.
+	status, err := u.region.leader(stopped).readStatus()
+	u.must(err)
+	if status.LastLog == 0 {
+		u.Fatal("the leader's status has no last_log")
+	}
+	bound := status.LastLog + trailingLogs
 	u.writeMany(2 * trailingLogs)
-	if !eventually(patience, func() bool { return u.newestSnapshot(u.region.leader(n)) > last+trailingLogs }) {
-		u.Fatalf("the leader has no snapshot beyond %d, where %s ended", last+trailingLogs, n.id)
+	for _, n := range u.region.without(stopped) {
+		if !eventually(patience, func() bool { return u.newestSnapshot(n) > bound }) {
+			u.Fatalf("%s has no snapshot beyond index %d", n.id, bound)
+		}
 	}
 }
 
 // newestSnapshot is the index of a node's newest snapshot, by the name of its
-// folder, TERM-INDEX-TIME; 0: it has none.
+// directory, TERM-INDEX-TIME. It is 0 if the node has none.
 func (u *upgrade) newestSnapshot(n *node) (newest int) {
 	u.Helper()
 	names, err := filepath.Glob(filepath.Join(n.data, "snapshots", "*-*-*[0-9]"))
