@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -64,29 +65,39 @@ func matchAlike(p string, a Naming, q string, b Naming) bool {
 // remainders returns the ends of a pattern that can be left after its start has matched prefix, which is ASCII. It omits
 // those with a colon, which the last part of an ARN never has.
 func remainders(pattern, prefix string) map[string]bool {
-	add := func(set map[string]bool, rest string) {
-		for set[rest] = true; strings.HasPrefix(rest, "*"); set[rest] = true {
-			rest = rest[1:]
+	pattern = starRuns.ReplaceAllString(pattern, "*") // so that each byte of prefix adds at most two offsets
+	add := func(offsets map[int]bool, at int) {
+		offsets[at] = true
+		if strings.HasPrefix(pattern[at:], "*") {
+			offsets[at+1] = true
 		}
 	}
-	current := map[string]bool{}
-	add(current, pattern)
+	current := map[int]bool{}
+	add(current, 0)
 	for i := range len(prefix) {
-		next := map[string]bool{}
-		for rest := range current {
+		next := map[int]bool{}
+		for at := range current {
 			switch {
-			case rest == "":
-			case rest[0] == '*':
-				add(next, rest)
-			case rest[0] == '?' || rest[0] == prefix[i]:
-				add(next, rest[1:])
+			case at == len(pattern):
+			case pattern[at] == '*':
+				add(next, at)
+			case pattern[at] == '?' || pattern[at] == prefix[i]:
+				add(next, at+1)
 			}
 		}
 		current = next
 	}
-	maps.DeleteFunc(current, func(rest string, _ bool) bool { return strings.Contains(rest, ":") })
-	return current
+	ends := map[string]bool{}
+	lastColon := strings.LastIndexByte(pattern, ':')
+	for at := range current {
+		if at > lastColon {
+			ends[pattern[at:]] = true
+		}
+	}
+	return ends
 }
+
+var starRuns = regexp.MustCompile(`\*{2,}`)
 
 // mapStrings replaces the string values in a policy document by the results of f, which also gets the name of the
 // statement's field that holds the value.

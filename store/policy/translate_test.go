@@ -117,3 +117,15 @@ func TestIsAsStrictAs(t *testing.T) {
 		}
 	}
 }
+
+// The outbox waits for a translation, so no policy may make one slow. A quadratic one would take hours here.
+func TestTranslateHandlesLongRunsOfWildcards(t *testing.T) {
+	from := Naming{Region: "east", Account: "1"}
+	to := Naming{Region: "west", Account: "1"}
+	for _, resource := range []string{strings.Repeat("*", 32_000), strings.Repeat("*?", 16_000)} {
+		document := `{"Statement":[{"Resource":"` + resource + `"}]}`
+		if translated, err := Translate(document, from, to); err != nil || translated != document {
+			t.Errorf("%.8s…: got the error %v, or another document", resource, err)
+		}
+	}
+}
