@@ -61,12 +61,16 @@ func (a *applier) putPair(p *storepb.Pair) {
 
 func okResult() *storepb.Result { return &storepb.Result{Code: storepb.Code_OK} }
 
+// maxGenerationLeadMs is how far a generation may be ahead of the time: about a century. The bound moves with the time, so
+// a higher generation always becomes possible.
+const maxGenerationLeadMs = 100 * 365 * 24 * 60 * 60 * 1000
+
 // changePair moves the region to another state of its pair.
 func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 	startsGeneration := c.State == storepb.Pair_ACTIVE || c.State == storepb.Pair_MERGING ||
 		c.State == storepb.Pair_RETURNING
-	if c.Partner == a.regionID() || c.Generation > maxTimestampMs || startsGeneration && c.PartnerAccount == "" ||
-		len(c.LeaveOut) > maxKeysPerBatch {
+	if c.Partner == a.regionID() || c.Generation > a.timestamp+maxGenerationLeadMs ||
+		startsGeneration && c.PartnerAccount == "" || len(c.LeaveOut) > maxKeysPerBatch {
 		return nil, rejectInvalid("a malformed change of the pair")
 	}
 	if startsGeneration {
@@ -84,12 +88,18 @@ func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 		}
 	}
 	for _, item := range c.LeaveOut {
-		pairing, put := a.findForLeaveOut(item)
-		*pairing = &storepb.Pairing{Local: true, Origin: (*pairing).GetOrigin(), Unusable: (*pairing).GetUnusable()}
-		put()
+		a.leaveOut(item)
 	}
 	a.putPair(next)
 	return okResult(), nil
+}
+
+// leaveOut makes an object local, if it exists and is not paired.
+func (a *applier) leaveOut(item *storepb.PairItem) {
+	if pairing, put := a.findForLeaveOut(item); pairing != nil && !(*pairing).IsPaired() {
+		*pairing = &storepb.Pairing{Local: true, Origin: (*pairing).GetOrigin(), Unusable: (*pairing).GetUnusable()}
+		put()
+	}
 }
 
 // findForLeaveOut returns the field Pairing of a key, user or policy, and a function that writes the object. It returns
@@ -170,10 +180,17 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 
 func (a *applier) dropProblem(item []byte) { a.remove(record.Region, record.PairProblemKey(item)) }
 
-// convertOutbox empties the outbox of a pair that has ended.
-func (a *applier) convertOutbox(item []byte) {
-	if !a.pair().Exists() {
-		a.dequeue(parseItem(item))
+// convertOutbox empties the outbox of a pair that has ended. It keeps the deletions of users and access keys, so that no
+// rejoin brings those back.
+func (a *applier) convertOutbox(name []byte) {
+	item := parseItem(name)
+	if a.pair().Exists() || item.Kind == storepb.PairItem_ACCESS_KEY {
+		return
+	}
+	entry := a.findOutboxEntry(item)
+	isDeletedUser := entry.UserName != "" && a.findUser(entry.UserName).OriginalID() != string(item.Name)
+	if !isDeletedUser {
+		a.dequeue(item)
 	}
 }
 

@@ -121,22 +121,22 @@ func (s *pairSync) finish() {
 			p.State = storepb.Pair_ACTIVE
 			p.SinceMs = s.timestamp
 		}
-	case s.mode == pair.ModeMerge && !s.lacksMaterial():
+	case s.mode == pair.ModeMerge && !s.hasMergeProblem():
 		pair.Enter(p, storepb.Pair_ACTIVE, s.timestamp)
 	}
 	s.putPair(p)
 }
 
-// lacksMaterial reports whether any object still waits for key material or a secret.
-func (s *pairSync) lacksMaterial() (lacks bool) {
+// hasMergeProblem reports whether any object still has a problem that blocks the merge.
+func (s *pairSync) hasMergeProblem() (found bool) {
 	t := s.tables[record.Region]
 	p := new(storepb.PairProblem)
 	s.fail(t.scan(record.PairProblemKey(nil), func(key, message []byte) (bool, error) {
 		err := t.decode(key, message, p)
-		lacks = p.Kind == storepb.PairProblem_LACKS_MATERIAL
-		return !lacks, err
+		found = !IsOwnProblem(p.Kind)
+		return !found, err
 	}))
-	return lacks
+	return found
 }
 
 func (s *pairSync) partner() string { return s.next.Partner }
@@ -159,6 +159,7 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 		s.followDeletion(c.Item)
 	case c.Deleted:
 		s.revokeDeleted(c)
+	case c.Item.Kind == storepb.PairItem_POLICY && !isWhole: // the partner no longer claims the name, so no conflict remains
 	case s.mode == pair.ModeRevocations, !isWhole && c.Problem == storepb.PairProblem_NONE:
 		return
 	case !isWhole:
@@ -174,6 +175,9 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 	}
 	if c.Problem != storepb.PairProblem_NONE {
 		problem = newProblem(c.Problem, "")
+	}
+	if s.mode == pair.ModeMerge && !s.blocksMerge(c.Item, problem) {
+		problem = nil
 	}
 	if problem != nil {
 		problem.UserName = c.User.GetName()
@@ -213,11 +217,20 @@ func (s *pairSync) mergeRevocations(c *storepb.PairChange) {
 		return
 	}
 	s.changeKey(crypto.KeyID(c.Item.Name), func(k *storepb.KeyRecord) {
-		k.Pairing.Revocations = pair.Merge(k.Pairing.Revocations, c.Revocations)
+		k.Pairing.Revocations = s.mergeFromPartner(k.Replication.PrimaryRegion, k.Pairing.Revocations, c.Revocations)
 		if s.mode == pair.ModeFollow && addsRevocation(c.Revocations, k.Pairing.Revocations) && !c.Deleted {
 			s.enqueue(c.Item, outboxChange{revocation: true})
 		}
 	})
+}
+
+// mergeFromPartner merges the revocations of an object with the given home. The partner lifts none of this region's objects,
+// unless it has taken over.
+func (s *pairSync) mergeFromPartner(home string, ours, theirs pair.Revocations) pair.Revocations {
+	if home == s.regionID() && s.mode != pair.ModeRevocations {
+		theirs = pair.Active(theirs)
+	}
+	return pair.Merge(ours, theirs)
 }
 
 // followDeletion deletes an object whose home is the partner.

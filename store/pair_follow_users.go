@@ -50,10 +50,10 @@ func (s *pairSync) mergeUserRevocations(c *storepb.PairChange) {
 		return
 	}
 	s.changeUser(old, func(u *storepb.User) {
-		u.Pairing.Revocations = pair.Merge(u.Pairing.Revocations, c.Revocations)
+		u.Pairing.Revocations = s.mergeFromPartner(u.Pairing.Home, u.Pairing.Revocations, c.Revocations)
 		for _, theirs := range c.AccessKeys {
 			if k := u.AccessKey(theirs.Id); k != nil {
-				k.Revocations = pair.Merge(k.Revocations, theirs.Revocations)
+				k.Revocations = s.mergeFromPartner(u.Pairing.Home, k.Revocations, theirs.Revocations)
 			}
 		}
 		if s.mode == pair.ModeFollow && addsUserRevocation(c.Revocations, c.AccessKeys, u) && !c.Deleted {

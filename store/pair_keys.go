@@ -78,9 +78,11 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 	case *storepb.Command_SetKeyPolicy:
 		a.pairing.mayRevoke = true
 		return a.requireKeyHome(b.SetKeyPolicy.KeyId)
-	case *storepb.Command_TagKeys:
+	case *storepb.Command_TagKeys: // a policy may test the tags
+		a.pairing.mayRevoke = true
 		return a.requireKeyHome(b.TagKeys.KeyIds...)
 	case *storepb.Command_UntagKeys:
+		a.pairing.mayRevoke = true
 		return a.requireKeyHome(b.UntagKeys.KeyIds...)
 	case *storepb.Command_CreateImportToken:
 		return a.requireKeyHome(b.CreateImportToken.KeyId)

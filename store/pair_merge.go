@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"slices"
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
@@ -16,19 +17,30 @@ import (
 // home, until the conversion that follows the merge.
 
 func (s *pairSync) merge(c *storepb.PairChange) *storepb.PairProblem {
-	var problem *storepb.PairProblem
 	switch {
 	case c.Key != nil:
-		problem = s.mergeKey(c)
+		return s.mergeKey(c)
 	case c.User != nil:
-		problem = s.mergeUser(c)
-	default:
-		s.mergePolicy(c)
+		return s.mergeUser(c)
 	}
-	if problem.GetKind() != storepb.PairProblem_LACKS_MATERIAL { // in every other conflict the survivor's state wins
-		return nil
+	s.mergePolicy(c)
+	return nil
+}
+
+// blocksMerge reports whether a problem would leave material or a whole key in the returning region alone. In every other
+// conflict the survivor's state wins. problem may be nil.
+func (s *pairSync) blocksMerge(item *storepb.PairItem, problem *storepb.PairProblem) bool {
+	switch problem.GetKind() {
+	case storepb.PairProblem_LACKS_MATERIAL:
+		return true
+	case storepb.PairProblem_TOO_LARGE, storepb.PairProblem_OTHER_KEY, storepb.PairProblem_CLOCK_AHEAD:
+		if item.Kind != storepb.PairItem_KEY {
+			return false
+		}
+		id := crypto.KeyID(item.Name)
+		return s.findLiveKey(id) == nil && s.findDeletedKey(id) == nil && len(s.recordKeysOf(record.Tombstones, id)) == 0
 	}
-	return problem
+	return false
 }
 
 // VerdictOn decides about the permissions in a returning region's change. ours is the survivor's outbox entry for the
@@ -86,7 +98,8 @@ func (s *pairSync) mergeKey(c *storepb.PairChange) (problem *storepb.PairProblem
 	}
 	primary := old.Replication.GetPrimaryRegion()
 	isOfThirdRegion := primary != "" && primary != s.regionID() && primary != s.partner()
-	if old.Spec != share.Spec || old.Origin != share.Origin || isOfThirdRegion {
+	isNeverShared := !old.Pairing.IsPaired() && !slices.Contains(old.Replication.GetRegions(), s.partner())
+	if old.Spec != share.Spec || old.Origin != share.Origin || isOfThirdRegion || isNeverShared {
 		return nil
 	}
 	if len(old.ImportVersion) == 0 {
@@ -95,7 +108,7 @@ func (s *pairSync) mergeKey(c *storepb.PairChange) (problem *storepb.PairProblem
 	s.changeKey(id, func(k *storepb.KeyRecord) {
 		if !k.Pairing.IsPaired() { // the partner has lost the record that left the key out
 			pair.AdoptKey(k, s.replicaEnv())
-			k.Pairing.Revocations = pair.Merge(k.Pairing.Revocations, c.Revocations)
+			k.Pairing.Revocations = pair.Merge(k.Pairing.Revocations, pair.Active(c.Revocations))
 		}
 		if k.Origin != originExternal && !s.takeVersions(k, share) || len(k.ImportVersion) == 0 && k.Versions == 0 &&
 			len(share.Versions) > 0 {

@@ -35,6 +35,10 @@ func userItem(u *storepb.User) *storepb.PairItem {
 	return &storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(u.OriginalID())}
 }
 
+func accessKeyItem(id string) *storepb.PairItem {
+	return &storepb.PairItem{Kind: storepb.PairItem_ACCESS_KEY, Name: []byte(id)}
+}
+
 func policyItem(name string) *storepb.PairItem {
 	return &storepb.PairItem{Kind: storepb.PairItem_POLICY, Name: []byte(name)}
 }
@@ -84,11 +88,19 @@ type outboxChange struct {
 	userName    string
 }
 
-// enqueue moves an object to the end of its queue.
+// enqueue moves an object to the end of its queue, if the region is paired.
 func (a *applier) enqueue(item *storepb.PairItem, change outboxChange) {
 	if !a.pair().Exists() {
 		return
 	}
+	a.putOutboxEntry(item, change)
+	if !a.pairing.isQuiet && len(a.pairing.changed) < maxResultItems {
+		a.pairing.changed = append(a.pairing.changed, item)
+		a.pairing.revokes = a.pairing.revokes || change.revocation
+	}
+}
+
+func (a *applier) putOutboxEntry(item *storepb.PairItem, change outboxChange) {
 	entry := a.dequeue(item)
 	entry.Position = a.position(item)
 	entry.UserName = cmp.Or(change.userName, entry.UserName)
@@ -103,10 +115,6 @@ func (a *applier) enqueue(item *storepb.PairItem, change outboxChange) {
 		a.put(record.Region, queueKey(item.Kind, entry.Position), nil)
 	} else {
 		a.put(record.Region, queueKey(item.Kind, entry.Position), entry)
-	}
-	if !a.pairing.isQuiet && len(a.pairing.changed) < maxResultItems {
-		a.pairing.changed = append(a.pairing.changed, item)
-		a.pairing.revokes = a.pairing.revokes || change.revocation
 	}
 }
 

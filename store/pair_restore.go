@@ -3,10 +3,12 @@ package store
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
@@ -21,6 +23,10 @@ type PairNote struct {
 	// These are the deletions that the partner has not acknowledged. A user is named by its original id.
 	DeletedUsers      []string `json:"deleted_users,omitempty"`
 	DeletedAccessKeys []string `json:"deleted_access_keys,omitempty"`
+	// These are the objects that stay in the region. A user is named by its id.
+	LocalKeys     []crypto.KeyID `json:"local_keys,omitempty"`
+	LocalUsers    []string       `json:"local_users,omitempty"`
+	LocalPolicies []string       `json:"local_policies,omitempty"`
 }
 
 // PairNote returns the note on the region's pair, or nil if the region has no partner.
@@ -29,7 +35,12 @@ func (v *View) PairNote() (*PairNote, error) {
 	if !p.Exists() {
 		return nil, err
 	}
-	note := &PairNote{p.Partner, p.PartnerAccount, p.Generation, timeFromMs(p.TakeoverMs), nil, nil}
+	note := &PairNote{
+		Partner: p.Partner, Account: p.PartnerAccount, Generation: p.Generation, Takeover: timeFromMs(p.TakeoverMs),
+	}
+	if err := v.noteLocal(note); err != nil {
+		return nil, err
+	}
 	positions, err := v.readQueue(storepb.PairItem_USER, nil, math.MaxInt)
 	for _, position := range positions {
 		switch item := parseItem(position[positionTimeBytes:]); item.Kind {
@@ -44,6 +55,41 @@ func (v *View) PairNote() (*PairNote, error) {
 		}
 	}
 	return note, err
+}
+
+func (v *View) noteLocal(note *PairNote) error {
+	names, err := v.readNames(record.Region, record.LocalKey(nil), record.LocalKey(nil), math.MaxInt)
+	for _, name := range names {
+		switch item := parseItem(name); item.Kind {
+		case storepb.PairItem_KEY:
+			note.LocalKeys = append(note.LocalKeys, crypto.KeyID(item.Name))
+		case storepb.PairItem_USER:
+			note.LocalUsers = append(note.LocalUsers, string(item.Name))
+		case storepb.PairItem_POLICY:
+			note.LocalPolicies = append(note.LocalPolicies, string(item.Name))
+		}
+	}
+	return err
+}
+
+// restoreLocal leaves out the objects that a pairing after the backup has left out.
+func (a *applier) restoreLocal(note *PairNote) {
+	var items []*storepb.PairItem
+	for _, id := range note.LocalKeys {
+		items = append(items, KeyItem(id))
+	}
+	for _, name := range note.LocalPolicies {
+		items = append(items, policyItem(name))
+	}
+	for _, key := range a.recordKeysWithPrefix(record.Region, record.UserKey("")) {
+		name := key[len(record.UserKey("")):]
+		if slices.Contains(note.LocalUsers, a.findUser(string(name)).GetId()) {
+			items = append(items, &storepb.PairItem{Kind: storepb.PairItem_USER, Name: name})
+		}
+	}
+	for _, item := range items {
+		a.leaveOut(item)
+	}
 }
 
 // suspendPair marks a restored region as one that may lack revocations of its partner. note is from a newer state, or
@@ -73,11 +119,12 @@ func (a *applier) suspendPair(note *PairNote, resetsTime bool) {
 	if note == nil {
 		return
 	}
+	a.restoreLocal(note)
 	for _, id := range note.DeletedUsers {
 		a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(id)}, outboxChange{revocation: true})
 	}
 	for _, id := range note.DeletedAccessKeys {
-		a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_ACCESS_KEY, Name: []byte(id)}, outboxChange{})
+		a.enqueue(accessKeyItem(id), outboxChange{})
 	}
 }
 

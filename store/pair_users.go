@@ -36,6 +36,11 @@ func (a *applier) prepareUser(c *storepb.SetUser, old *storepb.User) error {
 			return err
 		}
 	}
+	if isRenamed := old != nil && u != nil && u.Name != old.Name; isRenamed && a.pair().GetConvertFrom() != nil {
+		// The conversion goes by name, and may have passed the new one.
+		pair.ConvertUser(u, isHeld(u, a.pair(), a.findNamedPolicy), a.pair(), a.replicaEnv())
+		a.offer(userItem(u), u.Pairing)
+	}
 	if !u.GetPairing().IsPaired() {
 		return nil
 	}
@@ -105,6 +110,9 @@ func (a *applier) trackUser(old, u *storepb.User) {
 			a.remove(record.Region, key)
 		}
 	}
+	if a.pair().GetState() == storepb.Pair_ENDED && old.GetPairing().GetOrigin() != "" {
+		a.rememberDeletions(old, u)
+	}
 	if a.pairing.isQuiet || !either.Pairing.IsPaired() {
 		return
 	}
@@ -113,13 +121,30 @@ func (a *applier) trackUser(old, u *storepb.User) {
 	for _, k := range old.GetAccessKeys() {
 		if u.AccessKey(k.Id) == nil && !k.Expired(timeFromMs(a.timestamp)) {
 			change.revocation = true
-			a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_ACCESS_KEY, Name: []byte(k.Id)}, outboxChange{})
+			a.enqueue(accessKeyItem(k.Id), outboxChange{})
 		}
 	}
 	if change.revocation || either.Pairing.Home == a.regionID() {
 		a.enqueue(userItem(either), change)
 	}
 }
+
+// rememberDeletions records the deletion of a user or of access keys that the former partner has too, so that a rejoin
+// does not bring them back. u may be nil.
+func (a *applier) rememberDeletions(old, u *storepb.User) {
+	if u == nil {
+		a.putOutboxEntry(userItem(old), outboxChange{revocation: true, userName: old.Name})
+	}
+	for _, k := range old.AccessKeys {
+		wasShared := k.CreatedMs <= a.pair().SinceMs+maxClockLeadMs
+		if wasShared && u.AccessKey(k.Id) == nil && !k.Expired(timeFromMs(a.timestamp)) {
+			a.putOutboxEntry(accessKeyItem(k.Id), outboxChange{})
+		}
+	}
+}
+
+// maxClockLeadMs is how far the clock that dated an access key may have been ahead of this region's.
+const maxClockLeadMs = 60 * 60 * 1000
 
 // trackUserRevocations makes the revocations of a user and its access keys agree with their flags, and reports whether
 // u has one that old lacks.

@@ -203,6 +203,12 @@ func (s *Service) exchangeWithPartner(
 	}
 	request.Pair.Final = true
 	x.report, err = d.exchangePair(ctx, request)
+	if err != nil && x.sentSecrets { // the partner may be unable to decrypt or store them
+		errSecrets = err
+		request.SealedMaterial = nil
+		x.sentSecrets = false
+		x.report, err = d.exchangePair(ctx, request)
+	}
 	if errSecrets != nil {
 		return cmp.Or(err, error(localError{errSecrets}))
 	}

@@ -244,7 +244,13 @@ func (s *Service) Unpair(
 	_, _ = s.flush(flushing, true, nil) // the status shows what has not arrived
 	err = s.cfg.Region.Read(ctx, func(v *store.View) error {
 		before, err = s.PairStatus(v)
-		return err
+		p, errPair := v.Pair()
+		if err != nil || !p.HasTakenOver() {
+			return cmp.Or(err, errPair)
+		}
+		// A lost region has not applied the changes of permissions that it has received, because it serves no paired user.
+		before.MissingThere = protocol.PairBacklog{}
+		return s.describeMissingThere(before, v, p, partnerMemory{})
 	})
 	if err != nil {
 		return nil, false, err

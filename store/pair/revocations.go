@@ -97,7 +97,7 @@ func Format(all Revocations) string {
 	return strings.Join(texts, ",")
 }
 
-// Parse reverses Format.
+// Parse reverses Format. It applies no bounds, because a partner's revocations must never make a revocation list unusable.
 func Parse(text string) (all Revocations, err error) {
 	if text == "" {
 		return nil, nil
@@ -110,5 +110,5 @@ func Parse(text string) (all Revocations, err error) {
 		}
 		all = append(all, &storepb.Revocation{Region: region, MadeMs: made})
 	}
-	return Merge(all, nil), checkRevocations(all)
+	return Merge(all, nil), nil
 }
