@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -234,4 +235,20 @@ func TestReturningRegionCannotClaimALocalKey(t *testing.T) {
 	s.setCut(false)
 	s.requireReady()
 	s.a.fails(t, protocol.CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": local.id})
+}
+
+func TestRepeatedRevocationOfAKeySurvivesAnUnpair(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.disableKey(s.key)
+	s.setCut(true)
+	s.advance(time.Second)
+	s.b.disableKey(s.key)
+	s.a.enableKey(s.key) // it has seen only the first revocation
+	s.a.takeOver()
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.setCut(false)
+	s.a.rejoin()
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
 }

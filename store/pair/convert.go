@@ -132,6 +132,12 @@ func releaseKey(k *storepb.KeyRecord, p *storepb.Pair, env replica.Env) {
 	if replica.State(k) == storepb.KeyState_DISABLED && !replica.IsBlocked(r) {
 		k.State = storepb.KeyState_DISABLED
 	}
+	// A rejoin dates the revocation by this time, and the partner may have lifted an earlier one.
+	for _, revocation := range Active(k.Pairing.Revocations) {
+		if revocation.Region == env.Region {
+			k.StateChangedMs = max(k.StateChangedMs, revocation.MadeMs)
+		}
+	}
 	k.Pairing = nil
 	switch {
 	case r.PrimaryRegion == p.Partner:
