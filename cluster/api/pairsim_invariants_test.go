@@ -29,8 +29,10 @@ const (
 
 func (w *pairWorld) violate(v violation, format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%s: %s", v, fmt.Sprintf(format, args...))
+	w.t.Fatalf("%s: %s: %s", anyViolation, v, fmt.Sprintf(format, args...))
 }
+
+const anyViolation = "an invariant is broken"
 
 type simKey struct {
 	id          string

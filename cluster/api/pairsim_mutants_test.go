@@ -56,8 +56,9 @@ func TestPairMutants(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
 			if *tryPairMutants {
-				tests := []string{m.schedule, "TestRandomPairSchedules"}
-				mutant.RequireCaught(t, overlay, tests, string(m.violation), "-pair.seeds", "100")
+				mutant.RequireCaught(t, overlay, []string{m.schedule}, string(m.violation))
+				// A random schedule may break another invariant first.
+				mutant.RequireCaught(t, overlay, []string{"TestRandomPairSchedules"}, anyViolation, "-pair.seeds", "100")
 			}
 		})
 	}
