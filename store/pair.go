@@ -61,8 +61,8 @@ func (a *applier) putPair(p *storepb.Pair) {
 
 func okResult() *storepb.Result { return &storepb.Result{Code: storepb.Code_OK} }
 
-// maxGenerationLeadMs is how far a generation may be ahead of the time: about a century. The bound moves with the time, so
-// a higher generation always becomes possible.
+// maxGenerationLeadMs is how far a generation may be ahead of the time: about a century.
+// The bound moves with the time, so a higher generation always becomes possible.
 const maxGenerationLeadMs = 100 * 365 * 24 * 60 * 60 * 1000
 
 // changePair moves the region to another state of its pair.
@@ -180,8 +180,8 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 
 func (a *applier) dropProblem(item []byte) { a.remove(record.Region, record.PairProblemKey(item)) }
 
-// convertOutbox empties the outbox of a pair that has ended. It keeps the deletions of users and access keys, so that no
-// rejoin brings those back.
+// convertOutbox empties the outbox of a pair that has ended.
+// It keeps the deletions of users and access keys, so that no rejoin brings those back.
 func (a *applier) convertOutbox(name []byte) {
 	item := parseItem(name)
 	if a.pair().Exists() || item.Kind == storepb.PairItem_ACCESS_KEY {

@@ -159,7 +159,8 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 		s.followDeletion(c.Item)
 	case c.Deleted:
 		s.revokeDeleted(c)
-	case c.Item.Kind == storepb.PairItem_POLICY && !isWhole: // the partner no longer claims the name, so no conflict remains
+	case c.Item.Kind == storepb.PairItem_POLICY && !isWhole:
+		// The partner no longer claims the name, so no conflict remains.
 	case s.mode == pair.ModeRevocations, !isWhole && c.Problem == storepb.PairProblem_NONE:
 		return
 	case !isWhole:
@@ -224,8 +225,8 @@ func (s *pairSync) mergeRevocations(c *storepb.PairChange) {
 	})
 }
 
-// mergeFromPartner merges the revocations of an object with the given home. The partner lifts none of this region's objects,
-// unless it has taken over.
+// mergeFromPartner merges the revocations of an object with the given home.
+// The partner lifts no revocation of this region's objects, unless it has taken over.
 func (s *pairSync) mergeFromPartner(home string, ours, theirs pair.Revocations) pair.Revocations {
 	if home == s.regionID() && s.mode != pair.ModeRevocations {
 		theirs = pair.Active(theirs)

@@ -27,8 +27,8 @@ func (s *pairSync) merge(c *storepb.PairChange) *storepb.PairProblem {
 	return nil
 }
 
-// blocksMerge reports whether a problem would leave material or a whole key in the returning region alone. In every other
-// conflict the survivor's state wins. problem may be nil.
+// blocksMerge reports whether a problem would leave material or a whole key in the returning region alone.
+// In every other conflict the survivor's state wins. problem may be nil.
 func (s *pairSync) blocksMerge(item *storepb.PairItem, problem *storepb.PairProblem) bool {
 	switch problem.GetKind() {
 	case storepb.PairProblem_LACKS_MATERIAL:
@@ -38,7 +38,9 @@ func (s *pairSync) blocksMerge(item *storepb.PairItem, problem *storepb.PairProb
 			return false
 		}
 		id := crypto.KeyID(item.Name)
-		return s.findLiveKey(id) == nil && s.findDeletedKey(id) == nil && len(s.recordKeysOf(record.Tombstones, id)) == 0
+		return s.findLiveKey(id) == nil &&
+			s.findDeletedKey(id) == nil &&
+			len(s.recordKeysOf(record.Tombstones, id)) == 0
 	}
 	return false
 }

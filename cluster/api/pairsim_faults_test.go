@@ -43,7 +43,10 @@ func (r *simRegion) forgeChange(c *storepb.PairChange, shares ...*storepb.KeySha
 }
 
 func (k *simKey) item() *storepb.PairItem {
-	id, _ := crypto.ParseKeyID(k.id)
+	id, ok := crypto.ParseKeyID(k.id)
+	if !ok {
+		panic("the key id " + k.id + " is malformed")
+	}
 	return store.KeyItem(id)
 }
 

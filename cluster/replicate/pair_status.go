@@ -248,7 +248,8 @@ func (s *Service) Unpair(
 		if err != nil || !p.HasTakenOver() {
 			return cmp.Or(err, errPair)
 		}
-		// A lost region has not applied the changes of permissions that it has received, because it serves no paired user.
+		// A lost region has not applied the changes of permissions that it has received,
+		// because it serves no paired user.
 		before.MissingThere = protocol.PairBacklog{}
 		return s.describeMissingThere(before, v, p, partnerMemory{})
 	})

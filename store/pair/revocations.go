@@ -97,7 +97,8 @@ func Format(all Revocations) string {
 	return strings.Join(texts, ",")
 }
 
-// Parse reverses Format. It applies no bounds, because a partner's revocations must never make a revocation list unusable.
+// Parse reverses Format.
+// It applies no bounds, because a partner's revocations must never make a revocation list unusable.
 func Parse(text string) (all Revocations, err error) {
 	if text == "" {
 		return nil, nil
