@@ -15,7 +15,11 @@ type file struct {
 	mode    int64
 	owner   int // the user and group id
 	content []byte
+	link    string // the target, if the entry is a symbolic link
 }
+
+// agePlugin is the name under which the binary serves as a plugin of age.
+const agePlugin = "age-plugin-meridian"
 
 func (f file) isDir() bool { return strings.HasSuffix(f.path, "/") }
 
@@ -39,6 +43,7 @@ func writeArchive(w io.Writer, b *build) error {
 	}
 	list := []file{
 		{path: "meridian", mode: 0o755, content: b.binary},
+		{path: agePlugin, mode: 0o777, link: "meridian"},
 		{path: "LICENSE", mode: 0o644, content: b.license},
 		{path: "THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
 		{path: "meridian-k8s-plugin.service", mode: 0o644, content: pluginUnit},
@@ -62,6 +67,10 @@ func writeTar(w io.Writer, files []file, date time.Time) error {
 		}
 		if f.isDir() {
 			header.Typeflag = tar.TypeDir
+		}
+		if f.link != "" {
+			header.Typeflag = tar.TypeSymlink
+			header.Linkname = f.link
 		}
 		if err := archive.WriteHeader(header); err != nil {
 			return err

@@ -82,6 +82,7 @@ func packageFiles(b *build) ([]file, error) {
 	}
 	list := []file{
 		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
+		{path: "usr/bin/" + agePlugin, mode: 0o777, link: "meridian"},
 		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: withPackagedBinary(unit)},
 		{
 			path:    "usr/lib/systemd/system/meridian-k8s-plugin.service",
@@ -113,6 +114,11 @@ func stage(dir string, list []file) (files.Contents, error) {
 		contents = append(contents, content)
 		if f.isDir() {
 			content.Type = files.TypeDir
+			continue
+		}
+		if f.link != "" {
+			content.Type = files.TypeSymlink
+			content.Source = f.link
 			continue
 		}
 		content.Source = filepath.Join(dir, fmt.Sprint(i))

@@ -30,5 +30,5 @@ func main() {
 	if err := process.Harden(); err != nil {
 		fmt.Fprintln(os.Stderr, "Warning: a core dump or a debugger may show what this process holds:", err)
 	}
-	os.Exit(command.Run(os.Args[1:]))
+	os.Exit(command.Main(os.Args))
 }

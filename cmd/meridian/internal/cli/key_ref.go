@@ -71,6 +71,12 @@ func (s *Session) NativeKeyRef(ctx context.Context, ref string) (string, error) 
 	return arn.native(), nil
 }
 
+// IsFullKeyRef reports whether ref has the form of an alias, a whole key id or an ARN.
+func IsFullKeyRef(ref string) bool {
+	_, isAWS := parseAWSARN(ref)
+	return isAWS || kms.IsAliasRef(ref) || strings.HasPrefix(ref, "acs:kms:") || isUUID(ref)
+}
+
 // KeyRef converts a key argument to a reference that the API accepts. It converts an AWS ARN, and returns an alias, id
 // or native ARN unchanged, without checking that it exists. On a terminal, it also expands a unique prefix of a key id.
 // Anything else is a usage error, for which KeyRef may call the region to suggest an alias.
@@ -80,7 +86,7 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 		return "", err
 	}
 	switch {
-	case kms.IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
+	case IsFullKeyRef(ref):
 		return ref, nil
 	case isIDPrefix(ref) && s.isInteractive():
 		return s.findByIDPrefix(ctx, ref)

@@ -6,6 +6,7 @@ package command
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -28,6 +29,15 @@ import (
 	"meridian/cmd/meridian/internal/command/user"
 	"meridian/cmd/meridian/internal/loadgen"
 )
+
+// Main is like Run for a command line that starts with the program's name. Under the name of age's plugin, the binary
+// serves that protocol instead.
+func Main(argv []string) int {
+	if filepath.Base(argv[0]) == key.AgePluginName {
+		return key.RunAgePlugin(argv[1:], os.Stdin, os.Stdout, os.Stderr)
+	}
+	return Run(argv[1:])
+}
 
 // Run executes one command line and returns the exit code of the process.
 func Run(args []string) int {
@@ -88,6 +98,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 	addGroup(root, "Encrypt and sign",
 		key.NewEncryptCommand(),
 		key.NewDecryptCommand(),
+		key.NewFileCommand(),
 		key.NewDatakeyCommand(),
 		key.NewReencryptCommand(),
 		key.NewSignCommand(),

@@ -173,7 +173,7 @@ func TestEmptyArgumentsAreUsageErrors(t *testing.T) {
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		for _, args := range [][]string{{""}, {" \r"}, {"", "x"}, {"x", ""}, {"x", "x", ""}} {
-			isData := c.Name() == "encrypt" && args[0] == "x"
+			isData := c.CommandPath() == "meridian encrypt" && args[0] == "x"
 			if !isData && !c.HasSubCommands() && clierr.ExitCode(c.ValidateArgs(args)) != clierr.ExitUsage {
 				t.Errorf("%s accepts the arguments %q", c.CommandPath(), args)
 			}

@@ -69,6 +69,7 @@ const (
 var notTextInputs = []string{
 	"--out", "--exported-out", "--plaintext-out", "--metrics-textfile", "--ready-file", "--journal", "--census",
 	"encrypt --in", "sign --in", "verify --in", "mac generate --in", "mac verify --in",
+	"file encrypt --in", "file decrypt --in",
 }
 
 // Each new feature has repeated the faults of reading text, so a new file flag needs an entry above.

@@ -148,7 +148,7 @@ func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows
 	}
 	defer input.Close()
 	file := regularFile(input)
-	readsStdin := f.in == "" || f.in == "-"
+	readsStdin := f.readsStdin()
 	if readsStdin {
 		file = regularFile(s.In)
 	}
@@ -198,6 +198,8 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	}
 	return clierr.Wrap(err, "the output ends after line %d of the input: ", run.LastLine())
 }
+
+func (f *dataFlags) readsStdin() bool { return f.in == "" || f.in == "-" }
 
 func (f *dataFlags) writesStdout() bool { return f.out == "" || f.out == "-" }
 

@@ -32,8 +32,8 @@ func NewEncryptCommand() *cobra.Command {
 		Short: "Encrypt a short plaintext under a key",
 		Long: fmt.Sprintf(`Encrypts a short plaintext from the argument, a file or stdin, exactly as given,
 and writes the ciphertext as Base64. By default a region accepts %d bytes; the
-limit can be configured up to %d. Encrypt larger data with a data key: see
-"meridian datakey".
+limit can be configured up to %d. Encrypt larger data with
+"meridian file encrypt".
 
 The argument is visible to other users of this host and is saved in the shell
 history, so pass real secrets on stdin or in a file.
@@ -91,7 +91,7 @@ Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
 			}
 		}
 		switch {
-		case tooLong:
+		case tooLong, isPlaintextRejected(err):
 			return plaintextTooLongError(err)
 		case err != nil:
 			return err
@@ -208,9 +208,8 @@ rows of other keys fail.
 	addBatchFlag(c, &batch)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
-	c.Flags().StringVar(&failoverID, "failover", "", "`REGION` that decrypts if the first region is unreachable")
-	cli.OnlyOnce(c, "failover")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
+	addFailoverFlag(c, &failoverID)
+	addShowPlaintextFlag(c, &yes)
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
@@ -234,6 +233,15 @@ func printCryptoDryRun(s *cli.Session, operation string) error {
 	return s.Value(changeResult{Done: "would " + operation}, func(w io.Writer) {
 		fmt.Fprintf(w, "would %s; nothing was done\n", operation)
 	})
+}
+
+func addFailoverFlag(c *cobra.Command, region *string) {
+	c.Flags().StringVar(region, "failover", "", "`REGION` that decrypts if the first region is unreachable")
+	cli.OnlyOnce(c, "failover")
+}
+
+func addShowPlaintextFlag(c *cobra.Command, yes *bool) {
+	c.Flags().BoolVarP(yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 }
 
 func addRawFlag(c *cobra.Command, raw *bool) {

@@ -281,13 +281,19 @@ func addContextFlag(c *cobra.Command, to *[]string) {
 	c.Flags().StringArrayVar(to, "context", nil, "encryption context, as `NAME=VALUE` (repeatable)")
 }
 
-// plaintextTooLongError returns the usage error for a plaintext that is too long for any region. If serverErr, the
-// response to an oversized request, is about the Plaintext parameter, its message is used because it states this
-// region's limit.
+// plaintextTooLongError returns the usage error for a plaintext that is too long. If serverErr, the response to an
+// oversized request, is about the Plaintext parameter, its message is used because it states this region's limit.
 func plaintextTooLongError(serverErr error) error {
 	reason := "the plaintext is longer than any region accepts."
 	if apiErr, ok := errors.AsType[*client.Error](serverErr); ok && apiErr.Details.Parameter == "Plaintext" {
 		reason = apiErr.Message
 	}
-	return clierr.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)
+	return clierr.UsageError("%s Encrypt larger data with meridian file encrypt", reason)
+}
+
+// isPlaintextRejected reports whether err is about the Plaintext parameter. The command encodes that itself, so only
+// its length can be wrong.
+func isPlaintextRejected(err error) bool {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && apiErr.Details.Parameter == "Plaintext"
 }

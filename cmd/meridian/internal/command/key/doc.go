@@ -1,5 +1,6 @@
 // Package key implements the commands that create, change and use the keys of a region: `meridian key`, `alias`,
-// `encrypt`, `decrypt`, `reencrypt`, `datakey`, `sign`, `verify`, `public-key` and `mac`.
+// `encrypt`, `decrypt`, `file`, `reencrypt`, `datakey`, `sign`, `verify`, `public-key` and `mac`. It also implements
+// the plugin for age.
 //
 // A command that changes a key prints a changeResult, and so does its --dry-run; `key replica` and `key promote` have
 // results of their own. A destructiveChange also needs confirmation.

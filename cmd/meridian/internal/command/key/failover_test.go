@@ -22,24 +22,32 @@ import (
 
 const pairedKeyID = "00000000-0000-4000-8000-00000000000a"
 
-// fakeRegion responds to every action with one status and body.
+// fakeRegion is an endpoint that counts its requests.
 type fakeRegion struct {
 	*httptest.Server
 	requests, failovers atomic.Int32
 }
 
+// newFakeRegion returns a region that responds to every action with one status and body.
 func newFakeRegion(t *testing.T, status int, body string) *fakeRegion {
 	r := new(fakeRegion)
+	r.start(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
+	})
+	return r
+}
+
+// start serves requests with respond, and counts them.
+func (r *fakeRegion) start(t *testing.T, respond http.HandlerFunc) {
 	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		r.requests.Add(1)
 		if request.FormValue(protocol.ParamFailoverFrom) == "east" {
 			r.failovers.Add(1)
 		}
-		w.WriteHeader(status)
-		fmt.Fprint(w, body)
+		respond(w, request)
 	}))
 	t.Cleanup(r.Close)
-	return r
 }
 
 func newUnavailableRegion(t *testing.T) *fakeRegion {

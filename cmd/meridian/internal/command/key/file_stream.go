@@ -1,0 +1,197 @@
+package key
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync/atomic"
+
+	"filippo.io/age/armor"
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/agefile"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/store/outfile"
+)
+
+// fileOperation is the encryption or decryption of a file.
+type fileOperation struct {
+	// start makes the call to the region, and returns a reader of the output.
+	start    func(ctx context.Context, input io.Reader) (io.Reader, error)
+	calls    *fileKeyCalls // that start uses
+	encrypts bool
+	armor    bool // of the output
+}
+
+// checkStdinIsFree rejects a secret on the stdin that carries the data. Reading the secret would consume the data, and
+// an empty input is a valid file.
+func (f *dataFlags) checkStdinIsFree(c *cobra.Command, _ []string) error {
+	if f.readsStdin() && c.Flag("access-key-secret-file").Value.String() == "-" {
+		return clierr.UsageError("stdin cannot carry both the access key secret and the data: pass --in FILE")
+	}
+	return nil
+}
+
+// streamFile runs an operation from --in to --out. SIGHUP interrupts it like SIGTERM, so that a closed terminal leaves
+// no temporary file.
+func (f *dataFlags) streamFile(ctx context.Context, s *cli.Session, op fileOperation) error {
+	ctx, stop := process.CancelOnHangup(ctx)
+	defer stop()
+	input, err := openInput(s, f.in, "the data")
+	if err != nil {
+		return err
+	}
+	defer input.Close()
+	stream := &fileStream{fileOperation: op, session: s, flags: f, input: input, inputFile: regularFile(input)}
+	if f.readsStdin() {
+		stream.inputFile = regularFile(s.In)
+	}
+	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error { return stream.run(ctx, out) })
+	switch {
+	case err == nil:
+		return stream.printResult()
+	case ctx.Err() != nil:
+		err = clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	case errors.Is(err, agefile.ErrNotAge):
+		return clierr.Fail(clierr.ExitVerification,
+			fmt.Errorf("%w; for the output of meridian encrypt, use meridian decrypt", err))
+	case errors.Is(err, agefile.ErrNoStanza):
+		return clierr.Fail(clierr.ExitVerification,
+			errors.New("the file is not encrypted under a Meridian key; decrypt it with age and its own identity"))
+	case errors.Is(err, agefile.ErrCorrupt):
+		err = clierr.Fail(clierr.ExitVerification, err)
+	}
+	switch {
+	case stream.written.Load() == 0 || stream.isComplete:
+		return err
+	case isAtomic:
+		return clierr.Wrap(err, "%s was not written: ", f.out)
+	}
+	return clierr.Wrap(err, "the output is incomplete: ")
+}
+
+// fileStream is one run of a fileOperation.
+type fileStream struct {
+	fileOperation
+	session    *cli.Session
+	flags      *dataFlags
+	input      io.Reader
+	inputFile  os.FileInfo // nil unless the input is a regular file
+	read       atomic.Int64
+	written    atomic.Int64 // before any armor
+	isComplete bool         // all output was written, though perhaps not synced
+}
+
+// Read reads the input, and counts its bytes.
+func (f *fileStream) Read(p []byte) (int, error) {
+	n, err := f.input.Read(p)
+	f.read.Add(int64(n))
+	return n, err
+}
+
+// run writes the whole output to out.
+func (f *fileStream) run(ctx context.Context, out io.Writer) error {
+	if err := f.checkOutput(out); err != nil {
+		return err
+	}
+	var output io.Reader
+	err := untilCanceled(ctx, func() (err error) {
+		output, err = f.start(ctx, f)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	bar := f.startBar()
+	defer bar.Stop()
+	if !f.flags.writesStdout() && !f.flags.isStream() {
+		out = outfile.WithWriteback(out)
+	}
+	err = untilCanceled(ctx, func() error { return f.copy(ctx, out, output, bar) })
+	f.isComplete = err == nil
+	return err
+}
+
+// checkOutput rejects an output that is unsuitable for the data.
+func (f *fileStream) checkOutput(out io.Writer) error {
+	s := f.session
+	outputFile := regularFile(out)
+	switch {
+	case s.Explain:
+		return nil
+	case !s.IsHuman() && f.flags.sharesStdout(s.Out):
+		return clierr.UsageError("--output %s prints a result to stdout, so the data needs --out FILE", s.Format)
+	case f.encrypts && !f.armor && cliout.IsTerminal(out):
+		return clierr.UsageError("the encrypted file is binary, and the output is a terminal: " +
+			"use --out FILE, a pipe or --armor")
+	case f.inputFile != nil && outputFile != nil && os.SameFile(f.inputFile, outputFile):
+		return clierr.UsageError("the output is the input, so the command would read its own output: " +
+			"write to another file")
+	}
+	return nil
+}
+
+// sharesStdout reports whether the data goes to stdout, under any name.
+func (f *dataFlags) sharesStdout(stdout io.Writer) bool {
+	if f.writesStdout() {
+		return true
+	}
+	out, err := outfile.Resolve(f.out)
+	return err == nil && out.Is(stdout) // writing reports the error
+}
+
+// startBar returns the progress bar, which is nil if none is shown.
+func (f *fileStream) startBar() *cliout.RowBar {
+	if !f.flags.showsProgress(f.session, f.flags.readsStdin()) {
+		return nil
+	}
+	var size int64
+	if f.inputFile != nil {
+		size = f.inputFile.Size()
+	}
+	label := "decrypting"
+	if f.encrypts {
+		label = "encrypting"
+	}
+	return cliout.StartBar(f.session.Printer, label, size)
+}
+
+// copy copies the output to out, and adds the armor if there is to be one.
+func (f *fileStream) copy(ctx context.Context, out io.Writer, output io.Reader, bar *cliout.RowBar) error {
+	onWritten := func(n int) {
+		f.written.Add(int64(n))
+		read := f.read.Load()
+		bar.Update(read, cliout.FormatNumber(uint64(read>>20))+" MiB")
+	}
+	if !f.armor {
+		return copyOverlapped(ctx, out, output, onWritten)
+	}
+	buffered := bufio.NewWriterSize(out, copyBufferBytes) // the armor writes a few lines at a time
+	armored := armor.NewWriter(buffered)
+	if err := copyOverlapped(ctx, armored, output, onWritten); err != nil {
+		return err
+	}
+	if err := armored.Close(); err != nil {
+		return err
+	}
+	return buffered.Flush()
+}
+
+// printResult prints the result in a structured output format. The table format prints nothing, as cp does.
+func (f *fileStream) printResult() error {
+	if f.session.IsHuman() {
+		return nil
+	}
+	result := f.calls.result
+	result.PlaintextBytes = f.written.Load()
+	if f.encrypts {
+		result.PlaintextBytes = f.read.Load()
+	}
+	return f.session.Value(result, nil)
+}
