@@ -97,6 +97,7 @@ class Tab {
     for (const secret of this.world.secrets) {
       assert.ok(!html.includes(secret), `${name} contains a secret`);
     }
+    assert.doesNotMatch(html, /\p{Bidi_Control}/u, `${name} contains a direction control`);
     assert.equal(await this.page.locator('main script, main img').count(), 0, `${name} contains injected markup`);
     await this.page.evaluate(axe.source);
     await this.setRefresh(false); // The overview must not change while axe-core reads it.

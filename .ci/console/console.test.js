@@ -202,6 +202,7 @@ test('markup stays text, and shell syntax stays one word', async () => {
   assert.equal(await root.page.getByLabel('Alias or key id').inputValue(), `">${MARKUP}`);
 
   await root.goto('key?id=alias/shell');
+  await root.shows('\\u202e reversed');
   const line = await root.command('Change the description');
   world.run('key update alias/shell --description other');
   world.paste(line);

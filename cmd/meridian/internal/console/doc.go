@@ -14,7 +14,8 @@
 // healthy. The linter makes a call for each key and user that a policy names, so a page limits those calls and says
 // when the check is incomplete.
 //
-// Text from a region reaches a page only through html/template, and a shell command only through [shell].
+// Text from a region reaches a page only through html/template, and a shell command only through [shell]. Every
+// rendered page passes through [escapeBidi], so a template need not handle direction overrides.
 //
 // # Access
 //

@@ -64,6 +64,22 @@ func formatTime(at string) string {
 	return t.UTC().Format(time.DateTime)
 }
 
+// escapeBidi replaces each bidirectional control character in a page with a visible escape, as the command line does.
+// Such a character reorders the text around it, so that one name can look like another. Links are unaffected, because
+// they are percent-encoded.
+func escapeBidi(page string) string {
+	var escaped strings.Builder
+	escaped.Grow(len(page))
+	for _, r := range page {
+		if r > unicode.MaxASCII && unicode.Is(unicode.Bidi_Control, r) {
+			escaped.WriteString(cliout.Printable(string(r)))
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
+}
+
 // excerpt shortens a long description for a list.
 func excerpt(text string) string {
 	const maxChars = 160

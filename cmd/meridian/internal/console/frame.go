@@ -66,7 +66,7 @@ func pageHandler[Body any](c *Console, name string, load func(context.Context, *
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(f.status)
-		_, _ = html.WriteTo(w) // It fails only if the browser has left.
+		_, _ = io.WriteString(w, escapeBidi(html.String())) // It fails only if the browser has left.
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -116,6 +117,30 @@ func TestMarkupFromTheRegionStaysText(t *testing.T) {
 			if !strings.Contains(html.UnescapeString(page), field+"-"+markup) {
 				t.Errorf("%s does not show the %s unchanged", path, field)
 			}
+		}
+	}
+}
+
+func TestDirectionControlsAreShownAsEscapes(t *testing.T) {
+	const controls = "\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
+	const escapes = `\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069`
+	r := startRegion(t)
+	key := r.createKey(t, "שלום-MARK")
+	r.kms(t, "CreateAlias", "KeyId", key, "AliasName", "alias/a-MARK")
+	r.kms(t, "TagResource", "KeyId", key, "Tags", `[{"TagKey":"team","TagValue":"MARK"}]`)
+	r.ram(t, "CreateUser", "UserName", "app", "Comments", "comments-MARK")
+	r.edit.Store(strings.NewReplacer("MARK", controls))
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	inURL := url.QueryEscape(controls)
+	for path, texts := range map[string][]string{
+		"keys":                {"שלום-" + escapes, "team=" + escapes, "value=" + inURL},
+		"key?id=" + key:       {"<title>alias/a-" + escapes, `aria-label="Commands for alias/a-` + escapes},
+		"users":               {"comments-" + escapes},
+		"keys?alias=" + inURL: {`value="` + escapes},
+	} {
+		b.shows(t, path, http.StatusOK, texts...)
+		if strings.ContainsAny(b.page(t, path, http.StatusOK), controls) {
+			t.Errorf("%s contains a direction control", path)
 		}
 	}
 }
