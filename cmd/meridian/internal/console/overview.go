@@ -160,6 +160,9 @@ func (r regionOverview) Health() health {
 		if !r.HasDetails() {
 			return health{"Serving", "good"}
 		}
+		if r.LacksBackup() {
+			return health{"Serving, without a backup", "warn"}
+		}
 		return health{"Healthy", "good"}
 	case regionstatus.StateDegraded:
 		return health{"Degraded", "warn"}
@@ -171,6 +174,11 @@ func (r regionOverview) Health() health {
 
 // HasDetails reports whether a member reported on the region, so that lag, backups and certificates are known.
 func (r regionOverview) HasDetails() bool { return r.Status.Voters > 0 }
+
+// LacksBackup reports whether the region schedules no backups, or has not verified one yet.
+func (r regionOverview) LacksBackup() bool {
+	return r.HasDetails() && (r.Status.Backups == nil || r.Status.Backups.Newest == nil)
+}
 
 // IsPairedWith reports whether the region with this id is the region's partner.
 func (r regionOverview) IsPairedWith(id string) bool {

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // policyOnKeys returns a policy that names count keys which do not exist, so that the linter looks each up.
@@ -68,7 +69,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		calls int64
 		texts []string
 	}{
-		{"", 3, []string{"Healthy", "This region trusts no other region."}},
+		{"", 3, []string{"without a backup", "No backups are scheduled", "runbooks#backups-fail", "trusts no other"}},
 		{"keys", 1, []string{"1 to 50 of 51", "and 46 more", `rel="next" href="?page=2"`}},
 		{"keys?page=2", 1, []string{"51 to 51 of 51", `rel="prev" href="?page=1"`}},
 		{"keys?page=9", 1, []string{"past the end", `rel="prev" href="?page=2"`}},
@@ -200,6 +201,24 @@ func TestProblemsAreExplainedInPlace(t *testing.T) {
 	b.shows(t, "", http.StatusOK, "Unavailable", "runbooks#region-refuses")
 	for _, path := range []string{"keys", "key?id=alias/a", "users", "audit"} {
 		b.shows(t, path, http.StatusOK, "The region is unreachable")
+	}
+}
+
+func TestOnlyARegionWithABackupIsHealthy(t *testing.T) {
+	lacking := health{"Serving, without a backup", "warn"}
+	for name, c := range map[string]struct {
+		backups *regionstatus.Backups
+		want    health
+	}{
+		"not scheduled": {nil, lacking},
+		"none yet":      {&regionstatus.Backups{}, lacking},
+		"verified":      {&regionstatus.Backups{Newest: &protocol.BackupInfo{}}, health{"Healthy", "good"}},
+	} {
+		r := trusting("a")
+		r.Status = regionstatus.Status{State: regionstatus.StateOK, Voters: 3, Backups: c.backups}
+		if got := r.Health(); got != c.want {
+			t.Errorf("%s: the region is shown as %v, want %v", name, got, c.want)
+		}
 	}
 }
 

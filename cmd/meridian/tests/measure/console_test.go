@@ -39,7 +39,7 @@ func BenchmarkConsole(b *testing.B) {
 	settle(small.regions)
 	settle(large.regions)
 	for _, page := range []struct{ name, path, text string }{
-		{"overview", "", "Healthy"},
+		{"overview", "", "Serving, without a backup"},
 		{"keys", "keys", "1 to 50 of"},
 		{"keys-last-page", "keys?page=LAST", "Previous"},
 		{"key", "key?id=alias/key-00500", "user-500"},
