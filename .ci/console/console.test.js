@@ -95,9 +95,12 @@ test('users show their access keys, and policies their findings', async () => {
     /reporting.*1 finding.*kms:Decrpyt/,
   );
   await root.inspect('users');
+  await root.follow('refunds');
+  await root.shows('"kms:EncryptionContext:app"', world.users.refunds.ALIBABA_CLOUD_ACCESS_KEY_ID);
+  await root.inspect('user');
   world.run(`ak disable ${world.users.refunds.ALIBABA_CLOUD_ACCESS_KEY_ID} --yes --reason leaked`);
   assert.throws(() => world.run('encrypt alias/payments hello', { user: 'refunds' }), /not active/);
-  await root.follow('Audit records of refunds');
+  await root.follow('Audit records');
   await root.shows('Denied Why?');
 });
 
@@ -191,7 +194,8 @@ test('every command that a page offers has valid flags and arguments', async () 
 
 test('markup stays text, and shell syntax stays one word', async () => {
   world.addHostileText();
-  for (const url of ['keys', 'users', 'audit?key=hostile&action=DisableKey', 'key?id=alias/hostile']) {
+  const lists = ['keys', 'users', 'audit?key=hostile&action=DisableKey'];
+  for (const url of [...lists, 'user?name=-dash', 'key?id=alias/hostile']) {
     await root.goto(url);
     await root.shows(MARKUP);
     await root.inspect(`markup-${url.split('?')[0]}`);
@@ -217,7 +221,8 @@ test('markup stays text, and shell syntax stays one word', async () => {
 });
 
 test('the viewer policy allows every page, and the audit log has its calls', async () => {
-  for (const url of ['', 'keys', 'key?id=alias/payments', 'users', 'audit?outcome=refused&user=uploads']) {
+  const details = ['key?id=alias/payments', 'user?name=checkout'];
+  for (const url of ['', 'keys', 'users', ...details, 'audit?outcome=refused&user=uploads']) {
     await viewer.goto(url);
     assert.doesNotMatch(await viewer.text(), /Missing permission|you lack|could not check|request failed/i, url);
   }

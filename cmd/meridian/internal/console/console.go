@@ -99,6 +99,7 @@ func (c *Console) routes(lifetime context.Context) http.Handler {
 	mux.Handle("/keys", pageHandler(c, "keys", inRegion(loadKeys)))
 	mux.Handle("/key", pageHandler(c, "key", inRegion(loadKey)))
 	mux.Handle("/users", pageHandler(c, "users", inRegion(loadUsers)))
+	mux.Handle("/user", pageHandler(c, "user", inRegion(loadUser)))
 	mux.Handle("/audit", pageHandler(c, "audit", inRegion(loadAudit)))
 	mux.Handle("/request", pageHandler(c, "request", inRegion(loadRequest)))
 	mux.Handle("/runbooks", pageHandler(c, "runbooks", loadRunbooks))

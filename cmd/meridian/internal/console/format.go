@@ -19,6 +19,7 @@ import (
 var templateFuncs = template.FuncMap{
 	"age":         formatAge,
 	"ago":         kms.FormatAgo,
+	"callers":     auditCallers,
 	"count":       formatCount,
 	"date":        cliout.FormatDate,
 	"day":         func(t time.Time) string { return t.UTC().Format(time.DateOnly) },

@@ -71,7 +71,7 @@ func pageHandler[Body any](c *Console, name string, load func(context.Context, *
 }
 
 // sections maps the pages that have no entry in the navigation to the entry that leads to them.
-var sections = map[string]string{"key": "keys", "request": "audit", "runbooks": "overview"}
+var sections = map[string]string{"key": "keys", "request": "audit", "runbooks": "overview", "user": "users"}
 
 func (c *Console) newFrame(page string, u *url.URL) *frame {
 	f := &frame{

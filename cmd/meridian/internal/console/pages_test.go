@@ -80,6 +80,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"key?id=" + key, 8, []string{"the first key", "alias/n49", "and more:", "No use in the last 30 days"}},
 		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
 		{"users?user=user25&policy=policy10", 45, []string{"user25", "40 findings"}},
+		{"user?name=user03", 2, []string{"<h1>user03</h1>", "No policy is attached", "last used: never"}},
 	} {
 		r.calls.Store(0)
 		b.shows(t, c.path, http.StatusOK, c.texts...)
@@ -158,6 +159,27 @@ func TestUsersShowTheirWorkloads(t *testing.T) {
 		"meridian user end-sessions app")
 }
 
+func TestUserPageShowsPoliciesAndCredentials(t *testing.T) {
+	r := startRegion(t)
+	r.ram(t, protocol.ActionCreateIssuer, "IssuerName", "ci", "IssuerUrl", oidctest.URL, "Audiences", oidctest.Audience,
+		"Keys", oidctest.KeySet(t, oidctest.NewKey(t, "1")))
+	r.ram(t, protocol.ActionCreateUser, "UserName", "app")
+	r.ram(t, protocol.ActionCreateAccessKey, "UserName", "app")
+	r.ram(t, protocol.ActionAddUserTrust, "UserName", "app", "Issuer", "ci", "Subject", "repo:acme/app")
+	r.ram(t, protocol.ActionCreatePolicy, "PolicyName", "own", "PolicyDocument", policyOnKeys(7, 1))
+	r.ram(t, "AttachPolicyToUser", "UserName", "app", "PolicyType", "Custom", "PolicyName", "own")
+	r.ram(t, "AttachPolicyToUser", "UserName", "app", "PolicyType", "System", "PolicyName", "MeridianViewerAccess")
+	keys, err := r.AccessKeys(t.Context(), "app")
+	check(t, err)
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	b.shows(t, "users", http.StatusOK, `href="user?name=app&amp;region=`+regionID)
+	b.shows(t, "user?name=app", http.StatusOK,
+		"<h3>own</h3>", "&#34;Action&#34;: &#34;kms:Decrypt&#34;", `class="findings"`,
+		"<h3>MeridianViewerAccess</h3>", "meridian:SearchAuditTrail",
+		"<code>"+keys[0].ID+"</code>", "<bdi>repo:acme/app</bdi>", "issuer ci")
+	b.shows(t, "user?name=ap", http.StatusNotFound, "has no user")
+}
+
 func TestProblemsAreExplainedInPlace(t *testing.T) {
 	r := startRegion(t)
 	other := Region{ID: "cn-test-2", Err: errors.New("no access key for region cn-test-2")}
@@ -177,6 +199,8 @@ func TestProblemsAreExplainedInPlace(t *testing.T) {
 		{"keys?region=elsewhere", 404, "does not show a region"},
 		{"key?id=alias/missing", 404, "alias/missing"},
 		{"key", 400, "names no key"},
+		{"user", 400, "names no user"},
+		{"user?name=nobody", 404, "has no user &#34;nobody&#34;"},
 		{"request?id=1", 400, "needs the id and the time"},
 		{"keys?page=0", 400, "a number from 1 to 1000000"},
 		{"keys?page=1000000", 200, "no keys yet"},

@@ -19,18 +19,18 @@ const (
 // usersPage is the body of the page of users and policies.
 type usersPage struct {
 	Users  result[kms.UserPage]
-	Custom result[customPolicies]
+	Custom result[policyList]
 	System result[kms.PolicyPage]
 }
 
-// customPolicies is one page of custom policies.
-type customPolicies struct {
-	Policies  []customPolicy
+// policyList is a page of custom policies, or the policies of a user.
+type policyList struct {
+	Policies  []listedPolicy
 	Next      string // the first name of the next page
 	Unchecked string // why the findings may be incomplete
 }
 
-type customPolicy struct {
+type listedPolicy struct {
 	kms.PolicySummary
 	Linted result[lintedPolicy]
 }
@@ -55,9 +55,9 @@ func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 	return page
 }
 
-// Callers returns the value with which an audit search finds a user's calls. It includes the access keys, because the
-// record of a call that fails authentication names no user.
-func (usersPage) Callers(u kms.UserAccess) string {
+// auditCallers returns the value with which an audit search finds a user's calls. It includes the access keys, because
+// the record of a call that fails authentication names no user.
+func auditCallers(u kms.UserAccess) string {
 	callers := []string{"user/" + u.Name}
 	for _, k := range u.AccessKeys {
 		callers = append(callers, k.ID)
@@ -66,31 +66,46 @@ func (usersPage) Callers(u kms.UserAccess) string {
 }
 
 // fetchCustomPolicies fetches and lints one page of policies, starting at the name from.
-func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (customPolicies, error) {
+func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (policyList, error) {
 	listed, err := s.ListPolicyPage(ctx, kms.CustomPolicy(from), policiesPerPage)
 	if err != nil {
-		return customPolicies{}, err
+		return policyList{}, err
 	}
-	page := customPolicies{Next: listed.Next}
-	var documents []kms.PolicyDocument
+	var refs []kms.PolicyRef
 	for _, p := range listed.Policies {
-		_, version, err := s.GetPolicy(ctx, p.PolicyRef)
-		page.Policies = append(page.Policies, customPolicy{p, newResult(lintedPolicy{Document: version.Document}, err)})
-		if err == nil {
-			documents = append(documents, kms.PolicyDocument{Name: p.Name, Text: version.Document})
+		refs = append(refs, p.PolicyRef)
+	}
+	list := fetchPolicies(ctx, s, refs)
+	list.Next = listed.Next
+	for i, p := range listed.Policies {
+		list.Policies[i].PolicySummary = p // known even if the caller may not read the document
+	}
+	return list, nil
+}
+
+// fetchPolicies fetches the documents of policies, and lints the custom ones.
+func fetchPolicies(ctx context.Context, s *cli.Session, refs []kms.PolicyRef) (list policyList) {
+	var documents []kms.PolicyDocument
+	for _, ref := range refs {
+		summary, version, err := s.GetPolicy(ctx, ref)
+		summary.PolicyRef = ref
+		linted := newResult(lintedPolicy{Document: version.Document}, err)
+		list.Policies = append(list.Policies, listedPolicy{summary, linted})
+		if err == nil && ref.Type == kms.PolicyTypeCustom {
+			documents = append(documents, kms.PolicyDocument{Name: ref.Name, Text: version.Document})
 		}
 	}
 	var findings []cli.PolicyFinding
-	findings, page.Unchecked = lint(ctx, s, documents...)
-	for i := range page.Policies {
-		p := &page.Policies[i]
+	findings, list.Unchecked = lint(ctx, s, documents...)
+	for i := range list.Policies {
+		p := &list.Policies[i]
 		for _, finding := range findings {
-			if finding.Policy == p.Name {
+			if kms.CustomPolicy(finding.Policy) == p.PolicyRef {
 				p.Linted.Value.Findings = append(p.Linted.Value.Findings, finding)
 			}
 		}
 	}
-	return page, nil
+	return list
 }
 
 // lint returns the linter's findings, and the reason if they may be incomplete.
