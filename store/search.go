@@ -16,6 +16,8 @@ type KeySearch struct {
 	Tag   *TagMatch // a tag of the key
 	State string    // the API's name of the key's state at Now
 	Now   time.Time
+
+	Description string // a part of the key's description, in any case
 }
 
 // KeyMatch is a key that a search found.
@@ -38,11 +40,12 @@ func (q KeySearch) MatchesAlias(name string) bool {
 
 // SearchKeys examines up to scan keys, starting at from and in the order of [View.Keys], and passes those that match to
 // visit. It stops early if visit returns false. next is nil if no key remains. scan must be positive. SearchKeys adds
-// nothing to the caches, and reads the record of a key only to test its state.
+// nothing to the caches, and reads the record of a key only to test its state or description.
 func (v *View) SearchKeys(
 	q KeySearch, from SearchPosition, scan int, visit func(KeyMatch) (more bool, _ error),
 ) (next SearchPosition, err error) {
 	q.Text = strings.ToLower(q.Text)
+	q.Description = strings.ToLower(q.Description)
 	more := true
 	err = catchCorruption(func() error {
 		created, err := v.table(record.Created)
@@ -68,7 +71,8 @@ func (v *View) SearchKeys(
 	return next, nil
 }
 
-// matchCreatedRow tests the key that a row of the Created index refers to. q.Text must be in lower case.
+// matchCreatedRow tests the key that a row of the Created index refers to. q.Text and q.Description must be in lower
+// case.
 func (v *View) matchCreatedRow(q KeySearch, row []byte) (m KeyMatch, matches bool, err error) {
 	if len(row) != 8+record.IDBytes {
 		return m, false, corruptf("created record %x", row)
@@ -82,11 +86,16 @@ func (v *View) matchCreatedRow(q KeySearch, row []byte) (m KeyMatch, matches boo
 	if err == nil && matches && q.Tag != nil {
 		matches, err = v.hasTag(m.ID, *q.Tag)
 	}
-	if err != nil || !matches || q.State == "" {
+	if err != nil || !matches || q.State == "" && q.Description == "" {
 		return m, matches, err
 	}
 	k, err := v.keyForCreatedRow(row)
-	return m, err == nil && k.StateAt(q.Now).String() == q.State, err
+	if err != nil {
+		return m, false, err
+	}
+	hasState := q.State == "" || k.StateAt(q.Now).String() == q.State
+	hasDescription := q.Description == "" || strings.Contains(strings.ToLower(k.Description), q.Description)
+	return m, hasState && hasDescription, nil
 }
 
 func (v *View) hasMatchingAlias(id crypto.KeyID, q KeySearch) (found bool, err error) {

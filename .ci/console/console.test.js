@@ -61,13 +61,15 @@ test('the overview shows both regions and their link', async () => {
   await root.inspect('overview');
 });
 
-test('keys are found by alias, tag and state', async () => {
+test('keys are found by alias, description, tag and state', async () => {
   await root.follow('Keys');
   await root.shows(/alias\/customer-files.*cn-local-1 primary cn-local-2 \d+ (s|min) ago/, /alias\/releases.*never/);
   await root.inspect('keys');
   await root.search({ 'Alias or key id': 'BILL' });
   await root.shows('1 found', 'alias/legacy-billing');
-  await root.search({ 'Alias or key id': '', 'Tag name': 'team', 'Tag value': 'payments', State: 'PendingImport' });
+  await root.search({ 'Alias or key id': '', Description: 'uploaded DOC' });
+  await root.shows('1 found', 'alias/customer-files');
+  await root.search({ Description: '', 'Tag name': 'team', 'Tag value': 'payments', State: 'PendingImport' });
   await root.shows('1 found', 'alias/partner-bank');
   await root.follow('team=payments');
   await root.shows('3 found');

@@ -62,6 +62,8 @@ func TestSearchKeysMatches(t *testing.T) {
 	repay := h.namedKey(t, "shop", "shop/repay")
 	plain := h.namedKey(t, "pay")
 	h.ok(t, "DisableKey", params{"KeyId": repay})
+	h.ok(t, "UpdateKeyDescription", params{"KeyId": pay, "Description": "Cards of the Café"})
+	h.ok(t, "UpdateKeyDescription", params{"KeyId": repay, "Description": "gift cards"})
 	for _, tt := range []struct {
 		query params
 		want  []string
@@ -74,6 +76,11 @@ func TestSearchKeysMatches(t *testing.T) {
 		{params{"Text": plain[1:]}, nil},
 		{params{"TagKey": "team"}, []string{pay, repay, plain}},
 		{params{"TagKey": "tea"}, nil},
+		{params{"Description": "cARDS"}, []string{pay, repay}},
+		{params{"Description": "the CAFÉ"}, []string{pay}},
+		{params{"Description": "cards", "KeyState": "Disabled"}, []string{repay}},
+		{params{"Description": "gift", "Text": "payments"}, nil},
+		{params{"Description": strings.Repeat("x", 261)}, nil},
 		{params{"TagKey": "team", "TagValue": "pay"}, []string{pay, plain}},
 		{params{"TagKey": "team", "TagValue": "Pay"}, nil},
 		{params{"KeyState": "Disabled"}, []string{repay}},
@@ -90,6 +97,7 @@ func TestSearchKeysMatches(t *testing.T) {
 	h.fails(t, protocol.CodeMissingParameter, "SearchKeys", params{"TagValue": "pay"})
 	for name, value := range (params{
 		"Text": strings.Repeat("x", 262), "TagKey": strings.Repeat("x", 129), "PageSize": "102", "KeyState": "On",
+		"Description": strings.Repeat("x", 262),
 	}) {
 		h.fails(t, protocol.CodeInvalidParameter, "SearchKeys", params{name: value})
 	}
@@ -154,6 +162,20 @@ func TestSearchKeysRevealsNothingNew(t *testing.T) {
 	wantTexts(t, u.ok(t, "SearchKeys", params{"Text": "hidden"}), foundKeys, hidden)
 	h.setKeyPolicy(t, hidden, deny(parts, "*", whom("user/"+u.user)))
 	expectNoDifference()
+}
+
+func TestSearchKeysMatchesOnlyDescriptionsThatTheCallerMayRead(t *testing.T) {
+	h := newHarness(t, Limits{})
+	open := h.namedKey(t, "blue")
+	for _, key := range []string{open, h.namedKey(t, "red")} {
+		h.ok(t, "UpdateKeyDescription", params{"KeyId": key, "Description": "merger"})
+	}
+	onlyBlue := allow("kms:DescribeKey", "*", when("StringEquals", "kms:tag/team", "blue"))
+	u := h.newUser(t, allow("kms:ListKeys", "*"), onlyBlue)
+	r := u.ok(t, "SearchKeys", params{"Description": "merger"})
+	wantTexts(t, r, foundKeys, open)
+	wantTexts(t, r, "TotalCount", "1")
+	wantTexts(t, u.ok(t, "SearchKeys", params{"Description": "absent"}), "Withheld.Permission[]", "kms:DescribeKey")
 }
 
 func TestSearchKeysAsksEachNodeOnce(t *testing.T) {

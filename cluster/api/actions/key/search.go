@@ -11,7 +11,7 @@ import (
 	"meridian/store"
 )
 
-// maxSearchChars bounds the parameter Text. It is the length of the longest alias.
+// maxSearchChars bounds the parameters Text and Description. It is the length of the longest alias.
 const maxSearchChars = 261
 
 // The permissions on a key that reveal the parts of a row of SearchKeys.
@@ -25,13 +25,14 @@ var searchKeysAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSearchKeys,
 	Summary: "Lists the keys that meet all given conditions, in the order of ListKeys, with their metadata, aliases, " +
-		"tags and last use. An alias or a tag matches only if the caller may list it.",
+		"tags and last use. An alias, a tag or a description matches only if the caller may read it.",
 	Params: []actions.ParamSpec{
 		{
 			Name: "Text", Max: maxSearchChars,
 			Note: "the start of a key id, or a part of an alias, in any case; only a text with a slash can match in " +
 				"the prefix alias/",
 		},
+		{Name: "Description", Max: maxSearchChars, Note: "a part of the description, in any case"},
 		{Name: "TagKey", Max: maxTagKeyChars},
 		{Name: "TagValue", Max: maxTagValueChars, Note: "needs TagKey; if empty, any value matches"},
 		{Name: "KeyState", Enum: []string{
@@ -42,6 +43,9 @@ var searchKeysAction = actions.Action{
 	},
 	ResponseFields: slices.Concat(
 		searchRowFields, pageFields, []actions.ResponseField{actions.WithheldField}, actions.UsageCoverageFields,
+		[]actions.ResponseField{{
+			Path: "Description", Type: "string", Note: "as requested; absent if the node ignores that parameter",
+		}},
 	),
 	Handle: handleSearchKeys,
 }
@@ -62,7 +66,7 @@ func handleSearchKeys(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	s := &keySearch{Call: c, query: query, page: requestedPage(c)}
-	if query.Text == "" && query.Tag == nil {
+	if query.Text == "" && query.Description == "" && query.Tag == nil {
 		err = s.list(ctx)
 	} else {
 		err = s.scan(ctx)
@@ -84,7 +88,12 @@ func handleSearchKeys(ctx context.Context, c *actions.Call) error {
 }
 
 func parseKeySearch(c *actions.Call) (store.KeySearch, error) {
-	q := store.KeySearch{Text: c.Param("Text"), State: c.Param("KeyState"), Now: c.Config().Now()}
+	q := store.KeySearch{
+		Text:        c.Param("Text"),
+		Description: c.Param("Description"),
+		State:       c.Param("KeyState"),
+		Now:         c.Config().Now(),
+	}
 	tag := store.Tag{Key: c.Param("TagKey"), Value: c.Param("TagValue")}
 	switch {
 	case tag.Key != "":
@@ -95,7 +104,7 @@ func parseKeySearch(c *actions.Call) (store.KeySearch, error) {
 	return q, nil
 }
 
-// list finds the page as ListKeys does, for a query without text and tag. ListKeys can filter by state, so the state
+// list finds the page as ListKeys does, for a query with at most a state. ListKeys can filter by state, so the state
 // needs no permission on the keys.
 func (s *keySearch) list(ctx context.Context) error {
 	var filter *store.KeyFilter
@@ -140,8 +149,7 @@ func (s *keySearch) scan(ctx context.Context) error {
 	}
 }
 
-// findMatches examines keys until the step is full, and returns the matches by an alias or a tag that the caller may
-// list.
+// findMatches examines keys until the step is full, and returns those that match in parts which the caller may read.
 func (s *searchStep) findMatches(
 	from store.SearchPosition,
 ) (found []crypto.KeyID, next store.SearchPosition, err error) {
@@ -162,6 +170,9 @@ func (s *searchStep) findMatches(
 func (s *keySearch) permissionsToMatch(byAlias bool) (needed []string) {
 	if byAlias {
 		needed = append(needed, permissionAliases)
+	}
+	if s.query.Description != "" {
+		needed = append(needed, permissionMetadata)
 	}
 	if s.query.Tag != nil {
 		needed = append(needed, permissionTags)

@@ -127,6 +127,7 @@ func (s *keySearch) write(report *usage.Report) {
 	writePage(s.Call, s.page, s.total)
 	s.WriteWithheld(withheld)
 	s.WriteUsageCoverage(report)
+	s.Response.Text("Description", s.query.Description)
 }
 
 func (s *keySearch) writeRow(row searchRow, report *usage.Report) {

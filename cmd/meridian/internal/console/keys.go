@@ -37,14 +37,15 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 		return keysPage{}
 	}
 	q := kms.KeyQuery{
-		Text:       withoutARN(f.Param("alias")),
-		TagKey:     f.Query.Get("tag"), // A tag may start or end with a space.
-		TagValue:   f.Query.Get("value"),
-		KeyState:   f.Param("state"),
-		PageNumber: number,
-		PageSize:   keysPerPage,
+		Text:        withoutARN(f.Param("alias")),
+		Description: f.Param("description"),
+		TagKey:      f.Query.Get("tag"), // A tag may start or end with a space.
+		TagValue:    f.Query.Get("value"),
+		KeyState:    f.Param("state"),
+		PageNumber:  number,
+		PageSize:    keysPerPage,
 	}
-	page := keysPage{States: keyStates, IsSearch: q.Text+q.TagKey+q.TagValue+q.KeyState != ""}
+	page := keysPage{States: keyStates, IsSearch: q.Text+q.Description+q.TagKey+q.TagValue+q.KeyState != ""}
 	page.Named = withAliasPrefix(q.Text)
 	if q.TagKey == "" && q.TagValue != "" {
 		page.Found.Failure = newFailure(clierr.UsageError("a search for a tag's value also needs the tag's name"))

@@ -76,6 +76,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys?alias=N50", 1, []string{"1 found", ">alias/n50,"}},
 		{"keys?alias=" + key[:18], 1, []string{"1 found", "the first key"}},
 		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
+		{"keys?description=FIRST+k", 1, []string{"1 found", "the first key"}},
 		{"keys?state=Disabled", 1, []string{"No key matches"}},
 		{"key?id=" + key, 8, []string{"the first key", "alias/n49", "and more:", "No use in the last 30 days"}},
 		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
@@ -145,6 +146,13 @@ func TestDirectionControlsAreShownAsEscapes(t *testing.T) {
 			t.Errorf("%s contains a direction control", path)
 		}
 	}
+}
+
+func TestSearchFailsIfTheNodeIgnoresTheDescription(t *testing.T) {
+	r := startRegion(t)
+	r.edit.Store(strings.NewReplacer(`"Description":"cards"`, `"Other":""`))
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	b.shows(t, "keys?description=cards", http.StatusOK, "cannot search by description")
 }
 
 func TestUsersShowTheirWorkloads(t *testing.T) {

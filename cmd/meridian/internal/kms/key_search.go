@@ -2,6 +2,7 @@ package kms
 
 import (
 	"context"
+	"errors"
 
 	"meridian/cluster/api/protocol"
 )
@@ -9,6 +10,7 @@ import (
 // KeyQuery selects one page of keys. A key must match every field that is set.
 type KeyQuery struct {
 	Text                 string `param:"optional"` // a part of an alias, or the start of a key id
+	Description          string `param:"optional"` // a part of the description
 	TagKey, TagValue     string `param:"optional"` // TagValue needs TagKey
 	KeyState             string `param:"optional"`
 	PageNumber, PageSize int    // the first page is 1
@@ -20,6 +22,8 @@ type FoundKeys struct {
 	Total    int      `api:"TotalCount"` // on all pages
 	Withheld []string // missing permissions that hid some data
 	UsageCoverage
+
+	Description string // that of the query, unless the node has ignored it
 }
 
 // FoundKey is a key with its first few aliases, its tags and its last use. If the caller may not describe the key, its
@@ -35,6 +39,10 @@ type FoundKey struct {
 // SearchKeys fetches one page of keys with one request.
 func (c *Client) SearchKeys(ctx context.Context, q KeyQuery) (FoundKeys, error) {
 	found, err := get[FoundKeys](ctx, c, protocol.ActionSearchKeys, encode(q))
+	if err == nil && q.Description != "" && found.Description == "" {
+		return FoundKeys{}, errors.New("the node runs an earlier release that cannot search by description: " +
+			"upgrade it, or search by alias or tag")
+	}
 	for i := range found.Keys {
 		k := &found.Keys[i]
 		k.Aliases = k.FirstAliases
