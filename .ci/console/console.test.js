@@ -49,6 +49,19 @@ test('a request without the cookie, with another Host or with the used URL gets 
   assert.equal(await statusOf(viewer.home, { cookie }), 403);
 });
 
+test('the used URL opens again in the same browser, and in no other', async () => {
+  const again = await root.page.context().newPage();
+  await again.goto(root.url, { waitUntil: 'commit' });
+  await again.waitForURL(root.home);
+  await again.close();
+  await viewer.page.goto(root.url);
+  await viewer.shows('This URL has already been used');
+  await viewer.page.evaluate(() => localStorage.setItem('home', '/of-an-earlier-console/'));
+  await viewer.page.reload();
+  await viewer.page.getByText('This URL has already been used').waitFor();
+  await viewer.page.goto('about:blank');
+});
+
 test('the overview shows both regions and their link', async () => {
   await eventually('both regions are healthy and have a backup', async () => {
     await root.goto('');
@@ -331,6 +344,19 @@ test('a lost region is explained in place, and the other region stays visible', 
   await root.inspect('region-lost-keys');
   const late = await openConsole();
   await late.shows('cn-local-2 Unavailable');
+});
+
+test('the overview marks its refreshes, and says so when the session has ended', async () => {
+  await root.goto('');
+  const isRefresh = (request) => request.headers()['meridian-refresh'] !== undefined;
+  await root.page.route(root.home, (route) =>
+    isRefresh(route.request()) ? route.fulfill({ status: 403, body: 'The session has ended.' }) : route.continue(),
+  );
+  await eventually('the page shows the reason', async () => {
+    await root.page.clock.fastForward(10_000);
+    return (await root.text()).includes('This page is out of date. The session has ended.');
+  });
+  await root.page.unroute(root.home);
 });
 
 test('the overview says so when the console has stopped', async () => {

@@ -70,7 +70,7 @@ func listen(address netip.AddrPort, regions []Region, wait time.Duration) (*Cons
 	return c, nil
 }
 
-// URL returns the address that admits one browser, once.
+// URL returns the address that admits the first browser that opens it.
 func (c *Console) URL() string { return c.guard.loginURL() }
 
 // Serve serves the pages until ctx is done. The pages change nothing, so it does not wait for those that are loading.

@@ -3,15 +3,23 @@ package console
 import (
 	"crypto/rand"
 	"crypto/subtle"
+	_ "embed"
+	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
 )
 
 const (
 	loginPath  = "/login"
 	cookieName = "meridian-console"
+	// resumeScript is the script of the page that a used URL shows. It needs no cookie.
+	resumeScript = "/static/resume.js"
+	// refreshHeader marks a request that a page makes by itself, which does not count as use.
+	refreshHeader = "Meridian-Refresh"
 )
+
+//go:embed templates/used_url.html
+var usedURLPage []byte
 
 // securityHeaders are set on every response. The pages have no inline script or style, and load nothing from elsewhere.
 var securityHeaders = map[string]string{
@@ -28,10 +36,13 @@ var securityHeaders = map[string]string{
 //
 // Browsers send a cookie of 127.0.0.1 to every port of that address, including the servers of other users. The pages
 // are therefore in a directory with a random name, and the cookie is limited to that directory.
+//
+// Other users may have seen the URL, so a used URL must not reveal that directory. It shows a page whose script looks
+// for the directory in the browser's local storage, which, unlike a cookie, belongs to one port.
 type guard struct {
 	host      string // the only accepted Host header, against DNS rebinding
 	token     string // in the one-time URL
-	tokenUsed atomic.Bool
+	session   session
 	cookie    string
 	directory string // without a trailing slash
 	pages     http.Handler
@@ -55,13 +66,20 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "The console accepts only the address that meridian console printed.", http.StatusForbidden)
 	case r.URL.Path == loginPath:
 		g.login(w, r)
+	case r.URL.Path == resumeScript:
+		http.ServeFileFS(w, r, files, resumeScript)
 	case !g.hasCookie(r):
-		http.Error(w, "Open the URL that meridian console printed. If it has been used, go back to the page that it "+
-			"opened, or restart the command.", http.StatusForbidden)
+		http.Error(w, "Open the URL that meridian console printed. If another browser has used it, restart the "+
+			"command.", http.StatusForbidden)
+	case g.session.hasEnded():
+		reportEnd(w)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "The console is read-only.", http.StatusMethodNotAllowed)
 	default:
+		if r.Header.Get(refreshHeader) == "" {
+			g.session.extend()
+		}
 		g.pages.ServeHTTP(w, r)
 	}
 }
@@ -72,9 +90,14 @@ func (g *guard) login(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This is not the URL that meridian console printed.", http.StatusForbidden)
 		return
 	}
-	if g.tokenUsed.Swap(true) {
-		http.Error(w, "This URL has already been used. Restart meridian console to get a new one, which also locks "+
-			"out the browser that used it.", http.StatusForbidden)
+	if g.session.hasEnded() {
+		reportEnd(w)
+		return
+	}
+	if !g.session.start() {
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = w.Write(usedURLPage) // It fails only if the browser has left.
 		return
 	}
 	http.SetCookie(w, &http.Cookie{
@@ -85,6 +108,11 @@ func (g *guard) login(w http.ResponseWriter, r *http.Request) {
 		SameSite: http.SameSiteStrictMode,
 	})
 	http.Redirect(w, r, g.directory+"/", http.StatusSeeOther)
+}
+
+func reportEnd(w http.ResponseWriter) {
+	const format = "The session has ended after %.0f hours without use. Restart meridian console, and open its new URL."
+	http.Error(w, fmt.Sprintf(format, idleTimeout.Hours()), http.StatusForbidden)
 }
 
 // hasCookie checks all cookies of that name, because a server on another port can set one too.

@@ -4,11 +4,14 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 const guardedHost = "127.0.0.1:9420"
@@ -82,6 +85,59 @@ func TestGuardAdmitsOnlyTheBrowserThatUsedTheURL(t *testing.T) {
 				`want it to start with "default-src 'none';" and not to contain "unsafe"`, c.name, policy)
 		}
 	}
+}
+
+func TestUsedURLDoesNotRevealTheDirectory(t *testing.T) {
+	g := newTestGuard()
+	send(g, "GET", g.loginURL())
+	for target, want := range map[string]string{
+		g.loginURL():                           "already been used",
+		"http://" + guardedHost + resumeScript: "localStorage",
+	} {
+		dump, err := httputil.DumpResponse(send(g, "GET", target), true)
+		check(t, err)
+		text := string(dump)
+		if !strings.Contains(text, want) || strings.Contains(text, g.directory) || strings.Contains(text, g.cookie) {
+			t.Errorf("%s: want %q, and neither the directory nor the cookie, in:\n%s", target, want, text)
+		}
+	}
+}
+
+func TestSessionEndsWithoutUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTestGuard()
+		time.Sleep(2 * idleTimeout) // The session starts only with the login.
+		cookie := send(g, "GET", g.loginURL()).Cookies()[0]
+		home := "http://" + guardedHost + cookie.Path
+		const almost = idleTimeout - time.Nanosecond
+		for _, step := range []struct {
+			name      string
+			pause     time.Duration
+			target    string
+			header    string // besides the cookie
+			wantEnded bool
+		}{
+			{"a page just in time", almost, home, "Accept", false},
+			{"a page has extended the session", almost, home, "Accept", false},
+			{"a refresh just in time", almost, home, refreshHeader, false},
+			{"a refresh has not extended it", time.Nanosecond, home, refreshHeader, true},
+			{"a page after the end", 0, home, "Accept", true},
+			{"the URL after the end", 0, g.loginURL(), "Accept", true},
+		} {
+			time.Sleep(step.pause)
+			send(g, "GET", home) // Requests without the cookie are not use.
+			send(g, "GET", g.loginURL())
+			r := httptest.NewRequest("GET", step.target, nil)
+			r.AddCookie(cookie)
+			r.Header.Set(step.header, "1")
+			w := httptest.NewRecorder()
+			g.ServeHTTP(w, r)
+			isExplained := strings.Contains(w.Body.String(), "4 hours without use. Restart meridian console")
+			if (w.Code != http.StatusOK) != step.wantEnded || isExplained != step.wantEnded {
+				t.Errorf("%s: got status %d and %q, want ended: %v", step.name, w.Code, w.Body, step.wantEnded)
+			}
+		}
+	})
 }
 
 func TestOnlyOneOfSimultaneousLoginsSucceeds(t *testing.T) {

@@ -33,8 +33,9 @@ records the calls. The policy MeridianViewerAccess allows all pages.
 The console shows every region of the dev instance or of --regions, or this
 host's region and the regions that it trusts. --region or --endpoint selects one.
 
-The command prints a URL that admits one browser, once. Restart the command to
-get another. To use the console of a server, forward the same port with ssh -L.`,
+The command prints a URL that admits one browser, until it has been idle for four
+hours. Restart the command to get another. To use the console of a server,
+forward the same port with ssh -L.`,
 		Example: `  meridian console
   meridian console --region cn-local-2
   meridian console --listen 127.0.0.1:9420 --no-open`,
@@ -57,7 +58,7 @@ get another. To use the console of a server, forward the same port with ssh -L.`
 		for _, r := range regions {
 			s.Warn("%s", regionSummary(r))
 		}
-		s.Warn("This URL opens the console once. Ctrl-C stops it.")
+		s.Warn("This URL opens the console in one browser. Ctrl-C stops it.")
 		if _, err := fmt.Fprintln(s.Out, server.URL()); err != nil {
 			return fmt.Errorf("printing the URL: %w", err)
 		}

@@ -1,4 +1,4 @@
-// Copies commands, and refreshes the overview. The pages are complete without this script.
+// Copies commands, refreshes the overview, and stores the pages' address. The pages are complete without this script.
 'use strict';
 
 // How long a refresh may take before the page says that it may be out of date. The console itself waits three
@@ -47,18 +47,28 @@ function replaceOverview(page) {
   document.getElementById('updated').textContent = page.getElementById('updated').textContent;
 }
 
+// showEnd stops the refreshes, and shows why the console no longer admits this browser.
+function showEnd(checkbox, reason) {
+  checkbox.checked = false;
+  checkbox.disabled = true;
+  const notice = document.getElementById('ended');
+  notice.textContent = `This page is out of date. ${reason}`;
+  notice.hidden = false;
+}
+
 async function refreshOverview(checkbox) {
   const stale = document.getElementById('stale');
   const waiting = document.getElementById('waiting');
   const timer = setTimeout(() => (waiting.hidden = false), SLOW_MILLISECONDS);
   try {
-    const response = await fetch(location.href);
-    if (!response.ok) {
+    const response = await fetch(location.href, { headers: { 'Meridian-Refresh': '1' } }); // does not count as use
+    const text = await response.text();
+    if (response.status === 403) {
+      showEnd(checkbox, text);
+    } else if (!response.ok) {
       throw new Error(`status ${response.status}`);
-    }
-    const page = new DOMParser().parseFromString(await response.text(), 'text/html');
-    if (checkbox.checked && !isBusy()) {
-      replaceOverview(page);
+    } else if (checkbox.checked && !isBusy()) {
+      replaceOverview(new DOMParser().parseFromString(text, 'text/html'));
     }
     stale.hidden = true;
   } catch {
@@ -90,3 +100,5 @@ if (refreshCheckbox) {
   refreshCheckbox.parentElement.hidden = false;
   keepRefreshing(refreshCheckbox);
 }
+
+localStorage.setItem('home', new URL('..', document.currentScript.src).pathname); // for resume.js
