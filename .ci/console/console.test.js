@@ -122,7 +122,7 @@ test('users show their access keys, and policies their findings', async () => {
 test('a denied call links to its explanation', async () => {
   await root.follow('Audit');
   await root.search({ Key: 'payments' });
-  await root.shows(/checkout BatchEncrypt alias\/payments OK/, 'uploads Encrypt alias/payments Denied');
+  await root.shows(/uploads 127.0.0.1 Encrypt alias\/payments Denied.*checkout 127.0.0.1 BatchEncrypt alias\/payments OK/);
   await root.inspect('audit');
   await root.search({ User: 'uploads', Action: 'Encrypt', Since: '2026-01-01 08:00' });
   await root.follow('Why?');
@@ -132,7 +132,7 @@ test('a denied call links to its explanation', async () => {
   await root.shows('No call matches');
 });
 
-test('the pages of the audit log have the calls that the command finds, once each', async () => {
+test('the pages of the audit log have the calls that the command finds, once each and newest first', async () => {
   for (const endpoint of world.regions[0].endpoints) {
     // Each item gets a record of its own, because fewer than ten contexts of a batch are not merged.
     const rows = Array.from({ length: 9 }, (_, i) => JSON.stringify({ plaintext: 'YQ==', context: { i: `${i}` } }));
@@ -150,12 +150,14 @@ test('the pages of the audit log have the calls that the command finds, once eac
       const query = new URL(href).searchParams;
       shown.push(`${query.get('id')} ${query.get('time')}`);
     }
-    if (!(await root.page.getByRole('link', { name: 'Later calls' }).count())) {
+    if (!(await root.page.getByRole('link', { name: 'Older calls' }).count())) {
       break;
     }
-    await root.follow('Later calls');
+    await root.follow('Older calls');
   }
-  assert.deepEqual(shown, expected);
+  const timeOf = (row) => row.split(' ')[1];
+  assert.deepEqual(shown.map(timeOf), expected.map(timeOf).sort().reverse());
+  assert.deepEqual(shown.sort(), expected.sort());
 });
 
 test('a command is copied with the keyboard alone, and does what its label says', async () => {
@@ -216,6 +218,12 @@ test('markup stays text, and shell syntax stays one word', async () => {
     await root.inspect(`markup-${url.split('?')[0]}`);
   }
   world.paste(await root.command('Remove a b \\c'));
+  world.run(`key describe alias/${'w'.repeat(200)}`);
+  await root.goto('audit?key=hostile&own=1');
+  const longAlias = root.page.getByRole('link', { name: `alias/${'w'.repeat(200)}` }).first();
+  const { width, height } = await longAlias.boundingBox();
+  assert.ok(width < 250 && height < 30, `a long alias takes ${width} by ${height} pixels`);
+  await root.photograph('audit-long-alias');
   assert.equal(world.json('key tag alias/hostile').tags.length, 1); // the long one
   await root.goto(`keys?alias=${encodeURIComponent(`">${MARKUP}`)}`);
   assert.equal(await root.page.getByLabel('Alias or key id').inputValue(), `">${MARKUP}`);

@@ -17,18 +17,20 @@ import (
 
 const defaultSince = "1h"
 
-var auditLimits = kms.AuditLimits{Rows: 100, Requests: 4}
+var auditLimits = kms.AuditLimits{Rows: 100, Requests: 32, Time: 10 * time.Second}
 
 // auditPage is the body of the audit search.
 type auditPage struct {
 	Since    string // as typed
+	Now      string // the time from which the ages in Since and Until count
 	Rows     result[kms.AuditRows]
 	Warnings []string
 }
 
 func loadAudit(ctx context.Context, f *frame) auditPage {
 	page := auditPage{Since: cmp.Or(f.Param("since"), defaultSince)}
-	query, err := searchQuery(ctx, f, page.Since)
+	page.Now = cmp.Or(f.Param("now"), time.Now().UTC().Format(auditlog.TimeLayout)) // Older pages keep the period.
+	query, err := page.query(ctx, f)
 	if err != nil {
 		page.Rows.Failure = newFailure(err)
 		return page
@@ -38,13 +40,17 @@ func loadAudit(ctx context.Context, f *frame) auditPage {
 	omit := func(r *kms.AuditRecord) bool {
 		return !showOwnReads && isOwnCall(f, r) && isSuccessfulRead(r)
 	}
-	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadRows(ctx, auditLimits, omit))
+	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadNewest(ctx, auditLimits, omit))
 	page.Warnings = slices.Collect(strings.Lines(f.warnings.String()))
 	return page
 }
 
-// searchQuery converts the search form to a query.
-func searchQuery(ctx context.Context, f *frame, since string) (q kms.AuditQuery, _ error) {
+// query converts the search form to a query.
+func (page auditPage) query(ctx context.Context, f *frame) (q kms.AuditQuery, _ error) {
+	now, err := time.Parse(time.RFC3339, page.Now)
+	if err != nil {
+		return q, clierr.UsageError("the address is malformed: %w", err)
+	}
 	actions, err := auditsearch.ParseActions(f.Param("action"))
 	if err != nil {
 		return q, clierr.UsageError("Action: %w", err)
@@ -57,30 +63,28 @@ func searchQuery(ctx context.Context, f *frame, since string) (q kms.AuditQuery,
 		OnlyRequests: new(true),
 		BestEffort:   true,
 	}
-	if cursor := f.Param("cursor"); cursor != "" {
-		q.Cursor = &cursor
-	}
-	q.Since, err = parseBound("Since", since)
+	q.Since, err = parseBound("Since", page.Since, now)
 	if err != nil {
 		return q, err
 	}
-	q.Until, err = parseBound("Until", f.Param("until"))
+	until := cmp.Or(f.Param("before"), f.Param("until"))
+	q.Until, err = parseBound("Until", until, now)
 	if err != nil {
 		return q, err
 	}
-	if q.Until != "" && q.Until <= q.Since && q.Cursor == nil {
-		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", f.Param("until"), since)
+	if q.Until != "" && q.Until <= q.Since {
+		return q, clierr.UsageError("Until (%s) must be later than Since (%s)", until, page.Since)
 	}
 	q.KeyID, err = f.session.NativeKeyRef(ctx, withAliasPrefix(f.Param("key")))
 	return q, err
 }
 
 // parseBound converts the text of a time field for the API. It returns "" for an empty field.
-func parseBound(field, text string) (string, error) {
+func parseBound(field, text string, now time.Time) (string, error) {
 	if text == "" {
 		return "", nil
 	}
-	t, ok := kms.ParseAuditTime(text, time.Now())
+	t, ok := kms.ParseAuditTime(text, now)
 	if !ok {
 		return "", clierr.UsageError(
 			"%s: %q is neither an age, such as 90m, 24h or 30d, nor a time in UTC, such as 2026-12-25 08:00",
@@ -111,6 +115,11 @@ func isSuccessfulRead(r *kms.AuditRecord) bool {
 	isThisRead := func(a protocol.Action) bool { return a.Name == r.Action && a.Kind == protocol.KindRead }
 	isBackup := r.Action == protocol.ActionSaveBackup // a read that an auditor wants to see
 	return r.Outcome == auditsearch.OutcomeOK && !isBackup && slices.ContainsFunc(protocol.Actions(), isThisRead)
+}
+
+// IsCutShort reports whether the search stopped at a limit of its work before it had filled the page.
+func (page auditPage) IsCutShort() bool {
+	return page.Rows.Value.Before != "" && len(page.Rows.Value.Records) < auditLimits.Rows
 }
 
 // IsDenied reports whether the record's call lacked a permission or failed authentication.

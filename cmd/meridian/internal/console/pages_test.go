@@ -218,6 +218,8 @@ func TestProblemsAreExplainedInPlace(t *testing.T) {
 		{"keys?state=Sleeping", 200, "Invalid input"},
 		{"audit?since=yesterday", 200, "Since: &#34;yesterday&#34; is neither"},
 		{"audit?since=1h&until=2h", 200, "must be later than Since"},
+		{"audit?before=soon", 200, "is neither"},
+		{"audit?now=soon", 200, "The address is malformed"},
 		{"audit?action=Decrpyt", 200, "Decrypt"},
 	} {
 		b.shows(t, c.path, c.status, c.text)

@@ -39,8 +39,9 @@ func loadRequest(ctx context.Context, f *frame) requestPage {
 		Until:      at.Add(requestWindow).UTC().Format(auditlog.TimeLayout),
 		BestEffort: true,
 	}, f.session.Warn)
-	page.Rows = newResult(search.ReadRows(ctx, auditLimits, func(*kms.AuditRecord) bool { return false }))
+	page.Rows = newResult(search.ReadNewest(ctx, auditLimits, func(*kms.AuditRecord) bool { return false }))
 	records := page.Rows.Value.Records
+	slices.Reverse(records)
 	mayBeDenied := len(records) == 0 || records[0].HasRejectedRows() // A row is also rejected for a bad ciphertext.
 	if !mayBeDenied && !slices.ContainsFunc(records, isDenied) {
 		return page

@@ -81,17 +81,22 @@ func (l *AuditRecord) Row() []string {
 	if l.Request == "" { // an event of the log itself, such as a checkpoint
 		return []string{when, l.Node, "-", "(" + l.Event + ")", "-", "-", "-", l.Line}
 	}
-	host, _, _ := net.SplitHostPort(l.From) // empty for the region's own actions
 	return []string{
 		when,
 		l.CallerText(),
-		cmp.Or(host, l.Node),
+		l.SourceText(),
 		cmp.Or(l.Action, "-"),
 		l.KeyText(),
 		cmp.Or(l.Outcome, l.Event),
 		l.Request,
 		l.DetailsText(),
 	}
+}
+
+// SourceText returns the caller's address without the port, or the node for an action of the region itself.
+func (l *AuditRecord) SourceText() string {
+	host, _, _ := net.SplitHostPort(l.From)
+	return cmp.Or(host, l.Node)
 }
 
 // CallerText returns the caller's name in the form that --user accepts. For an unauthenticated request it returns the
