@@ -178,7 +178,7 @@ func parseTime(s string) (time.Time, bool) {
 	if len(s) != len(wire.TimeLayout) || s[len(s)-1] != 'Z' {
 		return time.Time{}, false // time.Parse would accept fractional seconds
 	}
-	t, err := time.Parse(wire.TimeLayout, s)
+	t, err := time.Parse(time.RFC3339, s) // accepts the same here as wire.TimeLayout, and has a faster parser
 	return t, err == nil
 }
 
