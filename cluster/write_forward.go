@@ -38,8 +38,8 @@ const (
 )
 
 // forward sends the next batch of the queue to the leader, without waiting for the response. A lone write is sent
-// immediately. Small RPCs cost more CPU per write, so forward first waits for the callers of a large batch that has just
-// ended, or briefly for more writes while other RPCs are in flight.
+// immediately. Small RPCs cost more CPU per write, so forward first waits for the callers of a large batch that has
+// just ended, or briefly for more writes while other RPCs are in flight.
 func (w *writer) forward(leader *raftnode.Leader) {
 	if forecast := w.returning.take(time.Now()); forecast.count > 0 {
 		w.queue.gather(leader.Ctx, forecast)

@@ -43,18 +43,20 @@ type returningCallers struct {
 	forecast batchForecast
 }
 
-// add counts the callers of an RPC that began at start and has ended now. They are expected for half of its duration, so
-// that the writes that do arrive reach the leader while it still waits.
+// add counts the callers of an RPC that began at start and has ended now. They are expected for half of its duration,
+// so that the writes that do arrive reach the leader while it still waits.
 func (r *returningCallers) add(count int, start, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Before(r.forecast.until) {
 		count += r.forecast.count
 	}
-	r.forecast = batchForecast{count: min(count, maxForwardCount), until: now.Add(min(now.Sub(start), maxGatherDelay) / 2)}
+	delay := min(now.Sub(start), maxGatherDelay) / 2
+	r.forecast = batchForecast{count: min(count, maxForwardCount), until: now.Add(delay)}
 }
 
-// take returns the forecast for the next batch, and starts a new count. The forecast is zero if few callers are expected.
+// take returns the forecast for the next batch, and starts a new count. The forecast is zero if few callers are
+// expected.
 func (r *returningCallers) take(now time.Time) batchForecast {
 	r.mu.Lock()
 	defer r.mu.Unlock()

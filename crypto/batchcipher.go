@@ -10,8 +10,8 @@ import (
 const (
 	// maxMessagesPerSubkey is how many messages a BatchCipher encrypts before it draws another subkey.
 	maxMessagesPerSubkey = 1024
-	// noncePrefixes is the number of values of the 14 bits by which a BatchCipher tells GCM nonces apart. At most one in
-	// 16 is ever in use, so few messages have to be encrypted twice.
+	// noncePrefixes is the number of values of the 14 bits by which a BatchCipher tells GCM nonces apart. At most one
+	// in 16 is ever in use, so few messages have to be encrypted twice.
 	noncePrefixes = 16 * maxMessagesPerSubkey
 )
 

@@ -63,8 +63,8 @@ func (a *applier) isAuthorizationCurrent(g *storepb.Grounds) bool {
 type caller struct{ user, accessKeyID string }
 
 // rightsRevision returns the log index of the last change to a caller's access key, permissions or custom policies. It
-// returns false if the caller or its issuer no longer exists. The writes of a batch mostly have few callers, so the index
-// is kept until a record of the Region bucket changes.
+// returns false if the caller or its issuer no longer exists. The writes of a batch mostly have few callers, so the
+// index is kept until a record of the Region bucket changes.
 func (a *applier) rightsRevision(c caller) (index uint64, exists bool) {
 	if index, known := a.rights[c]; known {
 		return index, true

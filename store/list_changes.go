@@ -68,8 +68,8 @@ func (l *changeLog) between(a, b uint64) ([]rowChange, bool) {
 	return l.changes[after(min(a, b)):after(max(a, b))], a == b || min(a, b) >= l.since
 }
 
-// logRowChange updates the change log, the cached version lists and the callers' revisions when any record is written or
-// removed. old and value are the stored values, including checksums; nil means that the record is absent.
+// logRowChange updates the change log, the cached version lists and the callers' revisions when any record is written
+// or removed. old and value are the stored values, including checksums; nil means that the record is absent.
 func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 	switch id {
 	case record.Aliases, record.KeyAliases:

@@ -11,7 +11,7 @@ import (
 	"meridian/store/policy"
 )
 
-// batchCache holds the view that the items of a batch share, and remembers what they have looked up in it. It lives for
+// batchCache holds the view that the items of a batch share, and caches their lookups in that view. The cache lasts for
 // one run on one view, in which the state and the caller cannot change.
 //
 // The cache decides nothing. It holds only successful results of the code that serves single calls, so an item that is

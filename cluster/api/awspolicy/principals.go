@@ -78,7 +78,7 @@ func Default(account string) string {
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
-// UserChange says what has become of a user since a document was put. The zero value means no change.
+// UserChange records that a user was renamed or deleted after a policy named it. The zero value means no change.
 type UserChange struct {
 	NewName   string // set if the user was renamed
 	DeletedID string // set if the user was deleted

@@ -12,8 +12,8 @@ import (
 //
 // The notification is the message that Raft would send: an AppendEntries without entries, in the current term, that
 // names the committed entry as the previous one. A follower with a different entry there, or a newer term, rejects it.
-// A notification can overtake the entry that it names, so a rejected one is repeated once the follower has received more
-// entries. The CommitTimeout makes up for a lost notification.
+// A notification can overtake the entry that it names, so a rejected one is repeated once the follower has received
+// more entries. The CommitTimeout makes up for a lost notification.
 type Announcer struct {
 	raft *Replica
 
