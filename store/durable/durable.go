@@ -40,6 +40,26 @@ func StreamSecret(path string, write func(io.Writer) error) error {
 	return replace(path, write, renameio.WithPermissions(0o600))
 }
 
+// StreamLargeSecret is StreamSecret if it replaces a file. It does not sync a new file, which a power failure may
+// therefore lose or truncate.
+func StreamLargeSecret(path string, write func(io.Writer) error) error {
+	file, err := fillTempFile(path, write, renameio.WithPermissions(0o600))
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return commit(file, path)
+	}
+	err = file.Close()
+	if err == nil {
+		err = os.Rename(file.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return nil
+}
+
 // writing returns a function that writes content.
 func writing(content []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
@@ -48,23 +68,38 @@ func writing(content []byte) func(io.Writer) error {
 	}
 }
 
-// replace lets write fill a temporary file beside path, renames that file over path, and syncs the directory if it
-// has permission to. The umask is ignored.
+// replace replaces the file at path with the content that write produces.
 func replace(path string, write func(io.Writer) error, mode ...renameio.Option) error {
-	dir := filepath.Dir(path)
-	file, err := renameio.NewPendingFile(path, append(mode, renameio.WithTempDir(dir), renameio.IgnoreUmask())...)
+	file, err := fillTempFile(path, write, mode...)
 	if err != nil {
 		return err
 	}
-	defer file.Cleanup() // It does nothing after a successful rename.
-	if err := write(file); err != nil {
-		return err
+	return commit(file, path)
+}
+
+// fillTempFile lets write fill a temporary file beside path, and removes that file if write fails. It ignores the
+// umask.
+func fillTempFile(path string, write func(io.Writer) error, mode ...renameio.Option) (*renameio.PendingFile, error) {
+	options := append(mode, renameio.WithTempDir(filepath.Dir(path)), renameio.IgnoreUmask())
+	file, err := renameio.NewPendingFile(path, options...)
+	if err != nil {
+		return nil, err
 	}
+	if err := write(file); err != nil {
+		_ = file.Cleanup() // The error of write is the one that matters.
+		return nil, err
+	}
+	return file, nil
+}
+
+// commit syncs a temporary file, renames it over path, and syncs the directory if it has permission to.
+func commit(file *renameio.PendingFile, path string) error {
+	defer file.Cleanup() // It does nothing after a successful rename.
 	if err := file.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
 	// A user may write to a directory that they cannot read, such as a drop box. Such a directory cannot be synced.
-	if err := SyncDir(dir); !errors.Is(err, fs.ErrPermission) {
+	if err := SyncDir(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	return nil

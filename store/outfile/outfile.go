@@ -64,6 +64,15 @@ func (o Output) StreamSecret(write func(io.Writer) error) error {
 	return errors.Join(write(file), file.Close())
 }
 
+// StreamLargeSecret is like StreamSecret, but waits for the disk only if it replaces a file. A sync would double the
+// time for a large file.
+func (o Output) StreamLargeSecret(write func(io.Writer) error) error {
+	if o.kind == regular {
+		return o.hideTempFile(durable.StreamLargeSecret(o.path, write))
+	}
+	return o.StreamSecret(write)
+}
+
 // WriteSecret is StreamSecret for content that is complete.
 func (o Output) WriteSecret(content []byte) error {
 	return o.StreamSecret(func(w io.Writer) error {

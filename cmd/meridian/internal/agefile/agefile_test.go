@@ -35,15 +35,16 @@ func unwrap(blob []byte) ([]byte, error) {
 
 func encrypt(t testing.TB, plaintext []byte) []byte {
 	t.Helper()
-	r, err := Encrypt(bytes.NewReader(plaintext), wrap)
+	var file bytes.Buffer
+	w, err := Encrypt(&file, wrap)
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, err := io.ReadAll(r)
-	if err != nil {
+	_, err = w.Write(plaintext)
+	if err := errors.Join(err, w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return file
+	return file.Bytes()
 }
 
 func decrypt(file io.Reader, identity Identity) ([]byte, error) {
@@ -138,7 +139,7 @@ func TestFailuresAreNotMistakenForDamage(t *testing.T) {
 	if _, err := decrypt(bytes.NewReader(file), deny); !errors.Is(err, errDenied) || isRejection(err) {
 		t.Errorf("Decrypt is denied: got %v, want that error", err)
 	}
-	if _, err := Encrypt(strings.NewReader(""), deny); err != errDenied {
+	if _, err := Encrypt(io.Discard, deny); err != errDenied {
 		t.Errorf("Encrypt is denied: got %v, want that error", err)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"filippo.io/age"
 )
 
-// Encrypt wraps a new file key, and returns a reader of the binary file whose plaintext is src. The errors of src and
-// recipient are returned as they are.
-func Encrypt(src io.Reader, recipient Recipient) (io.Reader, error) {
-	file, err := age.EncryptReader(src, recipient)
+// Encrypt wraps a new file key, writes the header of a binary file to dst, and returns the writer for the plaintext.
+// The file is complete only once that writer is closed. The error of recipient is returned as it is.
+func Encrypt(dst io.Writer, recipient Recipient) (io.WriteCloser, error) {
+	file, err := age.Encrypt(dst, recipient)
 	if cause := errors.Unwrap(err); cause != nil {
-		return nil, cause // age adds only the recipient's index
+		return nil, cause // age adds only the name of the step that failed
 	}
 	return file, err
 }

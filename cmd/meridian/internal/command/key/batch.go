@@ -174,7 +174,7 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	existing, err := os.Stat(f.out)
 	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular() && !f.isStream()
 	var noSuccess error
-	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error {
+	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamSecret, func(out io.Writer) error {
 		if err := run.Stream(ctx, input, f.in, out); err != nil {
 			return err
 		}
@@ -238,8 +238,10 @@ func (f *dataFlags) showsProgress(s *cli.Session, readsStdin bool) bool {
 }
 
 // streamOutput is writeOutput for data that write produces piece by piece. isAtomic says that the output is a regular
-// file, which is replaced only if write succeeds.
-func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) (isAtomic bool, err error) {
+// file, which is replaced only if write succeeds. stream is the method that writes --out.
+func (f *dataFlags) streamOutput(
+	stdout io.Writer, stream func(outfile.Output, func(io.Writer) error) error, write func(io.Writer) error,
+) (isAtomic bool, err error) {
 	if f.writesStdout() {
 		return false, write(stdout)
 	}
@@ -247,7 +249,7 @@ func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) 
 	if err != nil {
 		return false, err
 	}
-	return !out.IsStream(), out.StreamSecret(write)
+	return !out.IsStream(), stream(out, write)
 }
 
 // isStream reports whether --out names an output that is written in place.

@@ -36,8 +36,10 @@ never sent to the region.
 
 The file does not contain --context, so decryption needs the same pairs again.
 
-The file at --out appears only when it is complete and on disk. With --out, a
-structured --output prints the key, its version and the size of the plaintext.`,
+The file at --out appears only when it is complete. The command waits for the
+disk only if it replaces a file, so run sync before you delete the input. With
+--out, a structured --output prints the key, its version and the size of the
+plaintext.`,
 		Example: `  meridian file encrypt alias/backups --in db.tar --out db.tar.age
   pg_dump orders | meridian file encrypt alias/backups --context db=orders > orders.age`,
 		Args:              cobra.ExactArgs(1),
@@ -58,8 +60,14 @@ structured --output prints the key, its version and the size of the plaintext.`,
 			calls:    calls,
 			encrypts: true,
 			armor:    armor,
-			start: func(ctx context.Context, input io.Reader) (io.Reader, error) {
-				return agefile.Encrypt(input, calls.recipient(ctx, key))
+			start: func(ctx context.Context, output io.Writer, input io.Reader) (func() error, error) {
+				file, err := agefile.Encrypt(output, calls.recipient(ctx, key))
+				return func() error {
+					if _, err := io.Copy(file, input); err != nil {
+						return err
+					}
+					return file.Close()
+				}, err
 			},
 		})
 	})
@@ -114,8 +122,12 @@ of the plaintext.`,
 		}
 		return data.streamFile(ctx, s, fileOperation{
 			calls: calls,
-			start: func(ctx context.Context, input io.Reader) (io.Reader, error) {
-				return agefile.Decrypt(input, calls.identity(ctx))
+			start: func(ctx context.Context, output io.Writer, input io.Reader) (func() error, error) {
+				plaintext, err := agefile.Decrypt(input, calls.identity(ctx))
+				return func() error {
+					_, err := io.Copy(output, plaintext)
+					return err
+				}, err
 			},
 		})
 	})

@@ -2,6 +2,7 @@ package key
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,10 +21,13 @@ import (
 	"meridian/store/outfile"
 )
 
+// armorBufferBytes is the size of the buffer behind the armor, which writes a few lines at a time.
+const armorBufferBytes = 64 << 10
+
 // fileOperation is the encryption or decryption of a file.
 type fileOperation struct {
-	// start makes the call to the region, and returns a reader of the output.
-	start    func(ctx context.Context, input io.Reader) (io.Reader, error)
+	// start makes the call to the region, and returns the function that converts the data.
+	start    func(ctx context.Context, output io.Writer, input io.Reader) (convert func() error, err error)
 	calls    *fileKeyCalls // that start uses
 	encrypts bool
 	armor    bool // of the output
@@ -52,7 +56,8 @@ func (f *dataFlags) streamFile(ctx context.Context, s *cli.Session, op fileOpera
 	if f.readsStdin() {
 		stream.inputFile = regularFile(s.In)
 	}
-	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error { return stream.run(ctx, out) })
+	write := func(out io.Writer) error { return stream.run(ctx, out) }
+	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamLargeSecret, write)
 	switch {
 	case err == nil:
 		return stream.printResult()
@@ -85,7 +90,7 @@ type fileStream struct {
 	inputFile  os.FileInfo // nil unless the input is a regular file
 	read       atomic.Int64
 	written    atomic.Int64 // before any armor
-	isComplete bool         // all output was written, though perhaps not synced
+	isComplete bool         // all output was written, though perhaps not renamed
 }
 
 // Read reads the input, and counts its bytes.
@@ -100,22 +105,76 @@ func (f *fileStream) run(ctx context.Context, out io.Writer) error {
 	if err := f.checkOutput(out); err != nil {
 		return err
 	}
-	var output io.Reader
+	closeOutput := func() error { return nil }
+	if f.armor {
+		out, closeOutput = withArmor(out)
+	}
+	output := &fileOutput{ctx: ctx, stream: f, writer: out}
+	var convert func() error
 	err := untilCanceled(ctx, func() (err error) {
-		output, err = f.start(ctx, f)
+		convert, err = f.start(ctx, output, f)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	bar := f.startBar()
-	defer bar.Stop()
-	if !f.flags.writesStdout() && !f.flags.isStream() {
-		out = outfile.WithWriteback(out)
-	}
-	err = untilCanceled(ctx, func() error { return f.copy(ctx, out, output, bar) })
+	output.bar = f.startBar()
+	defer output.bar.Stop()
+	err = untilCanceled(ctx, func() error {
+		if err := convert(); err != nil {
+			return err
+		}
+		return closeOutput()
+	})
 	f.isComplete = err == nil
 	return err
+}
+
+// withArmor returns a writer that encodes its data as text, and the function that completes that text.
+func withArmor(out io.Writer) (io.Writer, func() error) {
+	buffered := bufio.NewWriterSize(out, armorBufferBytes)
+	armored := armor.NewWriter(buffered)
+	return armored, func() error {
+		if err := armored.Close(); err != nil {
+			return err
+		}
+		return buffered.Flush()
+	}
+}
+
+// fileOutput writes the output of a fileStream until ctx is canceled, and shows the progress.
+type fileOutput struct {
+	ctx    context.Context
+	stream *fileStream
+	writer io.Writer
+	bar    *cliout.RowBar // may be nil
+}
+
+func (o *fileOutput) Write(p []byte) (int, error) {
+	if err := o.ctx.Err(); err != nil {
+		return 0, err
+	}
+	n, err := o.writer.Write(p)
+	o.stream.written.Add(int64(n))
+	if o.bar != nil {
+		read := o.stream.read.Load()
+		o.bar.Update(read, cliout.FormatNumber(uint64(read>>20))+" MiB")
+	}
+	return n, err
+}
+
+// untilCanceled returns the error of work, or that of ctx as soon as ctx is canceled. A read of stdin or a write to
+// stdout cannot be interrupted, so work may then keep running until the process exits.
+func untilCanceled(ctx context.Context, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	select {
+	case err := <-done:
+		// Ctrl-C also kills the program that feeds a pipe, which looks like the end of the input.
+		return cmp.Or(ctx.Err(), err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // checkOutput rejects an output that is unsuitable for the data.
@@ -160,27 +219,6 @@ func (f *fileStream) startBar() *cliout.RowBar {
 		label = "encrypting"
 	}
 	return cliout.StartBar(f.session.Printer, label, size)
-}
-
-// copy copies the output to out, and adds the armor if there is to be one.
-func (f *fileStream) copy(ctx context.Context, out io.Writer, output io.Reader, bar *cliout.RowBar) error {
-	onWritten := func(n int) {
-		f.written.Add(int64(n))
-		read := f.read.Load()
-		bar.Update(read, cliout.FormatNumber(uint64(read>>20))+" MiB")
-	}
-	if !f.armor {
-		return copyOverlapped(ctx, out, output, onWritten)
-	}
-	buffered := bufio.NewWriterSize(out, copyBufferBytes) // the armor writes a few lines at a time
-	armored := armor.NewWriter(buffered)
-	if err := copyOverlapped(ctx, armored, output, onWritten); err != nil {
-		return err
-	}
-	if err := armored.Close(); err != nil {
-		return err
-	}
-	return buffered.Flush()
 }
 
 // printResult prints the result in a structured output format. The table format prints nothing, as cp does.

@@ -21,6 +21,9 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
+// chunkBytes is the size of the plaintext in a chunk of an age file.
+const chunkBytes = 64 << 10
+
 // newWrappingRegion returns a region whose blobs hold their plaintext between a header and a tag of zeros.
 func newWrappingRegion(t *testing.T) *fakeRegion {
 	prefix := append([]byte("\x01\x01\x00\x04east"), make([]byte, 32+24)...)
@@ -98,7 +101,7 @@ func writeOldOutput(t *testing.T) {
 
 func TestFileTakesOneCallEachWay(t *testing.T) {
 	region := setUpFiles(t)
-	for _, size := range []int{0, 1, copyBufferBytes, (copyBuffers+2)*copyBufferBytes + 1} {
+	for _, size := range []int{0, 1, chunkBytes, 6*chunkBytes + 1} {
 		for _, line := range []string{"encrypt alias/a", "encrypt alias/a --armor"} {
 			want := numberedBytes(size)
 			file := pipeFile(t, line, want)
@@ -131,10 +134,10 @@ func TestFileResultAndMode(t *testing.T) {
 func TestDamagedFileLeavesTheOutput(t *testing.T) {
 	setUpFiles(t)
 	writeOldOutput(t)
-	file := pipeFile(t, "encrypt alias/a", numberedBytes(2*copyBufferBytes))
+	file := pipeFile(t, "encrypt alias/a", numberedBytes(8*chunkBytes))
 	flipped := slices.Clone(file)
 	flipped[len(file)-1] ^= 1
-	const chunk = 64<<10 + 16
+	const chunk = chunkBytes + 16 // with its tag
 	for name, test := range map[string]struct {
 		file []byte
 		want string
@@ -161,7 +164,7 @@ func TestDamagedFileLeavesTheOutput(t *testing.T) {
 func TestFailedInputIsNotEncryptedAsComplete(t *testing.T) {
 	setUpFiles(t)
 	writeOldOutput(t)
-	input := io.MultiReader(bytes.NewReader(numberedBytes(copyBufferBytes)), iotest.ErrReader(io.ErrUnexpectedEOF))
+	input := io.MultiReader(bytes.NewReader(numberedBytes(chunkBytes)), iotest.ErrReader(io.ErrUnexpectedEOF))
 	if err := runFile(t.Context(), "encrypt alias/a --out out", input, io.Discard); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v, want the error of the input", err)
 	}
@@ -182,7 +185,7 @@ func TestFailedOutputIsReported(t *testing.T) {
 func TestInterruptWhileTheInputBlocks(t *testing.T) {
 	setUpFiles(t)
 	writeOldOutput(t)
-	file := pipeFile(t, "encrypt alias/a", numberedBytes(2*copyBufferBytes))
+	file := pipeFile(t, "encrypt alias/a", numberedBytes(8*chunkBytes))
 	for _, sent := range []int{10, len(file) - 1} {
 		ctx, cancel := context.WithCancel(t.Context())
 		reader, writer := io.Pipe()
