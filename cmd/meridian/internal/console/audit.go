@@ -35,10 +35,10 @@ func loadAudit(ctx context.Context, f *frame) auditPage {
 		page.Rows.Failure = newFailure(err)
 		return page
 	}
-	// The console's own reads would fill the page, unless the search asks for them.
-	showOwnReads := f.Param("own") != "" || f.Param("user") != "" || f.Param("action") != "" || f.Param("subject") != ""
+	// The console's own reads and another region's periodic calls would fill the page, unless the search asks for them.
+	showRoutine := f.Param("own") != "" || f.Param("user") != "" || f.Param("action") != "" || f.Param("subject") != ""
 	omit := func(r *kms.AuditRecord) bool {
-		return !showOwnReads && isOwnCall(f, r) && isSuccessfulRead(r)
+		return !showRoutine && (isOwnCall(f, r) && isSuccessfulRead(r) || isSuccessfulSync(r))
 	}
 	page.Rows = newResult(f.session.SearchAudit(query, f.session.Warn).ReadNewest(ctx, auditLimits, omit))
 	page.Warnings = slices.Collect(strings.Lines(f.warnings.String()))
@@ -109,6 +109,10 @@ func isOwnCall(f *frame, r *kms.AuditRecord) bool {
 		return r.Subject != "" && r.CallerText() == f.Region.Caller
 	}
 	return r.AccessKey == f.session.Target.AccessKeyID
+}
+
+func isSuccessfulSync(r *kms.AuditRecord) bool {
+	return r.Action == protocol.ActionSyncKeys && r.Outcome == auditsearch.OutcomeOK
 }
 
 func isSuccessfulRead(r *kms.AuditRecord) bool {

@@ -50,6 +50,7 @@ type guard struct {
 
 func newGuard(host string, pages http.Handler) *guard {
 	g := &guard{host: host, token: rand.Text(), cookie: rand.Text(), directory: "/" + strings.ToLower(rand.Text())}
+	g.session.deadline = idleDeadline() // A URL that nobody opens expires too.
 	g.pages = http.StripPrefix(g.directory, pages)
 	return g
 }

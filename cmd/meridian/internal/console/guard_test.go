@@ -105,8 +105,13 @@ func TestUsedURLDoesNotRevealTheDirectory(t *testing.T) {
 
 func TestSessionEndsWithoutUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		forgotten := newTestGuard()
+		time.Sleep(time.Nanosecond)
 		g := newTestGuard()
-		time.Sleep(2 * idleTimeout) // The session starts only with the login.
+		time.Sleep(idleTimeout - time.Nanosecond)
+		if cookies := send(forgotten, "GET", forgotten.loginURL()).Cookies(); len(cookies) > 0 {
+			t.Error("a URL that was not opened in time admits a browser")
+		}
 		cookie := send(g, "GET", g.loginURL()).Cookies()[0]
 		home := "http://" + guardedHost + cookie.Path
 		const almost = idleTimeout - time.Nanosecond

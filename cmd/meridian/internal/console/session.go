@@ -11,7 +11,8 @@ const idleTimeout = 4 * time.Hour
 // session is the period in which the admitted browser may load pages. It starts once, and its end is final.
 type session struct {
 	mu       sync.Mutex
-	deadline time.Time // zero before the start
+	deadline time.Time // for the next use, or for the start
+	started  bool
 	ended    bool
 }
 
@@ -19,9 +20,10 @@ type session struct {
 func (s *session) start() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.deadline.IsZero() {
+	if s.started {
 		return false
 	}
+	s.started = true
 	s.deadline = idleDeadline()
 	return true
 }
@@ -36,7 +38,7 @@ func (s *session) extend() {
 func (s *session) hasEnded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.deadline.IsZero() && !time.Now().Before(s.deadline) {
+	if !time.Now().Before(s.deadline) {
 		s.ended = true
 	}
 	return s.ended

@@ -133,7 +133,8 @@ func (r *newestReader) readBackwards(ctx context.Context) error {
 		return err
 	}
 	width := min(firstWindow, end.Sub(since)/windowShrinkage)
-	floor := since // the newest match is known to be at or after this time
+	var floor time.Time // if set, a page of matches is known to lie between this time and end
+	isBisecting := false
 	for r.mayContinue() {
 		width = min(max(width.Truncate(time.Microsecond), narrowestWindow), end.Sub(since))
 		start := end.Add(-width)
@@ -150,19 +151,28 @@ func (r *newestReader) readBackwards(ctx context.Context) error {
 		}
 		switch {
 		case !w.isComplete():
-			width /= windowShrinkage
 			if len(w.records) >= r.limits.Rows {
 				floor = start
 			}
+			if isBisecting {
+				width /= 2
+			} else {
+				width /= windowShrinkage
+			}
+			continue
 		case !r.accept(w, q.Since):
 			return nil
-		case len(w.records) == 0 && floor.After(since) && floor.Before(start): // Bisect towards a burst of records.
-			end = start
+		}
+		end = start
+		// An empty window after a full one means that a burst of records ends between them.
+		isBisecting = len(w.records) == 0 && !floor.IsZero() && floor.Before(end)
+		switch {
+		case isBisecting:
 			width = end.Sub(floor) / 2
+		case len(w.records) == 0:
+			width = min(width, end.Sub(since)/windowGrowth+narrowestWindow) * windowGrowth // cannot overflow
 		default:
-			end = start
-			width = min(width, end.Sub(since)/windowGrowth+narrowestWindow) * windowGrowth
-			floor = since
+			width *= 2
 		}
 	}
 	if r.rows.Before == "" {
