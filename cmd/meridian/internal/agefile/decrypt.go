@@ -53,13 +53,20 @@ func removeArmor(file *bufio.Reader) (io.Reader, error) {
 		return nil, err
 	case len(start) == 0:
 		return nil, fmt.Errorf("%w: it is empty", ErrNotAge)
-	case bytes.HasPrefix(start, []byte(magic)):
+	case isBinary(start):
 		return file, nil
-	case bytes.HasPrefix(bytes.TrimSpace(start), []byte(armor.Header)):
+	case isArmored(start):
 		return armor.NewReader(file), nil
 	}
 	return nil, ErrNotAge
 }
+
+// IsFile reports whether data starts like an age file.
+func IsFile(data []byte) bool { return isBinary(data) || isArmored(data) }
+
+func isBinary(data []byte) bool { return bytes.HasPrefix(data, []byte(magic)) }
+
+func isArmored(data []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(data), []byte(armor.Header)) }
 
 // decryption stands between age and the source and identity. It records their errors, because age's own errors have no
 // type by which to distinguish a corrupt file from a failed disk or a denied call.

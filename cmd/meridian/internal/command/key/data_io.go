@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -129,16 +130,22 @@ func openInput(s *cli.Session, path, label string) (io.ReadCloser, error) {
 // byte, plus line breaks.
 const maxBlobText = 5 * crypto.MaxBlobBytes
 
-const suggestBatch = "to decrypt or re-encrypt rows of JSON Lines, add --batch"
+const (
+	suggestBatch = "to decrypt or re-encrypt rows of JSON Lines, add --batch"
+	suggestFile  = "to decrypt an encrypted file, use meridian file decrypt"
+)
 
 // readBlob reads a ciphertext in any form that decodeBlob accepts. It rejects one that is Base64-encoded twice.
 func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 	data, err := f.read(s, arg, "the ciphertext", maxBlobText)
 	if errors.Is(err, bounded.ErrTooLong) {
-		return nil, clierr.UsageError("%w; %s", err, suggestBatch)
+		return nil, clierr.UsageError("%w; %s; %s", err, suggestBatch, suggestFile)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if agefile.IsFile(data) {
+		return nil, clierr.UsageError("the input is an age file; %s", suggestFile)
 	}
 	blob, err := decodeBlob(data)
 	if err == nil && crypto.IsBase64OfBlob(blob) {

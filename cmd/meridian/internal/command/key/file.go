@@ -8,6 +8,7 @@ import (
 
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // NewFileCommand returns `meridian file`.
@@ -20,6 +21,16 @@ func NewFileCommand() *cobra.Command {
 	}
 	c.AddCommand(newFileEncryptCommand(), newFileDecryptCommand(), newFileRecipientCommand(), newFileIdentityCommand())
 	return c
+}
+
+// argsWithoutFile accepts count arguments. It takes a further one for a file's name, which is how age gets its input.
+func argsWithoutFile(count int) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if len(args) > count {
+			return clierr.UsageError("unexpected argument %q: name the files with --in and --out", args[count])
+		}
+		return cobra.ExactArgs(count)(c, args)
+	}
 }
 
 func newFileEncryptCommand() *cobra.Command {
@@ -42,7 +53,7 @@ disk only if it replaces a file, so run sync before you delete the input. With
 plaintext.`,
 		Example: `  meridian file encrypt alias/backups --in db.tar --out db.tar.age
   pg_dump orders | meridian file encrypt alias/backups --context db=orders > orders.age`,
-		Args:              cobra.ExactArgs(1),
+		Args:              argsWithoutFile(1),
 		ValidArgsFunction: v.CompleteKeys,
 		PreRunE:           data.checkStdinIsFree,
 	}
@@ -101,7 +112,7 @@ does. With --out, a structured --output prints the key, its version and the size
 of the plaintext.`,
 		Example: `  meridian file decrypt --in db.tar.age --out db.tar
   meridian file decrypt --context db=orders --failover cn-local-2 < orders.age > orders.sql`,
-		Args:    cobra.NoArgs,
+		Args:    argsWithoutFile(0),
 		PreRunE: data.checkStdinIsFree,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {

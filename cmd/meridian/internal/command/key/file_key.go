@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -50,7 +51,7 @@ func (f *fileKeyCalls) identity(ctx context.Context) agefile.Identity {
 		result, err := request.sendWithFailover(ctx, f.session, f.failover)
 		defer result.Plaintext.Wipe()
 		if err != nil {
-			return nil, clierr.Wrap(err, "cannot unwrap the file's key: ")
+			return nil, explainUnwrapError(err)
 		}
 		f.record(result)
 		fileKey, err := result.Plaintext.Decode()
@@ -59,6 +60,21 @@ func (f *fileKeyCalls) identity(ctx context.Context) agefile.Identity {
 		}
 		return fileKey, nil
 	}
+}
+
+// explainUnwrapError adapts an error of Decrypt to a file. The region's own advice is about short ciphertexts.
+func explainUnwrapError(err error) error {
+	const prefix = "cannot unwrap the file's key"
+	apiErr, ok := errors.AsType[*client.Error](err)
+	switch {
+	case ok && apiErr.Details.OwnerRegion != "":
+		owner := apiErr.Details.OwnerRegion
+		reason := fmt.Errorf("%s: it belongs to region %s, so decrypt the file there", prefix, owner)
+		return clierr.Fail(clierr.ExitCode(err), reason)
+	case ok && apiErr.Details.Reason == protocol.ReasonInvalidCiphertext:
+		return clierr.Wrap(err, prefix+", which needs the same --context as at encryption: ")
+	}
+	return clierr.Wrap(err, prefix+": ")
 }
 
 func (f *fileKeyCalls) record(r kms.CryptoResult) {

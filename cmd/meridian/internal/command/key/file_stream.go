@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"filippo.io/age/armor"
 	"github.com/spf13/cobra"
@@ -20,6 +21,9 @@ import (
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/store/outfile"
 )
+
+// signalDelay is how long an interrupt may take to arrive after it has killed the program that feeds a pipe.
+const signalDelay = 50 * time.Millisecond
 
 // armorBufferBytes is the size of the buffer behind the armor, which writes a few lines at a time.
 const armorBufferBytes = 64 << 10
@@ -56,6 +60,9 @@ func (f *dataFlags) streamFile(ctx context.Context, s *cli.Session, op fileOpera
 	if f.readsStdin() {
 		stream.inputFile = regularFile(s.In)
 	}
+	if op.encrypts && stream.inputFile == nil {
+		stream.input = pipeInput{ctx: ctx, pipe: input}
+	}
 	write := func(out io.Writer) error { return stream.run(ctx, out) }
 	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamLargeSecret, write)
 	switch {
@@ -79,6 +86,26 @@ func (f *dataFlags) streamFile(ctx context.Context, s *cli.Session, op fileOpera
 		return clierr.Wrap(err, "%s was not written: ", f.out)
 	}
 	return clierr.Wrap(err, "the output is incomplete: ")
+}
+
+// pipeInput reads a plaintext from a pipe. Ctrl-C also kills the program that feeds the pipe, and the pipe may end
+// before ctx is canceled. That end must not complete the file, which would then be a valid encryption of a fragment.
+type pipeInput struct {
+	ctx  context.Context
+	pipe io.Reader
+}
+
+func (in pipeInput) Read(p []byte) (int, error) {
+	n, err := in.pipe.Read(p)
+	if err != io.EOF {
+		return n, err
+	}
+	select {
+	case <-in.ctx.Done():
+		return n, in.ctx.Err()
+	case <-time.After(signalDelay):
+		return n, io.EOF
+	}
 }
 
 // fileStream is one run of a fileOperation.
@@ -170,7 +197,6 @@ func untilCanceled(ctx context.Context, work func() error) error {
 	go func() { done <- work() }()
 	select {
 	case err := <-done:
-		// Ctrl-C also kills the program that feeds a pipe, which looks like the end of the input.
 		return cmp.Or(ctx.Err(), err)
 	case <-ctx.Done():
 		return ctx.Err()

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -203,6 +205,22 @@ func TestInterruptWhileTheInputBlocks(t *testing.T) {
 	}
 }
 
+func TestInterruptJustAfterThePipeEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for delay, want := range map[time.Duration]error{
+			signalDelay - 1: context.DeadlineExceeded,
+			signalDelay + 1: nil,
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), delay)
+			_, err := io.ReadAll(pipeInput{ctx: ctx, pipe: strings.NewReader("a fragment")})
+			cancel()
+			if err != want {
+				t.Errorf("an interrupt after %v: got %v, want %v", delay, err, want)
+			}
+		}
+	})
+}
+
 func TestFileFailsOverToThePartner(t *testing.T) {
 	west := newWrappingRegion(t)
 	setPairEnv(t, newUnavailableRegion(t), west)
@@ -227,6 +245,8 @@ func TestFileUsageErrors(t *testing.T) {
 	defer stdout.Close()
 	for line, want := range map[string]string{
 		"encrypt alias/a --in out":                   "the output is the input",
+		"encrypt alias/a db.tar":                     "with --in and --out",
+		"decrypt db.tar.age":                         "with --in and --out",
 		"encrypt alias/a --in absent":                "no such file",
 		"encrypt alias/a -o json":                    "needs --out FILE",
 		"decrypt -o json --out out":                  "needs --out FILE",
