@@ -54,12 +54,13 @@ test('the used URL opens again in the same browser, and in no other', async () =
   await again.goto(root.url, { waitUntil: 'commit' });
   await again.waitForURL(root.home);
   await again.close();
-  await viewer.page.goto(root.url);
-  await viewer.shows('This URL has already been used');
-  await viewer.page.evaluate(() => localStorage.setItem('home', '/of-an-earlier-console/'));
-  await viewer.page.reload();
-  await viewer.page.getByText('This URL has already been used').waitFor();
-  await viewer.page.goto('about:blank');
+  const other = await viewer.page.context().newPage();
+  await other.goto(root.url);
+  await other.getByText('This URL has already been used').waitFor();
+  await other.evaluate(() => localStorage.setItem('home', '/of-an-earlier-console/'));
+  await other.reload();
+  await other.getByText('This URL has already been used').waitFor();
+  await other.close();
 });
 
 test('the overview shows both regions and their link', async () => {
