@@ -20,7 +20,8 @@ import (
 // the longest possible, 24 days.
 const schedTrace = "schedtrace=2147483647"
 
-// savedStderrVariable is set only for the second execution. It holds the descriptor of the real standard error.
+// savedStderrVariable is set only for the second execution. It holds "PID:DESCRIPTOR", the process and its real
+// standard error. The variable stays visible in /proc/PID/environ, from where it may be copied to another process.
 const savedStderrVariable = "MERIDIAN_SAVED_STDERR"
 
 // TuneScheduler enables schedTrace, which the runtime reads only at startup, by executing the program again in the
@@ -35,12 +36,16 @@ const savedStderrVariable = "MERIDIAN_SAVED_STDERR"
 // signal, and an exec from another thread would lose that signal. An error means that standard error or the
 // environment could not be restored.
 func TuneScheduler() error {
-	if saved, again := os.LookupEnv(savedStderrVariable); again {
+	thisProcess := strconv.Itoa(os.Getpid()) + ":"
+	if saved, again := strings.CutPrefix(os.Getenv(savedStderrVariable), thisProcess); again {
 		stderr, err := strconv.Atoi(saved)
 		if err != nil || stderr <= unix.Stderr {
 			return fmt.Errorf("%s is reserved for internal use; unset it", savedStderrVariable)
 		}
 		return errors.Join(restoreStderr(stderr), restoreEnvironment())
+	}
+	if err := os.Unsetenv(savedStderrVariable); err != nil {
+		return err
 	}
 	godebug, isSet := os.LookupEnv("GODEBUG")
 	program, found := ownProgram()
@@ -54,7 +59,8 @@ func TuneScheduler() error {
 	if isSet {
 		godebug += ","
 	}
-	if os.Setenv("GODEBUG", godebug+schedTrace) == nil && os.Setenv(savedStderrVariable, strconv.Itoa(stderr)) == nil {
+	saved := thisProcess + strconv.Itoa(stderr)
+	if os.Setenv("GODEBUG", godebug+schedTrace) == nil && os.Setenv(savedStderrVariable, saved) == nil {
 		_ = syscall.Exec(program, os.Args, os.Environ()) // returns only if it fails, which costs only some CPU
 	}
 	return errors.Join(restoreStderr(stderr), restoreEnvironment())

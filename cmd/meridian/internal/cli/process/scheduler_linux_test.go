@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,6 +51,7 @@ func TestTuneSchedulerChangesNothingElse(t *testing.T) {
 		"other settings":             {[]string{"GODEBUG=fips140=on,http2server=0"}, link, true},
 		"found in PATH":              {[]string{"PATH=" + filepath.Dir(link)}, "linked", true},
 		"the user's own schedtrace":  {[]string{"GODEBUG=schedtrace=0"}, link, false},
+		"another process's variable": {[]string{"GODEBUG=schedtrace=0", savedStderrVariable + "=0:3"}, link, false},
 		"named like another program": {nil, "/bin/sh", false},
 		"named like no program":      {nil, "missing", false},
 	} {
@@ -70,8 +72,9 @@ func TestTuneSchedulerChangesNothingElse(t *testing.T) {
 			if err := child.Run(); err != nil {
 				t.Fatal(err)
 			}
+			env := slices.DeleteFunc(child.Env, func(v string) bool { return strings.HasPrefix(v, savedStderrVariable) })
 			want := fmt.Sprintf("error=<nil> tuned=%t pid=%d name=linked signal=9 env=%q inherited",
-				tc.tuned, child.Process.Pid, child.Env)
+				tc.tuned, child.Process.Pid, env)
 			if got, err := os.ReadFile(output.Name()); err != nil || string(got) != want {
 				t.Errorf("the process reports (%v)\n%s\nwant\n%s", err, got, want)
 			}
