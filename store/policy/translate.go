@@ -15,23 +15,34 @@ type Naming struct{ Region, Account string }
 
 // Translate returns a policy that means in the region to what document means in the region from. It exchanges the two
 // regions and the two accounts in each resource and principal, and keeps the rest of the text. Translating the result
-// back gives the original. Translate fails if a wildcard in a resource tells the regions apart.
+// back gives the original, unless that has an escape in one of these names. Translate fails if a wildcard in a
+// resource tells the regions apart.
 func Translate(document string, from, to Naming) (string, error) {
 	var errs []error
-	translated, err := mapStrings(document, func(field, value string) string {
+	translated, err := mapStrings(document, func(field, value, escaped string) string {
 		if field != "Resource" && field != "NotResource" && field != "Principal" {
-			return value
+			return escaped
 		}
 		exchanged := exchangeNames(value, from, to)
 		if field != "Principal" && !matchAlike(value, from, exchanged, to) {
 			errs = append(errs, fmt.Errorf("its resource %.128q has no equivalent in %s", value, to.Region))
 		}
-		return exchanged
+		return escapeLike(exchangeNames(escaped, from, to), exchanged)
 	})
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return "", err
 	}
 	return translated, nil
+}
+
+// escapeLike returns the content of a JSON string for value. It prefers escaped, which has the user's escapes.
+func escapeLike(escaped, value string) string {
+	var unescaped string
+	if json.Unmarshal([]byte(`"`+escaped+`"`), &unescaped) == nil && unescaped == value {
+		return escaped
+	}
+	quoted := strings.TrimSpace(string(marshal(value)))
+	return quoted[1 : len(quoted)-1]
 }
 
 // exchangeNames matches the parts of an ARN by value and not by position, because a * may span several parts.
@@ -99,9 +110,9 @@ func remainders(pattern, prefix string) map[string]bool {
 
 var starRuns = regexp.MustCompile(`\*{2,}`)
 
-// mapStrings replaces the string values in a policy document by the results of f, which also gets the name of the
-// statement's field that holds the value.
-func mapStrings(document string, f func(field, value string) string) (string, error) {
+// mapStrings replaces the text between the quotes of each string value in a policy document by the result of f. f gets
+// the name of the statement's field that holds the value, the value, and that text.
+func mapStrings(document string, f func(field, value, escaped string) string) (string, error) {
 	d := json.NewDecoder(strings.NewReader(document))
 	d.UseNumber()
 	var out strings.Builder
@@ -111,11 +122,11 @@ func mapStrings(document string, f func(field, value string) string) (string, er
 		before := int(d.InputOffset())
 		token, err := d.Token()
 		if value, ok := token.(string); ok {
-			if mapped := f(field, value); mapped != value {
-				out.WriteString(document[copied : before+strings.IndexByte(document[before:], '"')])
-				out.WriteString(strings.TrimSpace(string(marshal(mapped))))
-				copied = int(d.InputOffset())
-			}
+			start := before + strings.IndexByte(document[before:], '"') + 1
+			end := int(d.InputOffset()) - 1
+			out.WriteString(document[copied:start])
+			out.WriteString(f(field, value, document[start:end]))
+			copied = end
 		}
 		open, isNested := token.(json.Delim)
 		if !isNested {

@@ -52,6 +52,20 @@ func TestTranslateChangesOnlyResourcesAndPrincipals(t *testing.T) {
 	}
 }
 
+func TestTranslateKeepsEscapes(t *testing.T) {
+	document := func(resource string) string { return `{"Statement":[{"Resource":"` + resource + `"}]}` }
+	for resource, want := range map[string]string{
+		`acs:kms:east:111:key\/*`:         `acs:kms:west:222:key\/*`,
+		`acs:kms:east:111:alias/\ufffd`:   `acs:kms:west:222:alias/\ufffd`,
+		`acs:kms:\u0065ast:111:key/\"k\"`: `acs:kms:west:222:key/\"k\"`,
+		`acs:kms\u003aeast:111:key/k`:     `acs:kms:west:222:key/k`,
+	} {
+		if got, err := Translate(document(resource), east, west); err != nil || got != document(want) {
+			t.Errorf("%s: got %s and %v, want %s", resource, got, err, want)
+		}
+	}
+}
+
 func allowsResource(p *Policy, resource string) bool {
 	return Allowed(&Request{Action: "kms:Encrypt", Resource: resource}, []*Policy{p}, nil)
 }
