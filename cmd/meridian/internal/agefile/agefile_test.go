@@ -145,6 +145,7 @@ func TestFailuresAreNotMistakenForDamage(t *testing.T) {
 }
 
 func TestOtherRecipients(t *testing.T) {
+	//lint:ignore SA1019 age does not mix a post-quantum recipient with other recipients.
 	other, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/authority"
+	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/command"
 )
@@ -128,6 +129,8 @@ var explained = []struct{ line, actions string }{
 	{"encrypt alias/a hello --algorithm SM2PKE", "ListKeyVersions AsymmetricEncrypt"},
 	{"decrypt aGVsbG8= --out OUT", "Decrypt"},
 	{"decrypt aGVsbG8= --key alias/a", "DescribeKey ListKeyVersions AsymmetricDecrypt"},
+	{"file encrypt alias/a --in JSON --out OUT", "Encrypt"},
+	{"file decrypt --in AGE --out OUT", "Decrypt"},
 	{"reencrypt alias/a aGVsbG8= --out OUT", "ReEncrypt"},
 	{"reencrypt alias/a aGVsbG8= --from-key alias/b", "DescribeKey ListKeyVersions ReEncrypt"},
 	{"datakey alias/a --plaintext-out OUT", "GenerateDataKey"},
@@ -253,6 +256,7 @@ func explainFiles(t *testing.T) map[string]string {
 	}
 	files := map[string]string{}
 	for name, data := range map[string][]byte{
+		"AGE":       newAgeFile(t),
 		"AUTHORITY": newAuthority(t),
 		"USERS":     []byte(`{"format":"meridian-users/1","users":[{"user":"app"}]}`),
 		"POLICY":    []byte(`{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:Encrypt","Resource":"*"}]}`),
@@ -265,6 +269,21 @@ func explainFiles(t *testing.T) map[string]string {
 		}
 	}
 	return files
+}
+
+// newAgeFile returns an empty file as meridian file encrypt writes it.
+func newAgeFile(t *testing.T) []byte {
+	t.Helper()
+	var file bytes.Buffer
+	blob := append([]byte("\x01\x01\x00\x04east"), make([]byte, 88)...) // a valid header, and zeros
+	w, err := agefile.Encrypt(&file, func([]byte) ([]byte, error) { return blob, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return file.Bytes()
 }
 
 // isGroup says that a verb does nothing itself.

@@ -74,7 +74,7 @@ plaintext.`,
 			start: func(ctx context.Context, output io.Writer, input io.Reader) (func() error, error) {
 				file, err := agefile.Encrypt(output, calls.recipient(ctx, key))
 				return func() error {
-					if _, err := io.Copy(file, input); err != nil {
+					if _, err := io.CopyBuffer(file, input, make([]byte, plaintextBufferBytes)); err != nil {
 						return err
 					}
 					return file.Close()

@@ -28,6 +28,9 @@ const signalDelay = 50 * time.Millisecond
 // armorBufferBytes is the size of the buffer behind the armor, which writes a few lines at a time.
 const armorBufferBytes = 64 << 10
 
+// plaintextBufferBytes is how much is read at a time for encryption.
+const plaintextBufferBytes = 256 << 10
+
 // fileOperation is the encryption or decryption of a file.
 type fileOperation struct {
 	// start makes the call to the region, and returns the function that converts the data.
