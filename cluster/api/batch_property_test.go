@@ -43,6 +43,7 @@ func pick[T any](w *batchWorld, from ...T) T { return from[w.IntN(len(from))] }
 func newBatchWorld(t *testing.T) *batchWorld {
 	f := newFailoverFixture(t)
 	h := f.partner.root()
+	h.allowManyNonces()
 	w := &batchWorld{Rand: rand.New(rand.NewPCG(5, 6)), failoverFixture: f, t: t, region: h}
 	rotated := h.newKeyWithAlias(t, "alias/rotated", nil)
 	disabled := h.newKeyWithAlias(t, "alias/disabled", nil)

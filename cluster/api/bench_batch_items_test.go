@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
-
-	"meridian/cluster/api/protocol"
 )
 
 // batchParams returns the parameters of a BatchEncrypt of count items, and of a BatchDecrypt of its ciphertexts.
@@ -30,8 +28,7 @@ func BenchmarkBatchItems(b *testing.B) {
 	const count = 250
 	for _, ownContexts := range []bool{false, true} {
 		h := newHarness(b, Limits{})
-		h.server.nonces.PerKey = protocol.DefaultNoncesPerKey
-		h.server.nonces.Total = protocol.DefaultNoncesPerKey
+		h.allowManyNonces()
 		key := h.newKey(b)
 		u := h.newUser(b, allow("kms:*", h.arn("key/"+key)))
 		encrypt, decrypt := u.batchParams(b, key, count, ownContexts)

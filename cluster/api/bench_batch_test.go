@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 )
 
 // benchmarkRows times a batch action of 500 data keys of 32 bytes, client and HTTP included, and reports what a row takes.
 func benchmarkRows(b *testing.B, prepare func(h *batches, rows []sealed) (action string, body []byte, changes []string)) {
 	h := newBatches(b)
-	h.server.nonces.PerKey, h.server.nonces.Total = protocol.DefaultNoncesPerKey, protocol.DefaultNoncesPerKey
+	h.allowManyNonces()
 	row := sealed{h.encrypt(b, h.newKey(b), "0123456789abcdef0123456789abcdef", "EncryptionContext", `{"app":"pay"}`), `{"app":"pay"}`}
 	rows := make([]sealed, batch.MaxRows)
 	for i := range rows {

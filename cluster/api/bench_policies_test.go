@@ -14,13 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/api/auth"
-	"meridian/cluster/api/protocol"
 )
 
 // usualCalls are those of an application, whose policy has a condition, on a key with tags and a policy.
 func usualCalls(tb testing.TB) (root, user *harness, calls map[string]params) {
 	root = newHarness(tb, Limits{})
-	root.server.nonces.PerKey, root.server.nonces.Total = protocol.DefaultNoncesPerKey, protocol.DefaultNoncesPerKey
+	root.allowManyNonces()
 	key := root.ok(tb, "CreateKey", params{"Tags": `[{"TagKey":"team","TagValue":"pay"}]`}).text("KeyMetadata.KeyId")
 	root.ok(tb, "CreateAlias", params{"AliasName": "alias/pay", "KeyId": key})
 	user = root.newUser(tb,

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"meridian/cluster/api/baseline"
-	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -62,7 +61,7 @@ func benchmarkAction(b *testing.B, action string, make func(h *harness, key stri
 	for _, w := range []requestStyle{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
 		b.Run(strings.ReplaceAll(w.String(), " ", "_"), func(b *testing.B) {
 			h := newHarness(b, Limits{})
-			h.server.nonces.PerKey, h.server.nonces.Total = protocol.DefaultNoncesPerKey, protocol.DefaultNoncesPerKey
+			h.allowManyNonces()
 			p := make(h, h.newKey(b))
 			benchmarkHandler(b, h.server, func() *http.Request { return h.request(w, action, p) })
 		})

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -77,6 +78,12 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 	tb.Cleanup(s.Close)
 	identity, _ := ids.Lookup(testAccessKey)
 	return s, identity
+}
+
+// allowManyNonces lifts the harness's low limits on nonces, which never expire while its clock stands still.
+func (h *harness) allowManyNonces() {
+	h.server.nonces.PerKey = protocol.DefaultNoncesPerKey
+	h.server.nonces.Total = protocol.DefaultNoncesPerKey
 }
 
 // onNewNode returns a copy of the harness that sends its requests to a new node.
