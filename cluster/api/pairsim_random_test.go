@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 	"time"
 
 	"meridian/cluster/api/protocol"
@@ -34,6 +35,9 @@ func TestRandomPairSchedules(t *testing.T) {
 	for _, mix := range pairMixes {
 		for seed := range *pairSeeds {
 			t.Run(fmt.Sprint(mix.name, "/", seed), func(t *testing.T) {
+				// The seed also decides the ids. No other test does this: replacing crypto/rand.Reader races with the
+				// goroutines that close TLS connections.
+				cryptotest.SetGlobalRandom(t, seed)
 				maxChanges := []int{1, 0, 2}[seed%3]
 				run := &pairRun{pairWorld: newPairWorld(t, seed, maxChanges), mix: mix}
 				run.start()

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/cryptotest"
 	"time"
 
 	"meridian/cluster/api/protocol"
@@ -66,7 +65,6 @@ type simMessage struct {
 
 // newPairWorld returns two linked regions with different accounts. It prints the events if the test fails.
 func newPairWorld(t *testing.T, seed uint64, maxChanges int) *pairWorld {
-	cryptotest.SetGlobalRandom(t, seed)
 	w := &pairWorld{t: t, rng: rand.New(rand.NewPCG(seed, 0)), maxChanges: maxChanges, pairModel: newPairModel()}
 	t.Cleanup(func() {
 		if t.Failed() {
