@@ -67,6 +67,7 @@ func TestArrayLimitsAndSyntax(t *testing.T) {
 func FuzzParser(f *testing.F) {
 	f.Add(`[{"Plaintext":"aGk=","EncryptionContext":{"a":"\u00e9"}},"\/",-0.5E1,true,null]`)
 	f.Add(`{"a":[1,{"b":"\ud83d\ude00"}],"\t":"x\\"}`)
+	f.Add(`[1,]`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if !utf8.ValidString(text) {
 			return

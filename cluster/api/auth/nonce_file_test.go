@@ -132,13 +132,20 @@ func TestNoncesUnsaved(t *testing.T) {
 	}
 }
 
-// FuzzNonceFile decodes any file, also as if its checksum were right: what it takes it finds, and writes again.
+// FuzzNonceFile decodes any content, with and without a valid checksum. The nonces of an accepted file must reach the
+// next process.
 func FuzzNonceFile(f *testing.F) {
 	whole := savedNonces(f)
 	f.Add(whole)
 	f.Add(whole[:len(whole)-sha256.Size])
 	f.Add([]byte(nonceMagic))
 	settings := testNonceConfig("", nonceStart)
+	settings.Process++ // a file is valid only for the process after its writer
+	next := settings
+	next.Process++
+	if err := newNonces(&settings).decode(whole); err != nil {
+		f.Fatalf("the valid seed is rejected: %v", err)
+	}
 	f.Fuzz(func(t *testing.T, content []byte) {
 		if err := newNonces(&settings).decode(content); err != nil && !errors.Is(err, errNonceFile) {
 			t.Fatalf("decode() returned %v; want no error or the error %v", err, errNonceFile)
@@ -155,7 +162,7 @@ func FuzzNonceFile(f *testing.F) {
 		if again.Len() != len(content) {
 			t.Fatalf("%d bytes were read and %d written", len(content), again.Len())
 		}
-		other := newNonces(&settings)
+		other := newNonces(&next)
 		if err := other.decode(again.Bytes()); err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ var testHeader = Header{Method: "native", From: "a", To: "b", Input: "in", Outpu
 
 // writeJournal writes a journal with three checkpoints. It returns the path, the history, and the end offset of each
 // line.
-func writeJournal(t *testing.T) (path string, history History, ends []int64) {
+func writeJournal(t testing.TB) (path string, history History, ends []int64) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "journal")
 	j, err := Create(path, testHeader)
@@ -187,6 +187,12 @@ func FuzzReadJournal(f *testing.F) {
 	fuzztest.AddSeeds(f)
 	f.Add([]byte("c76ebf56 {\"header\":{\"version\":1}}\n"))
 	f.Add([]byte("00000000 {}\n"))
+	validPath, _, _ := writeJournal(f)
+	valid, err := os.ReadFile(validPath)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(valid)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, data, 0o600); err != nil {
