@@ -26,6 +26,7 @@ func TestNoteOpened(t *testing.T) {
 		}
 		return nil
 	}})
+	cfg.Parallel = 1 // so that the sixth call is for the sixth batch
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, killed) {
 		t.Fatalf("Run returned %v; want the error %v", err, killed)
 	}
@@ -51,8 +52,8 @@ func TestNoteOpened(t *testing.T) {
 		}
 		return h
 	}
-	if h := note(1); h.Last().Done || h.Last().Rows == 0 {
-		t.Errorf("the last checkpoint is %+v", h.Last())
+	if h := note(1); h.Last().Done || h.Last().Rows != 35 {
+		t.Errorf("the last checkpoint is %+v; want Done = false and Rows = 35", h.Last())
 	}
 	cfg = testConfig(t, dir, input, &migratetest.Mirror{Size: 7})
 	if last, err := Run(t.Context(), cfg); err != nil || !last.Done || last.Rows != 100 {

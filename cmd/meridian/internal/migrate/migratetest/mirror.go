@@ -15,7 +15,8 @@ import (
 // that starts with 'k' is kept.
 type Mirror struct {
 	Size int // of a batch
-	// Before is called before each batch; an error stops the run.
+	// Before is called before each batch; an error stops the run. Calls are numbered as they arrive, which is in the
+	// order of the input only if the run has Parallel = 1.
 	Before func(call int64) error
 
 	Calls atomic.Int64 // of Before
