@@ -78,14 +78,14 @@ type Config struct {
 	// used, and the caller closes that client.
 	Failover *Client
 
-	// PartnerEndpoints lists nodes of the region that this one is paired with. The partner gets the same access key,
-	// so CA must hold the certificates of both regions. It serves every cryptographic call, and GetPublicKey,
-	// DescribeKey, DescribeKeyVersion, ListKeyVersions and GetCallerIdentity, while this region is unreachable, as
-	// [ErrUnreachable] defines it, and never after a denial, a disabled key or any other definite response. Writes never
-	// fail over. The response's Region says which region served.
+	// PartnerEndpoints lists nodes of the region that this one is paired with. The partner gets the same access key, so
+	// CA must hold the certificates of both regions. It serves every cryptographic call, and GetPublicKey, DescribeKey,
+	// DescribeKeyVersion, ListKeyVersions and GetCallerIdentity, while this region is unreachable, as [ErrUnreachable]
+	// defines it, and never after a denial, a disabled key or any other definite response. Writes never fail over. The
+	// response's Region says which region served.
 	//
-	// An alias or ARN names the same key in the partner as here. If the partner lacks the key, because it is not paired,
-	// the error matches ErrUnreachable. In a batch, the items of such a key fail as if it did not exist.
+	// An alias or ARN names the same key in the partner as here. If the partner lacks the key, because it is not
+	// paired, the error matches ErrUnreachable. In a batch, the items of such a key fail as if it did not exist.
 	//
 	// If a call's context has a deadline, this region's endpoints share the first half of the time. After a failover,
 	// calls go to the partner first. The client checks this region in the background, at most every five seconds and
