@@ -57,17 +57,22 @@ func (w *writer) reserve() (a attempt, ok bool) {
 // for that.
 func (w *writer) commit(batch []*proposal) {
 	n := w.node
-	timestamp, errClock := w.clock.Next(func(wanted int64) (int64, error) {
-		return n.clockGuard.Limit(n.life.Ctx, wanted)
-	})
+	var timestamp int64
+	end, errStart := n.raft.BeginProposal()
+	if errStart == nil {
+		defer end()
+		timestamp, errStart = w.clock.Next(func(wanted int64) (int64, error) {
+			return n.clockGuard.Limit(n.life.Ctx, wanted)
+		})
+	}
 	futures := make([]raft.ApplyFuture, len(batch))
 	for i, p := range batch {
 		if p.claimed.Swap(true) { // the caller has given up
 			w.finish(p, attempt{})
 			continue
 		}
-		if errClock != nil {
-			w.finish(p, attempt{outcome: outcomeNotLeader, reason: errClock})
+		if errStart != nil {
+			w.finish(p, attempt{outcome: outcomeNotLeader, reason: errStart})
 			continue
 		}
 		data := clockguard.WithTimestamp(p.command, timestamp)

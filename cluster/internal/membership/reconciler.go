@@ -119,7 +119,7 @@ func (r *Reconciler) applyStep(step roster.Step, member string, configuration ui
 	id := raft.ServerID(member)
 	label := raft.ServerAddress(r.cfg.Members.RaftAddress(member))
 	limit := r.cfg.Hold
-	return r.cfg.Raft.InFlight.Do(ctx, func() raft.Future {
+	return r.cfg.Raft.Propose(ctx, func() raft.Future {
 		switch step {
 		case roster.Add:
 			return r.cfg.Raft.AddNonvoter(id, label, configuration, limit)

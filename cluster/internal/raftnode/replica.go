@@ -26,9 +26,10 @@ type Replica struct {
 	Net      *raft.NetworkTransport
 	InFlight InFlight
 
-	cfg      Config
-	leaders  *leaderWatch
-	timeouts timeouts
+	cfg       Config
+	leaders   *leaderWatch
+	timeouts  timeouts
+	proposals proposals
 }
 
 // Config holds the settings and dependencies of a Replica.
@@ -181,11 +182,6 @@ func (r *Replica) TransferOnShutdown(ctx context.Context) {
 // enough because Raft stores a higher term before it acts in it.
 func (r *Replica) Leads(t uint64) bool {
 	return r.CurrentTerm() == t && r.State() == raft.Leader && r.CurrentTerm() == t
-}
-
-// CommitBarrier returns once this leader has committed a new entry and applied all entries before it.
-func (r *Replica) CommitBarrier(ctx context.Context) error {
-	return r.InFlight.Do(ctx, func() raft.Future { return r.Barrier(r.cfg.Hold) })
 }
 
 // StepDown transfers leadership to another voter and reports whether the term has ended, by the transfer or otherwise.
