@@ -23,6 +23,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/healthcheck"
 )
 
 // opsNode is the part of *cluster.Node that the ops endpoints use.
@@ -110,6 +111,7 @@ func (o *opsServer) start(l net.Listener, h http.Handler, log *slog.Logger) {
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, IdleTimeout: 60 * time.Second,
 		MaxHeaderBytes: maxOpsHeaderBytes, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+	healthcheck.Adapt(s)
 	o.servers = append(o.servers, conns.Instrument(s))
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {

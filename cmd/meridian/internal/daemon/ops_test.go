@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
 )
 
 // fakeNode is an opsNode that returns fixed values.
@@ -70,6 +71,21 @@ func TestOpsAnswers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestChecksOfLoadBalancers(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := &opsServer{}
+	o.start(listener, o.handler(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
+	defer o.Close()
+	healthy := protocol.NodeStatus{Healthy: true}
+	o.setOpenNode(&fakeNode{status: healthy})
+	healthchecktest.Expect(t, listener.Addr().String(), http.StatusOK)
+	o.setOpenNode(&fakeNode{status: healthy, ready: cluster.ErrSealed})
+	healthchecktest.Expect(t, listener.Addr().String(), http.StatusServiceUnavailable)
 }
 
 func TestOpsStatus(t *testing.T) {

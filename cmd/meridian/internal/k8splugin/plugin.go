@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 	kmsapi "k8s.io/kms/apis/v2"
+
+	"meridian/cmd/meridian/internal/healthcheck"
 )
 
 const (
@@ -123,6 +125,7 @@ func (p *Plugin) serveOps(ctx context.Context, group *errgroup.Group) {
 		WriteTimeout: connectionTimeout,
 		BaseContext:  func(net.Listener) context.Context { return ctx },
 	}
+	healthcheck.Adapt(server)
 	group.Go(func() error {
 		if err := server.Serve(p.ops); !errors.Is(err, http.ErrServerClosed) {
 			return err

@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
 )
 
 func TestKeyIDFollowsTheKeyAndNeverReturns(t *testing.T) {
@@ -124,6 +125,7 @@ func TestHealthAndMetricsFollowTheKeyState(t *testing.T) {
 		`meridian_k8s_plugin_request_duration_seconds_count{method="Status"} 2`)
 	plugin.wantPage(t, "/healthz", http.StatusOK, "healthy")
 	plugin.wantPage(t, "/readyz", http.StatusServiceUnavailable, "see the plugin's log")
+	healthchecktest.Expect(t, strings.TrimPrefix(plugin.ops, "http://"), http.StatusServiceUnavailable)
 
 	region.call(t, "EnableKey", region.key)
 	plugin.decrypts(t, stored)
@@ -131,6 +133,7 @@ func TestHealthAndMetricsFollowTheKeyState(t *testing.T) {
 	plugin.wantPage(t, "/metrics", http.StatusOK,
 		"meridian_k8s_plugin_healthy 1", `meridian_k8s_plugin_key_info{key_id="`+stored.KeyId+`"} 1`)
 	plugin.wantPage(t, "/readyz", http.StatusOK, "ready")
+	healthchecktest.Expect(t, strings.TrimPrefix(plugin.ops, "http://"), http.StatusOK)
 }
 
 // hangingNode returns the endpoint of a node whose kernel accepts connections, but which never responds.

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"meridian/cmd/meridian/internal/healthcheck"
 )
 
 // waitingProbes responds on the ops address while the host has no node yet. The host is healthy but not ready, so that
@@ -16,11 +18,7 @@ type waitingProbes struct {
 	reason atomic.Pointer[string]
 }
 
-func startWaitingProbes(address string) (*waitingProbes, error) {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return nil, err
-	}
+func startWaitingProbes(listener net.Listener) *waitingProbes {
 	p := &waitingProbes{done: make(chan struct{})}
 	p.setReason("looking for the region")
 	p.server.ReadTimeout = 5 * time.Second
@@ -31,11 +29,12 @@ func startWaitingProbes(address string) (*waitingProbes, error) {
 		}
 		http.Error(w, "not ready: "+*p.reason.Load(), http.StatusServiceUnavailable)
 	})
+	healthcheck.Adapt(&p.server)
 	go func() {
 		defer close(p.done)
 		_ = p.server.Serve(listener) // it ends with Close; after any other failure, the probes themselves fail
 	}()
-	return p, nil
+	return p
 }
 
 func (p *waitingProbes) setReason(reason string) { p.reason.Store(&reason) }

@@ -349,10 +349,11 @@ func (s *starter) evidenceOfRegion(cfg *config.Config) string {
 
 // findRegion runs the search. Meanwhile it responds to health checks, and prints each new reason for waiting.
 func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *config.Config) (*join.Response, error) {
-	probes, err := startWaitingProbes(cfg.Listen.Ops.Address)
+	opsListener, err := net.Listen("tcp", cfg.Listen.Ops.Address)
 	if err != nil {
 		return nil, err
 	}
+	probes := startWaitingProbes(opsListener)
 	defer probes.Close()
 	search.OnWait = func(reason string) {
 		probes.setReason(reason)
