@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // probeTimeout bounds each call to an endpoint. It is longer than an election, so that a probe outlasts one.
@@ -25,10 +26,13 @@ type endpointProbe struct {
 	peers     []string
 	hasLeader bool // a linearizable read did not fail as unavailable
 	problems  []Problem
+
+	report    *cli.OpsStatus // the response to DescribeStatus; nil if reportErr is set or the call was not sent
+	reportErr error
 }
 
-// statusFromAPI probes all endpoints of the session concurrently and derives the region's status from the results. id
-// is the region's id in case no endpoint reports it.
+// statusFromAPI probes all endpoints of the session concurrently. The region's status comes from their reports on all
+// members or, if there is none, from the other calls of the probes. id is the region's id in case no endpoint reports it.
 func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 	view := Status{ID: id, Source: "api", Problems: []Problem{}, Nodes: []Node{}}
 	probes := make([]endpointProbe, len(s.Target.Endpoints))
@@ -37,6 +41,7 @@ func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 		wg.Go(func() { probes[i] = probeEndpoint(ctx, s, e) })
 	}
 	wg.Wait()
+	var reports []*cli.OpsStatus
 	hasLeader := false
 	reached := false
 	for _, probe := range probes {
@@ -49,17 +54,55 @@ func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 		if probe.node.NotServing == "" {
 			view.Serving++
 		}
+		if probe.report != nil {
+			reports = append(reports, probe.report)
+		}
 		hasLeader = hasLeader || probe.hasLeader
 		reached = reached || probe.node.Error == ""
 		view.Nodes = append(view.Nodes, probe.node)
 		view.Problems = append(view.Problems, probe.problems...)
 	}
+	if len(reports) > 0 {
+		return statusFromReports(reports, &view)
+	}
 	view.evaluateProbes(hasLeader, reached)
+	if i := slices.IndexFunc(probes, func(probe endpointProbe) bool { return probe.node.NotServing == "" }); i >= 0 {
+		view.explainMissingReport(probes[i].reportErr)
+	}
 	i := slices.IndexFunc(probes, func(probe endpointProbe) bool { return probe.hasLeader })
 	if i >= 0 && len(view.Peers) > 0 { // a partner is one of the peers
 		view.probePair(ctx, s, s.Target.Endpoints[i])
 	}
 	return view
+}
+
+// statusFromReports evaluates the endpoints' reports on all members. probed has one node for each endpoint. Endpoints
+// that fail degrade the region if the members that do not serve cannot account for them all.
+func statusFromReports(reports []*cli.OpsStatus, probed *Status) Status {
+	view := statusFromOps(reports...)
+	view.Source = probed.Source
+	view.Peers = probed.Peers
+	if len(probed.Nodes)-probed.Serving > len(view.Nodes)-view.Serving {
+		view.Problems = append(view.Problems, probed.Problems...)
+		view.degrade()
+	}
+	return view
+}
+
+// explainMissingReport records why an endpoint that serves did not report on all members. A check still passes if the
+// report is not to be had, for lack of the permission or the action. It does not pass if the call failed.
+func (r *Status) explainMissingReport(err error) {
+	r.Unknown = slices.Insert(r.Unknown, 0, "whether the region's other nodes serve")
+	apiErr, isResponse := errors.AsType[*client.Error](err)
+	switch {
+	case isResponse && kms.IsPermissionCode(apiErr.Code):
+		r.unknownAdvice = "get the permission meridian:DescribeStatus, or pass --ops URL"
+	case cli.IsUnknownAction(err):
+		r.unknownAdvice = "upgrade the region, or pass --ops URL"
+	default:
+		r.addProblem("", "cannot get the status of the region's nodes: "+err.Error())
+		r.degrade()
+	}
 }
 
 // pairProbeTimeout bounds DescribePair, which waits up to five seconds for the partner.
@@ -95,16 +138,19 @@ func describePair(ctx context.Context, s *cli.Session, endpoint string) (protoco
 }
 
 // evaluateProbes sets the region's read and write availability from API probes alone. hasLeader says that an endpoint
-// found a leader with a quorum, and reached that any endpoint responded. Writes are at best unknown, because the API
-// does not show free disk space.
+// found a leader with a quorum, and reached that any endpoint responded. Writes are at best unknown, because the probes
+// neither write nor show free disk space.
 func (r *Status) evaluateProbes(hasLeader, reached bool) {
 	r.Unsealed = r.Serving
 	r.Reads = readAvailability(r.Serving, len(r.Nodes))
 	r.Writes = writesRejected
+	r.unknownAdvice = "pass --ops URL"
 	switch {
 	case hasLeader:
 		r.Writes = writesUnknown
-		r.Unknown = []string{"whether the disks have free space for writes", "how many more nodes may fail"}
+		r.Unknown = []string{
+			"whether writes commit", "whether the disks have free space for writes", "how many more nodes may fail",
+		}
 	case reached:
 		text := "no leader with a quorum is responding: writes are rejected. " +
 			"Start the nodes that are down; to find them, query a node's listen.ops (--ops URL)"
@@ -115,8 +161,9 @@ func (r *Status) evaluateProbes(hasLeader, reached bool) {
 	r.setState()
 }
 
-// probeEndpoint makes three concurrent calls to one endpoint. DescribeRegions identifies the node, GetTransportKey
-// needs a read lease and the keyring, and a linearizable ListKeys needs a leader with a quorum.
+// probeEndpoint makes four concurrent calls to one endpoint. DescribeRegions identifies the node, GetTransportKey needs
+// a read lease and the keyring, and DescribeStatus reports on all members. A linearizable ListKeys needs a leader with
+// a quorum, and counts only if there is no such report.
 func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointProbe {
 	probe := endpointProbe{node: Node{ID: endpoint, Role: "node", Address: endpoint}}
 	t := *s.Target
@@ -136,9 +183,17 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 	defer linearizable.Client.Close()
 
 	var cryptoErr, leaderErr error
+	leaderCtx, cancelLeaderCall := context.WithCancel(ctx)
+	defer cancelLeaderCall()
 	var wg sync.WaitGroup
+	wg.Go(func() {
+		probe.report, probe.reportErr = fetchReport(ctx, plain.Direct().Probe())
+		if probe.report != nil {
+			cancelLeaderCall() // without a leader, it would last until its timeout
+		}
+	})
 	wg.Go(func() { _, _, cryptoErr = plain.Direct().GetTransportKey(ctx) })
-	wg.Go(func() { _, leaderErr = linearizable.Direct().CheckRead(ctx) })
+	wg.Go(func() { _, leaderErr = linearizable.Direct().CheckRead(leaderCtx) })
 	err = probe.identify(ctx, plain)
 	wg.Wait()
 	if err != nil {

@@ -35,7 +35,7 @@ func (r *Status) addConflicts(members []*member) {
 			strings.Join(groups, " versus ")+
 			"), so a retired secret may still work. Make access.root the same on every host, and reload the nodes")
 	}
-	if conflict && r.State == StateOK {
-		r.State = StateDegraded
+	if conflict {
+		r.degrade()
 	}
 }

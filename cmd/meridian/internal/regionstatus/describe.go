@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // Describe gets the status of all members through the API, so that it needs a permission but no ops listener. Like
@@ -18,9 +19,18 @@ func Describe(ctx context.Context, s *cli.Session) (Status, error) {
 }
 
 func describeOnce(ctx context.Context, s *cli.Session) (Status, error) {
-	report, err := s.DescribeStatus(ctx)
+	report, err := fetchReport(ctx, &s.Client)
 	if err != nil {
 		return Status{}, err
 	}
-	return statusFromOps(&cli.OpsStatus{Status: report.Status, Members: report.Members}), nil
+	return statusFromOps(report), nil
+}
+
+// fetchReport calls DescribeStatus, and returns its response in the form of an ops listener's.
+func fetchReport(ctx context.Context, c *kms.Client) (*cli.OpsStatus, error) {
+	report, err := c.DescribeStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &cli.OpsStatus{Status: report.Status, Members: report.Members}, nil
 }

@@ -171,8 +171,8 @@ func (r *Status) evaluate(summary *memberSummary, noQuorumText string) {
 	r.FailureTolerance = summary.failureTolerance()
 	r.setState()
 	fullTolerance := summary.voters - summary.quorum() // the tolerance when all voters are healthy
-	if r.State == StateOK && min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
-		r.State = StateDegraded
+	if min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
+		r.degrade()
 	}
 }
 
@@ -255,4 +255,11 @@ func (r *Status) setState() {
 		r.State = StateOK
 	}
 	r.Healthy = r.State != StateUnavailable
+}
+
+// degrade marks a region as degraded, unless its state is worse.
+func (r *Status) degrade() {
+	if r.State == StateOK {
+		r.State = StateDegraded
+	}
 }

@@ -166,6 +166,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 		Nodes:     []Node{},
 	}
 	view.Root = base.Root
+	view.hasMembers = true
 	summary := summarizeMembers(members)
 	if summary.leader != nil {
 		view.Leader = summary.leader.ID
@@ -200,7 +201,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addIssuerProblems(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
-			"--ops: %s of region %s is not a member of region %s: query nodes of one region at a time",
+			"%s of region %s is not a member of region %s: query nodes of one region at a time",
 			s.Status.NodeID, s.Status.Region, view.ID,
 		))
 	}

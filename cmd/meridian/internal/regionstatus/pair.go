@@ -54,8 +54,8 @@ func (r *Status) setPair(p *Pair) {
 	r.Pair = p
 	faults := p.faults()
 	r.Problems = slices.Concat(r.Problems, faults, p.warnings())
-	if len(faults) > 0 && r.State == StateOK {
-		r.State = StateDegraded
+	if len(faults) > 0 {
+		r.degrade()
 	}
 }
 

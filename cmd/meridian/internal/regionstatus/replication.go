@@ -98,8 +98,8 @@ func (r *Status) addReplicationStatus(members []*member, leader *member) {
 	}
 	r.Problems = append(r.Problems, lasting...)
 	r.Problems = append(r.Problems, warnings...)
-	if len(lasting) > 0 && r.State == StateOK {
-		r.State = StateDegraded
+	if len(lasting) > 0 {
+		r.degrade()
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // Status is the health of one region.
 type Status struct {
 	ID     string `json:"id"`
-	Source string `json:"source"` // "ops" if a node reported on all members; "api" if endpoints were probed
+	Source string `json:"source"` // "ops" if health listeners or cluster ports were queried, "api" if endpoints were
 
 	Healthy bool   `json:"healthy"`   // State is not StateUnavailable
 	State   string `json:"state"`     // StateOK, StateDegraded or StateUnavailable
@@ -49,8 +49,11 @@ type Status struct {
 
 	StoredKeys []StoredKey `json:"stored_access_keys,omitempty"` // of other regions, on the host of this command
 
-	hasLeader bool // a quorum follows a leader
-	electing  bool // there is no such leader, but an election may produce one soon
+	unknownAdvice string // how to find out the facts in Unknown
+
+	hasMembers bool // a node has reported on all members, so Nodes are not just the endpoints
+	hasLeader  bool // a quorum follows a leader
+	electing   bool // there is no such leader, but an election may produce one soon
 }
 
 // FailureTolerance is how many more nodes may fail, whichever they are, before the region stops serving reads or
@@ -200,7 +203,7 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 		head = append(head, votersText(r.Voters))
 	}
 	fmt.Fprintln(w, strings.Join(append(head, r.ServiceSummary()...), "   "))
-	if r.Source == "ops" && len(r.Nodes) > 0 {
+	if r.hasMembers && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
 		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.Summary()))
 	}
@@ -233,7 +236,7 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 		)
 	}
 	if len(r.Unknown) > 0 {
-		fmt.Fprintf(w, "unknown  %s (pass --ops URL to find out)\n", strings.Join(r.Unknown, "; "))
+		fmt.Fprintf(w, "unknown  %s\n", r.unknownText())
 	}
 	if len(r.Nodes) > 0 {
 		fmt.Fprintln(w)
@@ -248,6 +251,11 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 		}
 		fmt.Fprintf(w, "! %s\n", cliout.Printable(problem.Text))
 	}
+}
+
+// unknownText lists the facts that were not checked, and says how to check them.
+func (r *Status) unknownText() string {
+	return strings.Join(r.Unknown, "; ") + " (" + r.unknownAdvice + " to find out)"
 }
 
 // rootUseText says when root's access key was last used, and names the nodes that could not be asked.
@@ -274,7 +282,7 @@ func (r *Status) writeNodes(w io.Writer, p *cliout.Printer) {
 			if n.Applied > 0 {
 				applied = cliout.FormatNumber(n.Applied)
 			}
-			if n.Role != "leader" && r.Source == "ops" {
+			if n.Role != "leader" && r.hasMembers {
 				lag = cliout.FormatNumber(n.Lag)
 			}
 		}
@@ -311,7 +319,7 @@ func (n *Node) Trouble() string {
 }
 
 // CheckSummary returns the region's part of the --check line: its state and name and, unless short is set, its
-// availability and its worst problem.
+// availability, its worst problem and what was not checked.
 func (r *Status) CheckSummary(short bool) string {
 	text := r.State + " " + r.Name()
 	if short {
@@ -327,6 +335,9 @@ func (r *Status) CheckSummary(short bool) string {
 	text += ": " + strings.TrimPrefix(strings.Join(parts, ". "), ". ")
 	if more := len(r.Problems) - 1; more > 0 {
 		text += fmt.Sprintf(" (and %d more: meridian status)", more)
+	}
+	if len(r.Unknown) > 0 {
+		text += ". Not checked: " + r.unknownText()
 	}
 	return cliout.Printable(text)
 }

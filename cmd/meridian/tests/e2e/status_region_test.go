@@ -95,6 +95,8 @@ func TestStatusOfNodesThatAreLost(t *testing.T) {
 
 	r.Kill(leader)
 	checked(r, rest[0], 1, "no more nodes may fail. "+leader.ID+" is not responding (connection refused)")
+	statusIs(r, 1, []string{"no more nodes may fail. " + leader.ID + " is not responding"},
+		"--check", "--regions", r.RegionsFile(), "--endpoint", rest[0].Endpoint())
 	shown(r, rest[0], 0, "reads and crypto ok on 2 of 3 nodes   writes ok   no more nodes may fail\n")
 
 	r.Kill(rest[1])
@@ -196,9 +198,8 @@ func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
 	if code, text := r.Get(node, "/readyz"); code != 503 || !strings.Contains(text, why) {
 		t.Errorf("/readyz answers %d %s; want code 503 and text to contain %q", code, text, why)
 	}
-	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been initialized yet") {
-		t.Errorf(`through the API, with code %d: %s; want code 5 and out to contain "has not been initialized yet"`,
-			code, out)
+	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, why) {
+		t.Errorf(`through the API, with code %d: %s; want code 5 and out to contain %q`, code, out, why)
 	}
 	if err := os.Rename(rootKey+".away", rootKey); err != nil {
 		t.Fatal(err)

@@ -30,10 +30,11 @@ many more node failures it can tolerate, and the cause and fix of each problem.
 For a paired region, it also shows what would be missing if either region were
 lost now.
 
-If the address of a node's listen.ops is known (from --ops or the dev instance),
-that node queries all members. Otherwise the command probes the API endpoints,
-which reveals neither free disk space nor how many more nodes may fail. With
---ops, no endpoint or access key is needed, and every address given is queried.
+One node is enough, because it queries all members. The command asks the node's
+listen.ops if that address is known (from --ops, this host or the dev instance),
+and otherwise the API, which needs the permission meridian:DescribeStatus. Without
+that permission it only probes the endpoints, and says what it could not check.
+With --ops, no endpoint or access key is needed, and every address is queried.
 
 If this host's own node is down, the command queries the other members. It also
 shows the access keys of other regions that "region trust" has stored on this host.
