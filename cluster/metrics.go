@@ -126,6 +126,12 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 		}
 		return float64(n.raft.CurrentTerm())
 	})
+	gauge("meridian_cluster_members", "Members of the region, or 0 until this node runs Raft.", func() float64 {
+		if !n.life.Running.Load() {
+			return 0
+		}
+		return float64(len(n.raft.Servers()))
+	})
 	gauge("meridian_cluster_applied_index", "Index of the last applied command.", func() float64 {
 		return float64(n.Applied())
 	})

@@ -26,3 +26,47 @@ tests:
             exp_annotations:
               summary: "The api certificate of n1 has expired or expires within a day"
               runbook_url: docs/runbooks/certificate-ends.md
+
+  # A region that has vanished pages for a week.
+  - interval: 1h
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x1 stale" }
+    alert_rule_test:
+      - alertname: MeridianRegionMissing
+        eval_time: 7d
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has lost all nodes of meridian-a: the region may be down, and its other alerts cannot fire"
+              runbook_url: docs/runbooks/nodes-missing.md
+      - { alertname: MeridianRegionMissing, eval_time: 7d2h, exp_alerts: [] }
+
+  # A member that has vanished pages for as long as it is a member.
+  - interval: 1h
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x200" }
+      - { series: 'up{job="meridian-a", instance="n2"}', values: "1x1 stale" }
+      - { series: 'meridian_cluster_members{job="meridian-a", instance="n1"}', values: "2x200" }
+    alert_rule_test:
+      - alertname: MeridianNodesMissing
+        eval_time: 8d
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has no target for 1 of the nodes of meridian-a: they may be down"
+              runbook_url: docs/runbooks/nodes-missing.md
+
+  # In a region that does not report its members, it pages for a day.
+  - interval: 1h
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
+      - { series: 'up{job="meridian-a", instance="n2"}', values: "1x1 stale" }
+    alert_rule_test:
+      - alertname: MeridianNodesMissing
+        eval_time: 1d
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has no target for 1 of the nodes of meridian-a: they may be down"
+              runbook_url: docs/runbooks/nodes-missing.md
+      - { alertname: MeridianNodesMissing, eval_time: 26h, exp_alerts: [] }

@@ -1,5 +1,6 @@
 # Prometheus alerts for a region. Scrape /metrics on listen.ops of every node. Use one job per region, named meridian or
-# meridian-REGION, because region-wide expressions group by job.
+# meridian-REGION, because region-wide expressions group by job. A job whose name starts with meridian-k8s-plugin is not
+# a region.
 #
 # severity page: requests are failing, or will after one more failure. severity ticket: handle within the working day.
 groups:
@@ -7,7 +8,7 @@ groups:
     rules:
       # Availability as callers see it, evaluated like `meridian status --check`.
       - alert: MeridianReadsStopped
-        expr: count by (job) (up{job=~"meridian.*"}) unless on (job) meridian_node_ready == 1
+        expr: count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) unless on (job) meridian_node_ready == 1
         for: 10s
         labels: { severity: page }
         annotations:
@@ -18,7 +19,7 @@ groups:
           count by (job) (meridian_cluster_disk_low == 1 and on (job, instance) meridian_raft_is_leader == 1)
           or count by (job) (meridian_cluster_disk_low == 1)
           unless on (job) count by (job) (meridian_cluster_disk_low == 0 and on (job, instance) meridian_lease_remaining_seconds > 0)
-          > count by (job) (up{job=~"meridian.*"}) / 2
+          > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.job }} rejects writes: its leader, or a majority of its nodes, is out of disk space"
@@ -27,22 +28,51 @@ groups:
         expr: >-
           (
             count by (job) (meridian_lease_remaining_seconds > 0 unless on (job, instance) meridian_cluster_disk_low == 1)
-            <= count by (job) (up{job=~"meridian.*"}) / 2 + 1
-            > count by (job) (up{job=~"meridian.*"}) / 2
+            <= count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2 + 1
+            > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
             or count by (job) (meridian_node_ready == 1) == 1
-          ) and on (job) count by (job) (up{job=~"meridian.*"}) > 2
+          ) and on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) > 2
         for: 30s
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.job }} is serving but cannot tolerate another failure: losing one more node stops writes or reads"
           runbook_url: docs/runbooks/one-fault-away.md
       - alert: MeridianNodeDown
-        expr: up{job=~"meridian.*"} == 0
+        expr: up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0
         for: 30s
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is not responding: the region tolerates one failure fewer"
           runbook_url: docs/runbooks/node-down.md
+      # A target that leaves service discovery, such as a pod without an address, has no series at all, not even up == 0.
+      - alert: MeridianRegionMissing
+        expr: >-
+          group by (job) (last_over_time(up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}[7d]))
+          unless on (job) up
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Prometheus has lost all nodes of {{ $labels.job }}: the region may be down, and its other alerts cannot fire"
+          runbook_url: docs/runbooks/nodes-missing.md
+      # Nodes before 0.4.0 do not report the number of members, so the most targets of the last day stand in for it.
+      - alert: MeridianNodesMissing
+        expr: >-
+          (
+            max by (job) (meridian_cluster_members > 0)
+            or max_over_time(count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"})[1d:5m])
+          ) - count by (job) (up) > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Prometheus has no target for {{ $value }} of the nodes of {{ $labels.job }}: they may be down"
+          runbook_url: docs/runbooks/nodes-missing.md
+      - alert: MeridianNothingScraped
+        expr: absent(up{job=~"meridian.*"})
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Prometheus scrapes no job whose name starts with meridian, so no region is monitored"
+          runbook_url: docs/runbooks/nodes-missing.md
       - alert: MeridianMemberDown
         expr: max by (job, member) (meridian_cluster_member_down) == 1
         for: 5m
@@ -51,7 +81,7 @@ groups:
           summary: "{{ $labels.member }} of {{ $labels.job }} is down but is still a member. If it is lost, run: meridian cluster token, then on a new host: meridian join TOKEN --replace {{ $labels.member }}"
           runbook_url: docs/runbooks/node-down.md
       - alert: MeridianNodeRestarts
-        expr: changes(process_start_time_seconds{job=~"meridian.*"}[15m]) > 2
+        expr: changes(process_start_time_seconds{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}[15m]) > 2
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is restarting repeatedly"
@@ -257,6 +287,13 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.job }} has missed two scheduled backups, or has none"
+          runbook_url: docs/runbooks/backups-fail.md
+      - alert: MeridianBackupsNotScheduled
+        expr: max by (job) (meridian_backup_interval_seconds) == 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} has no scheduled backups: losing its disks would lose its keys"
           runbook_url: docs/runbooks/backups-fail.md
       - alert: MeridianBackupFailing
         expr: meridian_backup_failing == 1

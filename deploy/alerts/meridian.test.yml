@@ -941,3 +941,92 @@ tests:
             exp_annotations:
               summary: "meridian-a keeps rejecting tokens of issuer prod, because it lacks the key that signed them"
               runbook_url: docs/runbooks/issuer-keys.md
+
+  # One region of three vanishes from service discovery. Another is gone for only a minute.
+  - interval: 30s
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x3 stale" }
+      - { series: 'up{job="meridian-b", instance="n1"}', values: "1x3 stale _ 1x10" }
+      - { series: 'up{job="meridian-c", instance="n1"}', values: "1x16" }
+    alert_rule_test:
+      - { alertname: MeridianRegionMissing, eval_time: 3m, exp_alerts: [] }
+      - alertname: MeridianRegionMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has lost all nodes of meridian-a: the region may be down, and its other alerts cannot fire"
+              runbook_url: docs/runbooks/nodes-missing.md
+      - { alertname: MeridianNodesMissing, eval_time: 5m, exp_alerts: [] }
+
+  # One node vanishes, and then a quorum. In the other region, a node is removed and another changes its address.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x10" }
+      - { series: 'up{job="meridian-a", instance="n2"}', values: "1x5 stale" }
+      - { series: 'up{job="meridian-a", instance="n3"}', values: "1x1 stale" }
+      - { series: 'meridian_cluster_members{job="meridian-a", instance="n1"}', values: "3x10" }
+      - { series: 'up{job="meridian-b", instance="n1"}', values: "1x10" }
+      - { series: 'up{job="meridian-b", instance="n2"}', values: "1x1 stale" }
+      - { series: 'up{job="meridian-b", instance="n2-moved"}', values: "_ _ 1x8" }
+      - { series: 'up{job="meridian-b", instance="n3"}', values: "1x1 stale" }
+      - { series: 'meridian_cluster_members{job="meridian-b", instance="n1"}', values: "3x1 2x8" }
+    alert_rule_test:
+      - { alertname: MeridianNodesMissing, eval_time: 3m, exp_alerts: [] }
+      - alertname: MeridianNodesMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has no target for 1 of the nodes of meridian-a: they may be down"
+              runbook_url: docs/runbooks/nodes-missing.md
+      - alertname: MeridianNodesMissing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "Prometheus has no target for 2 of the nodes of meridian-a: they may be down"
+              runbook_url: docs/runbooks/nodes-missing.md
+
+  # The plugin for Kubernetes is no region, whether it runs, is down or vanishes.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="meridian-k8s-plugin", instance="host1"}', values: "1x1 0x1 stale" }
+      - { series: 'up{job="meridian-k8s-plugin", instance="host2"}', values: "1x7 stale" }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 1m, exp_samples: [] }
+      - { expr: ALERTS, eval_time: 3m, exp_samples: [] }
+      - { expr: ALERTS, eval_time: 7m, exp_samples: [] }
+    alert_rule_test:
+      - { alertname: MeridianRegionMissing, eval_time: 11m, exp_alerts: [] }
+
+  # Prometheus has never seen a region.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="other", instance="x"}', values: "1x11" }
+    alert_rule_test:
+      - { alertname: MeridianNothingScraped, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianNothingScraped
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: "Prometheus scrapes no job whose name starts with meridian, so no region is monitored"
+              runbook_url: docs/runbooks/nodes-missing.md
+
+  # One node that takes backups is enough.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_backup_interval_seconds{job="meridian-a", instance="n1"}', values: "0x11" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-a", instance="n2"}', values: "0x11" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-b", instance="n1"}', values: "0x11" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-b", instance="n2"}', values: "3600x11" }
+    alert_rule_test:
+      - { alertname: MeridianBackupsNotScheduled, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianBackupsNotScheduled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a has no scheduled backups: losing its disks would lose its keys"
+              runbook_url: docs/runbooks/backups-fail.md
