@@ -27,13 +27,17 @@ func unzipped(t *testing.T, path string) io.Reader {
 // State files and snapshots of earlier builds open, to the last record, and hold the same state where they are of the same
 // index. testdata/README.md says how they were made.
 func TestReleasedStates(t *testing.T) {
-	states, err := filepath.Glob(filepath.Join("..", "testdata", "*", "regions", "*", "data", "*", "state.db.gz"))
-	if err != nil || len(states) == 0 {
-		t.Fatalf("no state files of earlier builds: %v", err)
+	var states []string
+	for _, regions := range []string{"regions", "pair/regions"} {
+		found, err := filepath.Glob("../testdata/*/" + regions + "/*/data/*/state.db.gz")
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no state files of earlier builds in %s: %v", regions, err)
+		}
+		states = append(states, found...)
 	}
 	for _, path := range states {
 		node := filepath.Dir(path)
-		release := strings.Split(filepath.ToSlash(path), "/")[2]
+		release, _, _ := strings.Cut(strings.TrimPrefix(path, "../testdata/"), "/regions/")
 		t.Run(release+"/"+filepath.Base(node), func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "state.db")
 			content, err := io.ReadAll(unzipped(t, path))

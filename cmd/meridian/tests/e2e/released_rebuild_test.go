@@ -14,13 +14,19 @@ import (
 
 // A region that has lost its state rebuilds it from the snapshots and the log that an earlier build has written.
 func TestRebuildOfReleasedRegions(t *testing.T) {
-	forReleasesWith(t, "regions", func(t *testing.T, release string) {
-		t.Run("from an older snapshot and the log", func(t *testing.T) {
-			startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
-		})
-		t.Run("from the log", func(t *testing.T) {
-			startReleased(t, release, loseState, loseSnapshots).compareAnswers()
-		})
+	forReleasesWith(t, "regions", rebuildReleased)
+}
+
+func TestRebuildOfReleasedPair(t *testing.T) {
+	forReleasesWith(t, "pair", func(t *testing.T, release string) { rebuildReleased(t, filepath.Join(release, "pair")) })
+}
+
+func rebuildReleased(t *testing.T, fixture string) {
+	t.Run("from an older snapshot and the log", func(t *testing.T) {
+		startReleased(t, fixture, loseState, loseNewestSnapshot).compareAnswers()
+	})
+	t.Run("from the log", func(t *testing.T) {
+		startReleased(t, fixture, loseState, loseSnapshots).compareAnswers()
 	})
 }
 

@@ -100,7 +100,7 @@ func prepareReleased(t *testing.T, fixture string, regions int) *releasedRegions
 	t.Helper()
 	clitest.Isolate(t)
 	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
-	r := harness.PrepareRegions(t, regions, 1, "audit.keep.changes=36500d")
+	r := harness.PrepareRegions(t, regions, 1, "audit.keep.changes=36500d", "aws.enabled=true")
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(fixture)); err != nil {
 		t.Fatal(err)

@@ -11,9 +11,40 @@ import (
 	"meridian/store"
 )
 
+// Paired regions are upgraded one at a time, so a region of this build and one of a release with pairs must accept
+// each other's changes, before and after the older region's upgrade.
+func TestPairWithAnOlderRelease(t *testing.T) {
+	r, newer, older := startWithOlderRelease(t)
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	o.run(older, "key", "create", "--alias", "alias/older")
+	o.run(newer, "region", "pair", o.regionsFile)
+	o.run(newer, "key", "create", "--alias", "alias/newer")
+	exchange := func(user string) {
+		o.change("alias/older", older, newer)
+		o.change("alias/newer", newer, older)
+		o.revokeInPartner(user+"-older", "alias/older", older, newer)
+		o.revokeInPartner(user+"-newer", "alias/newer", newer, older)
+	}
+	exchange("mixed")
+
+	restartWithThisBuild(r, older, "alias/older")
+	o.run(older, "cluster", "upgrade")
+	exchange("upgraded")
+}
+
+// revokeInPartner creates a user in its home region and disables it in the partner. The home region must learn of that.
+func (o *operator) revokeInPartner(user, key string, home, partner *devregion.Region) {
+	o.t.Helper()
+	o.run(home, "user", "create", user, "--key", key, "--allow", "encrypt")
+	o.run(partner, "user", "disable", user, "--yes", "--reason", "test")
+	if described := o.run(home, "user", "describe", user); !strings.Contains(strings.ToLower(described), "disabled") {
+		o.t.Errorf("%s has disabled a user, which %s describes as: %s", partner.ID, home.ID, described)
+	}
+}
+
 // A region of a release without pairs cannot be paired, and neither can one that runs this build at its old feature
 // level. The attempts change nothing. Pairing works once the level has been raised, and covers the keys of the release.
-func TestPairWithAnOlderRelease(t *testing.T) {
+func TestPairWithAReleaseWithoutPairs(t *testing.T) {
 	r, newer, older := startWithOlderRelease(t)
 	atNewer := r.Client(newer)
 	atOlder := r.Client(older)
