@@ -31,6 +31,7 @@ import (
 //	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
 //	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions; issuers
 //	   and trusts; nonces in order of time
+//	9  no change to the state
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -75,7 +76,7 @@ const (
 	// orderedNonceLevel is the first level at which the nonces of writes are stored in order of time.
 	orderedNonceLevel = 8
 	// FeatureLevel is the highest level that this build supports.
-	FeatureLevel = 8
+	FeatureLevel = 9
 )
 
 // fieldLevels maps each field of a command, result or record that was added after the first release to the feature
