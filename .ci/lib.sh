@@ -6,7 +6,8 @@ declare -x shared # a directory that all sections of the run share
 
 # Compiling is most of the gate's time, so all sections build the same way and share Go's build cache. With -trimpath
 # the cache also serves a copy of the tree and an earlier release. Without cgo, the tests show that they need only Go.
-GOFLAGS="$(go env GOFLAGS) -trimpath -count=1"
+# The section's time limit replaces the ten minutes that go test allows, which a slow machine exceeds.
+GOFLAGS="$(go env GOFLAGS) -trimpath -count=1 -timeout=0"
 export GOFLAGS CGO_ENABLED=0
 
 meridian=$shared/bin/meridian
@@ -35,11 +36,16 @@ extract_release() {
 
 need_root() { ((EUID == 0)) || skip "needs root"; }
 
-# need COMMAND=PACKAGE... installs the Debian packages of the commands that are missing.
+# need COMMAND=PACKAGE... installs the Debian packages of the commands that are missing. A command can come from a smaller
+# package without the users and services of PACKAGE. If a section needs those, it names a file of PACKAGE by its path.
 need() {
   local pair packages=()
   for pair; do
-    PATH=$PATH:/usr/sbin command -v "${pair%%=*}" >/dev/null || packages+=("${pair#*=}")
+    if [[ $pair == /* ]]; then
+      compgen -G "${pair%%=*}"
+    else
+      PATH=$PATH:/usr/sbin command -v "${pair%%=*}"
+    fi >/dev/null || packages+=("${pair#*=}")
   done
   ((${#packages[@]} > 0)) || return 0
   if ((EUID != 0)) || ! command -v apt-get >/dev/null; then
