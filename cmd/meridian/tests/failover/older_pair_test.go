@@ -37,7 +37,7 @@ func (o *operator) revokeInPartner(user, key string, home, partner *devregion.Re
 	o.t.Helper()
 	o.run(home, "user", "create", user, "--key", key, "--allow", "encrypt")
 	o.run(partner, "user", "disable", user, "--yes", "--reason", "test")
-	if described := o.run(home, "user", "describe", user); !strings.Contains(strings.ToLower(described), "disabled") {
+	if described := o.run(home, "user", "describe", user); !strings.Contains(described, "Inactive") {
 		o.t.Errorf("%s has disabled a user, which %s describes as: %s", partner.ID, home.ID, described)
 	}
 }
