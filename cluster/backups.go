@@ -34,7 +34,8 @@ type Backups struct {
 type backupStreams struct {
 	mu        sync.Mutex
 	suspended bool // a Raft snapshot is replacing the state
-	open      map[*io.PipeWriter]bool
+	// open has the size of the state when each stream began.
+	open map[*io.PipeWriter]int64
 }
 
 // errReplacing aborts a backup that would delay the installation of the leader's snapshot.
@@ -42,7 +43,7 @@ var errReplacing = fmt.Errorf("%w: the node is catching up from a snapshot", Err
 
 // newBackups runs before the node opens its files, because the metrics need the status of the backups.
 func newBackups(n *Node) *Backups {
-	b := &Backups{node: n, streams: &backupStreams{open: make(map[*io.PipeWriter]bool)}}
+	b := &Backups{node: n, streams: &backupStreams{open: make(map[*io.PipeWriter]int64)}}
 	b.scheduler = backup.NewScheduler(backup.Config{
 		Node:         n.cfg.NodeID,
 		Ring:         n.keys,
@@ -157,18 +158,22 @@ func (b *Backups) catchUp(ctx context.Context) (time.Time, error) {
 }
 
 // openView opens a view of the state for the stream w. The stream is aborted when the node closes or suspend is called.
-// A slow reader costs only disk space: bbolt keeps the pages of the view and continues to reuse others.
+// A slow reader costs only disk space, which abortIfDiskFills limits.
 func (b *Backups) openView(w *io.PipeWriter) (v *store.View, release func(), err error) {
 	b.streams.mu.Lock()
 	defer b.streams.mu.Unlock()
 	if b.streams.suspended {
 		return nil, nil, errReplacing
 	}
+	size, err := b.node.store.Size()
+	if err != nil {
+		return nil, nil, err
+	}
 	v, err = b.node.store.Snapshot()
 	if err != nil {
 		return nil, nil, err
 	}
-	b.streams.open[w] = true
+	b.streams.open[w] = size
 	stop := context.AfterFunc(b.node.life.Ctx, func() { w.CloseWithError(ErrStopped) })
 	return v, func() {
 		stop()
@@ -177,6 +182,35 @@ func (b *Backups) openView(w *io.PipeWriter) (v *store.View, release func(), err
 		defer b.streams.mu.Unlock()
 		delete(b.streams.open, w)
 	}, nil
+}
+
+// maxGrowthOnFullDisk is how much the state may grow during a backup on a disk that has less than the reserve free. It
+// lets a backup finish beside the few writes that a full disk still accepts.
+const maxGrowthOnFullDisk = 1 << 20
+
+// abortIfDiskFills aborts the backups whose views have made the state file grow, if the disk has less than the reserve
+// free. The FSM calls it after each batch, because a backup whose reader has stalled cannot check for itself.
+func (b *Backups) abortIfDiskFills() {
+	b.streams.mu.Lock()
+	defer b.streams.mu.Unlock()
+	if len(b.streams.open) == 0 {
+		return
+	}
+	cfg := &b.node.cfg
+	free, errFree := cfg.Disk.Free(cfg.DataDir)
+	size, errSize := b.node.store.Size()
+	// The disk monitor and the next read report these errors.
+	if errFree != nil || errSize != nil || free >= cfg.Disk.ReserveBytes() {
+		return
+	}
+	for w, sizeAtStart := range b.streams.open {
+		if growth := size - sizeAtStart; growth > int64(min(maxGrowthOnFullDisk, free/8)) {
+			w.CloseWithError(&backup.AbortError{Reason: fmt.Sprintf(
+				"writes during the backup have grown the state file of node %s by %d MiB, and its disk has %d MiB free, "+
+					"less than disk.reserve (%d MiB): free up space there, use another node, or use a faster connection",
+				cfg.NodeID, growth>>20, free>>20, cfg.Disk.ReserveBytes()>>20)})
+		}
+	}
 }
 
 // suspend aborts the backups in progress and rejects new ones until resume is called. Replacing the state needs this,
@@ -275,15 +309,16 @@ func (b *Backups) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 	return all
 }
 
-// checkFreeSpace returns an error if dir has less than twice the free space at which the node rejects writes. Backups
-// may share the node's disk and must not fill it.
+// checkFreeSpace returns an error if dir has less than twice the free space at which the node rejects writes, or less
+// than the reserve. Backups may share the node's disk and must not fill it.
 func (b *Backups) checkFreeSpace(dir string) error {
 	limits := &b.node.cfg.Disk
 	free, err := limits.Free(dir)
-	if err == nil && free < 2*limits.MinFree {
+	if needed := max(2*limits.MinFree, limits.ReserveBytes()); err == nil && free < needed {
 		err = fmt.Errorf(
-			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free): free up space there",
-			dir, free>>20, 2*limits.MinFree>>20,
+			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free, or disk.reserve if that is "+
+				"more): free up space there",
+			dir, free>>20, needed>>20,
 		)
 	}
 	return err

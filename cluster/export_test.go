@@ -207,3 +207,6 @@ func (n *Node) AddAndRemove(id, address string) error {
 
 // KnowsAsRemoved reports whether the node has applied the removal of another.
 func (n *Node) KnowsAsRemoved(id string) bool { return n.members.IsRemoved(id) }
+
+// StateSize returns the size of the node's state in bytes.
+func (n *Node) StateSize() (int64, error) { return n.store.Size() }

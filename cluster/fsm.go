@@ -169,6 +169,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 		return nil, m.failStorage(err)
 	}
 	m.advance(index)
+	m.backups.abortIfDiskFills()
 	first := logs[0].Index
 	// The list of destroyed keys in the backup directory must follow these changes.
 	listIsOutdated := slices.ContainsFunc(results, store.ChangesKeyRevocations) ||

@@ -64,6 +64,9 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 		debug.SetPanicOnFault(panicOnFault)
 		if r := recover(); r != nil {
 			err = &EntryError{index, fmt.Errorf("panic: %v\n%s", r, debug.Stack())}
+			if _, isFault := r.(interface{ Addr() uintptr }); isFault { // a record's length points beyond the file
+				err = &EntryError{index, corruptf("unreadable page: %v", r)}
+			}
 			if a != nil && a.err != nil { // report the storage error that preceded the panic
 				err = &EntryError{index, a.err}
 			}
@@ -72,13 +75,16 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 			s.stuck = !tryRollback(tx)
 		}
 	}()
-	tx, err = db.Begin(true)
+	tx, err = begin(db, true)
 	if err != nil {
-		return nil, fmt.Errorf("store: begin: %w", err)
+		return nil, err
 	}
 	a, err = newApplier(tx, s.caches)
 	if err != nil {
 		return nil, err
+	}
+	if applied, _ := s.Applied(); a.state.AppliedIndex < applied {
+		return nil, wentBackError(a.state.AppliedIndex, applied)
 	}
 	for i, e := range entries {
 		if e.Index <= a.state.AppliedIndex {
@@ -96,7 +102,8 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 	if err := a.saveState(); err != nil {
 		return nil, err
 	}
-	if err := tx.Commit(); err != nil {
+	db.NoFreelistSync = unusedPages(db) > maxStoredFreePages
+	if err := catchCorruption(tx.Commit); err != nil {
 		return nil, fmt.Errorf("store: commit: %w", err)
 	}
 	s.accessIndex.Store(a.state.AccessIndex)
@@ -141,12 +148,17 @@ type applier struct {
 
 // newApplier opens all buckets of a write transaction and loads the state record.
 func newApplier(tx *bbolt.Tx, caches *recordCaches) (*applier, error) {
+	pages, err := checkedPages(tx)
+	if err != nil {
+		return nil, err
+	}
 	a := &applier{tx: tx, caches: caches, rights: map[caller]uint64{}}
 	for id := range record.NumBuckets {
 		t, err := openTable(tx, id)
 		if err != nil {
 			return nil, err
 		}
+		t.pages = pages
 		a.tables[id] = t
 	}
 	state, err := loadState(a.tables[record.Meta])

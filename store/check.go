@@ -3,38 +3,27 @@ package store
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-
-	"go.etcd.io/bbolt"
 
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 )
 
-// checkSuffix is appended to the state file's path to name the temporary copy that Check creates.
-const checkSuffix = ".check"
-
 // Check verifies the whole state: every record's checksum, the state hash, the counters, and bbolt's page structure. It
-// takes seconds for a million keys and runs concurrently with reads and writes.
-//
-// bbolt's checker cannot share a database with a writer, so Check verifies the structure on a temporary copy in the
-// same directory. The copy needs [Store.Size] bytes of free space, and has a fixed name, so two checks must not
-// overlap. Check returns ErrCorrupt, the context's error, or an I/O error from the copy.
+// takes seconds for a million keys and runs concurrently with reads and writes. It returns ErrCorrupt or the context's
+// error.
 func (s *Store) Check(ctx context.Context) error {
+	s.writeMu.Lock() // a view knows its free list only if no write commits while it is opened
 	v, err := s.Snapshot()
+	s.writeMu.Unlock()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := v.checkRecords(ctx); err != nil {
-		return err
-	}
-	return s.checkCopy(ctx, v)
+	return v.check(ctx)
 }
 
-// CheckRecords verifies the checksums, the state hash and the counters. Unlike Check, it skips bbolt's page structure
-// and needs no copy of the file.
+// CheckRecords verifies the checksums, the state hash and the counters. Unlike Check, it skips bbolt's page structure.
 func (s *Store) CheckRecords(ctx context.Context) error {
 	v, err := s.Snapshot()
 	if err != nil {
@@ -54,66 +43,12 @@ func (s *Store) Size() (int64, error) {
 	return v.tx.Size(), nil
 }
 
-// checkCopy copies the view's database to a temporary file, verifies the page structure of the copy, and removes it.
-func (s *Store) checkCopy(ctx context.Context, v *View) (err error) {
-	path := s.cfg.Path + checkSuffix
-	defer func() { err = errors.Join(err, removeFile(path)) }()
-	if err := catchCorruption(func() error { return v.tx.CopyFile(path, 0o600) }); err != nil {
-		return fmt.Errorf("store: check: %w", err)
-	}
-	db, err := s.openDatabase(path, readOnly)
-	if err != nil {
-		return err
-	}
-	err = db.View(func(tx *bbolt.Tx) error { return checkStructure(ctx, tx) })
-	return errors.Join(err, db.Close())
-}
-
-// check verifies the records and the page structure in place. The view's database must have no writer.
+// check verifies the page structure and the records.
 func (v *View) check(ctx context.Context) error {
-	// Verify the records first. bbolt's checker runs in its own goroutine, where a panic on a corrupt page would crash
-	// the process.
-	if err := v.checkRecords(ctx); err != nil {
-		return err
+	if err := v.pages.Check(ctx); err != nil {
+		return asCorrupt(err)
 	}
-	return checkStructure(ctx, v.tx)
-}
-
-// checkStructure runs bbolt's consistency check and returns the first problem as ErrCorrupt. Canceling ctx does not
-// interrupt the check, but replaces its result with the context's error.
-func checkStructure(ctx context.Context, tx *bbolt.Tx) error {
-	if err := catchCorruption(func() error { return checkPages(tx) }); err != nil {
-		return err
-	}
-	var first error
-	// Drain the channel. Otherwise bbolt's goroutine would keep reading, and crash the process once the file is closed.
-	for problem := range tx.Check() {
-		if first == nil {
-			first = corruptf("%v", problem)
-		}
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return first
-}
-
-// checkPages verifies that no page's overflow extends past the end of the database. If a corrupt page claimed millions
-// of overflow pages, bbolt's checker would track each of them in memory.
-func checkPages(tx *bbolt.Tx) error {
-	for id := 0; ; id++ {
-		switch page, err := tx.Page(id); {
-		case err != nil:
-			return err
-		case page == nil: // past the last page
-			return nil
-		case page.Type == "free": // the header of a free page is stale
-		case tx.Size()/int64(tx.DB().Info().PageSize) <= int64(id+page.OverflowCount):
-			return corruptf("page %d: its %d overflow pages extend past the end of the file", id, page.OverflowCount)
-		default:
-			id += page.OverflowCount
-		}
-	}
+	return v.checkRecords(ctx)
 }
 
 // checkRecords verifies every record, and stops early if ctx is canceled.
@@ -132,7 +67,11 @@ func (v *View) forEachRecord(f func(Record) error) error {
 				return err
 			}
 			c := t.b.Cursor()
-			for key, value := c.First(); key != nil; key, value = c.Next() {
+			key, value, err := t.seek(c, nil)
+			if err != nil {
+				return err
+			}
+			for ; key != nil; key, value = c.Next() {
 				r := Record{id, key, value}
 				if err := verifier.add(r); err != nil {
 					return err

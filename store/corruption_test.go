@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -60,9 +59,6 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 		if round%3 == 0 {
 			at = at&^4095 + random.IntN(200) // page headers and the elements after them
 		}
-		if pagePointer(good, at) || bucketElement(good, at) {
-			continue
-		}
 		if path == "" {
 			path = filepath.Join(folder, fmt.Sprint(round))
 			if err := os.WriteFile(path, good, 0o600); err != nil {
@@ -98,32 +94,6 @@ func used(t *testing.T, r *testRegion) (n int64) {
 	r.read(func(v *View) { n = v.tx.Size() })
 	r.store.Close()
 	return n
-}
-
-// pagePointer says that a byte belongs to a branch page's pointer to another
-// page. One that leads back makes bbolt descend until the stack ends, which
-// ends the process: no wrong answer, but no test either.
-func pagePointer(data []byte, at int) bool {
-	const branch, header, element, pointer = 1, 16, 16, 8
-	page := data[at&^4095:]
-	flags, count := binary.LittleEndian.Uint16(page[8:]), int(binary.LittleEndian.Uint16(page[10:]))
-	in := at&4095 - header
-	return flags == branch && in >= 0 && in < count*element && in%element >= pointer
-}
-
-// bucketElement says that a byte belongs to an element that says where a bucket is.
-// Where a damaged one is not aligned, bbolt copies what it takes for the bucket to
-// the heap and follows offsets in it: pointers to nowhere, at which the collector
-// ends the process. No wrong answer either.
-func bucketElement(data []byte, at int) bool {
-	const leaf, header, element, bucket = 2, 16, 16, 1
-	page := data[at&^4095:]
-	flags, count := binary.LittleEndian.Uint16(page[8:]), int(binary.LittleEndian.Uint16(page[10:]))
-	in := at&4095 - header
-	if flags != leaf || in < 0 || in >= count*element {
-		return false
-	}
-	return binary.LittleEndian.Uint32(page[header+in/element*element:]) == bucket
 }
 
 // compacted closes a store and returns its file without free pages.
@@ -404,16 +374,14 @@ func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 			at := page*4096 + 12 + int(more)
 			writeByte(t, path, at, good[at]^1)
 			s, err := Open(Config{Path: path})
-			if err != nil {
-				t.Fatal(err)
+			if err == nil {
+				err = errors.Join(s.Check(t.Context()), s.Close())
 			}
-			err = s.Check(t.Context())
 			if errors.Is(err, ErrCorrupt) {
 				damages++
 			} else if err != nil {
 				t.Errorf("page %d, byte %d: %v", page, more, err)
 			}
-			s.Close()
 		}
 	}
 	if damages < 20 {
@@ -440,9 +408,6 @@ func TestCheckBesideWrites(t *testing.T) {
 		case err := <-done:
 			if err != nil {
 				t.Error(err)
-			}
-			if _, err := os.Stat(r.path + checkSuffix); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("the copy is left over: %v", err)
 			}
 			return
 		default:

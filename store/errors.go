@@ -45,6 +45,12 @@ func (e *EntryError) Error() string {
 
 func (e *EntryError) Unwrap() error { return e.Err }
 
+// wentBackError reports a state that is older than one that was committed. bbolt falls back to the previous state if
+// the newest meta page is damaged.
+func wentBackError(index, applied uint64) error {
+	return corruptf("the state went back from index %d to %d", applied, index)
+}
+
 // corruptf returns an error that wraps ErrCorrupt and describes the corrupt record or page.
 func corruptf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))

@@ -34,7 +34,7 @@ func (s *Store) loadIntoNewFile(next func() (Record, error)) error {
 	if err := s.createFile(s.newPath()); err != nil {
 		return err
 	}
-	db, err := s.openDatabase(s.newPath(), readWrite)
+	db, err := s.openDatabase(s.newPath())
 	if err != nil {
 		return err
 	}
@@ -72,9 +72,17 @@ func loadBatch(tx *bbolt.Tx, next func() (Record, error)) (more bool, err error)
 
 // Copy fills an empty store with the records of another store's view; see [Store.Load].
 func (s *Store) Copy(ctx context.Context, from *View) error {
-	next, stop := iter.Pull2(func(yield func(Record, error) bool) {
+	next, stop := from.pullRecords(ctx)
+	defer stop()
+	return s.Load(next)
+}
+
+// pullRecords returns a function that yields the verified records of the view, and then io.EOF. The caller must call stop
+// before it closes the view.
+func (v *View) pullRecords(ctx context.Context) (next func() (Record, error), stop func()) {
+	pull, stop := iter.Pull2(func(yield func(Record, error) bool) {
 		stopped := errors.New("stopped")
-		err := from.forEachRecord(func(r Record) error {
+		err := v.forEachRecord(func(r Record) error {
 			if !yield(r, ctx.Err()) {
 				return stopped
 			}
@@ -84,9 +92,8 @@ func (s *Store) Copy(ctx context.Context, from *View) error {
 			yield(Record{}, cmp.Or(err, io.EOF))
 		}
 	})
-	defer stop()
-	return s.Load(func() (Record, error) {
-		r, err, _ := next()
+	return func() (Record, error) {
+		r, err, _ := pull()
 		return r, err
-	})
+	}, stop
 }

@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"time"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"meridian/store/boltfile"
 	"meridian/store/durable"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
@@ -22,12 +22,12 @@ const fileFormat = 1
 // DefaultInitialMmapSize is enough for about twenty million keys. It reserves address space, not memory.
 const DefaultInitialMmapSize = 16 << 30
 
-// lockTimeout is how long Open waits for the file lock, which an exiting process may still hold.
-const lockTimeout = time.Second
-
 // newSuffix is appended to the state file's path to name a replacement file while it is written. Open removes such a
 // file if a crash left it behind.
 const newSuffix = ".new"
+
+// checkSuffix names the copy of the state file that versions up to 0.3.0 made for a check, and may have left behind.
+const checkSuffix = ".check"
 
 // Config describes the state file of one node.
 type Config struct {
@@ -44,9 +44,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Open opens a node's state file, or creates an empty one. It takes constant time because it does not verify the
-// records; [Store.Check] does that. Once it has locked the state file, it removes the temporary files of an
-// interrupted restore or check.
+// Open opens a node's state file, or creates an empty one. It reads only the branch pages and the free list, and leaves
+// the records to [Store.Check]. If a crash has left the file without a free list, it reads all pages. Once it has locked
+// the state file, it removes the temporary file of an interrupted restore or compaction.
 //
 // Open returns ErrCorrupt if the file should be moved away and the state rebuilt. It can also return ErrFeatureLevel,
 // ErrLocked or an operating system error.
@@ -67,7 +67,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := s.prepareFile(); err != nil {
 		return nil, err
 	}
-	db, err := s.openDatabase(cfg.Path, readWrite)
+	db, err := s.openDatabase(cfg.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (s *Store) prepareFile() error {
 	case !errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("store: %w", err)
 	}
-	// Without a state file there is no lock to take, and no restore or check can be in progress.
+	// Without a state file there is no lock to take, and no restore or compaction can be in progress.
 	if err := s.removeTemporaryFiles(); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (s *Store) prepareFile() error {
 	return s.moveIntoPlace()
 }
 
-// removeTemporaryFiles removes the files of a restore or check that a crash interrupted. If the state file exists, the
+// removeTemporaryFiles removes the files of a restore or compaction that a crash interrupted. If the state file exists, the
 // caller must hold its lock, because the files may otherwise belong to a running process.
 func (s *Store) removeTemporaryFiles() error {
 	if err := removeFile(s.cfg.Path + checkSuffix); err != nil {
@@ -145,7 +145,7 @@ func (s *Store) moveIntoPlace() error {
 
 // createFile creates and syncs a state file with all buckets and an empty state.
 func (s *Store) createFile(path string) error {
-	db, err := s.openDatabase(path, readWrite)
+	db, err := s.openDatabase(path)
 	if err != nil {
 		return err
 	}
@@ -172,77 +172,32 @@ func (s *Store) createFile(path string) error {
 	return nil
 }
 
-// openMode selects whether a bbolt file is opened for writing.
-type openMode uint8
-
-const (
-	readWrite openMode = iota
-	readOnly
-)
-
-// minFileBytes is the size of bbolt's two meta pages at the smallest page size.
-const minFileBytes = 2 * 4096
-
-// openDatabase opens or creates a bbolt file. It reports the errors and panics that a corrupt file causes in bbolt as
-// ErrCorrupt.
-func (s *Store) openDatabase(path string, mode openMode) (db *bbolt.DB, err error) {
-	// a file that is being created does not exist yet
-	if info, err := os.Stat(path); err == nil && info.Size() < minFileBytes {
-		return nil, corruptf("file of %d bytes", info.Size())
-	}
-	var file *os.File
-	// The free list is stored in the file. Without it bbolt would scan every page when it opens the file. That takes a
-	// third of a second for a million keys, and runs in a separate goroutine, where a corrupt page crashes the process.
+// openDatabase opens or creates a bbolt file. It returns ErrCorrupt for a file that bbolt could not open safely.
+func (s *Store) openDatabase(path string) (*bbolt.DB, error) {
 	options := &bbolt.Options{
-		Timeout:         lockTimeout,
+		Timeout:         boltfile.LockTimeout,
 		FreelistType:    bbolt.FreelistMapType,
 		InitialMmapSize: s.cfg.InitialMmapSize,
 		MaxSize:         s.cfg.MaxSize,
-		NoStatistics:    true,
-		ReadOnly:        mode == readOnly,
-		PreLoadFreelist: true, // checkPages needs it; a writable database always loads it
-		OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {
-			f, err := s.cfg.OpenFile(name, flag, perm)
-			file = f
-			return f, err
-		},
+		OpenFile:        s.cfg.OpenFile,
 	}
-	err = catchCorruption(func() (err error) {
-		db, err = bbolt.Open(path, 0o600, options)
-		return err
-	})
-	switch {
-	case err == nil:
-	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, ErrLocked
-	case errors.Is(err, bolterrors.ErrInvalid),
-		errors.Is(err, bolterrors.ErrChecksum),
-		errors.Is(err, bolterrors.ErrVersionMismatch):
-		return nil, corruptf("%v", err)
-	default:
-		if errors.Is(err, ErrCorrupt) && file != nil {
-			file.Close() // bbolt panicked with the file open and locked
-		}
-		return nil, fmt.Errorf("store: open %s: %w", path, err)
-	}
-	if err := catchCorruption(func() error { return checkNotTruncated(db, file) }); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	return db, nil
-}
-
-// checkNotTruncated returns ErrCorrupt if the file ends before the database's last page.
-func checkNotTruncated(db *bbolt.DB, file *os.File) error {
-	info, err := file.Stat()
-	if err != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	return db.View(func(tx *bbolt.Tx) error {
-		if info.Size() < tx.Size() {
-			return corruptf("file of %d bytes ends before its last page at %d", info.Size(), tx.Size())
-		}
+	err := boltfile.Inspect(path, func(_ *bbolt.Tx, pages *boltfile.Pages) error {
+		options.NoFreelistSync = !pages.HasFreelist() // otherwise bbolt would write the list now, maybe to a full disk
 		return nil
 	})
+	var db *bbolt.DB
+	if err == nil || errors.Is(err, os.ErrNotExist) {
+		db, err = bbolt.Open(path, 0o600, options)
+	}
+	switch {
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return nil, ErrLocked
+	case errors.Is(err, boltfile.ErrCorrupt):
+		return nil, asCorrupt(err)
+	case err != nil:
+		return nil, fmt.Errorf("store: open %s: %w", path, err)
+	}
+	return db, nil
 }
 
 // install makes db the store's database, and resets the caches, the recent hashes and the applied position. It returns

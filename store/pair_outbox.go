@@ -195,7 +195,10 @@ func (v *View) Pending(
 			prefix := queueKey(kind, nil)
 			cursor := pair.PositionIn(after, kind)
 			c := t.b.Cursor()
-			key, value := c.Seek(append(queueKey(kind, cursor), 0))
+			key, value, err := t.seek(c, append(queueKey(kind, cursor), 0))
+			if err != nil {
+				return err
+			}
 			for ; bytes.HasPrefix(key, prefix); key, value = c.Next() {
 				position := key[len(prefix):]
 				count := counts[storepb.PairItem_Kind(position[positionTimeBytes])]

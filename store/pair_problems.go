@@ -123,6 +123,6 @@ func (v *View) countRegionRecords(prefix []byte) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		return t.count(prefix), nil
+		return t.count(prefix)
 	})
 }

@@ -42,7 +42,11 @@ func (s *Store) Restore(r io.Reader) error {
 	if err != nil || stale {
 		return errors.Join(err, s.discardNewFile())
 	}
-	return s.swapInNewFile()
+	if err := s.swapInNewFile(); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("restored a snapshot", "index", trailer.AppliedIndex, "term", trailer.AppliedTerm)
+	return nil
 }
 
 // receiveSnapshot writes the snapshot's database to newPath, syncs it, and returns the snapshot's trailer.
@@ -85,7 +89,7 @@ func (s *Store) compareSnapshot(t *storepb.SnapshotTrailer) (stale bool, err err
 // checkNewFile verifies the file at newPath completely, and checks that it matches the snapshot's trailer. It first
 // adds the bucket that a file of an earlier build lacks.
 func (s *Store) checkNewFile(t *storepb.SnapshotTrailer) error {
-	db, err := s.openDatabase(s.newPath(), readWrite)
+	db, err := s.openDatabase(s.newPath())
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func (s *Store) swapInNewFile() (err error) {
 	if err := s.moveIntoPlace(); err != nil {
 		return err
 	}
-	db, err := s.openDatabase(s.cfg.Path, readWrite)
+	db, err := s.openDatabase(s.cfg.Path)
 	if err != nil {
 		return err
 	}
@@ -139,8 +143,6 @@ func (s *Store) swapInNewFile() (err error) {
 	if err := old.Close(); err != nil { // waits for the readers of the old state
 		return fmt.Errorf("store: close the replaced state: %w", err)
 	}
-	index, term := s.Applied()
-	s.cfg.Logger.Info("restored a snapshot", "index", index, "term", term)
 	return nil
 }
 

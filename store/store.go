@@ -70,16 +70,20 @@ func (s *Store) Close() error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	// After any other fatal error the file still has to be closed.
-	if _, err := s.beginWrite(); errors.Is(err, ErrClosed) {
+	_, errFatal := s.beginWrite()
+	if errors.Is(errFatal, ErrClosed) {
 		return nil
 	}
 	s.endWrite(nil, nil, ErrClosed)
-	if s.stuck {
-		return nil
-	}
 	s.mu.Lock()
 	db := s.db
 	s.mu.Unlock()
+	if errFatal == nil {
+		s.storeFreelist(db)
+	}
+	if s.stuck || errors.Is(errFatal, errNoMetaPage) {
+		return nil
+	}
 	if err := db.Close(); err != nil {
 		return fmt.Errorf("store: close: %w", err)
 	}
@@ -138,7 +142,8 @@ func (s *Store) View() (*View, error) {
 }
 
 // Snapshot returns an unshared view of the current state that may stay open for a long time. It returns immediately and
-// writes continue. Pages that are replaced while the view is open cannot be reused, so the file grows by that amount.
+// writes continue. Pages that are replaced while the view is open cannot be reused, so the file grows by that amount,
+// about 40 KB for a small write. Later writes reuse that space, and [Store.Compact] returns it to the file system.
 func (s *Store) Snapshot() (*View, error) { return s.newView(false) }
 
 // newView opens a view. It returns the shared view if shared is true and no write is in progress.
@@ -155,8 +160,14 @@ func (s *Store) newView(shared bool) (*View, error) {
 		}
 		db := s.db
 		caches := s.caches
+		applied, _ := s.Applied()
 		s.mu.Unlock()
-		v, err := openView(db, caches)
+		v, err := openViewAtLeast(db, caches, applied)
+		if errors.Is(err, errNoMetaPage) {
+			s.mu.Lock()
+			s.fatalErr = err
+			s.mu.Unlock()
+		}
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 			return v, err
 		}
@@ -169,13 +180,27 @@ func (s *Store) sharedView() (*View, error) {
 	if v := s.shared.Load(); v != nil && v.retain() {
 		return v, nil
 	}
-	v, err := openView(s.db, s.caches)
+	applied, _ := s.Applied()
+	v, err := openViewAtLeast(s.db, s.caches, applied)
+	if errors.Is(err, errNoMetaPage) {
+		s.fatalErr = err
+	}
 	if err != nil {
 		return nil, err
 	}
 	v.retain() // one reference for the store and one for the caller
 	s.shared.Store(v)
 	return v, nil
+}
+
+// openViewAtLeast is openView for a database that has already committed the entry at index applied.
+func openViewAtLeast(db *bbolt.DB, caches *recordCaches, applied uint64) (*View, error) {
+	v, err := openView(db, caches)
+	if err == nil && v.Index() < applied {
+		defer v.Close()
+		return nil, wentBackError(v.Index(), applied)
+	}
+	return v, err
 }
 
 // maxRecentHashes is the number of recent entries whose state hash is kept in memory. Two nodes whose applied indexes

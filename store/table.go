@@ -2,13 +2,14 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 
 	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/store/boltfile"
 	"meridian/store/internal/record"
 )
 
@@ -19,6 +20,33 @@ type table struct {
 	// reused is the cursor for all lookups of a write transaction, which saves allocations. It is nil in a view, whose
 	// lookups run concurrently.
 	reused *bbolt.Cursor
+	// pages verifies the pages on the way to a key before bbolt reads them. It is nil for a file that is being created.
+	pages *boltfile.Pages
+}
+
+// checkPath verifies the pages that lead to key, and with siblings the pages beside them.
+func (t table) checkPath(key []byte, siblings bool) error {
+	if t.pages == nil {
+		return nil
+	}
+	return asCorrupt(t.pages.CheckPath(t.b, key, siblings))
+}
+
+// seek moves c to the first key that is not less than key, and returns that record without verifying it.
+func (t table) seek(c *bbolt.Cursor, key []byte) (found, value []byte, err error) {
+	if err := t.checkPath(key, false); err != nil {
+		return nil, nil, err
+	}
+	return move(func() ([]byte, []byte) { return c.Seek(key) })
+}
+
+// move calls a method of a cursor, which may reach a corrupt page.
+func move(step func() ([]byte, []byte)) (key, value []byte, err error) {
+	err = catchCorruption(func() error {
+		key, value = step()
+		return nil
+	})
+	return key, value, err
 }
 
 // lookupCursor returns a cursor that is valid until the table's next lookup.
@@ -30,11 +58,12 @@ func (t table) lookupCursor() *bbolt.Cursor {
 }
 
 // storedValue returns the value under key without verifying it, or nil.
-func (t table) storedValue(key []byte) []byte {
-	if found, value := t.lookupCursor().Seek(key); bytes.Equal(found, key) {
-		return value
+func (t table) storedValue(key []byte) ([]byte, error) {
+	found, value, err := t.seek(t.lookupCursor(), key)
+	if err != nil || !bytes.Equal(found, key) {
+		return nil, err
 	}
-	return nil
+	return value, nil
 }
 
 // openTable opens a bucket. All buckets are created with the file, so a missing bucket is corruption.
@@ -67,7 +96,10 @@ func (t table) verify(key, value []byte) (message []byte, d record.Digest, err e
 // one.
 func (t table) get(key []byte) (message []byte, found bool, err error) {
 	c := t.lookupCursor()
-	next, value := c.Seek(key)
+	next, value, err := t.seek(c, key)
+	if err != nil {
+		return nil, false, err
+	}
 	if next != nil {
 		message, _, err = t.verify(next, value)
 		switch order := bytes.Compare(next, key); {
@@ -86,7 +118,10 @@ func (t table) get(key []byte) (message []byte, found bool, err error) {
 // previousKey returns the greatest key that is less than key, or nil if there is none.
 func (t table) previousKey(key []byte) ([]byte, error) {
 	c := t.b.Cursor()
-	next, _ := c.Seek(key)
+	next, _, err := t.seek(c, key)
+	if err != nil {
+		return nil, err
+	}
 	return t.stepBack(c, key, next)
 }
 
@@ -103,11 +138,11 @@ func (t table) stepBack(c *bbolt.Cursor, key, next []byte) ([]byte, error) {
 	if next == nil {
 		step = c.Last
 	}
-	prev, value := step()
+	prev, value, err := move(step)
 	if prev == nil {
-		return nil, nil
+		return nil, err
 	}
-	_, _, err := t.verify(prev, value)
+	_, _, err = t.verify(prev, value)
 	if err == nil && bytes.Compare(prev, key) >= 0 {
 		err = corruptf("%s record %x is out of order", t.id.Name(), prev)
 	}
@@ -141,7 +176,8 @@ func (t table) scan(prefix []byte, f func(key, message []byte) (bool, error)) er
 func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, error)) error {
 	c := t.b.Cursor()
 	var last []byte
-	for key, value := c.Seek(from); key != nil && bytes.HasPrefix(key, prefix); key, value = c.Next() {
+	key, value, err := t.seek(c, from)
+	for ; key != nil && bytes.HasPrefix(key, prefix); key, value, err = move(c.Next) {
 		message, _, err := t.verify(key, value)
 		if err != nil {
 			return err
@@ -154,7 +190,7 @@ func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, 
 			return err
 		}
 	}
-	return nil
+	return err
 }
 
 // names returns what follows prefix in up to limit keys, starting at the first key that is not less than from.
@@ -167,26 +203,26 @@ func (t table) names(from, prefix []byte, limit int) (names [][]byte, _ error) {
 }
 
 // count counts the records whose key starts with prefix. It does not verify or decode them.
-func (t table) count(prefix []byte) (n uint64) {
+func (t table) count(prefix []byte) (n uint64, err error) {
 	c := t.b.Cursor()
-	for key, _ := c.Seek(prefix); key != nil && bytes.HasPrefix(key, prefix); key, _ = c.Next() {
+	key, _, err := t.seek(c, prefix)
+	for ; key != nil && bytes.HasPrefix(key, prefix); key, _, err = move(c.Next) {
 		n++
 	}
-	return n
+	return n, err
 }
 
 // catchCorruption runs f, which reads pages of the file, and converts a panic into ErrCorrupt. A corrupt page can make
 // bbolt fail an assertion, index out of range, or access memory beyond the mapping. Any other panic in f, such as one
 // in a caller's callback, is reported as ErrCorrupt too.
-func catchCorruption(f func() error) (err error) {
-	panicOnFault := debug.SetPanicOnFault(true)
-	defer func() {
-		debug.SetPanicOnFault(panicOnFault)
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v", ErrCorrupt, r)
-		}
-	}()
-	return f()
+func catchCorruption(f func() error) error { return asCorrupt(boltfile.Guard(f)) }
+
+// asCorrupt converts an error about a damaged page into ErrCorrupt, and returns other errors unchanged.
+func asCorrupt(err error) error {
+	if errors.Is(err, boltfile.ErrCorrupt) {
+		return fmt.Errorf("%w: %v", ErrCorrupt, err)
+	}
+	return err
 }
 
 // readGuarded is catchCorruption for a function that returns a value.

@@ -125,7 +125,9 @@ func (a *applier) findUser(name string) *storepb.User {
 
 // countRegionRecords counts the records in the Region bucket whose key starts with prefix.
 func (a *applier) countRegionRecords(prefix []byte) uint64 {
-	return a.tables[record.Region].count(prefix)
+	n, err := a.tables[record.Region].count(prefix)
+	a.fail(err)
+	return n
 }
 
 // AccessIndex returns the log index of the last change to any user, named policy or issuer, or 0 if there was none.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
+	"meridian/store/boltfile"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 )
@@ -21,6 +22,7 @@ import (
 // as "not found".
 type View struct {
 	tx     *bbolt.Tx
+	pages  *boltfile.Pages
 	caches *recordCaches
 	state  *storepb.StateRecord
 	region *Region // nil until the region is initialized
@@ -34,9 +36,9 @@ type View struct {
 // openView begins a read transaction and returns a view with one reference. If db is already closed, the error wraps
 // bbolt's ErrDatabaseNotOpen.
 func openView(db *bbolt.DB, caches *recordCaches) (*View, error) {
-	tx, err := db.Begin(false)
+	tx, err := begin(db, false)
 	if err != nil {
-		return nil, fmt.Errorf("store: begin: %w", err)
+		return nil, err
 	}
 	v := &View{tx: tx, caches: caches}
 	v.refs.Store(1)
@@ -47,8 +49,35 @@ func openView(db *bbolt.DB, caches *recordCaches) (*View, error) {
 	return v, nil
 }
 
+// errNoMetaPage means that both meta pages were damaged while the file was open. bbolt then stays locked.
+var errNoMetaPage = corruptf("no valid meta page")
+
+// begin begins a transaction. After errNoMetaPage, db must not be used or closed.
+func begin(db *bbolt.DB, writable bool) (*bbolt.Tx, error) {
+	tx, err := readGuarded(func() (*bbolt.Tx, error) { return db.Begin(writable) })
+	switch {
+	case errors.Is(err, ErrCorrupt):
+		return nil, errNoMetaPage
+	case err != nil:
+		return nil, fmt.Errorf("store: begin: %w", err)
+	}
+	return tx, nil
+}
+
+// checkedPages returns the pages of a new transaction, once it has verified those that locate the buckets.
+func checkedPages(tx *bbolt.Tx) (*boltfile.Pages, error) {
+	return readGuarded(func() (*boltfile.Pages, error) {
+		pages := boltfile.PagesOf(tx)
+		return pages, pages.CheckRoot()
+	})
+}
+
 // load reads the state record and the region record, which every view keeps.
-func (v *View) load() error {
+func (v *View) load() (err error) {
+	v.pages, err = checkedPages(v.tx)
+	if err != nil {
+		return err
+	}
 	meta, err := v.table(record.Meta)
 	if err != nil {
 		return err
@@ -84,6 +113,7 @@ func (v *View) table(id record.Bucket) (table, error) {
 		if err != nil {
 			return table{}, err
 		}
+		t.pages = v.pages
 		v.tables[id] = t
 	}
 	return v.tables[id], nil

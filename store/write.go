@@ -83,7 +83,11 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 		}
 	}
 	t := a.tables[id]
-	old := t.storedValue(key)
+	old, err := t.storedValue(key)
+	if err != nil {
+		a.err = err
+		return
+	}
 	if old != nil {
 		_, d, err := t.verify(key, old)
 		if err != nil {
@@ -108,7 +112,11 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 		return
 	}
 	t := a.tables[id]
-	old := t.storedValue(key)
+	old, err := t.storedValue(key)
+	a.err = cmp.Or(err, t.checkPath(key, true))
+	if a.err != nil {
+		return
+	}
 	if old == nil {
 		a.err = corruptf("%s record %x is missing", id.Name(), key)
 		return

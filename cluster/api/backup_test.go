@@ -8,9 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
+	"meridian/cluster/backup"
 )
 
 // stalledWriter is the connection of a caller who does not read.
@@ -66,5 +68,25 @@ func TestTwoBackupsAtATime(t *testing.T) {
 	callers.Wait()
 	if text, err := save(web.URL); err != nil || !strings.HasPrefix(text, "MERIBAK1") {
 		t.Errorf(`afterwards: %.20q, %v; want it to start with "MERIBAK1" and no error`, text, err)
+	}
+}
+
+func TestAbortedBackupTellsTheCallerWhyAndStillFails(t *testing.T) {
+	t.Parallel()
+	_, _, servers := realRegion(t, 1)
+	aborted := &backup.AbortError{Reason: "the disk is full"}
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		stream := io.MultiReader(strings.NewReader("MERIBAK1"), iotest.ErrReader(aborted))
+		servers[0].streamBackup(w, "request", io.NopCloser(stream))
+	}))
+	defer web.Close()
+	resp, err := web.Client().Get(web.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if want := "MERIBAK1" + string(aborted.Notice()); string(body) != want || err == nil {
+		t.Errorf("got %q and error %v; want %q and a broken connection", body, err, want)
 	}
 }

@@ -81,12 +81,13 @@ func Write(w io.Writer, m *Manifest, v *store.View, ring keys.Ring) error {
 	return withSum(fingerprint)
 }
 
-// Reader reads a backup as a stream and verifies its checksums. Its errors are an [InvalidFileError], or come from the
-// source.
+// Reader reads a backup as a stream and verifies its checksums. Its errors are an [InvalidFileError] or an
+// [*AbortError], or come from the source.
 type Reader struct {
 	Manifest
 	ring keys.Ring // if nil, the trailer's fingerprint is not verified
 	in   *hashingReader
+	tail *tailReader
 	dump store.DumpReader
 }
 
@@ -111,23 +112,37 @@ func (s *hashingReader) Read(b []byte) (int, error) {
 // NewReader reads the start of a backup, up to and including the manifest. It rejects a backup whose feature level is
 // too new for this build. The Reader verifies checksums only; [Check] also authenticates the backup.
 func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
-	r := &Reader{in: &hashingReader{ctx: ctx, from: bufio.NewReaderSize(from, bufferBytes), sum: sha256.New()}}
+	r := &Reader{tail: &tailReader{from: from}}
+	r.in = &hashingReader{ctx: ctx, from: bufio.NewReaderSize(r.tail, bufferBytes), sum: sha256.New()}
 	r.dump.From = r.in
+	if err := r.readHeader(); err != nil {
+		return nil, r.explain(err)
+	}
+	return r, nil
+}
+
+// readHeader verifies the magic, and reads the manifest.
+func (r *Reader) readHeader() error {
 	header, err := r.read(len(magic) + 4)
 	prefix := string(header[:min(len(header), len(magicStem))])
 	switch {
 	case !strings.HasPrefix(magicStem, prefix):
-		return nil, errNotBackup
+		return errNotBackup
 	case err != nil:
-		return nil, err
+		return err
 	case string(header[:len(magic)]) != magic:
-		return nil, InvalidFileError(fmt.Sprintf(
+		return InvalidFileError(fmt.Sprintf(
 			"is corrupt, or has a format that needs a newer build (%q)", header[:len(magic)]))
 	}
-	if err := r.readManifest(binary.BigEndian.Uint32(header[len(magic):])); err != nil {
-		return nil, err
+	return r.readManifest(binary.BigEndian.Uint32(header[len(magic):]))
+}
+
+// explain replaces a failure with the node's reason if the node has aborted the backup.
+func (r *Reader) explain(err error) error {
+	if err == nil || err == io.EOF || r.in.ctx.Err() != nil {
+		return err
 	}
-	return r, nil
+	return r.tail.explain(err)
 }
 
 // readManifest reads a manifest of size bytes into r.Manifest and verifies the checksum. It rejects a manifest that is
@@ -171,7 +186,7 @@ func (r *Reader) Next() (store.Record, error) {
 	case errors.Is(err, store.ErrCorrupt):
 		err = r.corruptError(strings.TrimPrefix(err.Error(), store.ErrCorrupt.Error()+": "))
 	}
-	return record, err
+	return record, r.explain(err)
 }
 
 // Each calls f with each remaining record, and stops at the first error.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // ErrLogCorrupt means that an entry or value read from the Raft log differs from the one that was written.
@@ -60,8 +61,11 @@ func (c checksumLog) StoreLogs(entries []*raft.Log) error {
 }
 
 func (c checksumLog) GetLog(index uint64, entry *raft.Log) error {
-	if err := c.logBackend.GetLog(index, entry); err != nil {
+	switch err := c.logBackend.GetLog(index, entry); {
+	case IsMissing(err), errors.Is(err, bolterrors.ErrDatabaseNotOpen):
 		return err
+	case err != nil: // the read is from memory, so only decoding can have failed
+		return fmt.Errorf("%w: entry %d: %w; %s", ErrLogCorrupt, index, err, RecoveryAdvice)
 	}
 	dataLen := len(entry.Data) - checksumBytes
 	if dataLen < 0 || entry.Index != index ||
@@ -81,11 +85,20 @@ func (c checksumLog) Get(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	dataLen := len(stored) - checksumBytes
-	if dataLen < 0 || !bytes.Equal(stored[dataLen:], valueChecksum(key, stored[:dataLen])) {
+	value, ok := verifyValue(key, stored)
+	if !ok {
 		return nil, fmt.Errorf("%w: value %q; %s", ErrLogCorrupt, key, RecoveryAdvice)
 	}
-	return stored[:dataLen:dataLen], nil
+	return value, nil
+}
+
+// verifyValue returns a stored value without its checksum, or false if the checksum is wrong.
+func verifyValue(key, stored []byte) ([]byte, bool) {
+	dataLen := len(stored) - checksumBytes
+	if dataLen < 0 || !bytes.Equal(stored[dataLen:], valueChecksum(key, stored[:dataLen])) {
+		return nil, false
+	}
+	return stored[:dataLen:dataLen], true
 }
 
 func (c checksumLog) SetUint64(key []byte, value uint64) error {

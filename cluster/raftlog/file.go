@@ -6,13 +6,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"meridian/store/boltfile"
 	"meridian/store/durable"
 )
 
@@ -35,15 +35,14 @@ func openFile(dir string, initialize func(raft.StableStore) error) (db *raftbolt
 			return nil, fmt.Errorf("creating %s: %w", path, err)
 		}
 	}
-	if err = checkNotTruncated(path); err == nil {
+	if err = boltfile.Inspect(path, checkValues); err == nil {
 		db, err = raftboltdb.New(boltOptions(path))
 	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("%w: %s is locked; stop the other process, or give this node its own directory",
 			ErrInUse, path)
 	}
-	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) ||
-		errors.Is(err, bolterrors.ErrVersionMismatch) {
+	if errors.Is(err, boltfile.ErrCorrupt) || errors.Is(err, errValues) {
 		return nil, fmt.Errorf("%w: %s cannot be read: %w; %s", ErrNoLog, path, err, RecoveryAdvice)
 	}
 	if err != nil {
@@ -52,23 +51,26 @@ func openFile(dir string, initialize func(raft.StableStore) error) (db *raftbolt
 	return db, nil
 }
 
-// checkNotTruncated opens the file read-only and fails if it is shorter than its meta page says. Opening such a file
-// for writing would crash the process, because bbolt then walks all pages in a goroutine of its own.
-func checkNotTruncated(path string) error {
-	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
-		return err
+// The buckets of package raftboltdb.
+const (
+	entriesBucket = "logs"
+	valuesBucket  = "conf"
+)
+
+var errValues = errors.New("a bucket is missing, or a stable value has a wrong checksum")
+
+// checkValues verifies that both buckets exist and that all stable values are intact. A value with a damaged key, such
+// as the vote, would otherwise read as never set.
+func checkValues(tx *bbolt.Tx, _ *boltfile.Pages) error {
+	values := tx.Bucket([]byte(valuesBucket))
+	if values == nil || tx.Bucket([]byte(entriesBucket)) == nil {
+		return errValues
 	}
-	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	return db.View(func(tx *bbolt.Tx) error {
-		info, err := os.Stat(path)
-		if err == nil && info.Size() < tx.Size() {
-			err = fmt.Errorf("%w: the file is truncated to %d of %d bytes", bolterrors.ErrInvalid, info.Size(), tx.Size())
+	return values.ForEach(func(key, stored []byte) error {
+		if _, ok := verifyValue(key, stored); !ok {
+			return errValues
 		}
-		return err
+		return nil
 	})
 }
 
@@ -79,7 +81,7 @@ func boltOptions(path string) raftboltdb.Options {
 		Path:                    path,
 		MsgpackUseNewTimeFormat: true,
 		BoltOptions: &bbolt.Options{
-			Timeout:         time.Second,
+			Timeout:         boltfile.LockTimeout,
 			FreelistType:    bbolt.FreelistMapType,
 			NoFreelistSync:  true,
 			InitialMmapSize: 256 << 20,

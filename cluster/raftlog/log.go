@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"meridian/cluster/disk"
+	"meridian/store/boltfile"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -40,7 +42,10 @@ type Log struct {
 	backend  logBackend
 	watchdog *disk.Watchdog
 	fail     func(error)
+	failOnce sync.Once // makes other failing calls wait for the exit, because Raft panics on some of their errors
 	observe  func(operation string, took time.Duration)
+
+	stuck atomic.Bool // bbolt has panicked, and may never release its locks
 
 	// newestConfiguration is the highest index of any configuration entry that this process has seen in the log. It is
 	// tracked here because Raft does not expose the index of its latest configuration. It is not lowered when entries
@@ -85,18 +90,27 @@ func Open(dir string, initialize func(raft.StableStore) error, o Options) (*Log,
 	}, nil
 }
 
-// Close closes the log's file.
-func (l *Log) Close() error { return l.db.Close() }
+// Close closes the log's file. After a panic in bbolt, the file stays open until the process exits.
+func (l *Log) Close() error {
+	if l.stuck.Load() {
+		return nil
+	}
+	return l.db.Close()
+}
 
 // NewestConfiguration returns the highest index of any configuration entry that this process has stored or found with
 // FindConfigurations. The entry may have been deleted since.
 func (l *Log) NewestConfiguration() uint64 { return l.newestConfiguration.Load() }
 
-// FindConfigurations scans the entries from through to, inclusive, and updates NewestConfiguration.
+// FindConfigurations scans the entries from through to, inclusive, and updates NewestConfiguration. All of them must exist.
 func (l *Log) FindConfigurations(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var entry raft.Log
-		if err := l.GetLog(i, &entry); err != nil {
+		err := l.GetLog(i, &entry)
+		if IsMissing(err) {
+			return fmt.Errorf("%w: entry %d is missing; %s", ErrLogCorrupt, i, RecoveryAdvice)
+		}
+		if err != nil {
 			return err
 		}
 		l.trackConfiguration(&entry)
@@ -121,7 +135,7 @@ func (l *Log) IsMonotonic() bool { return true }
 func (l *Log) callStorage(name string, f func() error) error {
 	started := time.Now()
 	call := l.watchdog.Enter(name)
-	err := f()
+	err := boltfile.Guard(f)
 	l.watchdog.Leave(call)
 	if l.observe != nil {
 		l.observe(name, time.Since(started))
@@ -129,8 +143,12 @@ func (l *Log) callStorage(name string, f func() error) error {
 	if err == nil || IsMissing(err) {
 		return err
 	}
+	if errors.Is(err, boltfile.ErrCorrupt) {
+		l.stuck.Store(true)
+		err = fmt.Errorf("%w: %w; %s", ErrLogCorrupt, err, RecoveryAdvice)
+	}
 	err = fmt.Errorf("%w: %s: %w", ErrStorage, name, err)
-	l.fail(err)
+	l.failOnce.Do(func() { l.fail(err) })
 	return err
 }
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
@@ -39,7 +41,7 @@ type Snapshots struct {
 }
 
 // OpenSnapshots opens the snapshot store in a data directory and deletes incomplete snapshots. limits.Free must be set.
-// Snapshots are aborted when less than half of limits.MinFree is free.
+// Snapshots are aborted before they leave less than limits.Reserve, or half of limits.MinFree, free.
 func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots, error) {
 	// Let Raft retain one more than removeOld does, so that Raft never deletes a large file in one step.
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots+1, log)
@@ -56,7 +58,18 @@ func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots
 			return nil, err
 		}
 	}
-	return &Snapshots{FileSnapshotStore: files, dir: dir, freeBytes: limits.Free, minFree: limits.MinFree / 2}, nil
+	minFree := max(limits.MinFree/2, limits.ReserveBytes())
+	return &Snapshots{FileSnapshotStore: files, dir: dir, freeBytes: limits.Free, minFree: minFree}, nil
+}
+
+// List returns the snapshots, newest first. It leaves out a snapshot whose position or id differs from the name of its
+// directory, because Raft stores the metadata without a checksum.
+func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
+	list, err := s.FileSnapshotStore.List()
+	return slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool {
+		_, err := os.Stat(s.Path(meta.ID))
+		return errors.Is(err, os.ErrNotExist) || !strings.HasPrefix(meta.ID, fmt.Sprintf("%d-%d-", meta.Term, meta.Index))
+	}), err
 }
 
 // Open opens a snapshot for Raft to send or restore. No snapshot is truncated until the reader is closed.
@@ -179,15 +192,17 @@ func (s *Snapshots) Create(
 	return &spaceCheckingSink{SnapshotSink: sink, snapshots: s, file: file}, nil
 }
 
-// checkSpace fails if the volume of the snapshots has fewer than minFree bytes free.
+// checkSpace fails if the writes up to the next check could leave fewer than minFree bytes free. The pages that the
+// snapshot's view keeps in the state file count too, because they are on the same volume.
 func (s *Snapshots) checkSpace() error {
 	free, err := s.freeBytes(s.dir)
 	if err != nil {
 		return err
 	}
-	if free < s.minFree {
-		return fmt.Errorf("cluster: not enough space for a snapshot: %d bytes are free, and %d must stay free: free up "+
-			"space on the volume of %s", free, s.minFree, s.dir)
+	if free < s.minFree+syncIntervalBytes {
+		return fmt.Errorf("cluster: not enough space for a snapshot: %d MiB are free, and it must leave %d MiB free "+
+			"(disk.reserve, or half of disk.min_free if that is more): free up space on the volume of %s",
+			free>>20, s.minFree>>20, s.dir)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,5 +149,23 @@ func TestOldSnapshotsAreRemoved(t *testing.T) {
 	}
 	if !slices.Equal(names, kept) {
 		t.Errorf("there are %v, want %v", names, kept)
+	}
+}
+
+func TestSnapshotLeavesTheReserveFree(t *testing.T) {
+	const reserve = 50 << 20
+	for free, wantAbort := range map[uint64]bool{reserve + syncIntervalBytes: false, reserve + syncIntervalBytes - 1: true} {
+		limits := disk.Limits{MinFree: 20 << 20, Reserve: reserve, Free: func(string) (uint64, error) { return free, nil }}
+		s, err := OpenSnapshots(t.TempDir(), limits, hclog.NewNullLogger())
+		if err != nil {
+			t.Fatal(err)
+		}
+		sink, err := s.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		if err == nil {
+			err = sink.Cancel()
+		}
+		if (err != nil) != wantAbort || wantAbort && !strings.Contains(err.Error(), "disk.reserve") {
+			t.Errorf("%d bytes free: error %v; want one that names disk.reserve: %v", free, err, wantAbort)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,14 +10,14 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"meridian/store/boltfile"
 )
 
 var (
@@ -83,26 +84,20 @@ func readMetadata(tx *bbolt.Tx) (*metadata, error) {
 // transact opens the file, runs f in one transaction, and closes the file again, so that no state of a corrupt file
 // stays in memory. After any error that is not transient, it deletes the file and marks a gap in the counts.
 func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
-	err := catchCorruption(func() (err error) {
-		options := &bbolt.Options{ReadOnly: !write, Timeout: time.Second, NoStatistics: true}
-		db, err := bbolt.Open(c.cfg.Path, 0o600, options)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, db.Close()) }()
-		checked := func(tx *bbolt.Tx) error {
-			if c.savedMeta != nil {
-				if _, err := readMetadata(tx); err != nil {
-					return err
-				}
+	checked := func(tx *bbolt.Tx) error {
+		if c.savedMeta != nil {
+			if _, err := readMetadata(tx); err != nil {
+				return err
 			}
-			return f(tx)
 		}
-		if write {
-			return db.Update(checked)
-		}
-		return db.View(checked)
-	})
+		return f(tx)
+	}
+	var err error
+	if write {
+		err = updateFile(c.cfg.Path, checked)
+	} else {
+		err = boltfile.Inspect(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error { return checked(tx) })
+	}
 	if err == nil || isTransient(err) {
 		return err
 	}
@@ -112,6 +107,22 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 		err = errors.Join(err, removeErr)
 	}
 	return fmt.Errorf("%s is being recreated: %w", c.cfg.Path, err)
+}
+
+// updateFile runs f in a write transaction on the file at path, which it creates if necessary. It first verifies all
+// pages, because the write may free any of them.
+func updateFile(path string, f func(*bbolt.Tx) error) error {
+	err := boltfile.Inspect(path, func(_ *bbolt.Tx, pages *boltfile.Pages) error {
+		return pages.Check(context.Background())
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: boltfile.LockTimeout, NoStatistics: true})
+	if err != nil {
+		return err
+	}
+	return errors.Join(boltfile.Guard(func() error { return db.Update(f) }), db.Close())
 }
 
 // isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean
@@ -131,17 +142,6 @@ func isTransient(err error) bool {
 		}
 	}
 	return false
-}
-
-// catchCorruption calls f, and returns errCorrupt for the panics and memory faults that a corrupt file causes in bbolt.
-func catchCorruption(f func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errCorrupt, p)
-		}
-	}()
-	return f()
 }
 
 // load reads the metadata from the file, if the file exists.

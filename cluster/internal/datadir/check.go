@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -25,7 +24,7 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 			return
 		}
 		started := time.Now()
-		switch err := d.checkWithMarker(d.env.Life.Ctx); {
+		switch err := d.Store.Check(d.env.Life.Ctx); {
 		case d.env.Life.Ctx.Err() != nil:
 		case errors.Is(err, store.ErrCorrupt):
 			d.env.Fail(err)
@@ -36,40 +35,4 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 		}
 	})
 	return nil
-}
-
-// checkWithMarker runs checkState with a marker on disk, so that the next start knows if the process died during the
-// check.
-func (d *Dir) checkWithMarker(ctx context.Context) error {
-	call := d.env.Disk.Enter("marker: state is read")
-	_, err := d.env.Disk.IncrementMarker(readingMarker)
-	d.env.Disk.Leave(call)
-	if err != nil {
-		return err
-	}
-	err = d.checkState(ctx)
-	call = d.env.Disk.Enter("marker: state was read")
-	defer d.env.Disk.Leave(call)
-	return errors.Join(err, d.env.Disk.RemoveMarker(readingMarker))
-}
-
-// checkState verifies the whole state. It skips the structure of the file if the disk has no space for the copy that
-// this needs.
-func (d *Dir) checkState(ctx context.Context) error {
-	size, err := d.Store.Size()
-	if err != nil {
-		return err
-	}
-	free, err := d.cfg.Disk.Free(d.cfg.DataDir)
-	if err != nil {
-		return err
-	}
-	if free < uint64(size)+d.cfg.Disk.MinFree {
-		d.cfg.Logger.Warn(
-			"not enough free space to check the structure of the state file: checking only its records",
-			"free_bytes", free, "needed_bytes", size,
-		)
-		return d.Store.CheckRecords(ctx)
-	}
-	return d.Store.Check(ctx)
 }

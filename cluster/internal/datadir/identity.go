@@ -26,7 +26,7 @@ const (
 	SuspectMarker = "state.suspect" // the state must be checked
 	DiffersMarker = "state.differs" // the state and its snapshots must be quarantined
 
-	// readingMarker exists while the state is opened or checked. It has one byte for each run that died meanwhile.
+	// readingMarker was left by versions up to 0.3.0 if they died while reading the state. The state must be checked.
 	readingMarker = "state.reading"
 )
 

@@ -78,15 +78,14 @@ func (d *Dir) SnapshotApplied() uint64 { return d.snapshotApplied }
 // Applied returns the applied index of the state, as of the end of Repair.
 func (d *Dir) Applied() uint64 { return d.applied }
 
-// FindConfigurations scans the Raft log for configuration entries that the state has not applied yet, so that
-// Log.NewestConfiguration knows them.
+// FindConfigurations scans the Raft log after the newest snapshot, so that Log.NewestConfiguration knows its
+// configuration entries. It returns ErrLogCorrupt if an entry is missing there, on which Raft would panic.
 func (d *Dir) FindConfigurations() error {
 	if d.last == 0 {
 		return nil
 	}
 	// The log may have a gap below a snapshot's index: a snapshot from another node can lie beyond the end of the log.
-	applied, _ := d.Members.Applied()
-	return d.Log.FindConfigurations(max(d.first, d.snapshot+1, applied.Index+1), d.last)
+	return d.Log.FindConfigurations(max(d.first, d.snapshot+1), d.last)
 }
 
 // Open installs staged files, opens the Raft log and the state, quarantines corrupt files, and rejects a directory that
@@ -174,38 +173,14 @@ func (d *Dir) openLog() error {
 	return err
 }
 
-// maxInterruptedReads is the number of consecutive runs that may die while reading the state before it counts as
-// corrupt. A corrupt page that points to itself makes bbolt recurse until the process dies, without any error. A single
-// run may just have been killed at that moment.
-const maxInterruptedReads = 2
-
 // openState opens the state file. If the file is corrupt, or an earlier run marked it so, it is quarantined and
-// replaced by an empty state.
+// replaced by an empty state. If it is swollen, it is compacted.
 func (d *Dir) openState(ctx context.Context) (err error) {
 	path := filepath.Join(d.cfg.DataDir, settings.StateFile)
 	if err := d.applyMarkers(path); err != nil {
 		return err
 	}
-	suspect, err := d.env.Disk.HasMarker(SuspectMarker)
-	if err != nil {
-		return err
-	}
-	interrupted, err := d.env.Disk.IncrementMarker(readingMarker)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, d.env.Disk.RemoveMarker(readingMarker)) }()
-	switch {
-	case interrupted >= maxInterruptedReads:
-		d.cfg.Logger.Error(
-			"previous runs crashed while reading the state file: quarantining and rebuilding it", "runs", interrupted,
-		)
-		if err := d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()); err != nil {
-			return err
-		}
-	case interrupted > 0:
-		suspect = true
-	}
+	suspect := Exists(d.cfg.DataDir, SuspectMarker) || Exists(d.cfg.DataDir, readingMarker)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		d.stateLost = true
 	}
@@ -213,6 +188,9 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	d.Store, err = store.Open(cfg)
 	if err == nil {
 		err = d.verifyState(ctx, suspect)
+	}
+	if err == nil {
+		err = d.compactIfSwollen(ctx)
 	}
 	if errors.Is(err, store.ErrCorrupt) {
 		d.cfg.Logger.Error("the state file is corrupt: quarantining and rebuilding it", "error", err)
@@ -228,7 +206,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return d.env.Disk.RemoveMarker(SuspectMarker)
+	return errors.Join(d.env.Disk.RemoveMarker(SuspectMarker), d.env.Disk.RemoveMarker(readingMarker))
 }
 
 // applyMarkers quarantines the state if an earlier run marked it as corrupt or as different from the majority's. In the
@@ -261,7 +239,7 @@ func (d *Dir) applyMarkers(path string) error {
 func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 	if suspect {
 		d.cfg.Logger.Warn("the last run crashed while applying an entry or reading the state: checking the whole state")
-		if err := d.checkState(ctx); err != nil {
+		if err := d.Store.Check(ctx); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 		case keepState:
 			return errors.Join(d.Log.DropIfSuperseded(), d.inspectLog(), d.loadAndCheckMembers(), d.finishRepair(last))
 		case restoreSnapshot:
-			err = d.restoreNewest()
+			err = d.restoreNewest(ctx)
 		case snapshotState:
 			d.cfg.Logger.Warn(
 				"no snapshot connects the log to the state: taking a snapshot of the state",
@@ -72,7 +72,7 @@ func (r repairStep) String() string {
 
 // restoreNewest replaces the state with the newest local snapshot, which must exist, verifying every record. A snapshot
 // that fails verification is quarantined, and that is not an error.
-func (d *Dir) restoreNewest() error {
+func (d *Dir) restoreNewest(ctx context.Context) error {
 	meta, _, err := d.Log.Snapshots.Newest()
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (d *Dir) restoreNewest() error {
 		switch {
 		case err == nil:
 			d.stateLost = false
-			return nil
+			return d.compactIfSwollen(ctx) // a snapshot includes the free pages
 		case errors.Is(err, store.ErrForeignSnapshot):
 			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.RecoveryAdvice)
 		case !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, store.ErrCorrupt):

@@ -317,7 +317,7 @@ type Raft struct {
 type Disk struct {
 	StallLimit time.Duration `key:"stall_limit" help:"the process exits if a disk write takes longer, so that a node with a hung disk cannot remain leader"`
 	MinFree    Size          `key:"min_free" help:"free space below which writes are rejected"`
-	Reserve    Size          `key:"reserve" help:"size of a reserve file that is deleted to free space when the disk is full"`
+	Reserve    Size          `key:"reserve" help:"size of a reserve file that is deleted when the disk is full; backups and snapshots leave as much free"`
 	MaxState   Size          `key:"max_state" help:"maximum size of the state file; 0 for no limit"`
 }
 

@@ -149,6 +149,9 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 
 // streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
+	if errors.As(err, new(*backup.AbortError)) {
+		return clierr.Fail(clierr.ExitUnavailable, err)
+	}
 	if errors.Is(err, client.ErrDownloadInterrupted) {
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"%w: check the node's log, then try again or use another node", err))

@@ -1,0 +1,99 @@
+package cluster_test
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/cluster/clustertest"
+)
+
+const testReserve = 2 << 20
+
+// soleNodeWithFreeSpace starts a region of one node, whose disk has as many free bytes as free says. The node accepts
+// writes until that is 0.
+func soleNodeWithFreeSpace(t *testing.T, free *atomic.Uint64) *clustertest.Cluster {
+	free.Store(1 << 30)
+	return clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+		c.Disk.MinFree = 1
+		c.Disk.Reserve = testReserve
+		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
+	}})
+}
+
+// backupDuringWrites creates keys while the reader of a backup is stalled, and then returns the result of reading it.
+func backupDuringWrites(t *testing.T, r *clustertest.Cluster, writes int) error {
+	t.Helper()
+	ctx := within(t, time.Minute)
+	stream, err := r.Node(0).Backups().Open(ctx, false)
+	must(t, err)
+	defer stream.Close()
+	for range writes {
+		_, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+	}
+	_, err = io.Copy(io.Discard, stream)
+	return err
+}
+
+func TestBackupIsAbortedOnlyIfItTakesTheReserve(t *testing.T) {
+	for name, test := range map[string]struct {
+		free      uint64
+		writes    int
+		wantAbort bool
+	}{
+		"the reserve is just free":  {testReserve, 100, false},
+		"less is free":              {testReserve - 1, 100, true},
+		"less is free, but a write": {testReserve - 1, 1, false},
+		"a full disk":               {0, 0, false},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			var free atomic.Uint64
+			r := soleNodeWithFreeSpace(t, &free)
+			free.Store(test.free)
+			err := backupDuringWrites(t, r, test.writes)
+			if !test.wantAbort {
+				must(t, err)
+			} else if !errors.As(err, new(*backup.AbortError)) || !strings.Contains(err.Error(), "disk.reserve") {
+				t.Errorf("the backup ended with %v; want an AbortError that names disk.reserve", err)
+			}
+		})
+	}
+}
+
+func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var free atomic.Uint64
+		r := soleNodeWithFreeSpace(t, &free)
+		must(t, backupDuringWrites(t, r, 700))
+		key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
+		must(t, err)
+		must(t, r.Stop(0)) // takes a snapshot of the swollen file
+		path := filepath.Join(r.Dir(0), "state.db")
+		start := func(when string, wantCompacted bool) {
+			must(t, r.Start(0))
+			r.WaitReady()
+			_, err := stateOf(within(t, time.Minute), r, 0, key)
+			must(t, err)
+			size, err := r.Node(0).StateSize()
+			must(t, err)
+			if compacted := size < 4<<20; compacted != wantCompacted {
+				t.Errorf("%s: the state has %d bytes; want it compacted: %v", when, size, wantCompacted)
+			}
+			r.Kill(0)
+		}
+		free.Store(100 << 10)
+		start("without space for the copy", false)
+		free.Store(testReserve - 1)
+		start("with space for the copy", true)
+		must(t, os.Remove(path))
+		start("rebuilt from the snapshot", true)
+	})
+}

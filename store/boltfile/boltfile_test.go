@@ -1,0 +1,128 @@
+package boltfile
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"meridian/store/storetest/damage"
+	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func open(t *testing.T, path string, noFreelist bool) *bbolt.DB {
+	t.Helper()
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: noFreelist})
+	must(t, err)
+	return db
+}
+
+// change puts and deletes random records in three nested buckets. Its keys are long, so that trees get deep, and some
+// values need overflow pages.
+func change(r *rand.Rand, records int, deleteShare float64) func(*bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error {
+		outer, err := tx.CreateBucketIfNotExists([]byte("outer"))
+		for i := 0; i < records && err == nil; i++ {
+			var b *bbolt.Bucket
+			if b, err = outer.CreateBucketIfNotExists([]byte{byte(min(r.IntN(40), 2))}); err != nil {
+				break
+			}
+			key := fmt.Appendf(nil, "%0*d", []int{3, 30, 300}[min(r.IntN(10), 2)], r.IntN(1000))
+			if next, _ := b.Cursor().Seek(key); next != nil && r.Float64() < deleteShare {
+				err = b.Delete(next)
+			} else {
+				err = b.Put(key, make([]byte, []int{9000, 0, 100}[min(r.IntN(30), 2)]))
+			}
+		}
+		return err
+	}
+}
+
+func checkAll(t *testing.T, path string) error {
+	return Inspect(path, func(_ *bbolt.Tx, p *Pages) error { return errors.Join(p.CheckRoot(), p.Check(t.Context())) })
+}
+
+// A false alarm would stop a healthy node.
+func TestEveryFileThatBboltWritesIsValid(t *testing.T) {
+	for seed := range uint64(tier.Size(2, 40)) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		path := filepath.Join(memdir.New(t), "db")
+		must(t, open(t, path, false).Close())
+		for round := range 60 {
+			if err := checkAll(t, path); err != nil {
+				t.Fatalf("seed %d, round %d: %v; want a valid file", seed, round, err)
+			}
+			db := open(t, path, r.IntN(2) == 0)
+			must(t, db.Update(change(r, r.IntN(150), []float64{0.1, 1}[round/15%2])))
+			must(t, db.Close())
+		}
+	}
+}
+
+// A list of 65,535 or more free pages has another layout.
+func TestLongFreelistIsValid(t *testing.T) {
+	path := filepath.Join(memdir.New(t), "db")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, PageSize: 512})
+	must(t, err)
+	must(t, db.Update(func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket([]byte("b"))
+		if err != nil {
+			return err
+		}
+		return b.Put([]byte("k"), make([]byte, 512*longFreelist))
+	}))
+	must(t, db.Update(func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte("b")) }))
+	must(t, db.Close())
+	must(t, checkAll(t, path))
+}
+
+func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
+	for seed := range uint64(tier.Size(2, 20)) {
+		noFreelist := seed%2 == 1
+		r := rand.New(rand.NewPCG(seed, 0))
+		path := filepath.Join(memdir.New(t), "db")
+		db := open(t, path, noFreelist)
+		must(t, db.Update(change(r, 200, 0)))
+		must(t, db.Update(change(r, 10, 0.5)))
+		must(t, db.Close())
+		good, err := os.ReadFile(path)
+		must(t, err)
+		found := 0
+		for d := range damage.Sweep(good, seed, tier.Size(4, 1)) {
+			damage.Replace(t, path, good)
+			d.Apply(t, path)
+			if err := checkAll(t, path); errors.Is(err, ErrCorrupt) {
+				found++
+				continue
+			} else if err != nil {
+				t.Fatalf("%s: %v; want ErrCorrupt", d.Name, err)
+			}
+			db := open(t, path, noFreelist)
+			for range 2 { // rewrites both meta pages, whose headers only bbolt's check reads
+				must(t, db.Update(change(r, 50, 0.5)))
+			}
+			must(t, db.View(func(tx *bbolt.Tx) error {
+				for err := range tx.Check() {
+					t.Errorf("%s: passed the check, but bbolt reports: %v", d.Name, err)
+				}
+				return nil
+			}))
+			must(t, db.Close())
+		}
+		if found == 0 {
+			t.Errorf("seed %d: no damage was found", seed)
+		}
+	}
+}

@@ -1,0 +1,232 @@
+package boltfile
+
+import (
+	"bytes"
+	"context"
+	"sort"
+
+	"go.etcd.io/bbolt"
+)
+
+// Check verifies all pages: their layout, the order of the keys, and that each page is either free or used exactly
+// once. Unlike bbolt's own check, it can run beside a writer. It returns ErrCorrupt or the context's error.
+func (p *Pages) Check(ctx context.Context) error { return p.walk(ctx, allPages) }
+
+// CheckRoot verifies the pages that every transaction uses: the tree of buckets with its inline buckets, and the header
+// of the free list.
+func (p *Pages) CheckRoot() error {
+	return Guard(func() error {
+		if _, err := p.freelistPage(); err != nil {
+			return err
+		}
+		return (&walker{Pages: p, ctx: context.Background(), scope: rootPages}).tree(p.root)
+	})
+}
+
+// maxDepth is far more than the depth of any tree, because a branch page has at least two children.
+const maxDepth = 64
+
+// CheckPath verifies the pages that bbolt reads to find key in b, and frees when it changes that key. With siblings, it
+// also verifies the adjacent pages, which a deletion may merge with them.
+func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) error {
+	id := uint64(b.Root())
+	if id == 0 { // an inline bucket
+		return nil
+	}
+	return Guard(func() error {
+		for range maxDepth {
+			page, err := p.treePage(id)
+			if err != nil || page.kind() == leafType {
+				return err
+			}
+			i := sort.Search(page.count()-1, func(i int) bool { return bytes.Compare(page.key(i+1), key) > 0 })
+			for j := max(i-1, 0); siblings && j < min(i+2, page.count()); j++ {
+				if _, err := p.treePage(page.child(j)); err != nil {
+					return err
+				}
+			}
+			id = page.child(i)
+		}
+		return corruptf("page %d leads back to itself", id)
+	})
+}
+
+// freelistPage returns the page of the free list, or nil if the file stores none.
+func (p *Pages) freelistPage() (page, error) {
+	if !p.HasFreelist() {
+		return nil, nil
+	}
+	page, err := p.page(p.freelist)
+	if err == nil && page.kind() != freelistType {
+		err = corruptf("page %d is not a free list", p.freelist)
+	}
+	return page, err
+}
+
+// scope selects the pages that a walker reads.
+type scope uint8
+
+const (
+	rootPages   scope = iota // the tree of buckets only
+	branchPages              // all but the leaves of plain records, so about one page in a hundred
+	allPages
+)
+
+// A walker verifies the pages of a scope.
+type walker struct {
+	*Pages
+	ctx   context.Context
+	scope scope
+	used  []bool // by page id; nil for rootPages
+}
+
+// walk verifies the free list and the trees of all buckets.
+func (p *Pages) walk(ctx context.Context, s scope) error {
+	w := &walker{Pages: p, ctx: ctx, scope: s, used: make([]bool, p.count())}
+	return Guard(func() error {
+		if err := w.tree(p.root); err != nil || !p.HasFreelist() {
+			return err
+		}
+		if err := w.freePages(); err != nil || s != allPages {
+			return err
+		}
+		for id := metaPages; id < len(w.used); id++ {
+			if !w.used[id] {
+				return corruptf("page %d is neither used nor free", id)
+			}
+		}
+		return nil
+	})
+}
+
+// claim marks n pages from id on as used, and fails if one of them already is.
+func (w *walker) claim(id, n uint64) error {
+	for ; n > 0 && w.used != nil; n-- {
+		if id < metaPages || id >= w.count() || w.used[id] {
+			return corruptf("page %d is out of range or used twice", id)
+		}
+		w.used[id] = true
+		id++
+	}
+	return nil
+}
+
+// freePages claims the free list's own pages, and the pages that it lists.
+func (w *walker) freePages() error {
+	page, err := w.freelistPage()
+	if err != nil {
+		return err
+	}
+	ids := page[headerBytes:]
+	count := uint64(page.count())
+	if count == longFreelist {
+		count = u64(ids)
+		ids = ids[8:]
+	}
+	if count > uint64(len(ids))/8 {
+		return corruptf("the free list on page %d is too long", w.freelist)
+	}
+	err = w.claim(w.freelist, uint64(len(page))/w.pageSize)
+	for i := uint64(0); i < count && err == nil; i++ {
+		err = w.claim(u64(ids[8*i:]), 1)
+	}
+	return err
+}
+
+// tree verifies the tree of one bucket, and the buckets in it.
+func (w *walker) tree(root uint64) error {
+	t := treeWalk{walker: w, leafDepth: -1}
+	return t.subtree(root, 0, nil, nil)
+}
+
+// A treeWalk is the state of a walker in one bucket.
+type treeWalk struct {
+	*walker
+	leafDepth  int  // the depth of all leaves; -1 until the first one is read
+	skipLeaves bool // the first leaf has shown that the others need not be read
+}
+
+// subtree verifies a page and the pages below it. Their keys must be at least low, and less than high unless that is
+// nil.
+func (t *treeWalk) subtree(id uint64, depth int, low, high []byte) error {
+	if depth == t.leafDepth && t.skipLeaves {
+		return t.claim(id, 1)
+	}
+	if err := t.ctx.Err(); err != nil {
+		return err
+	}
+	page, err := t.treePage(id)
+	if err != nil {
+		return err
+	}
+	if depth == maxDepth || !page.hasValidElements() || !page.isOrdered(low, high) {
+		return corruptf("page %d has invalid keys", id)
+	}
+	if err := t.claim(id, uint64(len(page))/t.pageSize); err != nil {
+		return err
+	}
+	if page.kind() == leafType {
+		return t.leaf(id, page, depth)
+	}
+	for i := range page.count() {
+		next := high
+		if i+1 < page.count() {
+			next = page.key(i + 1)
+		}
+		if err := t.subtree(page.child(i), depth+1, page.key(i), next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leaf verifies the buckets in a leaf page.
+func (t *treeWalk) leaf(id uint64, leaf page, depth int) error {
+	if t.leafDepth < 0 {
+		t.leafDepth = depth
+		// In our files, a bucket holds either buckets or plain records.
+		t.skipLeaves = t.scope == branchPages && leaf.count() > 0 && leaf.flags(0) != bucketFlag
+	}
+	if depth != t.leafDepth {
+		return corruptf("page %d is a leaf at the wrong depth", id)
+	}
+	for i := range leaf.count() {
+		value := leaf.value(i)
+		switch {
+		case leaf.flags(i) != bucketFlag:
+		case len(value) == bucketBytes && t.scope == rootPages && u64(value) != 0:
+		case len(value) == bucketBytes:
+			if err := t.tree(u64(value)); err != nil {
+				return err
+			}
+		case len(value) < bucketBytes+headerBytes || u64(value) != 0 || !page(value[bucketBytes:]).isInlineLeaf():
+			return corruptf("page %d has an invalid bucket", id)
+		}
+	}
+	return nil
+}
+
+// isInlineLeaf reports whether p is valid as the page of an inline bucket, which cannot hold further buckets.
+func (p page) isInlineLeaf() bool {
+	if u64(p) != 0 || p.kind() != leafType || !p.hasSize(0) || !p.hasValidElements() || !p.isOrdered(nil, nil) {
+		return false
+	}
+	for i := range p.count() {
+		if p.flags(i) == bucketFlag {
+			return false
+		}
+	}
+	return true
+}
+
+// isOrdered reports whether the keys ascend, are at least low, and are less than high unless that is nil.
+func (p page) isOrdered(low, high []byte) bool {
+	for i := range p.count() {
+		key := p.key(i)
+		if order := bytes.Compare(key, low); order < 0 || order == 0 && i > 0 {
+			return false
+		}
+		low = key
+	}
+	return high == nil || bytes.Compare(low, high) < 0
+}

@@ -1,0 +1,163 @@
+package boltfile
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"unsafe"
+
+	"go.etcd.io/bbolt"
+)
+
+// The layout of bbolt's pages, in the machine's byte order:
+//
+//	page:           u64(id) u16(type) u16(count) u32(overflow pages), then the content
+//	branch element: u32(offset of the key) u32(key length) u64(child page)
+//	leaf element:   u32(flags) u32(offset of the key) u32(key length) u32(value length)
+//	bucket value:   u64(root page) u64(sequence), then an inline leaf page if the root page is 0
+//	free list:      u64(page) for each; if count is longFreelist, the first number is the real count
+//
+// A branch or leaf page holds its elements, and then their keys and values without gaps. Offsets count from the element.
+const (
+	headerBytes  = 16
+	elementBytes = 16
+	bucketBytes  = 16
+
+	branchType   = 0x01
+	leafType     = 0x02
+	freelistType = 0x10
+	bucketFlag   = 0x01
+	longFreelist = 0xFFFF
+
+	metaPages      = 2
+	metaFreelistAt = 32 // offsets in a meta page's content
+	metaTxIDAt     = 48
+	metaChecksumAt = 56
+	noFreelist     = ^uint64(0)
+)
+
+func u16(b []byte) uint64 { return uint64(binary.NativeEndian.Uint16(b)) }
+func u32(b []byte) uint64 { return uint64(binary.NativeEndian.Uint32(b)) }
+func u64(b []byte) uint64 { return binary.NativeEndian.Uint64(b) }
+
+// Pages gives access to the committed pages that a transaction sees. It is valid until the transaction ends or begins
+// to commit, and is safe for concurrent use.
+type Pages struct {
+	data     []byte // bbolt's mapping of the file, up to the last page
+	pageSize uint64
+	root     uint64 // the root page of the tree of buckets
+	freelist uint64 // the free list's page, or noFreelist
+}
+
+// PagesOf returns the pages of a transaction that has written nothing yet. It knows the free list only if no other
+// transaction has committed since tx began. Call it under Guard.
+func PagesOf(tx *bbolt.Tx) *Pages {
+	info := tx.DB().Info()
+	p := &Pages{
+		data:     unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), tx.Size()),
+		pageSize: uint64(info.PageSize),
+		root:     uint64(tx.Cursor().Bucket().Root()),
+		freelist: noFreelist,
+	}
+	committed := uint64(tx.ID())
+	if tx.Writable() {
+		committed--
+	}
+	for id := range uint64(metaPages) {
+		meta := p.data[id*p.pageSize+headerBytes:]
+		sum := fnv.New64a()
+		sum.Write(meta[:metaChecksumAt])
+		if u64(meta[metaTxIDAt:]) == committed && u64(meta[metaChecksumAt:]) == sum.Sum64() {
+			p.freelist = u64(meta[metaFreelistAt:])
+		}
+	}
+	return p
+}
+
+// HasFreelist reports whether the file stores its free list.
+func (p *Pages) HasFreelist() bool { return p.freelist != noFreelist }
+
+func (p *Pages) count() uint64 { return uint64(len(p.data)) / p.pageSize }
+
+// A page is the bytes of a page and its overflow pages, or of an inline page.
+type page []byte
+
+func (p page) kind() uint64 { return u16(p[8:]) }
+func (p page) count() int   { return int(u16(p[10:])) }
+
+// span returns where the key of element i begins, where its value begins, and where that ends.
+func (p page) span(i int) (key, value, end uint64) {
+	at := uint64(headerBytes + i*elementBytes)
+	if p.kind() == branchType {
+		key = at + u32(p[at:])
+		value = key + u32(p[at+4:])
+		return key, value, value
+	}
+	key = at + u32(p[at+4:])
+	value = key + u32(p[at+8:])
+	return key, value, value + u32(p[at+12:])
+}
+
+func (p page) key(i int) []byte {
+	key, value, _ := p.span(i)
+	return p[key:value]
+}
+
+func (p page) value(i int) []byte {
+	_, value, end := p.span(i)
+	return p[value:end]
+}
+
+func (p page) flags(i int) uint64 { return u32(p[headerBytes+i*elementBytes:]) }
+func (p page) child(i int) uint64 { return u64(p[headerBytes+i*elementBytes+8:]) }
+
+// hasSize reports whether the content of a branch or leaf page ends within the last slack bytes of p.
+func (p page) hasSize(slack uint64) bool {
+	end := uint64(headerBytes + p.count()*elementBytes)
+	if p.count() > 0 && end <= uint64(len(p)) {
+		_, _, end = p.span(p.count() - 1)
+	}
+	return end <= uint64(len(p)) && uint64(len(p))-end <= slack
+}
+
+// hasValidElements reports whether the keys and values follow each other without gaps, and all flags are known.
+func (p page) hasValidElements() bool {
+	if p.count() == 0 { // bbolt pads a page with zeros, so an element here shows that the count is wrong
+		return len(p) < headerBytes+elementBytes || u64(p[headerBytes:]) == 0
+	}
+	next := uint64(headerBytes + p.count()*elementBytes)
+	for i := range p.count() {
+		key, value, end := p.span(i)
+		if key != next || value == key || p.kind() == leafType && p.flags(i) > bucketFlag {
+			return false
+		}
+		next = end
+	}
+	return true
+}
+
+// page returns a page whose header has the right id, and which ends within the file.
+func (p *Pages) page(id uint64) (page, error) {
+	if id < metaPages || id >= p.count() {
+		return nil, corruptf("a reference to page %d, but the file has %d pages", id, p.count())
+	}
+	header := p.data[id*p.pageSize:]
+	end := id + 1 + u32(header[12:])
+	if u64(header) != id || end > p.count() {
+		return nil, corruptf("page %d has an invalid header", id)
+	}
+	return p.data[id*p.pageSize : end*p.pageSize : end*p.pageSize], nil
+}
+
+// treePage returns a branch or leaf page whose overflow count matches its content. It verifies the elements of a leaf
+// only, so that a lookup stays cheap.
+func (p *Pages) treePage(id uint64) (page, error) {
+	page, err := p.page(id)
+	if err != nil {
+		return nil, err
+	}
+	isBranch := page.kind() == branchType && page.count() > 0
+	if !isBranch && page.kind() != leafType || !page.hasSize(p.pageSize-1) || !isBranch && !page.hasValidElements() {
+		return nil, corruptf("page %d is not a valid branch or leaf page", id)
+	}
+	return page, nil
+}

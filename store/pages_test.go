@@ -1,0 +1,134 @@
+package store
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"meridian/store/storepb"
+	"meridian/store/storetest/damage"
+	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
+)
+
+const sweptKeys = 40
+
+// fileToDamage returns a state file with every type of page, and the next batch for it, which writes, deletes and scans.
+func fileToDamage(t *testing.T, storesFreelist bool) (file []byte, next []Entry) {
+	r := newRegion(t)
+	for n := range sweptKeys {
+		c := createKey(n)
+		if n%10 == 0 {
+			c.Description = strings.Repeat("overflow", 1000)
+		}
+		r.mustApply(c)
+		r.mustApply(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
+	}
+	for n := range sweptKeys {
+		next = append(next,
+			r.entry(r.command(&storepb.DeleteAlias{Name: aliasOf(n)})),
+			r.entry(r.command(&storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: 7})))
+	}
+	r.store.db.NoFreelistSync = !storesFreelist
+	for range 2 { // both meta pages have the last batch
+		if err := r.store.db.Update(func(*bbolt.Tx) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	size, errSize := r.store.Size()
+	file, err := os.ReadFile(r.path)
+	if err := errors.Join(err, errSize); err != nil {
+		t.Fatal(err)
+	}
+	return file[:size], next
+}
+
+// useAll uses a store in each way that a node does, and returns the errors.
+func useAll(t *testing.T, s *Store, next []Entry) []error {
+	_, errRead := FromView(s, func(v *View) (found bool, err error) {
+		for n := range sweptKeys {
+			_, errKey := v.Key(id(n))
+			_, errAlias := v.Alias(aliasOf(n))
+			err = errors.Join(err, errKey, errAlias)
+		}
+		return false, errors.Join(err, v.Persist(io.Discard))
+	})
+	_, errDump := FromView(s, func(v *View) (bool, error) { return false, v.Dump(io.Discard) })
+	errCheck := s.Check(t.Context())
+	_, errApply := s.Apply(next)
+	return []error{errRead, errDump, errCheck, errApply, s.Compact(t.Context()), s.Close()}
+}
+
+// Any other outcome, such as a crash or a hang, fails the whole test binary.
+func TestDamagedPageIsHarmlessOrErrCorrupt(t *testing.T) {
+	for name, test := range map[string]struct{ storesFreelist, whileOpen bool }{
+		"with a free list":    {storesFreelist: true},
+		"without a free list": {},
+		"while open":          {storesFreelist: true, whileOpen: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			good, next := fileToDamage(t, test.storesFreelist)
+			path := filepath.Join(memdir.New(t), "state.db")
+			found := 0
+			for seed := range uint64(tier.Size(1, 10)) {
+				for d := range damage.Sweep(good, seed, tier.Size(10, 1)) {
+					damage.Replace(t, path, good)
+					if !test.whileOpen {
+						d.Apply(t, path)
+					}
+					s, err := Open(Config{Path: path, InitialMmapSize: 1 << 24})
+					errs := []error{err}
+					if err == nil {
+						if test.whileOpen {
+							d.Apply(t, path)
+						}
+						errs = useAll(t, s, next)
+					}
+					for step, err := range errs {
+						if errors.Is(err, ErrCorrupt) {
+							found++
+						} else if err != nil {
+							t.Fatalf("%s: step %d: %v; want ErrCorrupt or no error", d.Name, step, err)
+						}
+					}
+				}
+			}
+			if found == 0 {
+				t.Error("no damage was found")
+			}
+		})
+	}
+}
+
+// bbolt falls back to the other meta page, and panics with its locks held if both are invalid.
+func TestMetaPagesThatAreDamagedWhileOpen(t *testing.T) {
+	for _, both := range []bool{false, true} {
+		for name, use := range map[string]func(r *testRegion) error{
+			"read": func(r *testRegion) error { return r.store.CheckRecords(t.Context()) },
+			"write": func(r *testRegion) error {
+				_, err := r.store.Apply([]Entry{r.entry(r.command(createKey(2)))})
+				return err
+			},
+		} {
+			r := newRegion(t)
+			r.mustApply(createKey(1))
+			var newest int
+			r.read(func(v *View) { newest = v.tx.ID() % 2 })
+			const magicAt = 16
+			writeByte(t, r.path, newest*os.Getpagesize()+magicAt, 0)
+			if both {
+				writeByte(t, r.path, (1-newest)*os.Getpagesize()+magicAt, 0)
+			}
+			for range 2 {
+				if err := use(r); !errors.Is(err, ErrCorrupt) {
+					t.Errorf("%s, both pages damaged: %v: got %v; want ErrCorrupt", name, both, err)
+				}
+			}
+		}
+	}
+}
