@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
+
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
 	"meridian/crypto"
@@ -20,11 +22,9 @@ import (
 // serveAll starts a region's only node and reads all keys. It restarts the node once if it has found its state corrupt.
 func serveAll(t *testing.T, r *clustertest.Cluster, keys []crypto.KeyID) (err error) {
 	for range 2 {
-		if err = r.Start(0); err != nil {
-			return err
-		}
+		err = r.Start(0)
 		ctx := within(t, time.Minute)
-		for r.Exited(0) == nil && ctx.Err() == nil && (r.Node(0) == nil || r.Node(0).Ready(ctx) != nil) {
+		for err == nil && r.Exited(0) == nil && ctx.Err() == nil && (r.Node(0) == nil || r.Node(0).Ready(ctx) != nil) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		for _, key := range keys {
@@ -39,6 +39,26 @@ func serveAll(t *testing.T, r *clustertest.Cluster, keys []crypto.KeyID) (err er
 		}
 	}
 	return err
+}
+
+// The state file opens, and only a later step of the start reads the corrupt record.
+func TestStateThatFailsTheStartIsRebuiltAtTheNext(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Nodes: 1})
+		key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
+		must(t, err)
+		r.Kill(0)
+		db, err := bbolt.Open(filepath.Join(r.Dir(0), "state.db"), 0o600, nil)
+		must(t, err)
+		must(t, db.Update(func(tx *bbolt.Tx) error {
+			return tx.Bucket([]byte("region")).Put([]byte("roster"), []byte("a record without a checksum"))
+		}))
+		must(t, db.Close())
+		if err := r.Start(0); !errors.Is(err, store.ErrCorrupt) {
+			t.Fatalf("the first start returned %v; want ErrCorrupt", err)
+		}
+		must(t, serveAll(t, r, []crypto.KeyID{key}))
+	})
 }
 
 // Only a damaged Raft log keeps a node from healing, and then the error is one after which systemd does not restart it.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -72,6 +73,11 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return n.life.Stopping.Load() || n.life.Ctx.Err() != nil
 	})
 	if err := n.start(ctx); err != nil {
+		if errors.Is(err, store.ErrCorrupt) { // without the marker, every start would fail in the same way
+			err = errors.Join(
+				fmt.Errorf("%w; start the node again, and it rebuilds its state", err),
+				n.disk.CreateMarkerWithTimeout(datadir.CorruptMarker))
+		}
 		n.close()
 		return nil, err
 	}
