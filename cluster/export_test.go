@@ -112,6 +112,9 @@ func (n *Node) MadeWithLevel() (uint32, error) {
 // HangDisk blocks every call to storage until release, as a stalled disk does.
 func (n *Node) HangDisk() (release func()) { return n.disk.Hang("") }
 
+// HangAppend blocks appends to the Raft log until release.
+func (n *Node) HangAppend() (release func()) { return n.disk.Hang("raft log: append") }
+
 // HangApply keeps the state from applying entries until release. The Raft log still accepts them.
 func (n *Node) HangApply() (release func()) { return n.disk.Hang("state: apply") }
 

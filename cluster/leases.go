@@ -26,6 +26,7 @@ type leases struct {
 	acks  chan struct{} // wakes sendAcks
 
 	renewalError atomic.Pointer[string] // why the last renewal got no response; nil if it got one
+	denial       atomic.Pointer[leaseDenial]
 }
 
 func newLeases(n *Node) (*leases, error) {
@@ -85,27 +86,13 @@ func (l *leases) await(ctx context.Context) error {
 				return err
 			}
 			n.metrics.readsWithoutLease.Inc()
-			err := fmt.Errorf("%w: %s", ErrUnavailable, noLeaseReason(l.layer.Expiry(), n.cfg.BootTime()))
+			err := l.unavailableError()
 			if errCaller := caller.Err(); errCaller != nil {
 				err = fmt.Errorf("%w: %w", err, errCaller)
 			}
 			return err
 		case <-ticker.C:
 		}
-	}
-}
-
-// noLeaseReason explains why a read was not admitted in time. until is the expiry of the node's last grant.
-func noLeaseReason(until, now lease.Instant) string {
-	switch {
-	case until == lease.Never:
-		return "this node has no lease from a leader"
-	case until > now:
-		return "this node's state is behind the index that its lease requires"
-	default:
-		return fmt.Sprintf(
-			"this node has had no lease from a leader for %v", max(now-until, time.Millisecond).Round(time.Millisecond),
-		)
 	}
 }
 
@@ -165,6 +152,7 @@ func (l *leases) renew(ctx context.Context) {
 		defer cancel()
 		g, err := l.sendRenewal(ctx, leader, m)
 		l.recordRenewal(protocol.Peer{ID: leader.ID, Address: n.members.AddressOf(leader.ID)}, g, err)
+		l.recordDenial(m, g)
 		if err != nil || !g.Granted {
 			return
 		}

@@ -188,6 +188,16 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 	gauge("meridian_cluster_writes_waiting", "Writes in flight on this leader.", func() float64 {
 		return float64(n.writer.pending.Load())
 	})
+	gauge(
+		"meridian_cluster_commit_delay_seconds",
+		"Time that this leader's proposals wait to be committed and applied: the oldest, or one that has just ended.",
+		func() float64 {
+			if !n.life.Running.Load() {
+				return 0
+			}
+			return n.status.commitDelay().Seconds()
+		},
+	)
 	gauge("meridian_cluster_disk_free_bytes", "Free bytes on the volume of the data directory.", func() float64 {
 		left, _ := n.disk.FreeSpace()
 		return float64(left)

@@ -82,7 +82,6 @@ func TestWhyAReadWasNotAdmitted(t *testing.T) {
 		now:                         "this node has had no lease from a leader for 1ms",
 		now - 1500*time.Microsecond: "this node has had no lease from a leader for 2ms",
 		now - 3*time.Second:         "this node has had no lease from a leader for 3s",
-		now + time.Millisecond:      "this node's state is behind the index that its lease requires",
 	} {
 		if got := noLeaseReason(until, now); got != want {
 			t.Errorf("until %v: %q, want %q", until, got, want)

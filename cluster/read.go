@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"meridian/cluster/internal/nodeerr"
 	"meridian/store"
 )
 
@@ -67,7 +68,7 @@ type leaseNoWait struct{ *leases }
 
 func (l leaseNoWait) admit(context.Context, bool) error {
 	if !l.layer.CoversView(l.node.fsm.applied.Load()) {
-		return ErrUnavailable
+		return l.unavailableError()
 	}
 	return nil
 }
@@ -135,7 +136,12 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		}
 	}
 	n.metrics.readsWithoutLease.Inc()
-	return fmt.Errorf("%w: all %d read attempts conflicted with concurrent writes", ErrUnavailable, maxReadAttempts)
+	if !n.leases.layer.Live() {
+		return n.leases.unavailableError()
+	}
+	return &nodeerr.UnavailableError{
+		Reason: fmt.Sprintf("all %d read attempts conflicted with concurrent writes", maxReadAttempts),
+	}
 }
 
 // runAndClose calls f and closes the view even if f panics. A view that stays open pins its pages and blocks shutdown

@@ -85,12 +85,12 @@ func (r statusReporter) notReadyReasons() []string {
 			why = append(why, reason)
 		}
 	}
-	floor, live := n.leases.layer.MinView()
+	live := n.leases.layer.Live()
 	if blocker != nil {
 		note(blocker.Reason, !live)
 	}
+	note(protocol.NotReadyBehind, n.leases.isBehind()) // first, because it may be why there is no lease
 	note(protocol.NotReadyNoLease, !live)
-	note(protocol.NotReadyBehind, live && floor > n.Applied())
 	_, formed, err := n.store.Region()
 	note(protocol.NotReadyNoRegion, !formed && err == nil)
 	note(protocol.NotReadySealed, n.Sealed())

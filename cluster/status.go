@@ -115,18 +115,29 @@ func (r statusReporter) logEnd() protocol.LogPosition {
 func (r statusReporter) diskStatus() protocol.DiskStatus {
 	n := r.node
 	left, lowWater := n.disk.FreeSpace()
-	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
+	s := protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
+	if n.life.Running.Load() {
+		s.WriteTime = n.raftLog.AppendTime()
+	}
+	return s
 }
 
-// leadingStatus reports whether this leader can commit, judged by its own lease, and which node's full disk blocks
-// writes. The result is empty until the term is open.
+// leadingStatus reports whether this leader can commit, judged by its own lease and its oldest proposal, and which
+// node's full disk blocks writes. It cannot commit until its term is open.
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
-	t := n.leadership.current()
-	if t == nil {
-		return &protocol.LeaderStatus{}
+	s := &protocol.LeaderStatus{CommitDelay: new(r.commitDelay())}
+	if t := n.leadership.current(); t != nil {
+		s.Commits = n.leases.layer.Live() && !s.IsStalled()
+		s.NoRoom = n.writer.blockingDisk(t)
 	}
-	return &protocol.LeaderStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
+	return s
+}
+
+// commitDelay returns the value of protocol.LeaderStatus.CommitDelay, or 0 on a follower. A slow proposal counts until
+// a slow successor has had the time to exceed the limit too.
+func (r statusReporter) commitDelay() time.Duration {
+	return r.node.raft.RecentCommitDelay(2 * protocol.MaxCommitDelay)
 }
 
 // raftStatus fills in the fields of s that need a running Raft.

@@ -44,6 +44,7 @@ type Log struct {
 	fail     func(error)
 	failOnce sync.Once // makes other failing calls wait for the exit, because Raft panics on some of their errors
 	observe  func(operation string, took time.Duration)
+	appends  appendTimer
 
 	stuck atomic.Bool // bbolt has panicked, and may never release its locks
 
@@ -210,6 +211,8 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	for _, entry := range entries {
 		l.trackConfiguration(entry)
 	}
+	l.appends.start()
+	defer l.appends.stop()
 	return l.callStorage("raft log: append", func() error { return l.backend.StoreLogs(entries) })
 }
 

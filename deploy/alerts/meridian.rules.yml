@@ -24,6 +24,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} rejects writes: its leader, or a majority of its nodes, is out of disk space"
           runbook_url: docs/runbooks/disk-low.md
+      # The delay starts again with each proposal and each leader, so the rule drops the instance and looks back.
+      - alert: MeridianWritesStalled
+        expr: max by (job) (max_over_time(meridian_cluster_commit_delay_seconds[1m])) > 3
+        for: 90s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has a leader, but its writes take too long to commit or do not commit at all"
+          runbook_url: docs/runbooks/writes-stalled.md
       - alert: MeridianOneFaultAway
         expr: >-
           (
@@ -94,7 +102,9 @@ groups:
           summary: "{{ $labels.instance }} rejects reads and cryptographic operations"
           runbook_url: docs/runbooks/node-not-ready.md
       - alert: MeridianNoLease
-        expr: meridian_node_refuses{reason="no_lease"} == 1 and on (job, instance) meridian_lease_remaining_seconds == 0
+        expr: >-
+          meridian_node_refuses{reason="no_lease"} == 1 and on (job, instance) meridian_lease_remaining_seconds == 0
+          unless on (job, instance) meridian_node_refuses{reason="behind"} == 1
         for: 10s
         labels: { severity: page }
         annotations:

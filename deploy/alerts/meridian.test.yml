@@ -1030,3 +1030,36 @@ tests:
             exp_annotations:
               summary: "meridian-a has no scheduled backups: losing its disks would lose its keys"
               runbook_url: docs/runbooks/backups-fail.md
+
+  # Writes stall under one leader after another. In the other regions, one write is slow, or all are just in time.
+  - interval: 15s
+    input_series:
+      - { series: 'meridian_cluster_commit_delay_seconds{job="meridian-a", instance="n1"}', values: "4 19 0x7" }
+      - { series: 'meridian_cluster_commit_delay_seconds{job="meridian-a", instance="n2"}', values: "0x2 5 1 5 1 5 1" }
+      - { series: 'meridian_cluster_commit_delay_seconds{job="meridian-b", instance="n1"}', values: "9 0x8" }
+      - { series: 'meridian_cluster_commit_delay_seconds{job="meridian-c", instance="n1"}', values: "3x9" }
+    alert_rule_test:
+      - { alertname: MeridianWritesStalled, eval_time: 85s, exp_alerts: [] }
+      - alertname: MeridianWritesStalled
+        eval_time: 95s
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a has a leader, but its writes take too long to commit or do not commit at all"
+              runbook_url: docs/runbooks/writes-stalled.md
+
+  # A node that has no lease because it is behind has not lost contact with the leader.
+  - interval: 15s
+    input_series:
+      - { series: 'meridian_node_refuses{job="meridian-a", instance="n1", reason="no_lease"}', values: "1x5" }
+      - { series: 'meridian_node_refuses{job="meridian-a", instance="n1", reason="behind"}', values: "1x5" }
+      - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n1"}', values: "0x5" }
+    alert_rule_test:
+      - { alertname: MeridianNoLease, eval_time: 65s, exp_alerts: [] }
+      - alertname: MeridianNodeBehind
+        eval_time: 65s
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, instance: n1, reason: behind }
+            exp_annotations:
+              summary: "n1 is lagging behind the region"
+              runbook_url: docs/runbooks/node-behind.md

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/replicate"
 	"meridian/store"
 )
@@ -77,6 +78,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return known
 	}
 	var full *cluster.DiskFullError
+	var unavailable *nodeerr.UnavailableError
 	var level *cluster.LevelError
 	switch {
 	case errors.As(err, new(*replicate.RejectedError)):
@@ -87,6 +89,8 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.OutcomeUnknown = true
 		return ErrOutcomeUnknown(c.RequestID)
+	case errors.As(err, &unavailable):
+		return wire.Unavailable(unavailable.Reason, time.Second)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):

@@ -38,8 +38,8 @@ const (
 	NotReadyStopping   = "stopping"  // the node is shutting down
 	NotReadyFatalError = "fault"     // a fatal storage or state error; the process exits
 	NotReadyRemoved    = "removed"   // the node was removed from the region
-	NotReadyNoLease    = "no_lease"  // the read lease expired without contact with a leader
-	NotReadyBehind     = "behind"    // the read lease requires a newer state than the node has applied
+	NotReadyNoLease    = "no_lease"  // the node has no read lease from a leader
+	NotReadyBehind     = "behind"    // the node has applied too little to get a read lease, or to use it
 	NotReadyNoRegion   = "no_region" // the region has not been bootstrapped yet
 	NotReadySealed     = "sealed"    // the keyring has not been unwrapped with the root key
 	NotReadyAPI        = "api"       // the API server has a reason of its own; see NodeStatus.APIError
@@ -106,10 +106,23 @@ type NodeStatus struct {
 
 // LeaderStatus says whether the region accepts writes, which only the leader knows.
 type LeaderStatus struct {
-	// Commits is true if the leader is ready and a quorum has confirmed it within the last lease duration.
+	// Commits is true if the leader is ready, a quorum has confirmed it within the last lease duration, and it is not
+	// stalled.
 	Commits bool `json:"commits"`
+	// CommitDelay is how long the leader's oldest proposal has been waiting to be committed and applied, or how long
+	// the last one waited if that was longer and ended seconds ago. It is 0 in an idle region. It is nil if the leader,
+	// or the node that relays its status, runs a release before 0.4.0.
+	CommitDelay *time.Duration `json:"commit_delay_ns,omitempty"`
 	// NoRoom names the node whose lack of free disk space causes writes to be rejected.
 	NoRoom string `json:"no_room,omitempty"`
+}
+
+// MaxCommitDelay is the longest CommitDelay of a region that accepts writes. MeridianWritesStalled uses the same limit.
+const MaxCommitDelay = 3 * time.Second
+
+// IsStalled reports whether a proposal is known to have waited for longer than MaxCommitDelay.
+func (s *LeaderStatus) IsStalled() bool {
+	return s.CommitDelay != nil && *s.CommitDelay > MaxCommitDelay
 }
 
 // DiskStatus describes the volume that holds the data directory.
@@ -118,4 +131,12 @@ type DiskStatus struct {
 	Free     uint64 `json:"free_bytes"`
 	LowWater uint64 `json:"low_water_bytes"`
 	Low      bool   `json:"low"` // free space is so low that writes are rejected
+	// WriteTime is the duration of the last append to the Raft log, or of the current one if that is longer.
+	WriteTime time.Duration `json:"write_ns,omitempty"`
 }
+
+// slowWriteTime is the WriteTime above which a disk is slow. MeridianStorageSlow uses the same limit.
+const slowWriteTime = 50 * time.Millisecond
+
+// IsSlow reports whether the disk is slow enough to explain a lag.
+func (s DiskStatus) IsSlow() bool { return s.WriteTime > slowWriteTime }

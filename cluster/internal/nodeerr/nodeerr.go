@@ -28,6 +28,17 @@ var (
 	ErrNotRunning = status.Error(codes.Unavailable, "the node is not participating in Raft yet")
 )
 
+// UnavailableError is an ErrUnavailable of a node that does have contact with a leader.
+type UnavailableError struct {
+	Reason string // a clause in which "it" is the node; API callers see it
+}
+
+func (e *UnavailableError) Error() string {
+	return "cluster: this node cannot serve reads: " + e.Reason
+}
+
+func (e *UnavailableError) Unwrap() error { return ErrUnavailable }
+
 // Errors about the node's data.
 var (
 	// ErrStateDiffers means that a majority has a different state at the same index.

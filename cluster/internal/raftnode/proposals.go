@@ -13,6 +13,9 @@ type proposals struct {
 	mu      sync.Mutex
 	started map[*time.Time]struct{}
 	paused  bool // a leadership transfer is in progress
+
+	lastEnded time.Time     // when a proposal last ended
+	lastTook  time.Duration // how long that proposal had waited
 }
 
 // BeginProposal must be called before entries are passed to Raft, and end once their futures are resolved. It returns
@@ -33,6 +36,8 @@ func (r *Replica) BeginProposal() (end func(), err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		delete(p.started, started)
+		p.lastEnded = time.Now()
+		p.lastTook = p.lastEnded.Sub(*started)
 	}, nil
 }
 
@@ -71,4 +76,17 @@ func (r *Replica) CommitDelay() time.Duration {
 		longest = max(longest, time.Since(*started))
 	}
 	return longest
+}
+
+// RecentCommitDelay is like CommitDelay, but also counts the last proposal if it has ended within window. It therefore
+// does not drop to 0 between two slow proposals.
+func (r *Replica) RecentCommitDelay(window time.Duration) time.Duration {
+	delay := r.CommitDelay()
+	p := &r.proposals
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.State() == raft.Leader && time.Since(p.lastEnded) < window {
+		return max(delay, p.lastTook)
+	}
+	return delay
 }

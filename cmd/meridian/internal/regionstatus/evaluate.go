@@ -2,6 +2,7 @@ package regionstatus
 
 import (
 	"fmt"
+	"strings"
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
@@ -66,10 +67,11 @@ type memberSummary struct {
 	reliableVoters  int // active voters that hear from the leader, so that it can count on them for a quorum
 	votersWithSpace int // reliable voters whose disk is not nearly full
 
-	lowDiskVoter    *member // any voter whose disk is nearly full
-	notAdmitted     *member // any member that responds but is waiting for admission
-	leader          *member // the leader with the highest term
-	leaderErrorNote string  // quotes a voter that got no response from the leader
+	lowDiskVoter    *member  // any voter whose disk is nearly full
+	notAdmitted     *member  // any member that responds but is waiting for admission
+	leader          *member  // the leader with the highest term
+	slowDisks       []string // describes each active voter whose disk is slow
+	leaderErrorNote string   // quotes a voter that got no response from the leader
 }
 
 func (summary *memberSummary) quorum() int { return summary.voters/2 + 1 }
@@ -98,6 +100,9 @@ func summarizeMembers(members []*member) memberSummary {
 			continue
 		}
 		summary.activeVoters++
+		if m.Status.Disk.IsSlow() {
+			summary.slowDisks = append(summary.slowDisks, m.ID+" ("+writeTimeText(m.Status.Disk)+")")
+		}
 		if m.Status.LeaderError != "" {
 			summary.leaderErrorNote = " (" + m.ID + " reports: " + m.Status.LeaderError + ")"
 		}
@@ -210,7 +215,11 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 		return runbookNoLeader, "no leader is elected: writes wait and are then rejected. If this persists, " +
 			"check the network between the nodes (listen.cluster), their certificates and their disks"
 	}
-	if l := summary.leader.Status.Leading; l != nil && !l.Commits {
+	leading := summary.leader.Status.Leading
+	if leading != nil && leading.IsStalled() {
+		return runbookWritesStalled, summary.stallText()
+	}
+	if leading != nil && !leading.Commits {
 		r.electing = true
 		return runbookNoLeader, summary.leader.ID + " is the leader, but no quorum confirms it" +
 			summary.leaderErrorNote + ": writes wait and are then rejected. If this persists, " +
@@ -222,6 +231,10 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 	switch full := summary.nodeBlockingWrites(); full {
 	case "":
 		r.Writes = writesAccepted
+		if leading == nil || leading.CommitDelay == nil {
+			r.Unknown = append(r.Unknown, unknownCommits)
+			r.unknownAdvice = "upgrade all nodes"
+		}
 		return "", ""
 	case summary.leader.ID:
 		return runbookDiskLow, "writes are rejected: the disk of " + full +
@@ -231,6 +244,19 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 		return runbookDiskLow, "writes are rejected: too many disks are nearly full, including that of " + full +
 			", so no quorum has enough free space. Free up space there, or start the voters that are down"
 	}
+}
+
+// unknownCommits is an entry of Status.Unknown.
+const unknownCommits = "whether writes commit"
+
+// stallText says that the leader's proposals do not commit, and names the likely cause.
+func (summary *memberSummary) stallText() string {
+	text := fmt.Sprintf("writes do not commit in time: on %s, the leader, one has waited for %s. ",
+		summary.leader.ID, duration(*summary.leader.Status.Leading.CommitDelay))
+	if len(summary.slowDisks) > 0 {
+		return text + "Check the slow disk of " + strings.Join(summary.slowDisks, " and of ")
+	}
+	return text + "Check the voters' disks, and that the network carries large packets between them (MTU)"
 }
 
 // readAvailability returns the value of Status.Reads for a region in which serving of nodes members serve reads.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -75,12 +76,10 @@ func (m *member) notServingProblem(hasLeader bool) string {
 		return "was removed from the region: stop it"
 	case protocol.NotReadyNoLease:
 		if hasLeader {
-			return "rejects requests because it has no contact with a leader and " +
-				"therefore no lease" + leaderErrorSuffix(m.Status) +
-				". Check the network between it and the other nodes (listen.cluster)"
+			return noLeaseProblem(m.Status)
 		}
 	case protocol.NotReadyBehind:
-		return "rejects requests until it has caught up with the region. If this persists, check its disk"
+		return behindProblem(m.Status)
 	case protocol.NotReadySealed:
 		return "is sealed: " + sealReason(m.Status) +
 			". It rejects cryptographic operations until one of its keys opens the keyring: repair its node key " +
@@ -91,6 +90,30 @@ func (m *member) notServingProblem(hasLeader bool) string {
 		return "is not ready: " + m.notReady
 	}
 	return ""
+}
+
+// noLeaseProblem explains why a node has no lease although the region has a leader. A node before 0.4.0 does not report
+// that its lag is the cause, but it does report a leader that fails to respond.
+func noLeaseProblem(s *protocol.NodeStatus) string {
+	if s.Role == "follower" && s.LeaderID != "" && s.LeaderError == "" {
+		return "rejects requests because its leader, " + s.LeaderID + ", has granted it no lease. " +
+			"If this persists, it is probably behind: check its disk"
+	}
+	return "rejects requests because it has no contact with a leader and therefore no lease" + leaderErrorSuffix(s) +
+		". Check the network between it and the other nodes (listen.cluster)"
+}
+
+// behindProblem says that a node lags, and names the likely cause.
+func behindProblem(s *protocol.NodeStatus) string {
+	const text = "rejects requests until it has caught up: it is behind the leader"
+	if s.Disk.IsSlow() {
+		return text + ", and its disk is slow (" + writeTimeText(s.Disk) + "). Check the volume of " + s.Disk.Dir
+	}
+	return text + ". If this persists, check its disk and CPU, and that large packets reach it from the leader (MTU)"
+}
+
+func writeTimeText(disk protocol.DiskStatus) string {
+	return disk.WriteTime.Round(time.Millisecond).String() + " for a write"
 }
 
 // hasMovedTo reports whether duplicate claims the member's id and is not marked as a copy, which makes it the only

@@ -51,6 +51,7 @@ const (
 	runbookStorageFault   Runbook = "storage-fault"
 	runbookUnreachable    Runbook = "replica-unreachable"
 	runbookVersionPending Runbook = "version-pending"
+	runbookWritesStalled  Runbook = "writes-stalled"
 )
 
 // notServingRunbook returns the runbook for a reason why a node does not serve.

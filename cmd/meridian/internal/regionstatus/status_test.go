@@ -14,7 +14,7 @@ import (
 func serving(id, role string, applied uint64) protocol.MemberStatus {
 	s := &protocol.NodeStatus{NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{}}
 	if role == "leader" {
-		s.Leading = &protocol.LeaderStatus{Commits: true}
+		s.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: new(time.Duration)}
 	}
 	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
 }
@@ -155,6 +155,47 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		}
 		if view.Healthy != (tc.state != "refused") {
 			t.Errorf(`%s: Healthy = %t; want true unless the state is "refused"`, tc.name, view.Healthy)
+		}
+	}
+}
+
+func TestCheckNamesTheCauseOfADelay(t *testing.T) {
+	leader := func(delay *time.Duration, commits bool) protocol.MemberStatus {
+		m := serving("a", "leader", 10)
+		m.Status.Leading = &protocol.LeaderStatus{Commits: commits, CommitDelay: delay}
+		return m
+	}
+	writing := func(m protocol.MemberStatus, took time.Duration) protocol.MemberStatus {
+		m.Status.Disk.WriteTime = took
+		return m
+	}
+	following := func(m protocol.MemberStatus) protocol.MemberStatus {
+		m.Status.LeaderID = "a"
+		return m
+	}
+	behind := func() protocol.MemberStatus {
+		return notServing("c", protocol.NotReadyBehind, protocol.NotReadyNoLease)
+	}
+	healthy := serving("a", "leader", 10)
+	stalled := leader(new(protocol.MaxCommitDelay+1), false)
+	follower := serving("c", "follower", 10)
+	for _, c := range []struct {
+		leader, third protocol.MemberStatus
+		state, text   string
+	}{
+		{leader(new(protocol.MaxCommitDelay), true), follower, StateOK, "writes ok"},
+		{leader(nil, true), follower, StateOK, "Not checked: whether writes commit (upgrade all nodes"},
+		{stalled, follower, StateUnavailable, "writes REJECTED. writes do not commit in time: on a, the leader"},
+		{stalled, writing(serving("c", "follower", 10), time.Minute), StateUnavailable, "slow disk of c (1m0s for a write)"},
+		{healthy, writing(behind(), 50*time.Millisecond), StateDegraded, "behind the leader. If this persists"},
+		{healthy, writing(behind(), 51*time.Millisecond), StateDegraded, "its disk is slow (51ms for a write)"},
+		{healthy, following(notServing("c", protocol.NotReadyNoLease)), StateDegraded, "probably behind"},
+		{healthy, withLeaderError(following(notServing("c", protocol.NotReadyNoLease))), StateDegraded, "no contact"},
+	} {
+		members := []protocol.MemberStatus{c.leader, serving("b", "follower", 10), c.third}
+		view := statusFromOps(&cli.OpsStatus{Status: c.leader.Status, Members: members})
+		if line := view.CheckSummary(false); view.State != c.state || !strings.Contains(line, c.text) || view.electing {
+			t.Errorf("got %q, want state %s and %q, without waiting for an election", line, c.state, c.text)
 		}
 	}
 }

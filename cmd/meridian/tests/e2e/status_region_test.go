@@ -96,7 +96,7 @@ func TestStatusOfNodesThatAreLost(t *testing.T) {
 	r.Kill(leader)
 	checked(r, rest[0], 1, "no more nodes may fail. "+leader.ID+" is not responding (connection refused)")
 	statusIs(r, 1, []string{"no more nodes may fail. " + leader.ID + " is not responding"},
-		"--check", "--regions", r.RegionsFile(), "--endpoint", rest[0].Endpoint())
+		"--check", "--regions", r.RegionsFile())
 	shown(r, rest[0], 0, "reads and crypto ok on 2 of 3 nodes   writes ok   no more nodes may fail\n")
 
 	r.Kill(rest[1])
