@@ -86,7 +86,14 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
 	r.mu.Unlock()
-	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), UserBurst: math.MaxInt32, Config: auditlog.Config{Dir: n.dir, Node: n.id, Now: r.now}})
+	recorder := audit.New(audit.Config{
+		Region:    r.id,
+		Interval:  time.Hour,
+		Sample:    rate.NewLimiter(rate.Inf, 0),
+		UserBurst: math.MaxInt32,
+		// By default, each of the many servers of these tests would allocate and clear 16 MiB of memory for its files.
+		Config: auditlog.Config{Dir: n.dir, Node: n.id, Now: r.now, FileBytes: 512 << 10},
+	})
 	if err := recorder.Start(n); err != nil {
 		tb.Fatal(err)
 	}

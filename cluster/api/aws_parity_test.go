@@ -146,6 +146,9 @@ func (h *harness) comparableRecords(t *testing.T, r reply, key string) string {
 }
 
 func TestBothAPIsDecideAndAuditAlike(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	h := newAWSHarness(t)
 	u := h.newUser(t, deny("kms:*", "*"))
 	untested := aws.Operations()

@@ -193,6 +193,9 @@ func (w *batchWorld) countRecords(counts map[string]int, r reply) {
 }
 
 func TestBatchDecidesExactlyAsItsSingleCalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	w := newBatchWorld(t)
 	outcomes := map[string]int{}
 	for round := range tier.Size(160, 3000) {

@@ -32,6 +32,9 @@ func (h *harness) addKeysWithLargePolicies(t *testing.T, n int, statement string
 }
 
 func TestSearchKeysBoundsThePoliciesThatAStepParses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	h := newHarness(t, Limits{})
 	named := h.newUser(t, allow("kms:ListKeys", "*"))
 	lister := h.newUser(t, allow("kms:ListKeys", "*"))

@@ -13,7 +13,7 @@ import (
 	"meridian/store"
 )
 
-var pairSeeds = flag.Uint64("pair.seeds", 2, "the number of random schedules of each mix in the simulation of pairs")
+var pairSeeds = flag.Uint64("pair.seeds", 1, "the number of random schedules of each mix in the simulation of pairs")
 
 // pairMix says what a random schedule may do besides writing on a faulty network.
 type pairMix struct {

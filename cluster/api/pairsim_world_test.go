@@ -65,6 +65,9 @@ type simMessage struct {
 
 // newPairWorld returns two linked regions with different accounts. It prints the events if the test fails.
 func newPairWorld(t *testing.T, seed uint64, maxChanges int) *pairWorld {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	w := &pairWorld{t: t, rng: rand.New(rand.NewPCG(seed, 0)), maxChanges: maxChanges, pairModel: newPairModel()}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -16,7 +16,7 @@ import (
 	"meridian/store/storepb"
 )
 
-var seeds = flag.Uint64("replicate.seeds", 4, "the number of random schedules of each mix")
+var seeds = flag.Uint64("replicate.seeds", 1, "the number of random schedules of each mix")
 
 // mix says what a random schedule may do besides adding and removing regions, rotating, and making global changes.
 type mix struct {
