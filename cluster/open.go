@@ -138,6 +138,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.data.CheckAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
 		return err
 	}
+	n.custody.AllowLogin() // the operator may have restarted the node after correcting its PIN
 	n.goOrFail(n.keys.Run)
 	n.goOrFail(n.gate.Load().Maintain)
 	n.life.Go(func() { n.custody.KeepNodeKey(n.life.Ctx) })

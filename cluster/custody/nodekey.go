@@ -32,8 +32,18 @@ type hostStatus struct {
 // nodeKeyError is a failure of the node key's file or provider, as opposed to one of the region.
 type nodeKeyError struct{ error }
 
-// Recheck makes the node test its key files and its provider now. It does not block.
-func (c *Custody) Recheck() { wait.Signal(c.recheck) }
+// Recheck makes the node test its key files and its provider now. It does not wait for the result.
+func (c *Custody) Recheck() {
+	c.AllowLogin()
+	wait.Signal(c.recheck)
+}
+
+// AllowLogin lets the provider try a rejected login once more, within this node's share of the region's failed logins.
+func (c *Custody) AllowLogin() {
+	if key := c.cfg.Keys.Host().NodeKey; key != nil {
+		key.AllowLogin(len(c.cfg.MemberIDs()))
+	}
+}
 
 // KeepNodeKey ensures that the keyring lists a node key that this node can load, until ctx is done. It replaces the
 // key when a rotation asks for that, when its file has become unusable, and when seal.type has changed. It also

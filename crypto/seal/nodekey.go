@@ -20,6 +20,7 @@ import (
 )
 
 // Protector encrypts a node key for storage on disk, with a key that is kept elsewhere. It sees only the 32 key bytes.
+// Its error must match [ErrLoginRejected] if repeating the call could lock a device.
 type Protector interface {
 	// Name returns the kind of protector, such as "transit".
 	Name() string
@@ -61,6 +62,10 @@ type NodeKey struct {
 	protector Protector
 
 	busy chan struct{} // holds a token during an operation on the files, which may wait for the protector
+
+	// The token in busy guards these fields.
+	mayLogIn bool           // one login is permitted although an earlier one was rejected
+	unsaved  rejectedLogins // set if their file could not be written
 
 	mu               sync.Mutex
 	current, pending *loadedKey
@@ -270,11 +275,12 @@ func (n *NodeKey) Probe(ctx context.Context) error {
 	return n.probe(ctx)
 }
 
-// CheckProtector checks that the protector decrypts a key that it has encrypted. It writes no file.
+// CheckProtector checks that the protector decrypts a key that it has encrypted. It writes no key file.
 func (n *NodeKey) CheckProtector(ctx context.Context) error {
 	if n.protector == nil {
 		return nil
 	}
+	defer n.lockFiles()()
 	key, err := GenerateKey()
 	if err != nil {
 		return err
@@ -342,9 +348,11 @@ func (n *NodeKey) encode(ctx context.Context, key *Key) (crypto.Secret, error) {
 		return nil, err
 	}
 	defer raw.Wipe()
-	ctx, cancel := context.WithTimeout(ctx, ProtectorTimeout)
-	defer cancel()
-	protected, err := n.protector.Protect(ctx, raw)
+	var protected []byte
+	err = n.callProtector(ctx, false, func(ctx context.Context) (err error) {
+		protected, err = n.protector.Protect(ctx, raw)
+		return err
+	})
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the %s provider cannot encrypt it: %w", n.Name(), err)
@@ -397,10 +405,13 @@ func (n *NodeKey) decode(ctx context.Context, text []byte) (crypto.Secret, error
 	if n.protector == nil || file.Provider != n.Name() {
 		return nil, fmt.Errorf("the file is protected by the %q provider, but seal.type is %s", file.Provider, n.Name())
 	}
-	ctx, cancel := context.WithTimeout(ctx, ProtectorTimeout)
-	defer cancel()
-	raw, err := n.protector.Unprotect(ctx, file.Ciphertext)
+	var raw crypto.Secret
+	err := n.callProtector(ctx, true, func(ctx context.Context) (err error) {
+		raw, err = n.protector.Unprotect(ctx, file.Ciphertext)
+		return err
+	})
 	if err != nil {
+		raw.Wipe()
 		return nil, fmt.Errorf("the %s provider cannot decrypt it: %w", n.Name(), err)
 	}
 	if len(raw) != crypto.KeyBytes || fingerprint(raw) != file.ID {

@@ -64,6 +64,8 @@ func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, 
 	switch {
 	case stdout.overflowed:
 		err = fmt.Errorf("its output is longer than %d bytes", seal.MaxProtectedBytes)
+	case err == nil && len(stdout.data) == 0 && rejectedLogin.Match(stderr.data): // a pipeline hides the exit code
+		err = errors.New("it has no output")
 	case err == nil:
 		return bytes.Clone(stdout.data), nil
 	case ctx.Err() != nil:
@@ -71,7 +73,11 @@ func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, 
 	case errors.Is(err, exec.ErrWaitDelay):
 		err = errors.New("it left a process behind that kept its output open")
 	}
-	return nil, fmt.Errorf("%s: %w%s", argv[0], err, diagnostic(stderr.data))
+	err = fmt.Errorf("%s: %w%s", argv[0], err, diagnostic(stderr.data))
+	if isLoginRejected(cmd.ProcessState.ExitCode(), stdout.data, stderr.data) {
+		return nil, loginError{err}
+	}
+	return nil, err
 }
 
 // boundedOutput collects output up to the capacity of data, and discards the rest. It never reallocates, which would

@@ -16,7 +16,7 @@ a recovery key is kept offline.`,
   meridian seal rotate`,
 	}
 	c.AddCommand(newKeygenCommand(), newStatusCommand(), newAddCommand(), newRemoveCommand())
-	c.AddCommand(newRotateCommand(), newWaitCommand())
+	c.AddCommand(newRotateCommand(), newWaitCommand(), newRetryCommand())
 	return c
 }
 

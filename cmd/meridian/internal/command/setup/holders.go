@@ -31,16 +31,16 @@ import (
 // init that resumes whether --recovery-key still names that key.
 const recoveryIDFile = "recovery.id"
 
-// checkProvider tests that seal.type can protect a node key on this host. The caller must have locked the staging
-// directory, in which the test writes a file.
+// checkProvider tests that seal.type can protect a node key on this host. After a rejected login, each run
+// tries once more within the host's share of logins, because a container is restarted whatever its exit code.
 func (h *host) checkProvider(ctx context.Context, cfg *config.Config) error {
 	if cfg.Seal.Type == config.SealFile {
 		return nil
 	}
-	trial := cfg.Seal
-	trial.NodeKey = h.stagingPath("seal.key")
-	if err := trial.NewNodeKey().Probe(ctx); err != nil {
-		// The outer error only names the file of the test.
+	key := cfg.Seal.NewNodeKey()
+	key.AllowLogin(max(len(cfg.Cluster.Peers), 1))
+	if err := key.CheckProtector(ctx); err != nil {
+		// The outer error only names the key of the test.
 		err = fmt.Errorf("seal.type %s cannot protect a node key on this host: %w",
 			cfg.Seal.Type, cmp.Or(errors.Unwrap(err), err))
 		if !h.setsProvider() {

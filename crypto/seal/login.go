@@ -1,0 +1,129 @@
+package seal
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"meridian/store/bounded"
+)
+
+// ErrLoginRejected marks the error of a [Protector] whose PIN or password was rejected. An HSM counts such failures for
+// all of its clients together, and locks at a limit, so a [NodeKey] does not repeat the call by itself.
+var ErrLoginRejected = errors.New("the login was rejected")
+
+const (
+	// RejectedSuffix is appended to the path of a node key to name the file that records its rejected logins. A file
+	// also stops a process that is restarted in a loop, and the commands on the same host.
+	RejectedSuffix = ".rejected"
+	// regionLoginBudget is the number of rejected logins that the nodes of a region share. A Luna partition locks at
+	// ten, which leaves one for an operator's mistake.
+	regionLoginBudget = 8
+)
+
+// rejectedLogins describes the logins that were rejected since the last successful one.
+type rejectedLogins struct {
+	Count    int    `json:"count"`
+	Provider string `json:"provider"`
+	Error    string `json:"error"` // of the last one
+}
+
+// AllowLogin permits one more login after a rejected one, because the operator may have corrected the PIN. It does
+// nothing if this node has used its share of the budget of a region with the given number of nodes.
+func (n *NodeKey) AllowLogin(nodes int) {
+	defer n.lockFiles()()
+	rejected, err := n.readRejected()
+	n.mayLogIn = err == nil && rejected.Count > 0 && nodes > 0 && rejected.Count < regionLoginBudget/nodes
+}
+
+// RetryLogin is like CheckProtector, but logs in once even if the budget is used up. After a success, every process on
+// the host calls the protector again.
+func (n *NodeKey) RetryLogin(ctx context.Context) error {
+	unlock := n.lockFiles()
+	n.mayLogIn = true
+	unlock()
+	return n.CheckProtector(ctx)
+}
+
+// callProtector runs call with a timeout, unless a login has been rejected. It records a rejection. provesLogin says
+// that a success clears that record; encrypting does not, because it often needs only a public key. The caller must
+// have called lockFiles.
+func (n *NodeKey) callProtector(ctx context.Context, provesLogin bool, call func(context.Context) error) error {
+	rejected, err := n.readRejected()
+	switch {
+	case n.mayLogIn:
+	case err != nil:
+		return fmt.Errorf("the record of rejected logins is unreadable, so %s: %w", n.retryAdvice(), err)
+	case rejected.Count > 0:
+		return n.errRejected(rejected)
+	}
+	hasRecord := rejected.Count > 0 || err != nil
+	ctx, cancel := context.WithTimeout(ctx, ProtectorTimeout)
+	defer cancel()
+	switch err := call(ctx); {
+	case errors.Is(err, ErrLoginRejected):
+		n.mayLogIn = false
+		rejected = rejectedLogins{Count: rejected.Count + 1, Provider: n.Name(), Error: err.Error()}
+		return errors.Join(n.errRejected(rejected), n.writeRejected(rejected))
+	case err != nil || !provesLogin || !hasRecord:
+		return err
+	}
+	n.mayLogIn = false
+	n.unsaved = rejectedLogins{}
+	if err := os.Remove(n.path + RejectedSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (n *NodeKey) errRejected(r rejectedLogins) error {
+	return fmt.Errorf("%w (%s). Further failures could lock the HSM, so %s", ErrLoginRejected, r.Error, n.retryAdvice())
+}
+
+func (n *NodeKey) retryAdvice() string {
+	return "this host has stopped trying: correct the PIN, and then run meridian seal retry on this host, or delete " +
+		n.path + RejectedSuffix
+}
+
+// readRejected returns the rejected logins of the current kind of protector.
+func (n *NodeKey) readRejected() (r rejectedLogins, _ error) {
+	if n.unsaved.Count > 0 {
+		return n.unsaved, nil
+	}
+	path := n.path + RejectedSuffix
+	if _, err := os.Lstat(path); err != nil { // where the directory is unusable, nothing can have been recorded
+		return r, nil
+	}
+	f, err := openNodeKey(path)
+	if err != nil {
+		return r, err
+	}
+	defer f.Close()
+	text, err := bounded.Read(f, path, maxNodeKeyFileBytes)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil || r.Provider != n.Name() {
+		return rejectedLogins{}, err
+	}
+	return r, nil
+}
+
+// writeRejected stores r in the file or, if that fails, in memory.
+func (n *NodeKey) writeRejected(r rejectedLogins) error {
+	path := n.path + RejectedSuffix
+	text, err := json.Marshal(r)
+	if err == nil {
+		err = replaceKeyFile(path, append(text, '\n'))
+	}
+	if err != nil {
+		r.Error += "; that cannot be recorded, so a restart logs in again: " + err.Error()
+		n.unsaved = r
+		return err
+	}
+	n.unsaved = rejectedLogins{}
+	return giveToNodeUser(path)
+}

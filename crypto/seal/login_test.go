@@ -1,0 +1,161 @@
+package seal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/crypto"
+)
+
+// countingHSM is a Protector that logs in only to decrypt, and counts its failed logins.
+type countingHSM struct {
+	isPINWrong, isDown bool
+	failedLogins       int
+}
+
+func (*countingHSM) Name() string { return "command" }
+
+func (*countingHSM) Protect(_ context.Context, key crypto.Secret) ([]byte, error) {
+	return invertBits(key), nil
+}
+
+func (h *countingHSM) Unprotect(_ context.Context, protected []byte) (crypto.Secret, error) {
+	switch {
+	case h.isDown:
+		return nil, errors.New("CKR_DEVICE_ERROR")
+	case h.isPINWrong:
+		h.failedLogins++
+		return nil, fmt.Errorf("CKR_PIN_INCORRECT: %w", ErrLoginRejected)
+	}
+	return invertBits(protected), nil
+}
+
+func invertBits(b []byte) []byte {
+	b = bytes.Clone(b)
+	for i := range b {
+		b[i] = ^b[i]
+	}
+	return b
+}
+
+// newStaleNodeKey returns a loaded node key, and then makes the HSM's PIN wrong.
+func newStaleNodeKey(t *testing.T, hsm *countingHSM) *NodeKey {
+	t.Helper()
+	hsm.isPINWrong = false
+	n := NewNodeKey(filepath.Join(t.TempDir(), "seal.key"), hsm)
+	if _, err := n.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	hsm.isPINWrong = true
+	return n
+}
+
+// wantRejected calls every operation that needs the protector, and expects each to say what to do.
+func wantRejected(t *testing.T, n *NodeKey) {
+	t.Helper()
+	ctx := t.Context()
+	_, errPrepare := n.Prepare(ctx)
+	for i, err := range []error{errPrepare, n.Load(ctx), n.Verify(ctx), n.Probe(ctx), n.CheckProtector(ctx)} {
+		text := fmt.Sprint(err)
+		if !strings.Contains(text, "CKR_PIN_INCORRECT") || !strings.Contains(text, "meridian seal retry") {
+			t.Fatalf("operation %d: got %v, want the HSM's error and the remedy", i, err)
+		}
+	}
+}
+
+func TestRejectedLoginIsNotRepeated(t *testing.T) {
+	hsm := new(countingHSM)
+	n := newStaleNodeKey(t, hsm)
+	wantRejected(t, n)
+	wantRejected(t, NewNodeKey(n.Path(), hsm)) // another process
+	if hsm.failedLogins != 1 {
+		t.Errorf("got %d failed logins, want 1", hsm.failedLogins)
+	}
+}
+
+func TestRestartLoopsOfARegionShareTheLoginBudget(t *testing.T) {
+	for nodes, want := range map[int]int{1: 8, 3: 6, 4: 8, 5: 5, 9: 9} {
+		hsm := new(countingHSM)
+		for range nodes {
+			path := newStaleNodeKey(t, hsm).Path()
+			for range 10 {
+				restarted := NewNodeKey(path, hsm)
+				restarted.AllowLogin(nodes)
+				wantRejected(t, restarted)
+			}
+		}
+		if hsm.failedLogins != want {
+			t.Errorf("%d nodes: got %d failed logins, want %d", nodes, hsm.failedLogins, want)
+		}
+	}
+}
+
+func TestCorrectedPINIsUsedOnRequest(t *testing.T) {
+	for name, request := range map[string]func(*NodeKey, *countingHSM) error{
+		"retry": func(n *NodeKey, hsm *countingHSM) error {
+			return NewNodeKey(n.Path(), hsm).RetryLogin(t.Context())
+		},
+		"deleted file": func(n *NodeKey, _ *countingHSM) error { return os.Remove(n.Path() + RejectedSuffix) },
+		"reload during an outage": func(n *NodeKey, hsm *countingHSM) error {
+			hsm.isDown = true
+			n.AllowLogin(3)
+			if err := n.Load(t.Context()); err == nil || errors.Is(err, ErrLoginRejected) {
+				return fmt.Errorf("got %v, want the outage", err)
+			}
+			hsm.isDown = false
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hsm := new(countingHSM)
+			n := newStaleNodeKey(t, hsm)
+			wantRejected(t, n)
+			hsm.isPINWrong = false
+			wantRejected(t, n)
+			if err := errors.Join(request(n, hsm), n.Verify(t.Context()), n.Probe(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := os.Stat(n.Path() + RejectedSuffix); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("got %v for the record after a login, want it deleted", err)
+			}
+		})
+	}
+}
+
+func TestRejectedLoginThatCannotBeRecordedIsNotRepeated(t *testing.T) {
+	hsm := &countingHSM{isPINWrong: true}
+	n := NewNodeKey(filepath.Join(t.TempDir(), "missing", "seal.key"), hsm)
+	for range 3 {
+		if err := n.CheckProtector(t.Context()); !errors.Is(err, ErrLoginRejected) {
+			t.Fatalf("got %v, want a rejected login", err)
+		}
+	}
+	if hsm.failedLogins != 1 {
+		t.Errorf("got %d failed logins, want 1", hsm.failedLogins)
+	}
+}
+
+func TestCorruptRecordOfRejectedLoginsStopsLoginsUntilARetry(t *testing.T) {
+	hsm := new(countingHSM)
+	n := newStaleNodeKey(t, hsm)
+	if err := os.WriteFile(n.Path()+RejectedSuffix, []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n.AllowLogin(1)
+	if err := n.Load(t.Context()); err == nil || hsm.failedLogins != 0 {
+		t.Fatalf("got %v and %d failed logins, want an error and none", err, hsm.failedLogins)
+	}
+	hsm.isPINWrong = false
+	if err := errors.Join(n.RetryLogin(t.Context()), n.Load(t.Context())); err != nil {
+		t.Error(err)
+	}
+}
