@@ -133,6 +133,7 @@ var moreFixtures = map[string]fixture{
 	},
 	"RecordReport":         func(testing.TB, *harness) params { return params{"Digest": strings.Repeat("0f", 32)} },
 	"GetAuditCheckpoints":  emptyFixture,
+	"CheckPermissions":     func(testing.TB, *harness) params { return params{"CheckedAction": "CreateKey"} },
 	"ReplicateKey":         linkFixture,
 	"RemoveKeyReplica":     after(linkFixture, "ReplicateKey"),
 	"UpdatePrimaryRegion":  after(linkFixture, "ReplicateKey"),

@@ -16,12 +16,14 @@ import (
 
 // These tests are driven by the action table: a new action fails here until it has a permission and a fixture.
 
+// freeActions need no permission of their own.
+var freeActions = []string{"DescribeRegions", "GetCallerIdentity", "CheckPermissions"}
+
 // eachAction runs f for the actions that need a permission.
 func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 	for _, a := range allActions() {
-		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.Permissions) == 0) {
-			t.Errorf("%s needs the permissions %v; want none exactly for DescribeRegions and GetCallerIdentity",
-				a.Name, a.Permissions)
+		if free := slices.Contains(freeActions, a.Name); free != (len(a.Permissions) == 0) {
+			t.Errorf("%s needs the permissions %v; want none exactly for %v", a.Name, a.Permissions, freeActions)
 		} else if !free {
 			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
 		}

@@ -29,6 +29,9 @@ type Action struct {
 	// Handle finds the key, checks the permission on it and its state, does the work and writes the response fields. It
 	// returns nil, a *wire.Error, or a backend error that ToAPIError can translate.
 	Handle func(ctx context.Context, c *Call) error
+	// Authorize makes the checks of the caller that Handle makes, for [Call.CheckPermissions]. A write needs it unless
+	// Handle checks at most the first of Permissions, on the key that KeyId names.
+	Authorize func(ctx context.Context, c *Call) error
 
 	// NewTable copies these fields from the declaration in package protocol.
 	Kind        protocol.Kind

@@ -22,7 +22,7 @@ var auditedParamNames = []string{
 	"NodeId", "Role", "Region", ParamFrom, ParamTo, "Fingerprint", ParamApply, ParamWithAccessKeys,
 	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec",
 	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged", "Force", "Local", "Generation",
-	"LeaveOutKeys", "LeaveOutUsers", "LeaveOutPolicies",
+	"LeaveOutKeys", "LeaveOutUsers", "LeaveOutPolicies", protocol.ParamCheckedAction,
 	ParamIssuer, "IssuerUrl", "Audiences", "KeysUrl", "Discover", ParamSubject, "MaxSessionDuration", "NewSecrets",
 }
 

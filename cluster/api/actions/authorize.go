@@ -142,6 +142,9 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	if err = cmp.Or(err, c.RefreshCaller(v)); err != nil {
 		return err
 	}
+	if c.newKey != nil {
+		terms = *c.newKey
+	}
 	r := c.policyRequest(action, c.KeyARN(id), terms)
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
 		if c.preconditions != nil {

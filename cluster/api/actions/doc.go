@@ -38,7 +38,7 @@
 //  6. Add a valid request to the fixtures in package api, whose tests check every action's permissions, parameters,
 //     response and audit record. Call the action in .ci/sdk-go-classic and .ci/sdk-go-v3.
 //  7. For the command line, add a typed method to package kms, the subcommand, its entry in its package's Results, and
-//     a script in cmd/meridian/tests/e2e/testdata/script.
+//     a script in cmd/meridian/tests/e2e/testdata/script. Its dry run makes each write through kms.Client.CheckOnlyIf.
 //  8. Regenerate docs/api.md: go test ./cluster/api -run TestAPIPage -api.page
 //
 // A cryptographic action also calls CheckKeyState, returns ErrDryRun before the work of a dry run, and queues asymmetric
@@ -48,6 +48,7 @@
 //
 //   - A body in store/storepb/command.proto, at a new feature level (see docs/contributing/formats.md), and a case in
 //     store/apply.go. Applying must be deterministic: no clock, randomness or map order.
+//   - [Action.Authorize], if its handler checks more than the declared permissions, so that dry runs check that too.
 //   - A case in setBody, and in the generator in store/property_test.go.
 //   - An entry in allowedWhenLow in cluster/write_disk.go, if it must be accepted on a nearly full disk.
 //   - If it changes a key, a restriction to the key's home region in checkPairAllows. A new property follows to a partner

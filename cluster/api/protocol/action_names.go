@@ -147,6 +147,7 @@ const (
 	ActionGetAuditCheckpoints  = "GetAuditCheckpoints"
 	ActionGenerateRandom       = "GenerateRandom"
 	ActionRecordReport         = "RecordReport"
+	ActionCheckPermissions     = "CheckPermissions"
 	ActionDescribeStatus       = "DescribeStatus"
 	ActionSearchKeys           = "SearchKeys"
 	ActionListKeyUsers         = "ListKeyUsers"
@@ -166,4 +167,10 @@ const (
 	ActionRemoveUserTrust = "RemoveUserTrust"
 	ActionListUserTrusts  = "ListUserTrusts"
 	ActionEndUserSessions = "EndUserSessions"
+)
+
+// The parameters of CheckPermissions, in addition to those of the write that it checks.
+const (
+	ParamCheckedAction = "CheckedAction"
+	ParamNewKey        = "NewKey"
 )

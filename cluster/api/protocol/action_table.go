@@ -345,4 +345,5 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"kms:GenerateDataKeyPairWithoutPlaintext", ResourceKey}},
 	},
 	{Name: ActionRecordReport, Kind: KindWrite, Permissions: []Permission{{"kms:RecordReport", ResourceAll}}},
+	{Name: ActionCheckPermissions, Kind: KindRead}, // it evaluates the permissions of another action
 }

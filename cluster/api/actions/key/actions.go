@@ -14,6 +14,7 @@ func Actions() []actions.Action {
 		listAliasesAction,
 		listAliasesByKeyIdAction,
 		createKeyAction,
+		checkPermissionsAction,
 		listDeletedKeysAction,
 		undeleteKeyAction,
 		keepKeyDisabledAction,

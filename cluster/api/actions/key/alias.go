@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -48,12 +49,13 @@ var updateAliasAction = actions.Action{
 		protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter,
 		protocol.CodeRejectedReplication,
 	),
-	Handle: handleUpdateAlias,
+	Handle:    handleUpdateAlias,
+	Authorize: withoutKey(authorizeUpdateAlias),
 }
 
-// handleUpdateAlias also requires the permission on the key that loses the alias, because moving an alias makes that
+// authorizeUpdateAlias also requires the permission on the key that loses the alias, because moving an alias makes that
 // key's users encrypt under another key.
-func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
+func authorizeUpdateAlias(ctx context.Context, c *actions.Call) (crypto.KeyID, error) {
 	alias := c.Params.Value("AliasName")
 	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
 	if err == nil && !c.Identity.IsRoot() {
@@ -67,6 +69,12 @@ func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
 			return c.AuthorizeKey(v, c.Action.Permissions[0].Action, loser, alias)
 		})
 	}
+	return id, err
+}
+
+func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
+	alias := c.Params.Value("AliasName")
+	id, err := authorizeUpdateAlias(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -86,28 +94,33 @@ func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
 }
 
 var deleteAliasAction = actions.Action{
-	Version: protocol.KMSVersion,
-	Name:    protocol.ActionDeleteAlias,
-	Summary: "Deletes an alias.",
-	Params:  []actions.ParamSpec{aliasParam},
-	Errors:  []string{protocol.CodeForbiddenAliasNotFound, protocol.CodeInvalidParameter},
-	Handle:  handleDeleteAlias,
+	Version:   protocol.KMSVersion,
+	Name:      protocol.ActionDeleteAlias,
+	Summary:   "Deletes an alias.",
+	Params:    []actions.ParamSpec{aliasParam},
+	Errors:    []string{protocol.CodeForbiddenAliasNotFound, protocol.CodeInvalidParameter},
+	Handle:    handleDeleteAlias,
+	Authorize: authorizeDeleteAlias,
 }
 
-// handleDeleteAlias looks the alias up first, because the caller also needs the permission on the key behind it.
-func handleDeleteAlias(ctx context.Context, c *actions.Call) error {
+// authorizeDeleteAlias looks the alias up, because the caller also needs the permission on the key behind it.
+func authorizeDeleteAlias(ctx context.Context, c *actions.Call) error {
 	alias := c.Params.Value("AliasName")
-	err := c.Read(ctx, func(v *store.View) error {
+	return c.Read(ctx, func(v *store.View) error {
 		id, err := c.ResolveAlias(v, alias, c.Action.Permissions[0].Action)
 		if err != nil {
 			return err
 		}
 		return c.AuthorizeKey(v, c.Action.Permissions[0].Action, id, alias)
 	})
-	if err != nil {
+}
+
+func handleDeleteAlias(ctx context.Context, c *actions.Call) error {
+	if err := authorizeDeleteAlias(ctx, c); err != nil {
 		return err
 	}
-	_, err = c.Propose(ctx, &storepb.Command{
+	alias := c.Params.Value("AliasName")
+	_, err := c.Propose(ctx, &storepb.Command{
 		Body: &storepb.Command_DeleteAlias{DeleteAlias: &storepb.DeleteAlias{Name: alias}},
 	}, actions.WriteSubject{Alias: alias})
 	return err

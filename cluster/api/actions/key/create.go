@@ -50,6 +50,13 @@ var createKeyAction = actions.Action{
 		protocol.CodeUnsupportedOperation,
 	},
 	Handle: handleCreateKey,
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		body, err := buildCreateKey(c)
+		if err != nil {
+			return err
+		}
+		return authorizeTagsAndPolicy(ctx, c, body)
+	},
 }
 
 func handleCreateKey(ctx context.Context, c *actions.Call) error {
@@ -57,7 +64,6 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	body.Policy = c.Param(actions.ParamPolicy)
 	if err := authorizeTagsAndPolicy(ctx, c, body); err != nil {
 		return err
 	}
@@ -128,6 +134,7 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 		Origin:          c.Param("Origin"),
 		ProtectionLevel: c.Param("ProtectionLevel"),
 		Description:     p.Value("Description"),
+		Policy:          c.Param(actions.ParamPolicy),
 		Creator:         c.Identity.Account,
 		Limit:           uint64(c.Config().Limits.Keys),
 		VersionLimit:    uint64(c.Config().Limits.KeyVersions),

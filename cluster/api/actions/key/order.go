@@ -54,12 +54,18 @@ func changeState(ctx context.Context, c *actions.Call, command func(id []byte, h
 	})
 }
 
-// giveOrder authorizes a global change for the key that KeyId names, makes it, and writes the result in each region.
-func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) error {
+// authorizeStateChange authorizes an action that takes scopeParam, on the key that KeyId names.
+func authorizeStateChange(ctx context.Context, c *actions.Call) (crypto.KeyID, error) {
 	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
-	if err == nil {
+	if err == nil && isOrder(c) {
 		err = c.AuthorizeKeyRefWrite(ctx, c.KeyRefParam("KeyId"), "KeyId", protocol.PermissionReplicateKey)
 	}
+	return id, err
+}
+
+// giveOrder authorizes a global change for the key that KeyId names, makes it, and writes the result in each region.
+func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) error {
+	id, err := authorizeStateChange(ctx, c)
 	if err == nil && order.CancelDeletion && order.Kind == storepb.Order_DISABLE { // no field shows its level
 		err = c.Read(ctx, func(v *store.View) error { return actions.RequireFeatureLevel(v, store.CancelDisabledLevel) })
 	}

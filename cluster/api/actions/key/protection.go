@@ -29,17 +29,22 @@ var setDeletionProtectionAction = actions.Action{
 		{Name: "DeletionProtectionDescription", Max: 8192, Note: "kept while protection is on"},
 		instanceParam("KmsInstanceId"),
 	},
-	States: exceptPendingDeletion,
-	Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
-	Handle: handleSetDeletionProtection,
+	States:    exceptPendingDeletion,
+	Errors:    keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
+	Handle:    handleSetDeletionProtection,
+	Authorize: withoutKey(authorizeProtectedKey),
+}
+
+func authorizeProtectedKey(ctx context.Context, c *actions.Call) (crypto.KeyID, error) {
+	param, err := protectedKeyParam(c)
+	if err != nil {
+		return crypto.KeyID{}, err
+	}
+	return c.AuthorizeKeyWrite(ctx, param, c.Action.Permissions[0])
 }
 
 func handleSetDeletionProtection(ctx context.Context, c *actions.Call) error {
-	param, err := protectedKeyParam(c)
-	if err != nil {
-		return err
-	}
-	id, err := c.AuthorizeKeyWrite(ctx, param, c.Action.Permissions[0])
+	id, err := authorizeProtectedKey(ctx, c)
 	if err != nil {
 		return err
 	}

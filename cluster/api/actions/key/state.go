@@ -25,6 +25,7 @@ var enableKeyAction = actions.Action{
 	States:         enableDisableStates,
 	Errors:         stateChangeErrors,
 	Handle:         handleEnableKey,
+	Authorize:      withoutKey(authorizeStateChange),
 }
 
 func handleEnableKey(ctx context.Context, c *actions.Call) error {
@@ -46,6 +47,7 @@ var disableKeyAction = actions.Action{
 	States:         enableDisableStates,
 	Errors:         stateChangeErrors,
 	Handle:         handleDisableKey,
+	Authorize:      withoutKey(authorizeStateChange),
 }
 
 // handleDisableKey proposes the command, which every node applies in store's enableOrDisableKey. The change becomes
@@ -75,7 +77,8 @@ var scheduleKeyDeletionAction = actions.Action{
 		protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection,
 		protocol.CodeInvalidParameter, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation,
 	),
-	Handle: handleScheduleKeyDeletion,
+	Handle:    handleScheduleKeyDeletion,
+	Authorize: withoutKey(authorizeStateChange),
 }
 
 func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
@@ -98,6 +101,7 @@ var cancelKeyDeletionAction = actions.Action{
 	States:         onlyPendingDeletion,
 	Errors:         stateChangeErrors,
 	Handle:         handleCancelKeyDeletion,
+	Authorize:      withoutKey(authorizeStateChange),
 }
 
 func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
@@ -125,6 +129,7 @@ var keepKeyDisabledAction = actions.Action{
 	States:         onlyPendingDeletion,
 	Errors:         stateChangeErrors,
 	Handle:         handleKeepKeyDisabled,
+	Authorize:      withoutKey(authorizeStateChange),
 }
 
 func handleKeepKeyDisabled(ctx context.Context, c *actions.Call) error {

@@ -46,7 +46,8 @@ var tagResourcesAction = actions.Action{
 	Errors: []string{
 		protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded,
 	},
-	Handle: handleTagResources,
+	Handle:    handleTagResources,
+	Authorize: withoutKey(authorizeResourceKeys),
 }
 
 func handleTagResources(ctx context.Context, c *actions.Call) error {
@@ -97,8 +98,9 @@ var untagResourcesAction = actions.Action{
 		{Name: "TagKey", Type: actions.TypeList, Max: maxTags, Note: "TagKey.N"},
 		{Name: "All", Type: actions.TypeBoolean, Default: "false", Note: "if true and no TagKey is given, remove all tags"},
 	},
-	Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
-	Handle: handleUntagResources,
+	Errors:    []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
+	Handle:    handleUntagResources,
+	Authorize: withoutKey(authorizeResourceKeys),
 }
 
 func handleUntagResources(ctx context.Context, c *actions.Call) error {

@@ -42,6 +42,12 @@ var createKeyVersionAction = actions.Action{
 			protocol.CodeRejectedLimitExceeded, protocol.CodeRejectedReplication, protocol.CodeRejectedReplicationPending,
 		}),
 	Handle: handleCreateKeyVersion,
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		if isForced(c) {
+			return c.RequireRoot(permissionForceRotation)
+		}
+		return c.ReadKey(ctx, func(*store.View, *store.Key) error { return nil })
+	},
 }
 
 // handleCreateKeyVersion adds a key version. For a symmetric key this takes two commands, so that no node encrypts

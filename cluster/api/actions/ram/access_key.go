@@ -32,8 +32,9 @@ var createAccessKeyAction = actions.Action{
 	ResponseFields: nestFields(
 		"AccessKey", accessKeyFields, actions.ResponseField{Path: "AccessKeySecret", Type: "string"},
 	),
-	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
-	Handle: userWriteHandler(createAccessKey),
+	Errors:    []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
+	Handle:    userWriteHandler(createAccessKey),
+	Authorize: func(_ context.Context, c *actions.Call) error { return checkAccessKeyCreator(c) },
 }
 
 // createAccessKey adds a new access key to the command, and writes it with its secret to the response. A caller whose
@@ -44,16 +45,9 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	k := &storepb.AccessKey{
 		Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == protocol.SignatureV3.String(),
 	}
-	if seconds := c.IntParam(paramDuration); seconds > 0 {
-		k.ExpiresMs = (c.Arrived.Unix() + 1 + seconds) * 1000
-	}
-	if c.Identity.Session != nil {
-		return wire.Invalid(actions.ParamUserName, "a session cannot create an access key, which would survive its revocation")
-	}
-	callerExpiry := c.Identity.Expires
-	outlastsCaller := !callerExpiry.IsZero() && (k.ExpiresMs == 0 || k.ExpiresMs > callerExpiry.UnixMilli())
-	if outlastsCaller {
-		return wire.Invalid(paramDuration, "a temporary access key cannot create a key that expires later than it does")
+	k.ExpiresMs = accessKeyExpiry(c)
+	if err := checkAccessKeyCreator(c); err != nil {
+		return err
 	}
 	if err := addAccessKey(set.User, k); err != nil {
 		return err
@@ -65,6 +59,27 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	c.Response.Text("AccessKeySecret", wire.UnsafeString(secret))
 	c.Response.End()
 	return err
+}
+
+// accessKeyExpiry returns when the requested access key expires, in Unix milliseconds, or 0 if it is permanent.
+func accessKeyExpiry(c *actions.Call) int64 {
+	if seconds := c.IntParam(paramDuration); seconds > 0 {
+		return (c.Arrived.Unix() + 1 + seconds) * 1000
+	}
+	return 0
+}
+
+// checkAccessKeyCreator rejects a caller whose own credentials the requested access key would outlast.
+func checkAccessKeyCreator(c *actions.Call) error {
+	if c.Identity.Session != nil {
+		return wire.Invalid(actions.ParamUserName, "a session cannot create an access key, which would survive its revocation")
+	}
+	expiry := accessKeyExpiry(c)
+	callerExpiry := c.Identity.Expires
+	if !callerExpiry.IsZero() && (expiry == 0 || expiry > callerExpiry.UnixMilli()) {
+		return wire.Invalid(paramDuration, "a temporary access key cannot create a key that expires later than it does")
+	}
+	return nil
 }
 
 // addAccessKey adds k to the user, or fails if the user is at the limit. Expiring and permanent access keys have

@@ -109,7 +109,16 @@ var addUserTrustAction = actions.Action{
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistIssuer, protocol.CodeRejectedLimitExceeded,
 	},
-	Handle: userWriteHandler(addUserTrust),
+	Handle:    userWriteHandler(addUserTrust),
+	Authorize: func(_ context.Context, c *actions.Call) error { return checkTrustCreator(c) },
+}
+
+// checkTrustCreator rejects a caller whose own credentials a trust would outlast.
+func checkTrustCreator(c *actions.Call) error {
+	if !c.Identity.Expires.IsZero() {
+		return wire.Invalid(actions.ParamSubject, "a session or a temporary access key cannot add a trust, which would outlast it")
+	}
+	return nil
 }
 
 func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
@@ -117,8 +126,8 @@ func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	if err := trust.CheckPattern(subject); err != nil {
 		return wire.Invalid(actions.ParamSubject, err.Error())
 	}
-	if !c.Identity.Expires.IsZero() {
-		return wire.Invalid(actions.ParamSubject, "a session or a temporary access key cannot add a trust, which would outlast it")
+	if err := checkTrustCreator(c); err != nil {
+		return err
 	}
 	issuer, err := findIssuer(c, v)
 	if err != nil {

@@ -141,6 +141,10 @@ var updateUserAction = actions.Action{
 		protocol.CodeInvalidParameterNewUserNameLength,
 	},
 	Handle: userWriteHandler(updateUser),
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		renamed := c.UserARN(cmp.Or(c.Param("NewUserName"), c.UserName()))
+		return c.WithAuthView(ctx, func(v *store.View) error { return c.Authorize(v, c.Action.Permissions[0].Action, renamed) })
+	},
 }
 
 func updateUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {

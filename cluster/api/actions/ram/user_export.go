@@ -2,6 +2,7 @@ package ram
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"math"
@@ -46,6 +47,12 @@ var exportUserAction = actions.Action{
 		protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation,
 	},
 	Handle: userWriteHandler(exportUser),
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		return c.Read(ctx, func(v *store.View) error {
+			_, err := pinnedTransportKey(c, v)
+			return err
+		})
+	},
 }
 
 var listDeletedTransfersAction = actions.Action{

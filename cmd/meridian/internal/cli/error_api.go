@@ -123,10 +123,7 @@ func ErrorReason(err error) protocol.Reason {
 }
 
 // IsUnknownAction reports whether the service does not have the action that was called.
-func IsUnknownAction(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
-}
+func IsUnknownAction(err error) bool { return kms.IsUnknownAction(err) }
 
 // ErrNoWorkloadIdentity means that a node is too old for issuers, trusts and tokens.
 var ErrNoWorkloadIdentity = errors.New("the node runs a release without workload identity: upgrade all nodes of the " +

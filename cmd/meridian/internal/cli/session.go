@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,6 +66,10 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 		defer s.Client.Close()
 		var pending pendingWrites
 		s.OnPending = pending.add
+		s.OnUnchecked = sync.OnceFunc(func() {
+			s.WarnAlways("this dry run did not check permissions, because the node runs a release before 0.4.0: the " +
+				"real command may be denied")
+		})
 		err = pending.report(s.Printer, do(ctx, s, args))
 		if errors.Is(err, kms.ErrExplained) {
 			return nil
@@ -119,4 +124,11 @@ func (s *Session) Probe() *Session {
 	probe := *s
 	probe.Client = *s.Client.Probe()
 	return &probe
+}
+
+// CheckOnlyIf returns a copy of s whose client is that of [kms.Client.CheckOnlyIf].
+func (s *Session) CheckOnlyIf(dryRun bool) *Session {
+	check := *s
+	check.Client = *s.Client.CheckOnlyIf(dryRun)
+	return &check
 }

@@ -106,7 +106,9 @@ func (c *Client) DeleteAccessKey(ctx context.Context, k *AccessKey) (ResponseInf
 
 func (c *Client) changeAccessKey(ctx context.Context, action string, k *AccessKey, p params) (ResponseInfo, error) {
 	body, info, err := call[AccessKey](ctx, c, action, p)
-	k.ExportedTo = body.ExportedTo
-	k.ImportedFrom = body.ImportedFrom
+	if !c.checksOnly {
+		k.ExportedTo = body.ExportedTo
+		k.ImportedFrom = body.ImportedFrom
+	}
 	return info, err
 }

@@ -28,9 +28,14 @@ type Client struct {
 	ConvertError func(err error, node string) error
 	// OnPending, unless nil, is told of each write that has not reached the region's partner.
 	OnPending func(client.Pending)
+	// OnUnchecked is told of each write of a dry run whose permissions the node cannot check. If it is nil, such a
+	// check fails.
+	OnUnchecked func()
 
-	probes bool   // see Probe
-	reason string // see WithReason
+	probes     bool   // see Probe
+	reason     string // see WithReason
+	checksOnly bool   // see CheckOnlyIf
+	newKey     params // see CheckOnNewKey
 }
 
 // ErrExplained ends a command whose requests were printed instead of sent. It counts as success.
@@ -69,15 +74,18 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 		all[protocol.ParamProbe] = "true"
 	}
 	all.with("Reason", c.reason)
-	version := protocol.KMSVersion
+	declared := protocol.Action{Version: protocol.KMSVersion}
 	if i := slices.IndexFunc(protocol.Actions(), func(a protocol.Action) bool { return a.Name == action }); i >= 0 {
-		version = protocol.Actions()[i].Version
+		declared = protocol.Actions()[i]
 	}
 	if c.Explain {
-		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(version, action, all))
+		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
+	}
+	if c.checksOnly && declared.Kind == protocol.KindWrite {
+		return ResponseInfo{}, c.checkPermissions(ctx, action, all)
 	}
 	return c.exchange(ctx, out, func(out any) (client.Response, error) {
-		return c.Conn.CallVersion(ctx, version, action, all, out)
+		return c.Conn.CallVersion(ctx, declared.Version, action, all, out)
 	})
 }
 
@@ -103,6 +111,9 @@ func (c *Client) sendRows(ctx context.Context, action string, p params, rows []b
 	p.with("Reason", c.reason)
 	if c.Explain {
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainRows(action, p))
+	}
+	if c.checksOnly {
+		return ResponseInfo{}, errors.New("a dry run cannot check " + action)
 	}
 	return c.exchange(ctx, out, func(out any) (client.Response, error) { return c.Conn.SendRows(ctx, action, p, rows, out) })
 }

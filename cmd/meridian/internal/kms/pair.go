@@ -107,7 +107,7 @@ func (c *Client) UnpairRegion(ctx context.Context, partner string) (EndedPair, e
 		PartnerTold bool
 	}](ctx, c, protocol.ActionUnpairRegion, params{"Region": partner})
 	ended := EndedPair{PartnerTold: body.PartnerTold, ResponseInfo: info}
-	if err == nil {
+	if err == nil && !c.checksOnly {
 		err = c.decodeJSONField(protocol.ActionUnpairRegion, body.Status, &ended.Status)
 	}
 	return ended, err

@@ -88,6 +88,10 @@ func (p *Promotion) promote(
 		if err := p.awaitVersions(ctx, s, result); err != nil {
 			return nil, clierr.Wrap(err, "the key is promoted, but its other regions could not be checked: ")
 		}
+	} else if len(followers) > 0 && !s.Explain {
+		if _, _, err := s.DescribeReplicas(ctx, k.ID); err != nil { // as awaitVersions would
+			return nil, err
+		}
 	}
 	return result, cli.CheckAllDone(result.Regions, "the key cannot rotate until you repeat the command successfully")
 }

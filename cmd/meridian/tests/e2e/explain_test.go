@@ -100,7 +100,7 @@ var explained = []struct{ line, actions string }{
 	{"region transport-key", "GetTransportKey"},
 	{"region transport-key --rotate", "RotateTransportKey GetTransportKey"},
 	{"cluster upgrade", "RaiseFeatureLevel"},
-	{"cluster upgrade --dry-run", "DescribeFeatureLevel"},
+	{"cluster upgrade --dry-run", "RaiseFeatureLevel"},
 	{"backup save OUT", "SaveBackup"},
 	{"backup diff JSON", "SaveBackup"},
 	{"seal status", "DescribeKeyring"},

@@ -75,6 +75,7 @@ func runScripts(t *testing.T, dir string) {
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
 			},
 			"textinputs": tryTextInputs,
+			"rehearse":   rehearse,
 			"setenv": func(ts *testscript.TestScript, _ bool, args []string) { // NAME, from the last output
 				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 			},

@@ -88,15 +88,15 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *c
 		if !isPrimary {
 			warnRegional(ctx, s, k, "Only the primary region's aliases are replicated")
 		}
-		if dryRun && !s.Explain {
-			return dryRunSetAlias(ctx, s, subcommand, name, id)
-		}
-		set := s.CreateAlias
+		set := s.CheckOnlyIf(dryRun).CreateAlias
 		if subcommand == "retarget" {
-			set = s.UpdateAlias
+			set = s.CheckOnlyIf(dryRun).UpdateAlias
 		}
 		result := changeResult{Done: outcome, Alias: name, Key: id}
 		result.ResponseInfo, err = set(ctx, name, id)
+		if err == nil && dryRun && !s.Explain {
+			return dryRunSetAlias(ctx, s, subcommand, name, id)
+		}
 		err = printOutcome(s, err, result, fmt.Sprintf("%s points to key %s", name, id))
 		if err == nil && isPrimary {
 			warnAliasConflicts(ctx, s, k.ID, name)
@@ -205,11 +205,11 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 		if err := f.Confirm(ctx, s, &k, name, "delete the alias", "  callers", effect); err != nil {
 			return err
 		}
-		if f.DryRun && !s.Explain {
+		result := changeResult{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}
+		result.ResponseInfo, err = s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).DeleteAlias(ctx, name)
+		if err == nil && f.DryRun && !s.Explain {
 			return changeResult{Use: k.Use}.printDryRun(s, "delete", name)
 		}
-		result := changeResult{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}
-		result.ResponseInfo, err = s.WithReason(f.Reason).DeleteAlias(ctx, name)
 		return printOutcome(s, err, result, name+" is deleted")
 	})
 	f.AddTo(c)

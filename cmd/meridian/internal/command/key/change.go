@@ -108,12 +108,12 @@ but a replica that was disabled with --here stays so.
 		if err != nil {
 			return err
 		}
-		if dryRun && !s.Explain {
-			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
-		}
-		change, err := s.EnableKey(ctx, id, scope.value())
+		change, err := s.CheckOnlyIf(dryRun).EnableKey(ctx, id, scope.value())
 		if err != nil {
 			return err
+		}
+		if dryRun && !s.Explain {
+			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
 		}
 		return scope.print(s, change, changeResult{Done: "enabled", Key: id, State: "Enabled"}, "key "+id+" is enabled")
 	})
@@ -223,7 +223,7 @@ type destructiveChange struct {
 }
 
 // confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
-// applies the change. A dry run stops after the preview.
+// applies the change. A dry run only checks that the caller may apply it.
 func confirmAndApply(
 	ctx context.Context,
 	s *cli.Session,
@@ -260,12 +260,12 @@ func confirmAndApply(
 	if err := f.Confirm(ctx, s, &k, ref, prompt, change.previewLines...); err != nil {
 		return err
 	}
-	if f.DryRun && !s.Explain {
-		return changeResult{Use: k.Use}.printDryRun(s, change.operation, scope.subject(k))
-	}
-	applied, err := change.apply(s.WithReason(f.Reason), k.ID)
+	applied, err := change.apply(s.CheckOnlyIf(f.DryRun).WithReason(f.Reason), k.ID)
 	if err != nil {
 		return err
+	}
+	if f.DryRun && !s.Explain {
+		return changeResult{Use: k.Use}.printDryRun(s, change.operation, scope.subject(k))
 	}
 	result := changeResult{
 		Done:     change.outcome,

@@ -51,6 +51,9 @@ Each rotation adds a new key version; older versions can still decrypt.`,
 			}
 		}
 		if f.dryRun && !s.Explain {
+			if err := f.checkPermissions(ctx, s, request); err != nil {
+				return err
+			}
 			return printDryRun(s, "create", "a key of spec "+request.KeySpec, f.alias)
 		}
 		k, err := f.create(ctx, s, request)
@@ -154,6 +157,19 @@ func (f *keyCreateFlags) checkKeySpec(r kms.CreateKeyRequest) error {
 		)
 	}
 	return checkRotationInterval("--rotate-every", f.rotation)
+}
+
+// checkPermissions returns an error if one of the writes of create would be denied.
+func (f *keyCreateFlags) checkPermissions(ctx context.Context, s *cli.Session, r kms.CreateKeyRequest) error {
+	_, err := s.CheckOnlyIf(true).CreateKey(ctx, r)
+	check, id := s.CheckOnNewKey(r)
+	if err == nil && f.alias != "" {
+		_, err = check.CreateAlias(ctx, f.alias, id)
+	}
+	if err == nil && f.protect {
+		_, err = check.SetDeletionProtection(ctx, id, true, "")
+	}
+	return err
 }
 
 // create creates the key and then, if the flags ask for them, creates its alias and enables deletion protection. The

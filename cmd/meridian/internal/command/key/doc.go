@@ -14,6 +14,6 @@
 // Under --explain-api, requests are printed instead of sent, so responses are empty. Commands then put placeholders
 // where a value from an earlier response belongs.
 //
-// The server decides whether an operation is allowed. This package checks only its own input, and the conditions that a
-// dry run or a preview cannot ask the server about.
+// The server decides whether an operation is allowed, so a dry run makes its writes through CheckOnlyIf. This package
+// checks only its own input, and the conditions that a dry run or a preview cannot ask the server about.
 package key

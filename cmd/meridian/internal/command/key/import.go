@@ -152,7 +152,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 }
 
 // importMaterial reads plaintext key material, fetches a wrapping key from the server, wraps the material locally and
-// imports it. A dry run stops after it has checked the key and the material.
+// imports it. A dry run stops after it has checked the key, the material and the permissions.
 func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
@@ -164,29 +164,30 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 		}
 		wrapped := kms.Placeholder("EncryptedKeyMaterial", "the material under PublicKey")
 		token := kms.Placeholder("ImportToken", protocol.ActionGetParametersForImport)
-		return sendImport(ctx, s, k, wrapped, token, r)
+		return f.sendImport(ctx, s, k, wrapped, token, r)
 	}
 	material, err := f.material.read(s, k.Spec)
 	if err != nil {
 		return err
 	}
 	defer material.Wipe()
-	if f.dryRun {
-		return printDryRun(s, "import material into", "key "+k.ID, "")
-	}
-	p, _, err := s.GetParametersForImport(ctx, k.ID, r.scheme)
+	p, _, err := s.CheckOnlyIf(f.dryRun).GetParametersForImport(ctx, k.ID, r.scheme)
 	if err != nil {
 		return err
+	}
+	if f.dryRun {
+		standIn := base64.StdEncoding.EncodeToString(make([]byte, wrappedBytes)) // for the material and the token
+		return f.sendImport(ctx, s, k, standIn, standIn, r)
 	}
 	wrapped, err := wrapMaterial(material, p, r.scheme)
 	if err != nil {
 		return err
 	}
-	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), p.ImportToken, r)
+	return f.sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), p.ImportToken, r)
 }
 
 // importWrapped imports material that another tool has wrapped, using the files of --wrapped and --import-token. A dry
-// run checks only the key and the form of the files.
+// run checks only the key, the permission and the form of the files.
 func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	wrapped, err := readWrapped(f.wrappedFile)
 	if err != nil {
@@ -200,10 +201,7 @@ func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref str
 	if err != nil {
 		return err
 	}
-	if f.dryRun && !s.Explain {
-		return printDryRun(s, "import material into", "key "+k.ID, "")
-	}
-	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), token, r)
+	return f.sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), token, r)
 }
 
 // findImportableKey describes a key and fails unless its origin is EXTERNAL and it is not pending deletion. Under
@@ -225,7 +223,9 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
-func sendImport(ctx context.Context, s *cli.Session, k kms.Key, wrapped, token string, r importOptions) (err error) {
+func (f *importFlags) sendImport(
+	ctx context.Context, s *cli.Session, k kms.Key, wrapped, token string, r importOptions,
+) (err error) {
 	request := kms.ImportRequest{KeyID: k.ID, EncryptedKeyMaterial: wrapped, ImportToken: token}
 	result := changeResult{Done: "imported", Key: k.ID}
 	text := fmt.Sprintf("imported material into key %s", k.ID)
@@ -234,7 +234,10 @@ func sendImport(ctx context.Context, s *cli.Session, k kms.Key, wrapped, token s
 		result.Expires = r.expires.UTC().Format("2006-01-02T15:04:05Z")
 		text += "; it expires at " + result.Expires
 	}
-	result.ResponseInfo, err = s.ImportKeyMaterial(ctx, request)
+	result.ResponseInfo, err = s.CheckOnlyIf(f.dryRun).ImportKeyMaterial(ctx, request)
+	if err == nil && f.dryRun && !s.Explain {
+		return printDryRun(s, "import material into", "key "+k.ID, "")
+	}
 	return printOutcome(s, err, result, text)
 }
 

@@ -80,26 +80,26 @@ func wrapMaterial(material crypto.Secret, p kms.ImportParameters, scheme crypto.
 
 // writeParameters implements --parameters-only: it writes a wrapping key and its import token into a directory, and
 // prints the commands that complete the import. It creates the directory and replaces earlier files. A dry run only
-// checks the key.
+// checks the key and the permission.
 func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
 		return err
 	}
-	if f.dryRun && !s.Explain {
-		return printDryRun(s, "get parameters to import material into", "key "+k.ID, "")
-	}
-	if !s.Explain {
+	if !f.dryRun && !s.Explain {
 		if err := outfile.MkdirAll(f.parametersDir, 0o700); err != nil {
 			return clierr.UsageError("--parameters-only: %w", err)
 		}
 	}
-	p, info, err := s.GetParametersForImport(ctx, k.ID, r.scheme)
+	p, info, err := s.CheckOnlyIf(f.dryRun).GetParametersForImport(ctx, k.ID, r.scheme)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
 		return kms.ErrExplained
+	}
+	if f.dryRun {
+		return printDryRun(s, "get parameters to import material into", "key "+k.ID, "")
 	}
 	der, err := publicKeyDER(p)
 	if err != nil {

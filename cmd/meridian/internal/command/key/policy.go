@@ -109,7 +109,7 @@ each user gains or loses, and asks for confirmation.`,
 }
 
 // putKeyPolicy lints a policy and stores it as the policy of a key. It first shows the effects if a preview is wanted,
-// and asks for confirmation only on a terminal and without --yes. A dry run stops after the preview.
+// and asks for confirmation only on a terminal and without --yes. A dry run stores nothing.
 func putKeyPolicy(
 	ctx context.Context,
 	s *cli.Session,
@@ -150,11 +150,11 @@ func putKeyPolicy(
 			return err
 		}
 	}
-	if f.DryRun && !s.Explain {
+	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
+	result.ResponseInfo, err = s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).SetKeyPolicy(ctx, k.ID, policy)
+	if err == nil && f.DryRun && !s.Explain {
 		return preview.printDryRun(s, "replace", "the policy of key "+k.ID)
 	}
-	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
-	result.ResponseInfo, err = s.WithReason(f.Reason).SetKeyPolicy(ctx, k.ID, policy)
 	return printOutcome(s, err, result, "replaced the policy of key "+k.ID)
 }
 

@@ -38,15 +38,15 @@ protection is turned off with --off. A protected key can still be disabled, and
 		if off {
 			outcome = "no longer protected"
 		}
-		if dryRun && !s.Explain {
+		result := changeResult{Done: outcome, Key: id}
+		result.ResponseInfo, err = s.CheckOnlyIf(dryRun).SetDeletionProtection(ctx, id, !off, description)
+		if err == nil && dryRun && !s.Explain {
 			k, err := describeForChange(ctx, s, id, "protect")
 			if err != nil {
 				return err
 			}
 			return printDryRunOutcome(s, outcome, k.ID)
 		}
-		result := changeResult{Done: outcome, Key: id}
-		result.ResponseInfo, err = s.SetDeletionProtection(ctx, id, !off, description)
 		return printOutcome(s, err, result, fmt.Sprintf("key %s is %s", id, outcome))
 	})
 	c.Flags().BoolVar(&off, "off", false, "turn deletion protection off")

@@ -149,6 +149,10 @@ func (f *replicaAddFlags) add(
 			return nil, nil // there is nothing to send, and nothing to revoke
 		}
 		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it rejects a dry run
+			_, _, err := s.CheckOnlyIf(true).ReplicateKey(ctx, kms.ReplicaChange{KeyID: k.ID, Region: f.to}, f.keepAliases)
+			if err != nil {
+				return nil, err
+			}
 			return result, nil
 		}
 	}

@@ -100,13 +100,17 @@ version.`,
 	return c
 }
 
-// rotate creates a new version of the key now and prints the result. A dry run only checks the key's state and origin.
+// rotate creates a new version of the key now and prints the result. A dry run only checks the permission, and the
+// key's state and origin.
 func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string) error {
 	ref, err := s.KeyRef(ctx, keyArg)
 	if err != nil {
 		return err
 	}
 	if f.dryRun && !s.Explain {
+		if _, err := createVersion(ctx, s.CheckOnlyIf(true), ref, f.force); err != nil {
+			return err
+		}
 		k, err := describeRotatableKey(ctx, s, ref)
 		if err != nil {
 			return err
@@ -174,7 +178,7 @@ func warnIfKeyPair(ctx context.Context, s *cli.Session, id string) {
 }
 
 // setPolicy turns automatic rotation on if --every is set, and otherwise off, and prints the result. A dry run only
-// checks the key's state, origin and spec.
+// checks the permission, and the key's state, origin and spec.
 func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg string) error {
 	id, err := s.KeyID(ctx, keyArg)
 	if err != nil {
@@ -184,7 +188,9 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 	if f.every != "" {
 		outcome = "rotated every " + f.every
 	}
-	if f.dryRun && !s.Explain {
+	result := changeResult{Done: outcome, Key: id}
+	result.ResponseInfo, err = s.CheckOnlyIf(f.dryRun).UpdateRotationPolicy(ctx, id, f.every)
+	if err == nil && f.dryRun && !s.Explain {
 		k, err := describeRotatableKey(ctx, s, id)
 		switch {
 		case err != nil:
@@ -196,8 +202,6 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 		}
 		return printDryRunOutcome(s, outcome, k.ID)
 	}
-	result := changeResult{Done: outcome, Key: id}
-	result.ResponseInfo, err = s.UpdateRotationPolicy(ctx, id, f.every)
 	return printOutcome(s, err, result, fmt.Sprintf("key %s is %s", id, outcome))
 }
 

@@ -114,6 +114,16 @@ func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Com
 
 // dryRunTags prints the dry-run result of a tag change.
 func dryRunTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, remove []string) error {
+	if len(remove) > 0 {
+		if _, err := s.CheckOnlyIf(true).UntagResource(ctx, id, remove); err != nil {
+			return err
+		}
+	}
+	if len(set) > 0 {
+		if _, err := s.CheckOnlyIf(true).TagResource(ctx, id, set); err != nil {
+			return err
+		}
+	}
 	k, err := describeIfVisible(ctx, s, id)
 	if err := cmp.Or(err, checkHome(k)); err != nil {
 		return err

@@ -99,16 +99,16 @@ no aliases. That works in one region at a time.
 
 // cancelDeletion cancels the scheduled deletion of a key that is still pending deletion.
 func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id string) error {
-	if f.dryRun && !s.Explain {
-		return f.previewCancellation(ctx, s, id)
-	}
-	cancel := s.CancelKeyDeletion
+	cancel := s.CheckOnlyIf(f.dryRun).CancelKeyDeletion
 	if f.disabled {
-		cancel = s.KeepKeyDisabled
+		cancel = s.CheckOnlyIf(f.dryRun).KeepKeyDisabled
 	}
 	change, err := cancel(ctx, id, f.scope.value())
 	if err != nil || s.Explain {
 		return explainMissingAction(err)
+	}
+	if f.dryRun {
+		return f.previewCancellation(ctx, s, id)
 	}
 	result := changeResult{Done: "kept", Key: id, ResponseInfo: change.ResponseInfo}
 	message := "no longer scheduled for deletion"

@@ -28,15 +28,15 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if dryRun && !s.Explain {
+		result := changeResult{Done: "updated", Key: id}
+		result.ResponseInfo, err = s.CheckOnlyIf(dryRun).UpdateKeyDescription(ctx, id, description)
+		if err == nil && dryRun && !s.Explain {
 			k, err := describeForChange(ctx, s, id, "update")
 			if err != nil {
 				return err
 			}
 			return printDryRunOutcome(s, "updated", k.ID)
 		}
-		result := changeResult{Done: "updated", Key: id}
-		result.ResponseInfo, err = s.UpdateKeyDescription(ctx, id, description)
 		return printOutcome(s, err, result, fmt.Sprintf("key %s is updated", id))
 	})
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that describes the key's purpose; an empty value "+

@@ -303,9 +303,6 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
 		return err
 	}
-	if f.DryRun && !s.Explain {
-		return s.Value(r, r.statement)
-	}
 	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
@@ -313,9 +310,12 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if r.everywhere {
 		scope = kms.ScopeAll
 	}
-	change, err := s.WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, scope)
+	change, err := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, scope)
 	if err != nil || s.Explain {
 		return err
+	}
+	if f.DryRun {
+		return s.Value(r, r.statement)
 	}
 	r.ResponseInfo = change.ResponseInfo
 	r.Regions = change.Regions

@@ -100,6 +100,11 @@ func (f *rollbackFlags) openRestorer(
 		if err != nil {
 			return nil, nil, err
 		}
+		if f.dryRun {
+			if err := t.CheckWritable(ctx); err != nil {
+				return nil, nil, errors.Join(tableError(err), t.Close())
+			}
+		}
 		return t, t.Close, nil
 	case h.Output != "":
 		return nil, nil, clierr.UsageError(

@@ -73,11 +73,10 @@ runs an older build. An unreachable node must be upgraded before it can rejoin.`
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		call := s.RaiseFeatureLevel
-		if dryRun {
-			call = s.DescribeFeatureLevel
+		view, err := s.CheckOnlyIf(dryRun).RaiseFeatureLevel(ctx)
+		if err == nil && dryRun && !s.Explain {
+			view, err = s.DescribeFeatureLevel(ctx)
 		}
-		view, err := call(ctx)
 		if err != nil || s.Explain {
 			return err
 		}

@@ -149,6 +149,13 @@ func (u *hostUser) provision(ctx context.Context) (cli.StoredAccessKey, error) {
 	return u.replaceAccessKeys(ctx)
 }
 
+// checkPermissions returns an error if one of the calls of provision would be denied.
+func (u hostUser) checkPermissions(ctx context.Context) error {
+	u.remote = u.remote.CheckOnlyIf(true)
+	_, err := u.provision(ctx)
+	return err
+}
+
 func (u *hostUser) create(ctx context.Context, state hostUserState) (err error) {
 	if state.isLocal {
 		_, _, err = u.remote.CreateLocalUser(ctx, u.name, u.comments())
@@ -185,6 +192,7 @@ func (u *hostUser) putPolicy(ctx context.Context, state hostUserState) error {
 
 func (u *hostUser) attachPolicy(ctx context.Context) error {
 	attached, err := u.remote.AttachedPolicies(ctx, u.name)
+	err = ignoreMissingUser(err)
 	if err == nil && !slices.Contains(attached, u.policy()) {
 		_, err = u.remote.AttachPolicy(ctx, u.policy(), u.name)
 	}
@@ -193,7 +201,7 @@ func (u *hostUser) attachPolicy(ctx context.Context) error {
 
 func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, error) {
 	old, err := u.remote.AccessKeys(ctx, u.name)
-	if err != nil {
+	if ignoreMissingUser(err) != nil {
 		return cli.StoredAccessKey{}, err
 	}
 	if u.remote.Explain {
@@ -207,4 +215,13 @@ func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, 
 	created, _, err := u.remote.CreateAccessKey(ctx, kms.AccessKeyRequest{UserName: u.name})
 	key := kms.Credentials{AccessKeyID: created.AccessKeyID, AccessKeySecret: created.AccessKeySecret}
 	return cli.StoredAccessKey{Credentials: key, User: u.name}, err
+}
+
+// ignoreMissingUser lets a dry run, which has not created the user, continue after a lookup. In a real run, the next
+// write reports a missing user.
+func ignoreMissingUser(err error) error {
+	if kms.HasErrorCode(err, protocol.CodeEntityNotExistUser) {
+		return nil
+	}
+	return err
 }

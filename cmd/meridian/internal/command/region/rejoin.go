@@ -76,8 +76,12 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if err := f.review(ctx, p, &view); err != nil {
 		return err
 	}
+	t := takeover{v, s, view.Returning, f.Reason, false}
 	if f.DryRun && !s.Explain {
-		return s.Value(view, view.write)
+		if view.Review != nil { // the caller is root in both regions, but may be denied in a key's third region
+			_, err = t.promoteRemainingKeys(ctx, true)
+		}
+		return printThenFail(s, view, view.write, err)
 	}
 	if view.Review != nil && !s.Explain {
 		view.writeChanges(s.Err) // even under --yes, because this is the only record of what is overwritten
@@ -89,7 +93,7 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		return err
 	}
 	if view.Review != nil {
-		if _, err := (takeover{v, s, view.Returning, f.Reason, false}).run(ctx); err != nil {
+		if _, err := t.run(ctx); err != nil {
 			return clierr.Wrap(err, "the takeover that precedes the rejoin is not finished: ")
 		}
 		if err := p.Rejoin(ctx); err != nil {

@@ -103,6 +103,9 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	}
 	t := takeover{v, s, f.lost, f.Reason, f.keepDifferences}
 	if f.DryRun && !s.Explain {
+		if _, err := s.CheckOnlyIf(true).TakeOverRegion(ctx, f.lost); err != nil {
+			return err
+		}
 		view.remainingKeys, err = t.promoteRemainingKeys(ctx, true)
 		return printThenFail(s, view, view.write, err)
 	}

@@ -39,8 +39,8 @@ they start a new migration.`,
 		Args: cobra.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		if rotate && !dryRun {
-			if _, err := s.RotateTransportKey(ctx); err != nil {
+		if rotate {
+			if _, err := s.CheckOnlyIf(dryRun).RotateTransportKey(ctx); err != nil {
 				return err
 			}
 		}

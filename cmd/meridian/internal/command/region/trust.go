@@ -121,7 +121,11 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	if err := f.apply(ctx, pins); err != nil {
 		return err
 	}
-	if user != nil && !f.dryRun {
+	if user != nil && f.dryRun {
+		if err := user.checkPermissions(ctx); err != nil {
+			return clierr.Wrap(err, "region %s: ", other.ID)
+		}
+	} else if user != nil {
 		key, err = user.provision(ctx)
 		if err != nil {
 			return clierr.Wrap(err, "%s is now trusted, but user %s is not ready there (run the same command again): ",

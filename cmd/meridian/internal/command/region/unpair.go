@@ -70,6 +70,9 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 		DryRun:      f.DryRun,
 	}
 	if f.DryRun && !s.Explain {
+		if _, err := s.CheckOnlyIf(true).UnpairRegion(ctx, view.Partner); err != nil {
+			return err
+		}
 		return s.Value(view, view.write)
 	}
 	if err := f.Prompt(s, view.Partner, "end the pair", view.writeEffects); err != nil {

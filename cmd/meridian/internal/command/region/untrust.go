@@ -61,8 +61,12 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	if err != nil {
 		return err
 	}
-	if trust.Partner == id && dryRun {
-		if err := checkLinkIsSpare(ctx, s); err != nil {
+	if dryRun {
+		_, err := s.CheckOnlyIf(true).UntrustRegion(ctx, id)
+		if err == nil && trust.Partner == id {
+			err = checkLinkIsSpare(ctx, s)
+		}
+		if err != nil {
 			return err
 		}
 	}

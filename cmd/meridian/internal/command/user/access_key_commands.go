@@ -125,9 +125,21 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	return fmt.Errorf("could not write the secret, so the new access key was deleted: %w", err)
 }
 
+// checkPermissions returns an error if the caller may not create the access key.
+func (f *accessKeyFlags) checkPermissions(ctx context.Context, s *cli.Session, user string) error {
+	request, err := f.request(user)
+	if err == nil {
+		_, _, err = s.CheckOnlyIf(true).CreateAccessKey(ctx, request)
+	}
+	return err
+}
+
 // dryRunCreate prints the dry-run result of `ak create`, or fails if the user is at the limit. Permanent and expiring
 // access keys have separate limits.
 func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user string) error {
+	if err := f.checkPermissions(ctx, s, user); err != nil {
+		return err
+	}
 	if err := checkUserHome(ctx, s, user, true); err != nil {
 		return err
 	}
@@ -216,12 +228,10 @@ func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	cli.AddDryRun(c, &dryRun)
 	noCheck := func(*cli.Session) error { return nil }
 	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k kms.AccessKey) error {
-		if err := checkUserHome(ctx, s, k.User, dryRun); err != nil {
-			return err
-		}
 		result := changeResult{Done: "enabled", User: k.User, AccessKey: k.ID}
-		return result.apply(s, "access key "+k.ID, dryRun, func() (kms.ResponseInfo, error) {
-			return s.UpdateAccessKey(ctx, &k, statusActive)
+		return result.apply(s, "access key "+k.ID, dryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
+			info, err := c.UpdateAccessKey(ctx, &k, statusActive)
+			return info, cmp.Or(err, checkUserHome(ctx, s, k.User, dryRun))
 		})
 	})
 }
@@ -255,9 +265,6 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 func (w accessKeyRevocation) run(
 	ctx context.Context, s *cli.Session, k kms.AccessKey, f *cli.ConfirmFlags,
 ) error {
-	if err := checkUserHome(ctx, s, k.User, f.DryRun && w.newStatus == ""); err != nil {
-		return err
-	}
 	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
 	if !f.Yes || f.DryRun {
 		keys := []kms.AccessKey{k}
@@ -279,17 +286,16 @@ func (w accessKeyRevocation) run(
 		}
 	}
 	result := changeResult{Done: w.subcommand + "d", User: k.User, AccessKey: k.ID, Reason: f.Reason}
-	if !skipsWrite(s, f.DryRun) {
-		// Both calls update the regions in k, because the key may have been exported while the prompt was open.
-		var err error
-		if w.newStatus == "" {
-			result.ResponseInfo, err = s.WithReason(f.Reason).DeleteAccessKey(ctx, &k)
-		} else {
-			result.ResponseInfo, err = s.WithReason(f.Reason).UpdateAccessKey(ctx, &k, w.newStatus)
-		}
-		if err != nil {
-			return err
-		}
+	// Both calls update the regions in k, because the key may have been exported while the prompt was open.
+	c := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason)
+	var err error
+	if w.newStatus == "" {
+		result.ResponseInfo, err = c.DeleteAccessKey(ctx, &k)
+	} else {
+		result.ResponseInfo, err = c.UpdateAccessKey(ctx, &k, w.newStatus)
+	}
+	if err := cmp.Or(err, checkUserHome(ctx, s, k.User, f.DryRun && w.newStatus == "")); err != nil {
+		return err
 	}
 	result.OtherRegions = withoutPartner(ctx, s, k.User, k.OtherRegions())
 	defer warnOtherRegions(s, result.OtherRegions, "access key", "ak "+w.subcommand+" "+k.ID)

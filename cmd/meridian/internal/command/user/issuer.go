@@ -235,10 +235,9 @@ func removeIssuer(ctx context.Context, s *cli.Session, issuer kms.Issuer, f *cli
 		return err
 	}
 	result := changeResult{Done: "removed", Issuer: issuer.Name, Reason: f.Reason}
-	if !skipsWrite(s, f.DryRun) {
-		if result.ResponseInfo, err = s.WithReason(f.Reason).DeleteIssuer(ctx, issuer.ID); err != nil {
-			return err
-		}
+	result.ResponseInfo, err = s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).DeleteIssuer(ctx, issuer.ID)
+	if err != nil {
+		return err
 	}
 	if !hasPreview {
 		if trusts, err = trustsOfIssuer(ctx, s, issuer.ID); err != nil {

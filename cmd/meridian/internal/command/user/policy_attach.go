@@ -1,6 +1,7 @@
 package user
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -73,19 +74,18 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			result.Done = "attached already"
 			return result.report(s, subject, false)
 		}
-		if skipsWrite(s, f.DryRun) {
-			if err := checkAttachment(ctx, s, p, user); err != nil {
-				return err
-			}
-		}
 		var err error
 		check := policyChange("Attach", p, user)
 		result.Rights, err = confirmPermissionLoss(ctx, s, &f, check, policy, "attach it")
 		if err != nil {
 			return err
 		}
-		return result.apply(s, subject, f.DryRun, func() (kms.ResponseInfo, error) {
-			return s.WithReason(f.Reason).AttachPolicy(ctx, p, user)
+		return result.apply(s, subject, f.DryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
+			info, err := c.AttachPolicy(ctx, p, user)
+			if err == nil && skipsWrite(s, f.DryRun) {
+				err = checkAttachment(ctx, s, p, user)
+			}
+			return info, err
 		})
 	})
 }
@@ -126,9 +126,6 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 				"user %s has no policy %s; to list the user's policies: meridian user describe %[1]s", user, policy,
 			))
 		}
-		if err := checkUserHome(ctx, s, user, f.DryRun); err != nil {
-			return err
-		}
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error
 		if f.NeedsPreview(s) {
@@ -149,8 +146,9 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return result.apply(s, "policy "+policy+" of user "+user, f.DryRun, func() (kms.ResponseInfo, error) {
-			return s.WithReason(f.Reason).DetachPolicy(ctx, p, user)
+		return result.apply(s, "policy "+policy+" of user "+user, f.DryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
+			info, err := c.DetachPolicy(ctx, p, user)
+			return info, cmp.Or(err, checkUserHome(ctx, s, user, f.DryRun))
 		})
 	})
 }

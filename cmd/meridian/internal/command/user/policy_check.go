@@ -183,7 +183,7 @@ func (f *checkFlags) keyPolicyChange(ctx context.Context, s *cli.Session) (chang
 }
 
 // activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A failure leaves
-// the earlier policies active. A dry run only prints the preview.
+// the earlier policies active. A dry run only prints the preview and checks the permission.
 func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
 	policies := cliout.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {
@@ -194,10 +194,12 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 			},
 		}
 	} else if f.DryRun {
-		return printResult(s, c, func(w io.Writer) {
+		errPrint := printResult(s, c, func(w io.Writer) {
 			c.write(w)
 			fmt.Fprintf(w, "%s to be activated: %s\n", policies, notConfirmedHint)
 		})
+		_, err := s.CheckOnlyIf(true).JudgeKeyPolicy(ctx, c.PendingKeys[0]) // it is for root, whatever the key
+		return cmp.Or(errPrint, err)
 	} else if !f.Yes {
 		if err := f.Prompt(s, "judge", "activate "+policies, c.write); err != nil {
 			return err

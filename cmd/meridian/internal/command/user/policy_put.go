@@ -80,11 +80,11 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, local
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
 		result.Version = "v1"
-		return result.apply(s, "policy "+name, f.DryRun, func() (kms.ResponseInfo, error) {
-			if local {
-				return createLocalPolicy(ctx, s.WithReason(f.Reason), name, document, "")
+		return result.apply(s, "policy "+name, f.DryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
+			if local && !skipsWrite(s, f.DryRun) { // createLocalPolicy reads the policy back
+				return createLocalPolicy(ctx, c, name, document, "")
 			}
-			return s.WithReason(f.Reason).CreatePolicy(ctx, name, document, "")
+			return c.CreatePolicy(ctx, name, document, "")
 		})
 	case err != nil:
 		return err
@@ -105,12 +105,13 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, local
 		return err
 	}
 	result.Done = "replaced"
-	if skipsWrite(s, f.DryRun) {
-		return result.report(s, "policy "+name, true)
-	}
-	result.Version, result.ResponseInfo, err = s.WithReason(f.Reason).CreatePolicyVersion(ctx, name, document)
+	c := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason)
+	result.Version, result.ResponseInfo, err = c.CreatePolicyVersion(ctx, name, document)
 	if err != nil {
 		return err
+	}
+	if skipsWrite(s, f.DryRun) {
+		return result.report(s, "policy "+name, true)
 	}
 	return printResult(s, result, func(w io.Writer) {
 		fmt.Fprintf(w, "policy %s is replaced: the current version is %s\n", name, cliout.Printable(result.Version))
@@ -131,9 +132,6 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 		if err := cmp.Or(checkCustomPolicyName(p), f.Check(s)); err != nil {
 			return err
 		}
-		if err := checkPolicyHome(ctx, s, name, f.DryRun); err != nil {
-			return err
-		}
 		users, err := s.PolicyUsers(ctx, name)
 		if err != nil {
 			return err
@@ -151,8 +149,9 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		result := changeResult{Done: "deleted", Policy: name, Reason: f.Reason}
-		return result.apply(s, "policy "+name, f.DryRun, func() (kms.ResponseInfo, error) {
-			return s.WithReason(f.Reason).DeletePolicy(ctx, name)
+		return result.apply(s, "policy "+name, f.DryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
+			info, err := c.DeletePolicy(ctx, name)
+			return info, cmp.Or(err, checkPolicyHome(ctx, s, name, f.DryRun))
 		})
 	})
 }

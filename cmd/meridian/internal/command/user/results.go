@@ -96,15 +96,13 @@ func (c changeResult) report(s *cli.Session, subject string, dryRun bool) error 
 // the write is only printed.
 func skipsWrite(s *cli.Session, dryRun bool) bool { return dryRun && !s.Explain }
 
-// apply calls write, unless this is a dry run, and reports c as the result.
+// apply calls write and reports c as the result. In a dry run, write gets a client that only checks permissions.
 func (c changeResult) apply(
-	s *cli.Session, subject string, dryRun bool, write func() (kms.ResponseInfo, error),
+	s *cli.Session, subject string, dryRun bool, write func(*kms.Client) (kms.ResponseInfo, error),
 ) (err error) {
-	if !skipsWrite(s, dryRun) {
-		c.ResponseInfo, err = write()
-		if err != nil {
-			return err
-		}
+	c.ResponseInfo, err = write(s.CheckOnlyIf(dryRun).WithReason(c.Reason))
+	if err != nil {
+		return err
 	}
 	return c.report(s, subject, dryRun)
 }

@@ -169,6 +169,9 @@ precedence, so remove that.`,
 
 // dryRunAdd prints the dry-run result of `user trust add`, or fails if the trust cannot be added.
 func (f *trustFlags) dryRunAdd(ctx context.Context, s *cli.Session, user string) error {
+	if _, err := f.add(ctx, s.CheckOnlyIf(true), "", user); err != nil {
+		return err
+	}
 	if err := f.checkIssuer(ctx, s); err != nil {
 		return err
 	}

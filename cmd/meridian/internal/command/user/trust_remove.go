@@ -64,6 +64,11 @@ regions that the trust was exported to or imported from.`,
 }
 
 func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) (err error) {
+	if skipsWrite(s, f.DryRun) {
+		if _, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.Subject); err != nil {
+			return err
+		}
+	}
 	// Listing the trusts waits for unreachable nodes, so --yes skips it.
 	if !f.Yes || f.DryRun {
 		if err := r.preview(ctx, s, f); err != nil {

@@ -73,12 +73,15 @@ does not follow the alias if it is retargeted.
 }
 
 // run creates the user with its policies and credentials. If a step after CreateUser fails, it tries to delete the user
-// again. A dry run stops after prepare and prints the user's own policy.
+// again. A dry run stops before the first write, and prints the user's own policy.
 func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err := uc.prepare(ctx, s); err != nil {
 		return err
 	}
 	if skipsWrite(s, uc.dryRun) {
+		if err := uc.checkPermissions(ctx, s); err != nil {
+			return err
+		}
 		result := changeResult{Done: "created", User: uc.name, Policy: uc.ownPolicyName(), Document: uc.document}
 		return result.report(s, "user "+uc.name, true)
 	}
@@ -103,6 +106,40 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	}
 	if uc.document == "" && len(uc.policies) == 0 {
 		s.Hint("User %s has no permissions yet. To grant some: meridian policy attach POLICY %[1]s", uc.name)
+	}
+	return nil
+}
+
+// checkPermissions returns an error if createUser or one of the writes of provision would be denied.
+func (uc *userCreation) checkPermissions(ctx context.Context, s *cli.Session) error {
+	s = s.CheckOnlyIf(true)
+	_, err := uc.createUser(ctx, s)
+	if err == nil && uc.document != "" {
+		_, err = s.CreatePolicy(ctx, uc.ownPolicyName(), uc.document, "")
+	}
+	if err == nil {
+		err = uc.attachPolicies(ctx, s)
+	}
+	switch {
+	case err != nil:
+	case uc.workload.isUsed:
+		_, err = uc.workload.add(ctx, s, "", uc.name)
+	default:
+		err = uc.accessKey.checkPermissions(ctx, s, uc.name)
+	}
+	return err
+}
+
+// attachPolicies attaches the user's own policy, if it gets one, and those of --policy.
+func (uc *userCreation) attachPolicies(ctx context.Context, s *cli.Session) error {
+	policies := uc.attached
+	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
+		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)
+	}
+	for _, p := range policies {
+		if _, err := s.AttachPolicy(ctx, p, uc.name); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -238,17 +275,13 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 	if err != nil {
 		return err
 	}
-	policies := uc.attached
-	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
+	if uc.document != "" {
 		if err := uc.createOwnPolicy(ctx, s); err != nil {
 			return err
 		}
-		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)
 	}
-	for _, p := range policies {
-		if _, err := s.AttachPolicy(ctx, p, uc.name); err != nil {
-			return err
-		}
+	if err := uc.attachPolicies(ctx, s); err != nil {
+		return err
 	}
 	if uc.workload.isUsed {
 		return uc.workload.provision(ctx, s, uc.name, region, uc.accessKey.aws)

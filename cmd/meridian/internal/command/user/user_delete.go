@@ -53,13 +53,14 @@ granted to the deleted user.`,
 		if err != nil {
 			return err
 		}
-		if !skipsWrite(s, f.DryRun) {
-			result.ResponseInfo, err = removeUser(ctx, s.WithReason(f.Reason), name, d.AccessKeys, d.Policies, result.Policy)
-			if err != nil {
-				return clierr.Wrap(err,
-					"user %s may have lost access keys or policies; run the same command again to resume: ", name,
-				)
-			}
+		client := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason)
+		result.ResponseInfo, err = removeUser(ctx, client, name, d.AccessKeys, d.Policies, result.Policy)
+		if err != nil && f.DryRun {
+			return err
+		} else if err != nil {
+			return clierr.Wrap(err,
+				"user %s may have lost access keys or policies; run the same command again to resume: ", name,
+			)
 		}
 		defer warnOtherRegions(s, result.OtherRegions, d.credentialsText(), "user delete "+name)
 		return result.report(s, "user "+name, f.DryRun)

@@ -155,10 +155,9 @@ func userNames(users []kms.User) string {
 // end ends the sessions of one user, unless this is a dry run. It replaces the secrets only in the user's home.
 func (e *sessionEnding) end(ctx context.Context, s *cli.Session, u kms.User) (ended kms.EndedSessions, err error) {
 	newSecrets := e.newSecrets && (!u.Pairing.IsPaired() || u.Pairing.Home == e.region)
-	if skipsWrite(s, e.confirm.DryRun) {
+	ended, err = s.CheckOnlyIf(e.confirm.DryRun).WithReason(e.confirm.Reason).EndUserSessions(ctx, u.Name, newSecrets)
+	if err == nil && skipsWrite(s, e.confirm.DryRun) {
 		ended, err = planEndSessions(ctx, s, u.Name, newSecrets)
-	} else {
-		ended, err = s.WithReason(e.confirm.Reason).EndUserSessions(ctx, u.Name, newSecrets)
 	}
 	ended.OtherRegions = withoutPartner(ctx, s, u.Name, ended.OtherRegions)
 	return ended, err

@@ -97,7 +97,7 @@ revoke it in both.`,
 }
 
 // run exports the named users, or all users if names is empty, and writes the export file to stdout. A dry run only
-// fetches the transport key and checks the users.
+// fetches the transport key and checks the users and the permission to export them.
 func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, names []string) error {
 	if f.to == "" {
 		return clierr.UsageError("--to REGION is required; to list regions: meridian region list")
@@ -117,17 +117,13 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if len(names)+len(file.Deleted) == 0 && !s.Explain {
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no users; to create one: meridian user create"))
 	}
-	if skipsWrite(s, f.dryRun) {
-		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
-		return result.report(s, cliout.FormatCount(uint64(len(names)), "user", "users"), true)
-	}
 	trusts, err := countActiveTrusts(ctx, s, names)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		request.UserName = name
-		encrypted, resp, err := s.ExportUser(ctx, request)
+		encrypted, resp, err := s.CheckOnlyIf(f.dryRun).ExportUser(ctx, request)
 		if err != nil {
 			return clierr.Wrap(err, "user %s: ", name)
 		}
@@ -136,6 +132,10 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	}
 	if s.Explain {
 		return nil
+	}
+	if f.dryRun {
+		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
+		return result.report(s, cliout.FormatCount(uint64(len(names)), "user", "users"), true)
 	}
 	return file.write(ctx, s)
 }

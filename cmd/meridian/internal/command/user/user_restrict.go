@@ -16,18 +16,18 @@ import (
 const takesEffect = "on every node when this command returns"
 
 // restrictUser calls RestrictUser, which sets a user's status or rate limits, and returns the updated user. A dry run
-// only checks that the user exists and, unless it is disabled, that this region is its home.
+// only checks the permission, that the user exists and, unless it is disabled, that this region is its home.
 func restrictUser(
 	ctx context.Context, c *kms.Client, r kms.Restriction, dryRun bool,
 ) (kms.User, kms.ResponseInfo, error) {
-	if dryRun && !c.Explain {
-		u, err := c.WithReason("").GetUser(ctx, r.UserName)
+	u, info, err := c.CheckOnlyIf(dryRun).RestrictUser(ctx, r)
+	if err == nil && dryRun && !c.Explain {
+		u, err = c.WithReason("").GetUser(ctx, r.UserName)
 		if err == nil && r.Status != statusInactive {
 			err = checkHome(ctx, c, "user "+u.Name, u.Pairing)
 		}
-		return u, kms.ResponseInfo{}, err
 	}
-	return c.RestrictUser(ctx, r)
+	return u, info, err
 }
 
 func newUserEnableCommand(v *cli.APICommand) *cobra.Command {

@@ -130,13 +130,23 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 5 {
 		t.Fatalf("Run returned %+v, %v; want Counts.Moved = 5 and no error", last, err)
 	}
-	rollBack := func() (*undo.Result, error) {
+	rollBack := func(dry bool) (*undo.Result, error) {
 		_, f := dirConfig(t, base, nil)
-		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(cfg.Journal), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(cfg.Journal), Input: testHeader.Input}, f, dry, nil)
 		return r, errors.Join(err, f.Close())
 	}
 	open := shut(t, dir, map[string]os.FileMode{"closed": 0o500, "hidden": 0, "secret.dek": 0})
-	r, err := rollBack()
+	openLog := shut(t, "", map[string]os.FileMode{undo.Path(cfg.Journal): 0o400})
+	for _, dry := range []bool{true, false} {
+		if _, err := rollBack(dry); !errors.Is(err, os.ErrPermission) {
+			t.Fatalf("with a read-only undo file, rollBack(%t) returned %v; want a denial", dry, err)
+		}
+	}
+	openLog()
+	if r, err := rollBack(true); err != nil || r.Restored != 2 || r.Left != 3 {
+		t.Fatalf("the dry run returned %+v, %v; want Restored = 2, Left = 3 and no error", r, err)
+	}
+	r, err := rollBack(false)
 	if err != nil || r.Restored != 2 || r.Left != 3 {
 		t.Fatalf("rollBack() returned %+v, %v; want Restored = 2, Left = 3 and no error", r, err)
 	}
@@ -146,7 +156,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 		}
 	}
 	open()
-	if r, err := rollBack(); err != nil || r.Restored != 3 || r.AsBefore != 2 || r.Left != 0 {
+	if r, err := rollBack(false); err != nil || r.Restored != 3 || r.AsBefore != 2 || r.Left != 0 {
 		t.Errorf("rollBack() returned %+v, %v; want Restored = 3, AsBefore = 2, Left = 0 and no error", r, err)
 	}
 	for name, is := range migratetest.ReadFiles(t, dir) {

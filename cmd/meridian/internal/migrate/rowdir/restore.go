@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
 
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
@@ -65,6 +68,8 @@ func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 		return undo.StateBefore, nil
 	case !bytes.Equal(content, c.After):
 		return undo.StateOther, nil
+	case dry && isDenied(unix.Access(filepath.Join(f.root.Name(), filepath.Dir(c.Key)), unix.W_OK)):
+		return undo.StateRejected, nil
 	case dry:
 		return undo.StateAfter, nil
 	}

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -73,7 +76,11 @@ func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress fu
 	defer r.Close()
 	b := &rollback{to: to, dry: dry, left: map[string]leftRow{}, progress: progress}
 	end := func() error { return nil }
-	if !dry {
+	if dry {
+		if err := unix.Access(file.Path, unix.W_OK); err != nil {
+			return nil, &fs.PathError{Op: "open", Path: file.Path, Err: err} // as beginRollback would fail
+		}
+	} else {
 		if res, ok := to.(reserver); ok { // first, so that a rejected rollback leaves no marker in the log
 			if err := res.Reserve(); err != nil {
 				return nil, err

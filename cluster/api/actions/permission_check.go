@@ -1,0 +1,44 @@
+package actions
+
+import (
+	"context"
+	"slices"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+// CheckPermissions validates and authorizes the request as one for the named write, and returns the error with which
+// that write would be denied. It never calls the write's handler, so it changes nothing.
+func (c *Call) CheckPermissions(ctx context.Context, write string) error {
+	all := c.Config().Actions.all
+	i := slices.IndexFunc(all, func(a Action) bool { return a.Name == write && a.Kind == protocol.KindWrite })
+	if i < 0 {
+		return wire.Invalid(protocol.ParamCheckedAction, "it must name an action that writes")
+	}
+	own := c.Action
+	defer func() { c.Action = own }()
+	c.Action = &all[i]
+	if err := CheckParams(c.Action, c.Params); err != nil {
+		return err
+	}
+	if err := c.WithAuthView(ctx, c.authorizeNonKey); err != nil {
+		return err
+	}
+	switch permission := c.Action.Permissions[0]; {
+	case c.Action.Authorize != nil:
+		return c.Action.Authorize(ctx, c)
+	case permission.Resource != protocol.ResourceKey:
+		return nil
+	case slices.ContainsFunc(c.Action.Params, func(p ParamSpec) bool { return p.Name == ParamKeyID && p.Alias }):
+		return c.ReadKey(ctx, func(*store.View, *store.Key) error { return nil })
+	default:
+		_, err := c.AuthorizeKeyWrite(ctx, ParamKeyID, permission)
+		return err
+	}
+}
+
+// AssumeNewKey makes the call's later checks of permissions on a key see these attributes, as those of a key that has
+// not been created yet. It is only for CheckPermissions.
+func (c *Call) AssumeNewKey(attributes store.KeyAttributes) { c.newKey = &attributes }

@@ -1,0 +1,96 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"meridian/cmd/meridian/internal/command"
+)
+
+// rehearse compares a dry run with the real command: rehearse DENIED,... PERMITTED ARGUMENT...
+//
+// For each denied caller, both must fail with the same exit code. For the permitted caller, the dry run must succeed
+// without a write in any of $REGIONS, and then the real command must succeed. "-" stands for no permitted caller. A
+// caller other than root has its environment in NAME.env.
+func rehearse(ts *testscript.TestScript, _ bool, args []string) {
+	denied := strings.Split(args[0], ",")
+	permitted := args[1]
+	dry, real := dryAndReal(ts, args[2:])
+	for _, caller := range denied {
+		dryCode := runAs(ts, caller, dry)
+		if realCode := runAs(ts, caller, real); dryCode != realCode || realCode == 0 {
+			ts.Fatalf("as %s, the dry run exits with %d and the real command with %d; want the same failure",
+				caller, dryCode, realCode)
+		}
+	}
+	if permitted == "-" {
+		return
+	}
+	before := countWrites(ts)
+	if code := runAs(ts, permitted, dry); code != 0 || strings.Contains(ts.ReadFile("stderr"), "did not check") {
+		ts.Fatalf("as %s, the dry run exits with %d; want it checked, and 0", permitted, code)
+	}
+	if after := countWrites(ts); after != before {
+		ts.Fatalf("the dry run has made %d writes", after-before)
+	}
+	if code := runAs(ts, permitted, real); code != 0 {
+		ts.Fatalf("as %s, the real command exits with %d; want 0", permitted, code)
+	}
+}
+
+// dryAndReal returns the arguments of the dry run and of the confirmed real command.
+func dryAndReal(ts *testscript.TestScript, args []string) (dry, real []string) {
+	c, _, err := command.NewRoot().Find(args)
+	ts.Check(err)
+	if c.CommandPath() == "meridian migrate plan" {
+		return args, slices.Concat([]string{"migrate", "run", "--restart", "--out", "moved.jsonl"}, args[2:])
+	}
+	real = args
+	if c.Flags().Lookup("reason") != nil {
+		real = slices.Concat(args, []string{"--yes", "--reason", "test"})
+	}
+	return slices.Concat(args, []string{"--dry-run"}), real
+}
+
+// runAs runs meridian as a caller, and returns the exit code.
+func runAs(ts *testscript.TestScript, caller string, args []string) int {
+	ts.Logf("as %s: %s", caller, strings.Join(args, " "))
+	script := `exec meridian "$@"`
+	if caller != "root" {
+		script = "set -a; . ./" + caller + ".env; MERIDIAN_DEV_FILE=none; MERIDIAN_DIR=none; " + script
+	}
+	err := ts.Exec("sh", append([]string{"-c", script, "sh"}, args...)...)
+	if strings.Contains(ts.ReadFile("stderr"), "panic:") { // its exit code is also that of a usage error
+		ts.Fatalf("the command has panicked")
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode()
+	}
+	ts.Check(err)
+	return 0
+}
+
+// countWrites returns the number of writes in the audit logs of $REGIONS, without those that the regions make by
+// themselves.
+func countWrites(ts *testscript.TestScript) (count int) {
+	for region := range strings.FieldsSeq(ts.Getenv("REGIONS")) {
+		search := "meridian audit search --file changes --output jsonl --region " + region + " >records"
+		ts.Check(ts.Exec("sh", "-c", search))
+		for record := range strings.Lines(ts.ReadFile("records")) {
+			isRequested := !strings.Contains(record, `"SyncKeys"`) && !strings.Contains(record, `"who":"meridian"`)
+			if isRequested && strings.Contains(record, `"begun"`) {
+				count++
+			}
+		}
+	}
+	if count == 0 {
+		ts.Fatalf("the audit logs show none of the writes that have set up the script")
+	}
+	return count
+}

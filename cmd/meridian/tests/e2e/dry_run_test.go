@@ -1,0 +1,104 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/command"
+)
+
+// withoutRehearsal lists the commands with --dry-run that no policy can deny, each with the reason.
+var withoutRehearsal = map[string]string{
+	"meridian backup restore":   "it works on a host's files, without an access key",
+	"meridian recover":          "it works on a host's files, without an access key",
+	"meridian migrate rollback": "it calls no region; package rowdir tests its permissions on files",
+}
+
+// The scripts compare each dry run with the real command; see rehearse.
+func TestEveryDryRunIsRehearsed(t *testing.T) {
+	root := command.NewRoot()
+	isRehearsed := map[*cobra.Command]bool{}
+	for _, script := range []string{"dry_run_regions.txt", "dry_run_hosts.txt"} {
+		text, err := os.ReadFile(filepath.Join("testdata", "script", script))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 3 && words[0] == "rehearse" {
+				c, _, err := root.Find(words[3:])
+				isRehearsed[c] = err == nil
+			}
+		}
+	}
+	var walk func(*cobra.Command)
+	walk = func(c *cobra.Command) {
+		if c.Flags().Lookup("dry-run") != nil && !isRehearsed[c] && withoutRehearsal[c.CommandPath()] == "" {
+			t.Errorf("%s has --dry-run, but no rehearse line in testdata/script/dry_run_*.txt", c.CommandPath())
+		}
+		for _, sub := range c.Commands() {
+			walk(sub)
+		}
+	}
+	walk(root)
+}
+
+// dryRunOnFake makes a dry run on a node that has one pending key policy, and that fails CheckPermissions with an error
+// code. It returns the exit code and the error output.
+func dryRunOnFake(t *testing.T, status int, code string, args ...string) (int, string) {
+	clitest.Isolate(t)
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "someone")
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "the-secret-of-someone")
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch action := r.Header.Get("x-acs-action"); action {
+		case protocol.ActionCheckPermissions:
+			w.WriteHeader(status)
+			fmt.Fprintf(w, `{"Code":%q,"Message":"No.","RequestId":"1"}`, code)
+		case protocol.ActionCheckPolicy, protocol.ActionDescribeKey:
+			fmt.Fprint(w, `{"RequestId":"1","KeysToJudge":{"Key":[{"KeyId":"k","Digest":"d"}]}}`)
+		default:
+			t.Errorf("the dry run sent %s", action)
+		}
+	}))
+	defer node.Close()
+	var out, stderr bytes.Buffer
+	root := command.NewRoot()
+	root.SetOut(&out)
+	root.SetErr(&stderr)
+	root.SetArgs(append(args, "--dry-run", "--endpoint", node.URL))
+	return cli.ReportError(&stderr, cli.Execute(t.Context(), root)), stderr.String()
+}
+
+func TestDryRunSaysThatAnEarlierReleaseChecksNoPermissions(t *testing.T) {
+	code, stderr := dryRunOnFake(t, http.StatusNotFound, protocol.CodeInvalidActionNotFound, "key", "create", "--protect")
+	if code != 0 || strings.Count(stderr, "did not check permissions") != 1 {
+		t.Errorf("got exit code %d and %q, want 0 and one warning", code, stderr)
+	}
+}
+
+func TestDryRunFailsIfItsCheckFails(t *testing.T) {
+	if code, stderr := dryRunOnFake(t, http.StatusInternalServerError, "InternalFailure", "key", "create"); code == 0 {
+		t.Errorf("got exit code 0 and %q, want a failure", stderr)
+	}
+}
+
+// Only an upgraded region has pending key policies, so the scripts do not get this far.
+func TestDryRunOfActivatingKeyPoliciesIsDenied(t *testing.T) {
+	code, stderr := dryRunOnFake(t, http.StatusForbidden, protocol.CodeForbiddenNoPermission,
+		"policy", "check", "--judge", "--all")
+	if code != clierr.ExitDenied {
+		t.Errorf("got exit code %d and %q, want a denial", code, stderr)
+	}
+}
