@@ -72,7 +72,8 @@ func accessKeyExpiry(c *actions.Call) int64 {
 // checkAccessKeyCreator rejects a caller whose own credentials the requested access key would outlast.
 func checkAccessKeyCreator(c *actions.Call) error {
 	if c.Identity.Session != nil {
-		return wire.Invalid(actions.ParamUserName, "a session cannot create an access key, which would survive its revocation")
+		return wire.Invalid(actions.ParamUserName,
+			"a session cannot create an access key, which would survive its revocation")
 	}
 	expiry := accessKeyExpiry(c)
 	callerExpiry := c.Identity.Expires

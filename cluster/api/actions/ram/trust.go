@@ -116,7 +116,8 @@ var addUserTrustAction = actions.Action{
 // checkTrustCreator rejects a caller whose own credentials a trust would outlast.
 func checkTrustCreator(c *actions.Call) error {
 	if !c.Identity.Expires.IsZero() {
-		return wire.Invalid(actions.ParamSubject, "a session or a temporary access key cannot add a trust, which would outlast it")
+		return wire.Invalid(actions.ParamSubject,
+			"a session or a temporary access key cannot add a trust, which would outlast it")
 	}
 	return nil
 }

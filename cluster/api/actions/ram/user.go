@@ -143,7 +143,9 @@ var updateUserAction = actions.Action{
 	Handle: userWriteHandler(updateUser),
 	Authorize: func(ctx context.Context, c *actions.Call) error {
 		renamed := c.UserARN(cmp.Or(c.Param("NewUserName"), c.UserName()))
-		return c.WithAuthView(ctx, func(v *store.View) error { return c.Authorize(v, c.Action.Permissions[0].Action, renamed) })
+		return c.WithAuthView(ctx, func(v *store.View) error {
+			return c.Authorize(v, c.Action.Permissions[0].Action, renamed)
+		})
 	},
 }
 

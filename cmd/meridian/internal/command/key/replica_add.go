@@ -149,8 +149,8 @@ func (f *replicaAddFlags) add(
 			return nil, nil // there is nothing to send, and nothing to revoke
 		}
 		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it rejects a dry run
-			_, _, err := s.CheckOnlyIf(true).ReplicateKey(ctx, kms.ReplicaChange{KeyID: k.ID, Region: f.to}, f.keepAliases)
-			if err != nil {
+			change := kms.ReplicaChange{KeyID: k.ID, Region: f.to}
+			if _, _, err := s.CheckOnlyIf(true).ReplicateKey(ctx, change, f.keepAliases); err != nil {
 				return nil, err
 			}
 			return result, nil
