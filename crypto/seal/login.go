@@ -22,29 +22,31 @@ const (
 	// regionLoginBudget is the number of rejected logins that the nodes of a region share. A Luna partition locks at
 	// ten, which leaves one for an operator's mistake.
 	regionLoginBudget = 8
+	// anyCount permits a login whatever the record of rejected logins says.
+	anyCount = -1
 )
 
 // rejectedLogins describes the logins that were rejected since the last successful one.
 type rejectedLogins struct {
-	Count    int    `json:"count"`
+	Count    int64  `json:"count"`
 	Provider string `json:"provider"`
 	Error    string `json:"error"` // of the last one
 }
 
 // AllowLogin permits one more login after a rejected one, because the operator may have corrected the PIN. It does
-// nothing if this node has used its share of the budget of a region with the given number of nodes.
+// nothing if this node has used its share of the budget of a region with the given number of nodes. It does not
+// wait for a call of the protector, which may hang.
 func (n *NodeKey) AllowLogin(nodes int) {
-	defer n.lockFiles()()
 	rejected, err := n.readRejected()
-	n.mayLogIn = err == nil && rejected.Count > 0 && nodes > 0 && rejected.Count < regionLoginBudget/nodes
+	if err == nil && nodes > 0 && rejected.Count < int64(regionLoginBudget/nodes) {
+		n.loginAllowedAt.Store(rejected.Count)
+	}
 }
 
 // RetryLogin is like CheckProtector, but logs in once even if the budget is used up. After a success, every process on
 // the host calls the protector again.
 func (n *NodeKey) RetryLogin(ctx context.Context) error {
-	unlock := n.lockFiles()
-	n.mayLogIn = true
-	unlock()
+	n.loginAllowedAt.Store(anyCount)
 	return n.CheckProtector(ctx)
 }
 
@@ -53,11 +55,11 @@ func (n *NodeKey) RetryLogin(ctx context.Context) error {
 // have called lockFiles.
 func (n *NodeKey) callProtector(ctx context.Context, provesLogin bool, call func(context.Context) error) error {
 	rejected, err := n.readRejected()
-	switch {
-	case n.mayLogIn:
+	switch allowedAt := n.loginAllowedAt.Load(); {
+	case allowedAt == anyCount:
 	case err != nil:
 		return fmt.Errorf("the record of rejected logins is unreadable, so %s: %w", n.retryAdvice(), err)
-	case rejected.Count > 0:
+	case rejected.Count > 0 && rejected.Count != allowedAt:
 		return n.errRejected(rejected)
 	}
 	hasRecord := rejected.Count > 0 || err != nil
@@ -65,14 +67,14 @@ func (n *NodeKey) callProtector(ctx context.Context, provesLogin bool, call func
 	defer cancel()
 	switch err := call(ctx); {
 	case errors.Is(err, ErrLoginRejected):
-		n.mayLogIn = false
+		n.loginAllowedAt.Store(0)
 		rejected = rejectedLogins{Count: rejected.Count + 1, Provider: n.Name(), Error: err.Error()}
 		return errors.Join(n.errRejected(rejected), n.writeRejected(rejected))
 	case err != nil || !provesLogin || !hasRecord:
 		return err
 	}
-	n.mayLogIn = false
-	n.unsaved = rejectedLogins{}
+	n.loginAllowedAt.Store(0)
+	n.unsaved.Store(nil)
 	if err := os.Remove(n.path + RejectedSuffix); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -90,8 +92,8 @@ func (n *NodeKey) retryAdvice() string {
 
 // readRejected returns the rejected logins of the current kind of protector.
 func (n *NodeKey) readRejected() (r rejectedLogins, _ error) {
-	if n.unsaved.Count > 0 {
-		return n.unsaved, nil
+	if unsaved := n.unsaved.Load(); unsaved != nil {
+		return *unsaved, nil
 	}
 	path := n.path + RejectedSuffix
 	if _, err := os.Lstat(path); err != nil { // where the directory is unusable, nothing can have been recorded
@@ -121,9 +123,9 @@ func (n *NodeKey) writeRejected(r rejectedLogins) error {
 	}
 	if err != nil {
 		r.Error += "; that cannot be recorded, so a restart logs in again: " + err.Error()
-		n.unsaved = r
+		n.unsaved.Store(&r)
 		return err
 	}
-	n.unsaved = rejectedLogins{}
+	n.unsaved.Store(nil)
 	return giveToNodeUser(path)
 }

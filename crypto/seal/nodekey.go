@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"meridian/crypto"
@@ -63,9 +64,8 @@ type NodeKey struct {
 
 	busy chan struct{} // holds a token during an operation on the files, which may wait for the protector
 
-	// The token in busy guards these fields.
-	mayLogIn bool           // one login is permitted although an earlier one was rejected
-	unsaved  rejectedLogins // set if their file could not be written
+	loginAllowedAt atomic.Int64                   // the count of rejected logins at which one more is permitted, or anyCount
+	unsaved        atomic.Pointer[rejectedLogins] // set if their file could not be written
 
 	mu               sync.Mutex
 	current, pending *loadedKey
