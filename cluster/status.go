@@ -122,7 +122,7 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	return s
 }
 
-// leadingStatus reports whether this leader can commit, judged by its own lease and its oldest proposal, and which
+// leadingStatus reports whether this leader can commit, based on its own lease and its oldest proposal, and which
 // node's full disk blocks writes. It cannot commit until its term is open.
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node

@@ -32,7 +32,8 @@ type endpointProbe struct {
 }
 
 // statusFromAPI probes all endpoints of the session concurrently. The region's status comes from their reports on all
-// members or, if there is none, from the other calls of the probes. id is the region's id in case no endpoint reports it.
+// members or, if there is none, from the other calls of the probes. id is the region's id in case no endpoint reports
+// it.
 func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 	view := Status{ID: id, Source: "api", Problems: []Problem{}, Nodes: []Node{}}
 	probes := make([]endpointProbe, len(s.Target.Endpoints))

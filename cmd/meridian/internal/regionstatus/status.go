@@ -319,7 +319,7 @@ func (n *Node) Trouble() string {
 }
 
 // CheckSummary returns the region's part of the --check line: its state and name and, unless short is set, its
-// availability, its worst problem and what was not checked.
+// availability, its worst problem and the checks that were skipped.
 func (r *Status) CheckSummary(short bool) string {
 	text := r.State + " " + r.Name()
 	if short {

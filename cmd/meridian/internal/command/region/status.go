@@ -33,7 +33,7 @@ lost now.
 One node is enough, because it queries all members. The command asks the node's
 listen.ops if that address is known (from --ops, this host or the dev instance),
 and otherwise the API, which needs the permission meridian:DescribeStatus. Without
-that permission it only probes the endpoints, and says what it could not check.
+that permission it only probes the endpoints, and lists the checks it skipped.
 With --ops, no endpoint or access key is needed, and every address is queried.
 
 If this host's own node is down, the command queries the other members. It also
