@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 func TestPlaintextLengths(t *testing.T) {
@@ -83,7 +85,7 @@ func TestChangedCiphertextsAreRefused(t *testing.T) {
 			ciphertext := mustEncrypt(t, k.Public(), s, counting(1, 32))
 			step := 1
 			if k.Algorithm() != AlgorithmSM2 {
-				step = 7 // a private operation takes a millisecond or more
+				step = tier.Size(43, 7) // a private operation takes a millisecond or more
 			}
 			for i := 0; i < len(ciphertext); i += step {
 				changed := bytes.Clone(ciphertext)
