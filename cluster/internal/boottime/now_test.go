@@ -20,6 +20,7 @@ func TestNowIsTheKernels(t *testing.T) {
 func TestSleepIsCounted(t *testing.T) {
 	defer lastOffsets.Store(nil)
 	const slept = time.Hour
+	Now() // This measures the offsets, unless an earlier test has.
 	was := *lastOffsets.Load()
 	lastOffsets.Store(&clockOffsets{was.boot - slept, was.wall - slept})
 	if now, want := Now(), readBootClock(); (now - want).Abs() > maxWallDrift {
