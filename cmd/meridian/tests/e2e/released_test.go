@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -13,10 +14,8 @@ import (
 	"time"
 
 	"meridian/cluster/clustertest"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
-	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
@@ -153,17 +152,18 @@ func (r *releasedRegions) rememberNonces() {
 	}
 }
 
-// run runs a verb and returns its exit code and what it printed.
+// run runs a command and returns its exit code and what it printed. The command gets a process of its own, because cobra
+// never frees a command tree, and migrate limits the memory of its process.
 func (r *releasedRegions) run(args ...string) (code int, out, said string) {
 	r.T.Helper()
 	var stdout, stderr bytes.Buffer
-	root := command.NewRoot()
-	root.SetArgs(args)
-	root.SetIn(strings.NewReader(""))
-	root.SetOut(&stdout)
-	root.SetErr(&stderr)
-	code = cli.ReportError(&stderr, root.Execute())
-	return code, stdout.String(), stderr.String()
+	c := exec.CommandContext(r.T.Context(), harness.Binary, args...)
+	c.Stdout = &stdout
+	c.Stderr = &stderr
+	if err := c.Run(); c.ProcessState == nil {
+		r.T.Fatal(err)
+	}
+	return c.ProcessState.ExitCode(), stdout.String(), stderr.String()
 }
 
 // rotateFirstKeyring rotates a keyring of the first format. Below the feature level for that, seal status must still
