@@ -145,6 +145,10 @@ func (c *Config) address() string {
 	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
 }
 
+// responseTimeout returns how long a node waits for a small response before it replaces the connection. It is half a
+// lease, so that a renewal on the new connection arrives before the lease has expired.
+func (c *Config) responseTimeout() time.Duration { return c.Timing.Lease / 2 }
+
 // initialMembers returns Voters as a list of peers.
 func (c *Config) initialMembers() (first []protocol.Peer) {
 	for _, v := range c.Voters {

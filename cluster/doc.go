@@ -32,6 +32,7 @@
 //   - lifecycle, nodeerr, logging, metrics: run state, shared errors, logs and metrics
 //   - datadir, snapshot: opening, checking and repairing the data directory
 //   - raftnode, quorum, clockguard: Raft, proof of leadership and timestamps
+//   - stall: stepping down when the leader's disk or network path keeps writes from committing
 //   - peers, statecheck: calls to the other nodes
 //   - formation, membership, certs: creating a region, changing its members and renewing their certificates
 //   - events: audit records of restores and rollbacks

@@ -115,18 +115,24 @@ func (n *Node) HangDisk() (release func()) { return n.disk.Hang("") }
 // HangAppend blocks appends to the Raft log until release.
 func (n *Node) HangAppend() (release func()) { return n.disk.Hang("raft log: append") }
 
+// SlowDisk delays every write to storage until release.
+func (n *Node) SlowDisk(delay time.Duration) (release func()) {
+	return n.disk.Delay(delay, "raft log: append", "raft log: set", "raft log: delete", "state", "probe")
+}
+
+// SlowCalls delays the calls to storage whose names start with prefix, until release.
+func (n *Node) SlowCalls(prefix string, delay time.Duration) (release func()) {
+	return n.disk.Delay(delay, prefix)
+}
+
+// CannotLead returns the problem for which the node avoids leading.
+func (n *Node) CannotLead() string { return n.raft.CannotLead() }
+
+// MayCampaign reports whether the node would start an election now.
+func (n *Node) MayCampaign() bool { return n.raft.MayCampaign() }
+
 // HangApply keeps the state from applying entries until release. The Raft log still accepts them.
 func (n *Node) HangApply() (release func()) { return n.disk.Hang("state: apply") }
-
-// HandTo hands leadership to a node.
-func (n *Node) HandTo(to *Node) error {
-	for _, v := range n.cfg.Voters {
-		if v.ID == to.cfg.NodeID {
-			return n.raft.LeadershipTransferToServer(raft.ServerID(v.ID), raft.ServerAddress(v.Address)).Error()
-		}
-	}
-	return raft.ErrNotVoter
-}
 
 // TransferTo transfers leadership to a node as the membership code does.
 func (n *Node) TransferTo(ctx context.Context, to *Node) error {

@@ -51,7 +51,7 @@ func TestTermOpensWithAllThatWasAcknowledged(t *testing.T) {
 		must(t, clustertest.ResultError(r.Node(r.Leader()).Propose(ctx, clustertest.Describe(key, "acknowledged"))))
 		for n.Status().Role != "leader" {
 			if leader := r.Leader(); leader != heir {
-				_ = r.Node(leader).HandTo(n)
+				_ = r.Node(leader).TransferTo(t.Context(), n)
 			}
 			if ctx.Err() != nil {
 				t.Fatal("the node with a state that lags does not come to lead")

@@ -59,7 +59,8 @@ func (l *leadership) run(ctx context.Context, notify <-chan bool) {
 			if !won {
 				continue
 			}
-			n.checkQuorum.RestoreTimeouts()
+			term := n.raft.CurrentTerm()
+			n.life.Go(func() { n.stallWatch.Run(ctx, term) })
 			l.openWhileLeading(ctx)
 		}
 	}

@@ -148,7 +148,7 @@ func (l *leases) renew(ctx context.Context) {
 		return
 	}
 	n.life.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
+		ctx, cancel := context.WithTimeout(ctx, n.cfg.responseTimeout())
 		defer cancel()
 		g, err := l.sendRenewal(ctx, leader, m)
 		l.recordRenewal(protocol.Peer{ID: leader.ID, Address: n.members.AddressOf(leader.ID)}, g, err)

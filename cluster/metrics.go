@@ -29,6 +29,7 @@ type nodeMetrics struct {
 	storageOps      *prometheus.HistogramVec
 	clockAlarmGauge prometheus.Gauge
 	stepDowns       prometheus.Counter
+	stalls          prometheus.Counter
 	memberDown      *prometheus.GaugeVec
 
 	jobs *jobs.Metrics
@@ -57,6 +58,10 @@ var outcomeLabels = struct{ writes, readRounds, renewals []string }{
 func newMetrics(n *Node) *nodeMetrics {
 	m := &nodeMetrics{registry: metrics.NewRegistry()}
 	m.addRequestMetrics()
+	m.stalls = m.registry.Counter(
+		"meridian_cluster_stalled_step_downs_total",
+		"Times this node stepped down as leader because its own disk or network path kept writes from committing.",
+	)
 	m.stepDowns = m.registry.CounterVec(
 		"meridian_cluster_unheard_total",
 		"Times this node stepped down as leader because a quorum could not reach it at its address.",

@@ -22,6 +22,7 @@ import (
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/internal/stall"
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
@@ -71,6 +72,8 @@ type Node struct {
 	clockGuard  *clockguard.Guard
 	announcer   *raftnode.Announcer
 	checkQuorum *raftnode.CheckQuorum
+	prober      *stall.Prober
+	stallWatch  *stall.Watch
 
 	// Services that run on top of those.
 	backups           *Backups

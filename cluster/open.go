@@ -202,6 +202,7 @@ func (n *Node) openLeases() error {
 func (n *Node) openTransport() error {
 	cfg := n.cfg.dialer().TransportConfig(n.members)
 	cfg.Logger = n.limitedLog
+	cfg.ResponseTimeout = n.cfg.responseTimeout()
 	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.Serve(ctx, conn) }
 	cfg.PeerID = n.members.FindByRaftAddress
 	// Any node that was not removed may connect, because a follower that lags behind may not know its leader yet.
@@ -259,37 +260,41 @@ func (n *Node) startRaft() error {
 	cfg.Logger = logger
 	cfg.NotifyCh = notify
 
-	n.raft.Net = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  n.transport.Raft(),
-		MaxPool: raftnet.MaxIdleStreams,
-		Timeout: 10 * time.Second,
-		// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently while
-		// heartbeats look healthy.
-		MaxRPCsInFlight:         1,
-		MsgpackUseNewTimeFormat: true,
-		Logger:                  logger,
-	})
 	logs, err := raft.NewLogCache(512, n.raftLog)
 	if err != nil {
 		return err
 	}
 	// The transport may call these functions before NewRaft has returned, so they read Raft through an atomic pointer.
 	var running atomic.Pointer[raft.Raft]
-	raftTransport := raftnet.New(n.raft.Net, raftnet.Config{
-		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
+	hasRole := func(role raft.RaftState, term uint64) bool {
+		r := running.Load()
+		return r != nil && r.State() == role && r.CurrentTerm() == term
+	}
+	n.raft.Net = raftnet.New(raftnet.Config{
+		Streams:       n.transport.Raft(),
+		Timeout:       n.cfg.responseTimeout(),
+		Logger:        logger,
+		Closed:        n.life.Ctx.Done(),
+		Leading:       func(term uint64) bool { return hasRole(raft.Leader, term) },
+		Following:     func(term uint64) bool { return hasRole(raft.Follower, term) },
+		Electable:     n.gate.Load().Electable,
+		MayCampaign:   func() bool { return running.Load() != nil && n.raft.MayCampaign() },
+		CheckTakeover: n.raft.CheckTakeover,
 		Applied: func() (protocol.LogPosition, uint64) {
 			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
 		},
-		Appended: n.announcer.Appended,
+		Voters:   func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
 		IsMember: n.members.Has,
 		Validate: n.clockGuard.CheckEntries,
-		Voters:   func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
-		Leading: func(term uint64) bool {
-			r := running.Load()
-			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
+		Accepted: func(peer raft.Server, request *raft.AppendEntriesRequest) {
+			n.raft.RecordAccepted(peer.ID, request)
+			if len(request.Entries) > 0 {
+				n.announcer.Appended(peer)
+			}
 		},
+		Snapshots: n.raftLog.Snapshots.List,
 	})
-	n.raft.Raft, err = raft.NewRaft(cfg, n.fsm, logs, n.raftLog, n.raftLog.Snapshots, raftTransport)
+	n.raft.Raft, err = raft.NewRaft(cfg, n.fsm, logs, n.raftLog, n.raftLog.Snapshots, n.raft.Net)
 	if err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
@@ -300,10 +305,11 @@ func (n *Node) startRaft() error {
 	n.raft.WatchLeader(n.leases.leaderChanged)
 	n.raft.WatchPeers(n.metrics.memberDown)
 	n.life.Go(func() { n.leadership.run(n.life.Ctx, notify) })
+	n.life.Go(func() { n.stallWatch.Recover(n.life.Ctx) })
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })
 	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
 	n.life.Running.Store(true)
-	n.goOrFail(raftTransport.Run)
+	n.goOrFail(n.raft.Net.Run)
 	n.goOrFail(n.watchOutgrown)
 	return nil
 }

@@ -55,16 +55,18 @@ func TestUnheardLeader(t *testing.T) {
 		leader, follower := r.Leader(), r.Follower()
 		r.BlockInbound(leader)
 		waitFor(t, func() bool { return r.Node(leader).Status().Role != "leader" })
+		steppedDown := time.Now()
 		waitFor(t, func() bool { state, err := stateOf(ctx, r, follower, key); return err == nil && state == store.Enabled })
 		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		usual := r.Config(follower).Timing.Heartbeat
-		if late := r.Node(leader).Timeouts(); late != 10*usual {
-			t.Errorf("it campaigns after %v, the others after %v; want late = %v", late, usual, 10*usual)
+		waitFor(t, r.Node(leader).MayCampaign)
+		if late := time.Since(steppedDown); late < 9*usual || late > 11*usual {
+			t.Errorf("it campaigns after %v, the others after %v; want about %v", late, usual, 10*usual)
 		}
 		// Once it can be reached it may lead again, by the usual times.
 		r.Reconnect(leader)
 		waitFor(t, func() bool {
-			_ = r.Node(r.Leader()).HandTo(r.Node(leader)) // it has to catch up first
+			_ = r.Node(r.Leader()).TransferTo(t.Context(), r.Node(leader)) // it has to catch up first
 			return r.Node(leader).Status().Role == "leader" && r.Node(leader).Timeouts() == 2*usual
 		})
 		must(t, clustertest.ProposeWithRetry(ctx, r.Node(follower), clustertest.Enable(key)))
@@ -108,7 +110,7 @@ func TestRareRenewalsKeepTheLeader(t *testing.T) {
 			c.Timing.LeaseRenewal = 30 * c.Timing.Heartbeat
 			c.Timing.Lease = 4 * c.Timing.LeaseRenewal
 		}})
-		must(t, r.Node(r.Leader()).HandTo(r.Node(r.Follower())))
+		must(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(r.Follower())))
 		time.Sleep(time.Second)
 		leader := r.Node(r.Leader())
 		term := leader.Status().Term

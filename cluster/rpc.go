@@ -107,6 +107,22 @@ func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) 
 	return &clusterpb.HandOverResponse{}, s.node.raft.TransferTo(ctx, r.To)
 }
 
+// Probe checks this node's disk for another voter.
+func (s *rpcServer) Probe(ctx context.Context, _ *clusterpb.ProbeRequest) (*clusterpb.ProbeResponse, error) {
+	if !s.node.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
+	}
+	return s.node.prober.ServeProbe(ctx), nil
+}
+
+// CanLead checks whether this node could take over from the sender.
+func (s *rpcServer) CanLead(ctx context.Context, r *clusterpb.CanLeadRequest) (*clusterpb.CanLeadResponse, error) {
+	if !s.node.life.Running.Load() || s.node.life.Err() != nil {
+		return nil, nodeerr.ErrNotRunning
+	}
+	return s.node.prober.ServeCanLead(ctx, transport.Sender(ctx), r), nil
+}
+
 // Renew serves a follower's lease renewal, and records the follower's applied index and whether its disk is nearly
 // full. The response has Granted unset if this node does not lead, the renewal is outdated, or the follower's history
 // has forked.

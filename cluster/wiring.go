@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
@@ -14,6 +15,7 @@ import (
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/internal/recovery"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/internal/stall"
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
 	"meridian/cluster/wait"
@@ -46,6 +48,15 @@ func (n *Node) wireParts() {
 		Address:      func() string { return n.members.AddressOf(n.cfg.NodeID) },
 		StepDowns:    n.metrics.stepDowns,
 		Logger:       n.log,
+	})
+	n.prober = &stall.Prober{Timing: n.cfg.Timing, Raft: n.raft, Disk: n.disk, Transport: n.transport}
+	n.stallWatch = stall.NewWatch(stall.Config{
+		Timing:       n.cfg.Timing,
+		Raft:         n.raft,
+		Prober:       n.prober,
+		SinceRenewal: func(id string) time.Duration { return n.cfg.BootTime() - n.writer.disks.lastAt(id) },
+		StepDowns:    n.metrics.stalls,
+		Logger:       n.limitedLog,
 	})
 	n.snapshots = snapshot.NewService(snapshot.Config{
 		MaxAge:       n.cfg.Timing.SnapshotMaxAge,

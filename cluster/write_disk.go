@@ -31,6 +31,13 @@ func (r *diskReports) record(id string, low bool, at lease.Instant) {
 	r.last[id] = diskReport{low, at}
 }
 
+// lastAt returns the boot time of a node's last report, or 0 if there is none.
+func (r *diskReports) lastAt(id string) lease.Instant {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last[id].at
+}
+
 // withSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node that
 // has reported a full disk counts as full until it reports otherwise. Any other node counts as free, even without a
 // report, until maxAge has passed after both its last report and since.

@@ -16,6 +16,7 @@ type link struct {
 
 	mu             sync.Mutex
 	inboundBlocked bool          // inbound connections are closed on accept
+	dropsLarge     Direction     // see DropLarge
 	cut            chan struct{} // closed on reconnect; nil if the link is not cut
 	conns          map[*linkConn]struct{}
 }
@@ -45,7 +46,7 @@ func (r *Cluster) Cut(i int) {
 	}
 }
 
-// Reconnect undoes Cut and BlockInbound. It closes all of the node's existing connections.
+// Reconnect undoes Cut, BlockInbound and DropLarge. It closes all of the node's existing connections.
 func (r *Cluster) Reconnect(i int) {
 	l := r.nodes[i].link
 	l.mu.Lock()
@@ -54,6 +55,7 @@ func (r *Cluster) Reconnect(i int) {
 		l.cut = nil
 	}
 	l.inboundBlocked = false
+	l.dropsLarge = 0
 	conns := l.conns
 	l.conns = make(map[*linkConn]struct{})
 	l.mu.Unlock()
@@ -76,6 +78,38 @@ func (r *Cluster) BlockInbound(i int) {
 	l.mu.Unlock()
 	for _, c := range incoming {
 		_ = c.Close()
+	}
+}
+
+// Direction is a set of the directions of a node's traffic.
+type Direction int
+
+// The directions of a node's traffic.
+const (
+	Sent Direction = 1 << iota
+	Received
+)
+
+// MaxPacket is the size of the largest packet that DropLarge lets pass.
+const MaxPacket = 4000
+
+// DropLarge makes a node's link drop large packets, as with a wrong MTU. A connection then delivers nothing more in that
+// direction, and reports no error. The direction 0 repairs the link, but not such connections.
+func (r *Cluster) DropLarge(i int, direction Direction) {
+	l := r.nodes[i].link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dropsLarge = direction
+}
+
+// DropConnections makes a node's open connections deliver nothing more and report no error, as when a firewall loses
+// its state. New connections work.
+func (r *Cluster) DropConnections(i int) {
+	l := r.nodes[i].link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.conns {
+		c.dead = Sent | Received
 	}
 }
 
@@ -153,12 +187,26 @@ type linkConn struct {
 	incoming bool
 	once     sync.Once
 	closed   chan struct{}
+	dead     Direction // guarded by link.mu
+}
+
+// drops reports whether a packet is lost.
+func (c *linkConn) drops(direction Direction, size int) bool {
+	c.link.mu.Lock()
+	defer c.link.mu.Unlock()
+	if size > MaxPacket {
+		c.dead |= c.link.dropsLarge & direction
+	}
+	return c.dead&direction != 0
 }
 
 // Read reads from the connection and then applies the link's delay. If the link is cut, Read discards the data, blocks
 // until the link is reconnected or the connection is closed, and fails.
 func (c *linkConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	for err == nil && c.drops(Received, n) {
+		n, err = c.Conn.Read(p)
+	}
 	if err == nil {
 		c.delay()
 	}
@@ -173,6 +221,9 @@ func (c *linkConn) Read(p []byte) (int, error) {
 func (c *linkConn) Write(p []byte) (int, error) {
 	if cut := c.link.waitIfCut(c.closed); cut != nil {
 		return 0, cut
+	}
+	if c.drops(Sent, len(p)) {
+		return len(p), nil
 	}
 	n, err := c.Conn.Write(p)
 	if err != nil {

@@ -54,9 +54,10 @@ func (l Limits) ReserveBytes() uint64 { return uint64(max(l.Reserve, 0)) }
 type Dir struct {
 	*Watchdog // watches the storage calls in the directory
 
-	path   string
-	limits Limits
-	log    *slog.Logger
+	path    string
+	limits  Limits
+	log     *slog.Logger
+	probing chan struct{} // a semaphore for ProbeSync
 
 	free           atomic.Uint64 // free bytes at the last check
 	low            atomic.Bool
@@ -72,6 +73,7 @@ func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onS
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	d := &Dir{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
+	d.probing = make(chan struct{}, 1)
 	if err := d.probe(ctx); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,8 @@ package disk
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +14,9 @@ import (
 // watchTicks is the number of watchdog ticks in one stall limit.
 const watchTicks = 20
 
+// notCounted marks a call that waits for a simulated fault.
+const notCounted = math.MaxUint64
+
 // Watchdog tracks the storage calls in flight and reports one that exceeds the limit. It counts its own ticks instead
 // of reading a clock. No ticks occur while the whole process is paused, so a stopped process or a suspended machine is
 // not mistaken for a hung disk.
@@ -20,15 +25,17 @@ type Watchdog struct {
 	onStall func(error)
 	hang    atomic.Pointer[hang] // set by tests only
 
-	mu    sync.Mutex
-	tick  uint64
-	calls map[*Call]struct{}
+	mu      sync.Mutex
+	tick    uint64
+	calls   map[*Call]struct{}
+	slowest finishedCall // see SlowestRecent
 }
 
 // Call is a storage call in flight.
 type Call struct {
-	name  string
-	since uint64 // the tick at which the call began
+	name    string
+	since   uint64 // the tick at which the call began, or notCounted
+	started time.Time
 }
 
 // NewWatchdog returns a Watchdog that calls onStall for the first storage call that takes longer than limit. It reports
@@ -61,7 +68,7 @@ func (w *Watchdog) advance() (name string, over bool) {
 	w.tick++
 	for call := range w.calls {
 		// Wait for one extra tick, because the first may come right after the call began.
-		if w.tick-call.since > watchTicks {
+		if call.since != notCounted && w.tick-call.since > watchTicks {
 			return call.name, true
 		}
 	}
@@ -70,13 +77,16 @@ func (w *Watchdog) advance() (name string, over bool) {
 
 // Enter registers the start of a storage call. The caller must pass the result to Leave.
 func (w *Watchdog) Enter(name string) *Call {
-	if h := w.hang.Load(); h != nil && strings.HasPrefix(name, h.prefix) {
-		<-h.released
-	}
+	call := &Call{name: name, since: notCounted, started: time.Now()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	call := &Call{name: name, since: w.tick}
 	w.calls[call] = struct{}{}
+	if w.hang.Load() != nil {
+		w.mu.Unlock()
+		w.simulateFault(name)
+		w.mu.Lock()
+	}
+	call.since = w.tick
 	return call
 }
 
@@ -85,21 +95,37 @@ func (w *Watchdog) Leave(call *Call) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.calls, call)
+	w.recordDuration(call)
 }
 
-// hang blocks the calls whose names start with prefix until released is closed.
+// hang blocks the calls whose names start with one of the prefixes, for delay or until released is closed.
 type hang struct {
-	prefix   string
+	prefixes []string
+	delay    time.Duration
 	released chan struct{}
 }
 
 // Hang simulates a stalled disk for tests: every call whose name starts with prefix blocks until release is called.
 // The watchdog does not report these calls. They wait on a channel, so that a simulated clock keeps running.
-func (w *Watchdog) Hang(prefix string) (release func()) {
-	h := &hang{prefix: prefix, released: make(chan struct{})}
+func (w *Watchdog) Hang(prefix string) (release func()) { return w.Delay(1000*time.Hour, prefix) }
+
+// Delay is like Hang, but takes several prefixes, and each call continues after delay.
+func (w *Watchdog) Delay(delay time.Duration, prefixes ...string) (release func()) {
+	h := &hang{prefixes: prefixes, delay: delay, released: make(chan struct{})}
 	w.hang.Store(h)
 	return sync.OnceFunc(func() {
 		w.hang.CompareAndSwap(h, nil)
 		close(h.released)
 	})
+}
+
+// simulateFault blocks a call as Hang or Delay has requested.
+func (w *Watchdog) simulateFault(name string) {
+	matches := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	if h := w.hang.Load(); h != nil && slices.ContainsFunc(h.prefixes, matches) {
+		select {
+		case <-h.released:
+		case <-time.After(h.delay):
+		}
+	}
 }

@@ -17,7 +17,7 @@ const connectTimeout = 2 * time.Second
 
 // dial opens an authenticated, tracked connection to a member for one protocol. If address is empty, the node's address
 // is looked up.
-func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
+func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (*trackedConn, error) {
 	conn, err := t.dialTLS(ctx, address, nodeID, protocol)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (t *Transport) dialTLS(ctx context.Context, address, nodeID, protocol strin
 	via, overridden := t.cfg.Via[nodeID]
 	switch {
 	case overridden && moved && via != address:
-		first, cancel := withHalfTimeout(ctx)
+		first, cancel := withShareOfTimeout(ctx, 2)
 		defer cancel()
 		if conn, err := t.cfg.handshake(first, via, config); err == nil {
 			return conn, nil
@@ -55,10 +55,10 @@ func (t *Transport) dialTLS(ctx context.Context, address, nodeID, protocol strin
 	return t.cfg.handshake(ctx, address, config)
 }
 
-// withHalfTimeout returns a context with half of ctx's remaining time, which leaves time for a second attempt.
-func withHalfTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+// withShareOfTimeout returns a context for the first of several attempts, which share ctx's remaining time equally.
+func withShareOfTimeout(ctx context.Context, attempts int) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
-		return context.WithTimeout(ctx, time.Until(end)/2)
+		return context.WithTimeout(ctx, time.Until(end)/time.Duration(attempts))
 	}
 	return context.WithCancel(ctx)
 }
@@ -67,7 +67,7 @@ func withHalfTimeout(ctx context.Context) (context.Context, context.CancelFunc) 
 func (c *Config) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
 	dial := c.Dial
 	if dial == nil {
-		dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+		dial = new(net.Dialer).DialContext
 	}
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -31,6 +31,8 @@ func (t *Transport) serverTLS(peer *string) *tls.Config {
 			return err
 		},
 		SessionTicketsDisabled: true, // every connection is verified in full
+		// A new connection would otherwise begin with small packets, and hide a path that drops large ones from a probe.
+		DynamicRecordSizingDisabled: true,
 	}
 }
 
@@ -52,10 +54,11 @@ func (t *Transport) serverCertificate(hello *tls.ClientHelloInfo) (*tls.Certific
 // because a node is identified by its certificate URI and not by the host name that was dialed.
 func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
-		MinVersion:         tls.VersionTLS13,
-		NextProtos:         []string{protocol},
-		ServerName:         t.identityName(),
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection below does it
+		MinVersion:                  tls.VersionTLS13,
+		NextProtos:                  []string{protocol},
+		ServerName:                  t.identityName(),
+		InsecureSkipVerify:          true, //nolint:gosec // VerifyConnection below does it
+		DynamicRecordSizingDisabled: true, // as in serverTLS
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return t.credentials.certificate()
 		},

@@ -15,13 +15,16 @@ import (
 // ErrUnreachable means that a Raft stream could not be opened, so nothing was sent.
 var ErrUnreachable = errors.New("transport: node cannot be reached")
 
+// ErrBroken means that an outbound Raft stream has failed or timed out. The peer may have received the request.
+var ErrBroken = errors.New("transport: the stream broke")
+
 var errNotReady = errors.New("transport: Raft is not accepting streams yet")
 
 // RaftLayer is Raft's view of the transport: a raft.StreamLayer over
 // authenticated connections.
 type RaftLayer struct {
 	transport *Transport
-	accepted  chan *raftConn
+	accepted  chan *inboundStream
 	done      chan struct{}
 
 	mu    sync.Mutex
@@ -33,7 +36,7 @@ var _ raft.StreamLayer = (*RaftLayer)(nil)
 func newRaftLayer(t *Transport) *RaftLayer {
 	return &RaftLayer{
 		transport: t,
-		accepted:  make(chan *raftConn, 16),
+		accepted:  make(chan *inboundStream, 16),
 		done:      make(chan struct{}),
 		conns:     make(map[*raftConn]struct{}),
 	}
@@ -50,8 +53,9 @@ func (l *RaftLayer) Accept() (net.Conn, error) {
 }
 
 // Dial opens a stream to the node with the given Raft address. A failure to connect wraps ErrUnreachable.
-func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+// The timeout of a request does not apply, because connecting has limits of its own.
+func (l *RaftLayer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(l.transport.running, stallTimeout)
 	defer cancel()
 	var nodeID string
 	if l.transport.cfg.PeerID != nil {
@@ -60,14 +64,30 @@ func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	if err := l.transport.checkMember(nodeID); err != nil {
 		return nil, err
 	}
+	target := string(address)
 	if l.transport.cfg.Locate != nil {
-		address = "" // the Raft address only identifies the node, so let dial look up where it is
+		target = "" // the Raft address only identifies the node, so let dial look up where it is
 	}
-	conn, err := l.transport.dial(ctx, string(address), nodeID, ProtocolRaft)
+	conn, err := l.transport.dial(ctx, target, nodeID, ProtocolRaft)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	return l.register(conn, nodeID)
+	stream := &raftConn{Conn: conn, layer: l, dialedNodeID: nodeID, dialedAddress: address}
+	if err := l.register(stream); err != nil {
+		return nil, err
+	}
+	return outboundStream{stream}, nil
+}
+
+// Expire makes the open streams to a Raft address fail at the start of their next request. Requests in flight continue.
+func (l *RaftLayer) Expire(address raft.ServerAddress) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for conn := range l.conns {
+		if conn.dialedAddress == address {
+			conn.expired.Store(true)
+		}
+	}
 }
 
 // Addr returns the node's address in Raft's configuration.
@@ -96,7 +116,7 @@ func (l *RaftLayer) disconnect(nodeID string) {
 	defer l.mu.Unlock()
 	for conn := range l.conns {
 		if conn.dialedNodeID == nodeID {
-			_ = conn.Conn.(*trackedConn).raw.Close()
+			conn.abort()
 		}
 	}
 }
@@ -106,14 +126,12 @@ func (l *RaftLayer) deliver(peer *peerConn) error {
 	if err := l.transport.checkMember(peer.nodeID); err != nil {
 		return err
 	}
-	conn, err := l.register(peer, "")
-	if err != nil {
+	conn := &raftConn{Conn: peer, layer: l}
+	if err := l.register(conn); err != nil {
 		return err
 	}
-	conn.awaitingFirstRead.Store(true)
-	_ = conn.SetReadDeadline(time.Now().Add(firstFrameTimeout))
 	select {
-	case l.accepted <- conn:
+	case l.accepted <- &inboundStream{raftConn: conn}:
 		return nil
 	default: // Raft has not started or is far behind; the peer will redial
 		_ = conn.Close()
@@ -122,16 +140,15 @@ func (l *RaftLayer) deliver(peer *peerConn) error {
 }
 
 // register adds a stream to those that Close closes. If the layer is already closed, it closes the stream and fails.
-func (l *RaftLayer) register(raw net.Conn, dialedNodeID string) (*raftConn, error) {
-	conn := &raftConn{Conn: raw, layer: l, dialedNodeID: dialedNodeID}
+func (l *RaftLayer) register(conn *raftConn) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns == nil {
-		_ = raw.Close()
-		return nil, net.ErrClosed
+		_ = conn.Conn.Close()
+		return net.ErrClosed
 	}
 	l.conns[conn] = struct{}{}
-	return conn, nil
+	return nil
 }
 
 func (l *RaftLayer) unregister(conn *raftConn) {

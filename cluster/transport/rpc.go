@@ -64,11 +64,17 @@ func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 // Connect is like Client, but returns a new connection that the caller must close. If address is not empty, only that
 // address is dialed.
 func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
+	watch := &clientWatch{limit: t.cfg.ResponseTimeout}
 	return grpc.NewClient("passthrough:///"+nodeID,
 		grpc.WithTransportCredentials(&preAuthenticated{nodeID: nodeID}),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return t.dial(ctx, address, nodeID, ProtocolRPC)
+			conn, err := t.dial(ctx, address, nodeID, ProtocolRPC)
+			if err != nil {
+				return nil, err
+			}
+			return watch.watch(conn), nil
 		}),
+		grpc.WithUnaryInterceptor(watch.intercept),
 		// A peer that restarts must be found again within a fraction of an election.
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{

@@ -28,9 +28,11 @@ const (
 	handshakeTimeout        = 5 * time.Second
 	maxHandshakeBytes       = 64 << 10
 	maxConcurrentHandshakes = 128 // above this, the oldest one of the busiest address is evicted
-	// A peer that opened a Raft stream must use it within this time.
-	firstFrameTimeout = 10 * time.Second
 )
+
+// stallTimeout is how long a connection may make no progress while it has data to transfer. A peer that has opened a
+// Raft stream must also use it within this time.
+const stallTimeout = 10 * time.Second
 
 // Config says where a node listens and who it is. All files are PEM.
 type Config struct {
@@ -49,6 +51,10 @@ type Config struct {
 	Via map[string]string
 
 	Logger *slog.Logger
+
+	// ResponseTimeout is how long RPCs may time out on a connection that receives nothing, before the connection is
+	// replaced. If it is zero, only the keepalive replaces connections.
+	ResponseTimeout time.Duration
 
 	// PeerID returns the node that is expected behind a Raft address, so that a stream to another node is rejected. If
 	// it is nil, any node of the region is accepted.
@@ -164,6 +170,9 @@ func Open(cfg Config) (*Transport, error) {
 }
 
 func newTransport(cfg Config) (*Transport, error) {
+	if cfg.Dial == nil {
+		cfg.Dial = newNameCache().dial
+	}
 	creds, err := loadCredentials(&cfg)
 	return &Transport{
 		cfg:         cfg,

@@ -163,7 +163,7 @@ func TestRaftStreamOfNoMemberIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id := conn.(*raftConn).Conn.(*peerConn).nodeID; id != "a" {
+	if id := conn.(*inboundStream).Conn.(*peerConn).nodeID; id != "a" {
 		t.Errorf(`accepted a stream of %s; want "a"`, id)
 	}
 }

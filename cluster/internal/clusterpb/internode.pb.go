@@ -1741,6 +1741,192 @@ func (*HandOverResponse) Descriptor() ([]byte, []int) {
 	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{27}
 }
 
+type ProbeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Padding       []byte                 `protobuf:"bytes,1,opt,name=padding,proto3" json:"padding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeRequest) Reset() {
+	*x = ProbeRequest{}
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeRequest) ProtoMessage() {}
+
+func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
+func (*ProbeRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ProbeRequest) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
+type ProbeResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Padding []byte                 `protobuf:"bytes,1,opt,name=padding,proto3" json:"padding,omitempty"`
+	// Why the receiver's disk is too slow for an election; empty if it is not.
+	DiskProblem   string `protobuf:"bytes,2,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeResponse) Reset() {
+	*x = ProbeResponse{}
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeResponse) ProtoMessage() {}
+
+func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
+func (*ProbeResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ProbeResponse) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
+func (x *ProbeResponse) GetDiskProblem() string {
+	if x != nil {
+		return x.DiskProblem
+	}
+	return ""
+}
+
+type CanLeadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CommitIndex   uint64                 `protobuf:"varint,1,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CanLeadRequest) Reset() {
+	*x = CanLeadRequest{}
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CanLeadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CanLeadRequest) ProtoMessage() {}
+
+func (x *CanLeadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CanLeadRequest.ProtoReflect.Descriptor instead.
+func (*CanLeadRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *CanLeadRequest) GetCommitIndex() uint64 {
+	if x != nil {
+		return x.CommitIndex
+	}
+	return 0
+}
+
+type CanLeadResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the receiver could not lead; empty if it could.
+	Problem       string `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CanLeadResponse) Reset() {
+	*x = CanLeadResponse{}
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CanLeadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CanLeadResponse) ProtoMessage() {}
+
+func (x *CanLeadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CanLeadResponse.ProtoReflect.Descriptor instead.
+func (*CanLeadResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *CanLeadResponse) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 type CertifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index that the receiver must have applied first.
@@ -1753,7 +1939,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1951,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[28]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1964,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{28}
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertifyRequest) GetMinIndex() uint64 {
@@ -1813,7 +1999,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +2011,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[29]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +2024,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{29}
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CertifyResponse) GetNodeCertificate() []byte {
@@ -1894,7 +2080,7 @@ type RecallRequest struct {
 
 func (x *RecallRequest) Reset() {
 	*x = RecallRequest{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2092,7 @@ func (x *RecallRequest) String() string {
 func (*RecallRequest) ProtoMessage() {}
 
 func (x *RecallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[30]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2105,7 @@ func (x *RecallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallRequest.ProtoReflect.Descriptor instead.
 func (*RecallRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{30}
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RecallRequest) GetQuestion() []byte {
@@ -1946,7 +2132,7 @@ type RecallResponse struct {
 
 func (x *RecallResponse) Reset() {
 	*x = RecallResponse{}
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2144,7 @@ func (x *RecallResponse) String() string {
 func (*RecallResponse) ProtoMessage() {}
 
 func (x *RecallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[31]
+	mi := &file_cluster_internal_clusterpb_internode_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2157,7 @@ func (x *RecallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallResponse.ProtoReflect.Descriptor instead.
 func (*RecallResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{31}
+	return file_cluster_internal_clusterpb_internode_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecallResponse) GetAnswer() []byte {
@@ -2118,7 +2304,16 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"statusJson\"!\n" +
 	"\x0fHandOverRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"\x12\n" +
-	"\x10HandOverResponse\"C\n" +
+	"\x10HandOverResponse\"(\n" +
+	"\fProbeRequest\x12\x18\n" +
+	"\apadding\x18\x01 \x01(\fR\apadding\"L\n" +
+	"\rProbeResponse\x12\x18\n" +
+	"\apadding\x18\x01 \x01(\fR\apadding\x12!\n" +
+	"\fdisk_problem\x18\x02 \x01(\tR\vdiskProblem\"3\n" +
+	"\x0eCanLeadRequest\x12!\n" +
+	"\fcommit_index\x18\x01 \x01(\x04R\vcommitIndex\"+\n" +
+	"\x0fCanLeadResponse\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem\"C\n" +
 	"\x0eCertifyRequest\x12\x1b\n" +
 	"\tmin_index\x18\x01 \x01(\x04R\bminIndex\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\xd9\x01\n" +
@@ -2134,8 +2329,7 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\">\n" +
 	"\x0eRecallResponse\x12\x16\n" +
 	"\x06answer\x18\x01 \x01(\fR\x06answer\x12\x14\n" +
-	"\x05topic\x18\x02 \x01(\tR\x05topic2\x87\n" +
-	"\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic2\xad\v\n" +
 	"\tInternode\x12T\n" +
 	"\aPropose\x12#.meridian.cluster.v1.ProposeRequest\x1a$.meridian.cluster.v1.ProposeResponse\x12Z\n" +
 	"\tReadIndex\x12%.meridian.cluster.v1.ReadIndexRequest\x1a&.meridian.cluster.v1.ReadIndexResponse\x12T\n" +
@@ -2150,7 +2344,9 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"\n" +
 	"FetchState\x12&.meridian.cluster.v1.FetchStateRequest\x1a'.meridian.cluster.v1.FetchStateResponse0\x01\x12W\n" +
 	"\bDescribe\x12$.meridian.cluster.v1.DescribeRequest\x1a%.meridian.cluster.v1.DescribeResponse\x12W\n" +
-	"\bHandOver\x12$.meridian.cluster.v1.HandOverRequest\x1a%.meridian.cluster.v1.HandOverResponse\x12T\n" +
+	"\bHandOver\x12$.meridian.cluster.v1.HandOverRequest\x1a%.meridian.cluster.v1.HandOverResponse\x12N\n" +
+	"\x05Probe\x12!.meridian.cluster.v1.ProbeRequest\x1a\".meridian.cluster.v1.ProbeResponse\x12T\n" +
+	"\aCanLead\x12#.meridian.cluster.v1.CanLeadRequest\x1a$.meridian.cluster.v1.CanLeadResponse\x12T\n" +
 	"\aCertify\x12#.meridian.cluster.v1.CertifyRequest\x1a$.meridian.cluster.v1.CertifyResponse\x12Q\n" +
 	"\x06Recall\x12\".meridian.cluster.v1.RecallRequest\x1a#.meridian.cluster.v1.RecallResponseB%Z#meridian/cluster/internal/clusterpbb\x06proto3"
 
@@ -2167,7 +2363,7 @@ func file_cluster_internal_clusterpb_internode_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_internal_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_cluster_internal_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_cluster_internal_clusterpb_internode_proto_goTypes = []any{
 	(Proposed_Outcome)(0),        // 0: meridian.cluster.v1.Proposed.Outcome
 	(*ProposeRequest)(nil),       // 1: meridian.cluster.v1.ProposeRequest
@@ -2198,11 +2394,15 @@ var file_cluster_internal_clusterpb_internode_proto_goTypes = []any{
 	(*DescribeResponse)(nil),     // 26: meridian.cluster.v1.DescribeResponse
 	(*HandOverRequest)(nil),      // 27: meridian.cluster.v1.HandOverRequest
 	(*HandOverResponse)(nil),     // 28: meridian.cluster.v1.HandOverResponse
-	(*CertifyRequest)(nil),       // 29: meridian.cluster.v1.CertifyRequest
-	(*CertifyResponse)(nil),      // 30: meridian.cluster.v1.CertifyResponse
-	(*RecallRequest)(nil),        // 31: meridian.cluster.v1.RecallRequest
-	(*RecallResponse)(nil),       // 32: meridian.cluster.v1.RecallResponse
-	nil,                          // 33: meridian.cluster.v1.EnterResponse.ArrivingEntry
+	(*ProbeRequest)(nil),         // 29: meridian.cluster.v1.ProbeRequest
+	(*ProbeResponse)(nil),        // 30: meridian.cluster.v1.ProbeResponse
+	(*CanLeadRequest)(nil),       // 31: meridian.cluster.v1.CanLeadRequest
+	(*CanLeadResponse)(nil),      // 32: meridian.cluster.v1.CanLeadResponse
+	(*CertifyRequest)(nil),       // 33: meridian.cluster.v1.CertifyRequest
+	(*CertifyResponse)(nil),      // 34: meridian.cluster.v1.CertifyResponse
+	(*RecallRequest)(nil),        // 35: meridian.cluster.v1.RecallRequest
+	(*RecallResponse)(nil),       // 36: meridian.cluster.v1.RecallResponse
+	nil,                          // 37: meridian.cluster.v1.EnterResponse.ArrivingEntry
 }
 var file_cluster_internal_clusterpb_internode_proto_depIdxs = []int32{
 	3,  // 0: meridian.cluster.v1.ProposeResponse.proposed:type_name -> meridian.cluster.v1.Proposed
@@ -2210,7 +2410,7 @@ var file_cluster_internal_clusterpb_internode_proto_depIdxs = []int32{
 	16, // 2: meridian.cluster.v1.EnterRequest.run:type_name -> meridian.cluster.v1.Run
 	16, // 3: meridian.cluster.v1.EnterResponse.remembered:type_name -> meridian.cluster.v1.Run
 	16, // 4: meridian.cluster.v1.EnterResponse.run:type_name -> meridian.cluster.v1.Run
-	33, // 5: meridian.cluster.v1.EnterResponse.arriving:type_name -> meridian.cluster.v1.EnterResponse.ArrivingEntry
+	37, // 5: meridian.cluster.v1.EnterResponse.arriving:type_name -> meridian.cluster.v1.EnterResponse.ArrivingEntry
 	24, // 6: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
 	1,  // 7: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
 	4,  // 8: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
@@ -2225,25 +2425,29 @@ var file_cluster_internal_clusterpb_internode_proto_depIdxs = []int32{
 	22, // 17: meridian.cluster.v1.Internode.FetchState:input_type -> meridian.cluster.v1.FetchStateRequest
 	25, // 18: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
 	27, // 19: meridian.cluster.v1.Internode.HandOver:input_type -> meridian.cluster.v1.HandOverRequest
-	29, // 20: meridian.cluster.v1.Internode.Certify:input_type -> meridian.cluster.v1.CertifyRequest
-	31, // 21: meridian.cluster.v1.Internode.Recall:input_type -> meridian.cluster.v1.RecallRequest
-	2,  // 22: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
-	5,  // 23: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
-	7,  // 24: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
-	9,  // 25: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
-	11, // 26: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
-	13, // 27: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
-	15, // 28: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
-	19, // 29: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
-	16, // 30: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
-	21, // 31: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
-	23, // 32: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
-	26, // 33: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
-	28, // 34: meridian.cluster.v1.Internode.HandOver:output_type -> meridian.cluster.v1.HandOverResponse
-	30, // 35: meridian.cluster.v1.Internode.Certify:output_type -> meridian.cluster.v1.CertifyResponse
-	32, // 36: meridian.cluster.v1.Internode.Recall:output_type -> meridian.cluster.v1.RecallResponse
-	22, // [22:37] is the sub-list for method output_type
-	7,  // [7:22] is the sub-list for method input_type
+	29, // 20: meridian.cluster.v1.Internode.Probe:input_type -> meridian.cluster.v1.ProbeRequest
+	31, // 21: meridian.cluster.v1.Internode.CanLead:input_type -> meridian.cluster.v1.CanLeadRequest
+	33, // 22: meridian.cluster.v1.Internode.Certify:input_type -> meridian.cluster.v1.CertifyRequest
+	35, // 23: meridian.cluster.v1.Internode.Recall:input_type -> meridian.cluster.v1.RecallRequest
+	2,  // 24: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
+	5,  // 25: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
+	7,  // 26: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
+	9,  // 27: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
+	11, // 28: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
+	13, // 29: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
+	15, // 30: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
+	19, // 31: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
+	16, // 32: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
+	21, // 33: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
+	23, // 34: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
+	26, // 35: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
+	28, // 36: meridian.cluster.v1.Internode.HandOver:output_type -> meridian.cluster.v1.HandOverResponse
+	30, // 37: meridian.cluster.v1.Internode.Probe:output_type -> meridian.cluster.v1.ProbeResponse
+	32, // 38: meridian.cluster.v1.Internode.CanLead:output_type -> meridian.cluster.v1.CanLeadResponse
+	34, // 39: meridian.cluster.v1.Internode.Certify:output_type -> meridian.cluster.v1.CertifyResponse
+	36, // 40: meridian.cluster.v1.Internode.Recall:output_type -> meridian.cluster.v1.RecallResponse
+	24, // [24:41] is the sub-list for method output_type
+	7,  // [7:24] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -2260,7 +2464,7 @@ func file_cluster_internal_clusterpb_internode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_clusterpb_internode_proto_rawDesc), len(file_cluster_internal_clusterpb_internode_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   33,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,6 +34,8 @@ const (
 	Internode_FetchState_FullMethodName   = "/meridian.cluster.v1.Internode/FetchState"
 	Internode_Describe_FullMethodName     = "/meridian.cluster.v1.Internode/Describe"
 	Internode_HandOver_FullMethodName     = "/meridian.cluster.v1.Internode/HandOver"
+	Internode_Probe_FullMethodName        = "/meridian.cluster.v1.Internode/Probe"
+	Internode_CanLead_FullMethodName      = "/meridian.cluster.v1.Internode/CanLead"
 	Internode_Certify_FullMethodName      = "/meridian.cluster.v1.Internode/Certify"
 	Internode_Recall_FullMethodName       = "/meridian.cluster.v1.Internode/Recall"
 )
@@ -74,6 +76,11 @@ type InternodeClient interface {
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
 	// HandOver asks the leader to transfer leadership to a voter.
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error)
+	// Probe checks the receiver's disk, and that large messages pass in both
+	// directions: see package stall.
+	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
+	// CanLead asks a voter whether it could lead without the sender, which leads.
+	CanLead(ctx context.Context, in *CanLeadRequest, opts ...grpc.CallOption) (*CanLeadResponse, error)
 	// Certify makes the receiver check its certificates now, and renew them if due.
 	Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error)
 	// Recall queries data about API callers that only the receiver has.
@@ -227,6 +234,26 @@ func (c *internodeClient) HandOver(ctx context.Context, in *HandOverRequest, opt
 	return out, nil
 }
 
+func (c *internodeClient) Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProbeResponse)
+	err := c.cc.Invoke(ctx, Internode_Probe_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *internodeClient) CanLead(ctx context.Context, in *CanLeadRequest, opts ...grpc.CallOption) (*CanLeadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CanLeadResponse)
+	err := c.cc.Invoke(ctx, Internode_CanLead_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *internodeClient) Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CertifyResponse)
@@ -283,6 +310,11 @@ type InternodeServer interface {
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
 	// HandOver asks the leader to transfer leadership to a voter.
 	HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error)
+	// Probe checks the receiver's disk, and that large messages pass in both
+	// directions: see package stall.
+	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)
+	// CanLead asks a voter whether it could lead without the sender, which leads.
+	CanLead(context.Context, *CanLeadRequest) (*CanLeadResponse, error)
 	// Certify makes the receiver check its certificates now, and renew them if due.
 	Certify(context.Context, *CertifyRequest) (*CertifyResponse, error)
 	// Recall queries data about API callers that only the receiver has.
@@ -335,6 +367,12 @@ func (UnimplementedInternodeServer) Describe(context.Context, *DescribeRequest) 
 }
 func (UnimplementedInternodeServer) HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method HandOver not implemented")
+}
+func (UnimplementedInternodeServer) Probe(context.Context, *ProbeRequest) (*ProbeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Probe not implemented")
+}
+func (UnimplementedInternodeServer) CanLead(context.Context, *CanLeadRequest) (*CanLeadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CanLead not implemented")
 }
 func (UnimplementedInternodeServer) Certify(context.Context, *CertifyRequest) (*CertifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Certify not implemented")
@@ -590,6 +628,42 @@ func _Internode_HandOver_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Internode_Probe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProbeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).Probe(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_Probe_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).Probe(ctx, req.(*ProbeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Internode_CanLead_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CanLeadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).CanLead(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_CanLead_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).CanLead(ctx, req.(*CanLeadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Internode_Certify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CertifyRequest)
 	if err := dec(in); err != nil {
@@ -680,6 +754,14 @@ var Internode_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "HandOver",
 			Handler:    _Internode_HandOver_Handler,
+		},
+		{
+			MethodName: "Probe",
+			Handler:    _Internode_Probe_Handler,
+		},
+		{
+			MethodName: "CanLead",
+			Handler:    _Internode_CanLead_Handler,
 		},
 		{
 			MethodName: "Certify",

@@ -244,7 +244,7 @@ func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dr
 }
 
 // TransferLeader transfers leadership to a voter, or to any suitable one if to is empty, and returns that voter's id
-// once it leads. It returns ErrUnavailable if that takes longer than Config.Hold.
+// once it leads. It returns ErrUnavailable if that takes longer than Config.Hold, or if the voter stops responding.
 func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Hold)
 	defer cancel()
@@ -267,8 +267,16 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 		if wait.Sleep(ctx, m.cfg.Heartbeat, leader.Ctx.Done()) != nil {
 			return "", fmt.Errorf("%w: %s was not elected: %v", nodeerr.ErrUnavailable, to, cmp.Or(err, ctx.Err()))
 		}
+		// Each attempt pauses writes. A leader of version 0.3.0 or older even blocks in a second attempt at a dead voter.
+		if err != nil && leader.Ctx.Err() == nil && !m.responds(ctx, to) {
+			return "", fmt.Errorf("%w: %s was not elected, and no longer responds: %v", nodeerr.ErrUnavailable, to, err)
+		}
 	}
 	return to, nil
+}
+
+func (m *Membership) responds(ctx context.Context, id string) bool {
+	return m.cfg.Peers.Statuses(ctx, []protocol.Peer{{ID: id}})[0].Status != nil
 }
 
 // tokenDigest returns the form of a join token's secret that the desired membership stores. Below store.GuardLevel that

@@ -40,6 +40,8 @@ var methodRules = map[string]rule{
 	clusterpb.Internode_FetchState_FullMethodName: allowMember,
 	clusterpb.Internode_Describe_FullMethodName:   allowMember,
 	clusterpb.Internode_HandOver_FullMethodName:   allowMember,
+	clusterpb.Internode_Probe_FullMethodName:      allowMember,
+	clusterpb.Internode_CanLead_FullMethodName:    allowMember,
 	clusterpb.Internode_Certify_FullMethodName:    allowMember,
 	clusterpb.Internode_Recall_FullMethodName:     allowMember,
 }

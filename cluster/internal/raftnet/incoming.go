@@ -53,6 +53,8 @@ func (t *Transport) Run(ctx context.Context) error {
 				if err := t.handleInstallSnapshot(ctx, rpc, m); err != nil {
 					return err
 				}
+			case *raft.TimeoutNowRequest:
+				rpc.Respond(t.handleTimeoutNow(ctx, m))
 			default:
 				rpc.Respond(t.callRaft(ctx, m, nil))
 			}
@@ -70,6 +72,15 @@ func (t *Transport) callRaft(ctx context.Context, message any, data io.Reader) (
 	case <-ctx.Done():
 		return nil, raft.ErrTransportShutdown
 	}
+}
+
+// handleTimeoutNow makes Raft campaign at the leader's request, unless this node declines to lead.
+func (t *Transport) handleTimeoutNow(ctx context.Context, m *raft.TimeoutNowRequest) (any, error) {
+	if err := t.cfg.CheckTakeover(); err != nil {
+		return nil, err
+	}
+	defer t.blockFastPath()()
+	return t.callRaft(ctx, m, nil)
 }
 
 // handleVote handles a vote or pre-vote request. It rejects a log that is not Electable, and otherwise has Raft decide

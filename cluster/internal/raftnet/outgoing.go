@@ -18,15 +18,14 @@ const (
 	retryInterval = 50 * time.Millisecond
 )
 
-// AppendEntries sends entries to a peer, and retries for up to retryTimeout while the peer is unreachable. It first
-// blocks while isPremature is true and the term lasts. Heartbeats, which carry no log position, are sent immediately
-// and only once.
+// AppendEntries sends entries to a peer, and retries for up to retryTimeout while the peer does not respond. It first
+// blocks while isPremature is true and the term lasts. Heartbeats, which carry no log position, are sent as by
+// AppendOnce.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	send := func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) }
 	if args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
-		return send()
+		return t.AppendOnce(id, target, args, resp)
 	}
 	for t.isPremature(id, args.Entries) {
 		if t.IsShutdown() || !t.cfg.Leading(args.Term) {
@@ -34,12 +33,36 @@ func (t *Transport) AppendEntries(
 		}
 		time.Sleep(retryInterval)
 	}
-	err := t.retry(args.Term, send)
-	if err == nil && resp.Success && len(args.Entries) > 0 {
-		t.cfg.Appended(raft.Server{ID: id, Address: target})
+	err := t.AppendOnce(id, target, args, resp)
+	if isTransient(err) && t.cfg.Leading(args.Term) {
+		// Either the stream was dead, or the peer needs more time. A new stream with a long timeout serves both cases.
+		err = t.retry(args.Term, isTransient, func() error { return t.unpooled.AppendEntries(id, target, args, resp) })
+	}
+	if err == nil && resp.Success {
+		t.cfg.Accepted(raft.Server{ID: id, Address: target}, args)
 	}
 	return err
 }
+
+// AppendOnce sends a request on a pooled stream, and does not wait for a peer that is unreachable or slow.
+func (t *Transport) AppendOnce(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	return t.retryStaleStreams(func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
+}
+
+// isBroken reports whether the stream of a request has failed. Raft's codec hides such errors behind a method Cause.
+func isBroken(err error) bool {
+	if wrapper, ok := err.(interface{ Cause() error }); ok {
+		return isBroken(wrapper.Cause())
+	}
+	return errors.Is(err, transport.ErrBroken)
+}
+
+func isUnreachable(err error) bool { return errors.Is(err, transport.ErrUnreachable) }
+
+// isTransient reports whether a request has failed because of the network, and was not rejected by the peer.
+func isTransient(err error) bool { return isUnreachable(err) || isBroken(err) }
 
 // isPremature reports whether entries would send an uncommitted configuration to a non-voter, which is not needed to
 // commit it. If only a demoted node had the entry of its own demotion, it would neither campaign nor vote for the
@@ -63,33 +86,42 @@ func (t *Transport) InstallSnapshot(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
-	return t.retry(args.Term, func() error { return t.NetworkTransport.InstallSnapshot(id, target, args, resp, data) })
+	return t.retry(args.Term, isUnreachable, func() error {
+		return t.unpooled.InstallSnapshot(id, target, args, resp, data)
+	})
 }
 
-// retry calls send until the peer is reachable, the term is over, or retryTimeout has passed. This hides the failures
-// from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only
+// retry calls send until its error is not retryable, the term is over, or retryTimeout has passed. This hides the
+// failures from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only
 // heartbeats during that backoff.
-func (t *Transport) retry(term uint64, send func() error) error {
+func (t *Transport) retry(term uint64, retryable func(error) bool, send func() error) error {
 	deadline := time.Now().Add(retryTimeout)
 	for {
 		err := send()
-		unreachable := errors.Is(err, transport.ErrUnreachable)
-		if !unreachable || t.IsShutdown() || !t.cfg.Leading(term) || time.Now().After(deadline) {
+		if !retryable(err) || t.IsShutdown() || !t.cfg.Leading(term) || time.Now().After(deadline) {
 			return err
 		}
 		time.Sleep(retryInterval)
 	}
 }
 
-// RequestPreVote sends a pre-vote request, unless this node's own log is not Electable. A pre-vote precedes every
-// election except one started by a leadership transfer.
+// RequestPreVote sends a pre-vote request, unless this node's own log is not Electable or the node must not campaign
+// yet. A pre-vote precedes every election except one started by a leadership transfer.
+//
+// An election begins on new streams. Followers do not talk to each other, so their pooled streams may have died long
+// ago, and each would cost an election round.
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return retryStaleStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	if !t.cfg.MayCampaign() {
+		return errAbstaining
+	}
+	t.blockFastPath()() // Later heartbeats find a candidate.
+	t.cfg.Streams.Expire(target)
+	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
 // RequestVote sends a vote request, unless this node's own log is not Electable. The check is repeated here because a
@@ -100,20 +132,26 @@ func (t *Transport) RequestVote(
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	if args.LeadershipTransfer {
+		t.cfg.Streams.Expire(target)
+	}
+	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
-// MaxIdleStreams is how many idle streams Raft pools for each peer.
-const MaxIdleStreams = 3
+// TimeoutNow asks a voter to start an election.
+func (t *Transport) TimeoutNow(
+	id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
+	return t.retryStaleStreams(func() error { return t.NetworkTransport.TimeoutNow(id, target, args, resp) })
+}
 
-// retryStaleStreams repeats send after a quick failure, once for each stream that may be pooled. Followers do not talk
-// to each other, so they discover only during an election that a peer has restarted or moved, and each stale stream
-// would cost an election round. Repeating a vote request is harmless.
-func retryStaleStreams(send func() error) error {
+// retryStaleStreams repeats send after a stream has failed quickly, once for each stream that may be pooled. Such a
+// stream had expired, or its peer has restarted. Repeating a Raft request is harmless.
+func (t *Transport) retryStaleStreams(send func() error) error {
 	started := time.Now()
-	for retries := MaxIdleStreams; ; retries-- {
+	for retries := maxIdleStreams; ; retries-- {
 		err := send()
-		if err == nil || retries == 0 || errors.Is(err, transport.ErrUnreachable) || time.Since(started) > time.Second {
+		if !isBroken(err) || retries == 0 || time.Since(started) >= t.cfg.Timeout {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		started := time.Now()
 		go func() { time.Sleep(20 * time.Second); failing.Store(false) }()
-		if err := p.retry(7, send); err != nil {
+		if err := p.retry(7, isUnreachable, send); err != nil {
 			t.Fatal(err)
 		}
 		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryInterval {
@@ -54,21 +54,21 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		failing.Store(true)
 		sent = 0
-		if err := p.retry(6, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
+		if err := p.retry(6, isUnreachable, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
 			t.Errorf("another term: %v after %d attempts", err, sent)
 		}
 		started = time.Now()
 		go func() { time.Sleep(time.Second); leads.Store(false) }()
-		if err := p.retry(7, send); err == nil || time.Since(started) > 2*time.Second {
+		if err := p.retry(7, isUnreachable, send); err == nil || time.Since(started) > 2*time.Second {
 			t.Errorf("deposed: %v after %v; want an error and at most %v", err, time.Since(started), 2*time.Second)
 		}
 		leads.Store(true)
 		started = time.Now()
-		if err := p.retry(7, send); err == nil || time.Since(started) > 2*retryTimeout {
+		if err := p.retry(7, isUnreachable, send); err == nil || time.Since(started) > 2*retryTimeout {
 			t.Errorf("for ever: %v after %v; want an error and at most %v", err, time.Since(started), 2*retryTimeout)
 		}
 		broken := errors.New("connection reset")
-		if err := p.retry(7, func() error { return broken }); !errors.Is(err, broken) {
+		if err := p.retry(7, isUnreachable, func() error { return broken }); !errors.Is(err, broken) {
 			t.Errorf("an error of a request that was sent: %v; want the error %v", err, broken)
 		}
 	})

@@ -3,7 +3,11 @@ package raftnet
 import (
 	"context"
 	"errors"
+	"net"
+	"sync"
+	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/api/protocol"
@@ -11,11 +15,24 @@ import (
 
 // Config connects a Transport to its node.
 type Config struct {
+	Streams StreamLayer
+	// Timeout limits a request on a pooled stream. A stream that exceeds it is replaced.
+	Timeout time.Duration
+	Logger  hclog.Logger
+	// Closed is closed when the node closes.
+	Closed <-chan struct{}
+
 	// Leading reports whether the node still leads a term.
 	Leading func(term uint64) bool
+	// Following reports whether the node is a follower in a term.
+	Following func(term uint64) bool
 	// Electable reports whether the node may vote for a log that ends with this entry. It also applies to the node's
 	// own log.
 	Electable func(term, index uint64) bool
+	// MayCampaign reports whether the node may start an election now.
+	MayCampaign func() bool
+	// CheckTakeover returns an error if the node declines a leadership transfer.
+	CheckTakeover func() error
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
 	Applied func() (last protocol.LogPosition, term uint64)
 	// Voters returns the voters of the node's latest configuration, and the node's commit index.
@@ -24,17 +41,29 @@ type Config struct {
 	IsMember func(id string) bool
 	// Validate returns an error if received entries must not be appended to the log.
 	Validate func(context.Context, []*raft.Log) error
-	// Appended is called when a peer has accepted entries from this node. It must not block.
-	Appended func(peer raft.Server)
+	// Accepted is called when a peer has accepted a request other than a heartbeat. It must not block.
+	Accepted func(peer raft.Server, request *raft.AppendEntriesRequest)
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }
 
+// StreamLayer opens and accepts the streams of a Transport.
+type StreamLayer interface {
+	raft.StreamLayer
+	// Expire makes the open streams to an address fail at the start of their next request.
+	Expire(raft.ServerAddress)
+}
+
 // Transport is a raft.Transport. Raft receives only heartbeats unless Run is running.
 type Transport struct {
+	// NetworkTransport pools its streams, and has the short Config.Timeout.
 	*raft.NetworkTransport
+	// unpooled opens a stream for each request, and has slowTimeout. It sends snapshots, and entries after a failure.
+	unpooled *raft.NetworkTransport
+
 	cfg      Config
 	incoming chan raft.RPC
+	fastPath chan struct{} // a semaphore; see blockFastPath
 }
 
 var (
@@ -42,10 +71,61 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// New returns a Transport that wraps network.
-func New(network *raft.NetworkTransport, cfg Config) *Transport {
-	return &Transport{NetworkTransport: network, cfg: cfg, incoming: make(chan raft.RPC)}
+const (
+	// maxIdleStreams is how many idle streams are pooled for each peer.
+	maxIdleStreams = 3
+	// slowTimeout limits a request that may have to wait for a slow disk or link. Raft multiplies it for a large snapshot.
+	slowTimeout = 10 * time.Second
+)
+
+// New returns a Transport, which accepts streams until it is closed.
+func New(cfg Config) *Transport {
+	network := func(streams raft.StreamLayer, pooled int, timeout time.Duration) *raft.NetworkTransport {
+		return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream:  streams,
+			MaxPool: pooled,
+			Timeout: timeout,
+			// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently while
+			// heartbeats look healthy.
+			MaxRPCsInFlight:         1,
+			MsgpackUseNewTimeFormat: true,
+			Logger:                  cfg.Logger,
+		})
+	}
+	return &Transport{
+		NetworkTransport: network(cfg.Streams, maxIdleStreams, cfg.Timeout),
+		unpooled:         network(&dialOnly{StreamLayer: cfg.Streams, closed: make(chan struct{})}, 0, slowTimeout),
+		cfg:              cfg,
+		incoming:         make(chan raft.RPC),
+		fastPath:         make(chan struct{}, 1),
+	}
 }
 
-// errOldLog rejects a vote request for a log that is not Config.Electable.
-var errOldLog = errors.New("another node has a newer log and must become the leader")
+// Close closes all streams.
+func (t *Transport) Close() error {
+	return errors.Join(t.unpooled.Close(), t.NetworkTransport.Close())
+}
+
+// dialOnly is a stream layer that accepts no streams.
+type dialOnly struct {
+	raft.StreamLayer
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (d *dialOnly) Accept() (net.Conn, error) {
+	<-d.closed
+	return nil, net.ErrClosed
+}
+
+func (d *dialOnly) Close() error {
+	d.once.Do(func() { close(d.closed) })
+	return nil
+}
+
+var (
+	// errOldLog rejects a vote request for a log that is not Config.Electable.
+	errOldLog = errors.New("another node has a newer log and must become the leader")
+	// errAbstaining withholds a pre-vote request while Config.MayCampaign is false.
+	errAbstaining = errors.New("this node has stepped down, and lets the other voters campaign first")
+)

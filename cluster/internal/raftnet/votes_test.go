@@ -1,13 +1,15 @@
 package raftnet
 
 import (
-	"io"
 	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/transport"
 )
 
 // pipes are streams to a voter, which can be broken.
@@ -30,7 +32,37 @@ func (p pipes) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	near, far := net.Pipe()
 	p.accepted <- far
 	p.dialled <- near
-	return near, nil
+	return breakable{near}, nil
+}
+func (p pipes) Expire(raft.ServerAddress) {}
+
+// breakable reports its errors as the streams of package transport do.
+type breakable struct{ net.Conn }
+
+func (c breakable) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		return n, transport.ErrBroken
+	}
+	return n, nil
+}
+
+// newLoopback returns a Transport that receives its own requests.
+func newLoopback(t *testing.T, cfg Config) (*Transport, pipes) {
+	p := pipes{make(chan net.Conn), make(chan net.Conn, maxIdleStreams+1)}
+	cfg.Streams = p
+	cfg.Timeout = time.Minute
+	cfg.Logger = hclog.NewNullLogger()
+	cfg.Electable = func(_, _ uint64) bool { return true }
+	cfg.MayCampaign = func() bool { return true }
+	tr := New(cfg)
+	t.Cleanup(func() {
+		tr.CloseStreams()
+		if err := tr.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return tr, p
 }
 
 func TestVotesGetPastDeadStreams(t *testing.T) {
@@ -43,12 +75,8 @@ func TestVotesGetPastDeadStreams(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pipes{make(chan net.Conn), make(chan net.Conn, MaxIdleStreams+1)}
-			network := raft.NewNetworkTransport(p, MaxIdleStreams, time.Minute, io.Discard) // it answers itself
-			defer network.Close()
-			defer network.CloseStreams()
-			candidate := &Transport{NetworkTransport: network, cfg: Config{Electable: func(_, _ uint64) bool { return true }}}
-			for _, atOnce := range []int{MaxIdleStreams, 1} {
+			candidate, p := newLoopback(t, Config{})
+			for _, atOnce := range []int{maxIdleStreams, 1} {
 				errs := make(chan error, atOnce)
 				for range atOnce {
 					go func() { errs <- ask(candidate) }()
@@ -57,7 +85,7 @@ func TestVotesGetPastDeadStreams(t *testing.T) {
 					t.Fatalf("%s: got %v; want errs to be empty", name, <-errs)
 				}
 				for range atOnce {
-					rpc := <-network.Consumer()
+					rpc := <-candidate.NetworkTransport.Consumer()
 					rpc.Respond(new(raft.RequestVoteResponse), nil)
 					if err := <-errs; err != nil {
 						t.Errorf("%s: %v", name, err)

@@ -109,13 +109,8 @@ func (a *Announcer) send(s raft.Server, c commit) (rejected bool) {
 	if !a.raft.Leads(term) {
 		return false
 	}
-	self := a.raft.Net.EncodePeer(raft.ServerID(a.raft.cfg.NodeID), a.raft.Net.LocalAddr())
 	request := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{
-			ProtocolVersion: raft.ProtocolVersionMax,
-			ID:              []byte(a.raft.cfg.NodeID),
-			Addr:            self,
-		},
+		RPCHeader:         a.raft.header(),
 		Term:              term,
 		PrevLogEntry:      c.index,
 		PrevLogTerm:       c.term,
@@ -123,6 +118,6 @@ func (a *Announcer) send(s raft.Server, c commit) (rejected bool) {
 	}
 	// The term in the response is not needed: Raft learns of a newer one on its own.
 	var response raft.AppendEntriesResponse
-	err := a.raft.Net.AppendEntries(s.ID, s.Address, request, &response)
+	err := a.raft.Net.AppendOnce(s.ID, s.Address, request, &response)
 	return err == nil && !response.Success
 }

@@ -3,7 +3,7 @@ package raftnode
 import (
 	"context"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,9 +27,7 @@ const (
 type CheckQuorum struct {
 	cfg CheckQuorumConfig
 
-	mu         sync.Mutex
-	stepDowns  int         // since a majority last reached this node
-	delayTimer *time.Timer // ends the delay of campaigns; nil if there is none
+	stepDowns atomic.Int64 // since a majority last reached this node
 }
 
 // CheckQuorumConfig holds the settings and dependencies of a CheckQuorum.
@@ -62,7 +60,7 @@ func (q *CheckQuorum) Watch(ctx context.Context) {
 		others := q.cfg.Raft.OtherVoters()
 		if len(others) == 0 || q.cfg.HasLease() {
 			failedChecks = 0
-			q.resetStepDowns()
+			q.stepDowns.Store(0)
 			continue
 		}
 		failedChecks++
@@ -80,31 +78,9 @@ func (q *CheckQuorum) Watch(ctx context.Context) {
 	}
 }
 
-func (q *CheckQuorum) resetStepDowns() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.stepDowns = 0
-}
-
-// delayCampaigns lengthens Raft's timeouts for a period that doubles with each consecutive step-down.
+// delayCampaigns makes the node campaign late for a period that doubles with each consecutive step-down.
 func (q *CheckQuorum) delayCampaigns() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	doublings := min(q.stepDowns.Add(1)-1, 4) // the period has reached its maximum by then
 	heartbeat := q.cfg.Heartbeat
-	q.cfg.Raft.updateTimeouts(func(t *timeouts) { t.delayed = true })
-	late := min(minCampaignDelay*heartbeat<<q.stepDowns, maxCampaignDelay*heartbeat)
-	q.delayTimer = time.AfterFunc(late, q.RestoreTimeouts)
-	q.stepDowns = min(q.stepDowns+1, 4) // the delay has reached its maximum by then
-}
-
-// RestoreTimeouts undoes delayCampaigns. A new leader must call it immediately, because the same timeouts pace its
-// heartbeats.
-func (q *CheckQuorum) RestoreTimeouts() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.delayTimer != nil {
-		q.delayTimer.Stop()
-		q.delayTimer = nil
-		q.cfg.Raft.updateTimeouts(func(t *timeouts) { t.delayed = false })
-	}
+	q.cfg.Raft.delayCampaigns(min(minCampaignDelay*heartbeat<<doublings, maxCampaignDelay*heartbeat))
 }

@@ -41,6 +41,27 @@ func (r *Replica) BeginProposal() (end func(), err error) {
 	}, nil
 }
 
+// pause rejects new proposals until resume is called. It fails if they are paused already.
+func (p *proposals) pause() (resume func(), err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.paused {
+		return nil, raft.ErrLeadershipTransferInProgress
+	}
+	p.paused = true
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.paused = false
+	}, nil
+}
+
+func (p *proposals) isEmpty() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.started) == 0
+}
+
 // Propose starts a Raft operation that appends an entry, and waits for it as InFlight.Do does.
 func (r *Replica) Propose(ctx context.Context, start func() raft.Future) error {
 	return r.InFlight.Do(ctx, func() raft.Future {

@@ -1,6 +1,7 @@
 // Package raftnode extends hashicorp/raft with the operations that the parts of a node share.
 //
-// [Replica] wraps the Raft instance: it tracks the leader, reads the latest configuration and transfers leadership.
+// [Replica] wraps the Raft instance: it tracks the leader and its proposals, reads the latest configuration, transfers
+// leadership and delays campaigns.
 // Every operation that yields a Raft future goes through [InFlight], so that shutdown leaves no caller waiting forever.
 // [Announcer] speeds up commit notifications, and [CheckQuorum] deposes a leader that its followers cannot reach.
 package raftnode
@@ -16,6 +17,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/raftnet"
 	"meridian/store"
 )
 
@@ -23,13 +25,14 @@ import (
 // and Net when it starts Raft.
 type Replica struct {
 	*raft.Raft
-	Net      *raft.NetworkTransport
+	Net      *raftnet.Transport
 	InFlight InFlight
 
-	cfg       Config
-	leaders   *leaderWatch
-	timeouts  timeouts
-	proposals proposals
+	cfg         Config
+	leaders     *leaderWatch
+	proposals   proposals
+	replication replication
+	candidacy   candidacy
 }
 
 // Config holds the settings and dependencies of a Replica.
@@ -75,17 +78,6 @@ func (r *Replica) OtherVoters() []raft.Server {
 // IsMember reports whether a node is in Raft's latest configuration.
 func (r *Replica) IsMember(id string) bool {
 	return slices.ContainsFunc(r.Servers(), func(s raft.Server) bool { return string(s.ID) == id })
-}
-
-// TransferTo transfers leadership from this node to another voter. It returns raft.ErrNotVoter if there is no such
-// voter.
-func (r *Replica) TransferTo(ctx context.Context, to string) error {
-	for _, v := range r.OtherVoters() {
-		if string(v.ID) == to {
-			return r.transfer(ctx, func() raft.Future { return r.LeadershipTransferToServer(v.ID, v.Address) })
-		}
-	}
-	return raft.ErrNotVoter
 }
 
 // LastApplied returns the last entry that the state has applied or that Raft has dispatched to the FSM.
@@ -162,36 +154,35 @@ func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool
 	}
 }
 
-// transferTimeout limits the leadership transfer at shutdown.
-const transferTimeout = 2 * time.Second
-
-// TransferOnShutdown transfers leadership to any other voter if this node leads, so that a graceful stop costs no
-// election timeout.
-func (r *Replica) TransferOnShutdown(ctx context.Context) {
-	if r.State() != raft.Leader || len(r.OtherVoters()) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	if err := r.transfer(ctx, r.LeadershipTransfer); err != nil {
-		r.cfg.Logger.Warn("failed to transfer leadership", "error", err)
-	}
-}
-
 // Leads reports whether this node is the leader of term t now. The term is read before and after the state, which is
 // enough because Raft stores a higher term before it acts in it.
 func (r *Replica) Leads(t uint64) bool {
 	return r.CurrentTerm() == t && r.State() == raft.Leader && r.CurrentTerm() == t
 }
 
-// StepDown transfers leadership to another voter and reports whether the term has ended, by the transfer or otherwise.
-// It returns false if the node is closing. ctx is the term's context. why and more are logged.
-func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
-	r.cfg.Logger.Warn("transferring leadership", append([]any{"why", why, "to", string(to.ID)}, more...)...)
-	err := r.transfer(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
-	if err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Warn("failed to transfer leadership", "error", err)
-		return false
+// SetLeading must be called as soon as this node has won or lost leadership. A failure is only logged.
+//
+// A leader sends a heartbeat every one to two tenths of its own heartbeat timeout, and these messages are most of the
+// work of an idle region. Raft has no other setting for the interval, so a node lengthens the timeout while it leads.
+// Followers keep the configured timeout, and suspect a failed leader as soon as before.
+func (r *Replica) SetLeading(leading bool) {
+	c := r.ReloadableConfig()
+	c.HeartbeatTimeout = r.cfg.Heartbeat
+	if leading {
+		// Heartbeats are at most two fifths of the leader lease apart, and the lease is at most a follower's timeout.
+		c.HeartbeatTimeout = max(r.cfg.Heartbeat, 2*r.cfg.LeaderLease)
 	}
-	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by the transfer or by a shutdown
+	c.ElectionTimeout = c.HeartbeatTimeout
+	if err := r.ReloadConfig(c); err != nil {
+		r.cfg.Logger.Error("failed to change Raft's timeouts", "error", err)
+	}
+}
+
+// header returns the header of a Raft request from this node.
+func (r *Replica) header() raft.RPCHeader {
+	return raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(r.cfg.NodeID),
+		Addr:            r.Net.EncodePeer(raft.ServerID(r.cfg.NodeID), r.Net.LocalAddr()),
+	}
 }

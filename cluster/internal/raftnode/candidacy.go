@@ -1,0 +1,60 @@
+package raftnode
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// abstainHeartbeats is how long a node that has stepped down leaves an election to the others, in heartbeat timeouts.
+const abstainHeartbeats = 10
+
+// candidacy holds the reasons for which a node should not lead. Such a node still votes as usual. It also campaigns,
+// but late, because it may be the only node that can win a majority.
+type candidacy struct {
+	mu           sync.Mutex
+	delayedUntil time.Time // see CheckQuorum
+	problem      string    // see SetCannotLead
+}
+
+// MayCampaign reports whether this node may start an election now.
+func (r *Replica) MayCampaign() bool {
+	c := &r.candidacy
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	abstains := c.problem != "" || time.Now().Before(c.delayedUntil)
+	return !abstains || time.Since(r.LastContact()) >= abstainHeartbeats*r.cfg.Heartbeat
+}
+
+// delayCampaigns makes this node campaign late during the next period.
+func (r *Replica) delayCampaigns(period time.Duration) {
+	c := &r.candidacy
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.delayedUntil = time.Now().Add(period)
+}
+
+// SetCannotLead records the problem for which this node has stepped down, or with "" that it is over. Meanwhile the node
+// campaigns late, and declines leadership transfers.
+func (r *Replica) SetCannotLead(problem string) {
+	c := &r.candidacy
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.problem = problem
+}
+
+// CannotLead returns the problem that SetCannotLead has recorded.
+func (r *Replica) CannotLead() string {
+	c := &r.candidacy
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.problem
+}
+
+// CheckTakeover returns an error if this node declines a leadership transfer.
+func (r *Replica) CheckTakeover() error {
+	if problem := r.CannotLead(); problem != "" {
+		return fmt.Errorf("it cannot lead: %s", problem)
+	}
+	return nil
+}

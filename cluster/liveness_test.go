@@ -1,0 +1,352 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
+	"meridian/crypto"
+)
+
+// The two promises about availability.
+const (
+	majorityWrites = 30 * time.Second // from the start of a fault until a healthy majority accepts writes
+	allRecover     = 15 * time.Second // from the end of a fault until every node reads and writes
+)
+
+// largeText makes a write larger than a packet.
+var largeText = strings.Repeat("x", 2*clustertest.MaxPacket)
+
+// liveRegion is a simulated region with the default timeouts and one key.
+type liveRegion struct {
+	*clustertest.Cluster
+	t         *testing.T
+	key       crypto.KeyID
+	leader    int // at the start
+	followers []int
+}
+
+func newLiveRegion(t *testing.T, nodes int) *liveRegion {
+	t.Helper()
+	useDefaults := func(_ int, c *cluster.Config) { c.Timing = settings.Timing{} }
+	r := &liveRegion{t: t, Cluster: clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: useDefaults})}
+	var err error
+	r.key, err = clustertest.CreateKey(t.Context(), r.Node(0), regionName)
+	must(t, err)
+	r.leader = r.Leader()
+	for i := range nodes {
+		if i != r.leader {
+			r.followers = append(r.followers, i)
+		}
+	}
+	return r
+}
+
+func (r *liveRegion) write(ctx context.Context, i int, text string) error {
+	return clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Describe(r.key, text)))
+}
+
+func (r *liveRegion) read(ctx context.Context, i int) error {
+	_, err := stateOf(ctx, r.Cluster, i, r.key)
+	return err
+}
+
+// repeat calls f ten times a second until stop is called, which returns the errors of f.
+func (r *liveRegion) repeat(f func(context.Context) error) (stop func() error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var errs []error
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			if err := f(ctx); ctx.Err() == nil {
+				errs = append(errs, err)
+			}
+		}
+	})
+	stop = func() error {
+		cancel()
+		running.Wait()
+		return errors.Join(errs...)
+	}
+	r.t.Cleanup(func() { _ = stop() })
+	return stop
+}
+
+// wantService fails the test unless each of the nodes writes text and reads within limit.
+func (r *liveRegion) wantService(limit time.Duration, text string, nodes ...int) {
+	r.t.Helper()
+	ctx := within(r.t, limit)
+	for _, i := range nodes {
+		for {
+			err := errors.Join(r.write(ctx, i, text), r.read(ctx, i))
+			if err == nil {
+				break
+			}
+			if ctx.Err() != nil {
+				r.t.Fatalf("node %d does not serve within %v: %v", i, limit, err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
+func (r *liveRegion) all() []int { return append([]int{r.leader}, r.followers...) }
+
+func (r *liveRegion) term(i int) uint64 { return r.Node(i).Status().Term }
+
+// leaderFaults keep a node from committing as the leader, although its heartbeats arrive.
+var leaderFaults = map[string]func(r *liveRegion, i int) (repair func()){
+	"slow disk":  func(r *liveRegion, i int) func() { return r.Node(i).SlowDisk(6*time.Second) },
+	"slow log":   func(r *liveRegion, i int) func() { return r.Node(i).SlowCalls("raft log: append", 3*time.Second) },
+	"slow state": func(r *liveRegion, i int) func() { return r.Node(i).SlowCalls("state", 3*time.Second) },
+	"large packets from it are lost": func(r *liveRegion, i int) func() {
+		r.DropLarge(i, clustertest.Sent)
+		return func() { r.DropLarge(i, 0) }
+	},
+	"large packets to it are lost": func(r *liveRegion, i int) func() {
+		r.DropLarge(i, clustertest.Received)
+		return func() { r.DropLarge(i, 0) }
+	},
+}
+
+func TestStalledLeaderStepsDownAndStaysDown(t *testing.T) {
+	for name, inject := range leaderFaults {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 3)
+			old := r.Node(r.leader)
+			repair := inject(r, r.leader)
+			defer repair()
+			first := r.followers[0]
+			stopWrites := r.repeat(func(ctx context.Context) error { return r.write(ctx, first, largeText) })
+			stopReads := r.repeat(func(ctx context.Context) error { return r.read(ctx, r.followers[1]) })
+			began := time.Now()
+			waitFor(t, func() bool { return old.CannotLead() != "" })
+			r.wantService(majorityWrites-time.Since(began), largeText, r.followers...)
+			if err := stopReads(); err != nil {
+				t.Errorf("reads on a follower failed during the step-down: %v", err)
+			}
+
+			time.Sleep(15 * time.Second)
+			successor := r.Leader()
+			if successor == r.leader {
+				t.Fatal("the node leads again while its fault lasts")
+			}
+			if err := r.Node(successor).TransferTo(t.Context(), old); err == nil {
+				t.Error("the node accepted a transfer while its fault lasts")
+			}
+			r.wantService(settings.DefaultTiming().Hold, largeText, r.followers...)
+
+			_ = stopWrites() // Some have failed before the step-down.
+			repair()
+			r.wantService(allRecover, largeText, r.all()...)
+			waitFor(t, func() bool { return old.CannotLead() == "" })
+			must(t, r.Node(r.Leader()).TransferTo(t.Context(), old))
+		})
+	}
+}
+
+func TestStalledLeaderOfFiveStepsDownWithAVoterDown(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 5)
+		r.Kill(r.followers[0])
+		r.DropLarge(r.leader, clustertest.Sent)
+		r.wantService(majorityWrites, largeText, r.followers[1:]...)
+	})
+}
+
+// The node with the fault has as long a log as the other survivor, so either could win.
+func TestNodeThatSteppedDownVotesButCampaignsLate(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		r.DropLarge(r.leader, clustertest.Sent)
+		r.wantService(majorityWrites, largeText, r.followers...)
+		for range 6 {
+			successor := r.Leader()
+			r.Kill(successor)
+			killed := time.Now()
+			if r.Leader() == r.leader {
+				t.Fatal("the node with the fault was elected")
+			}
+			if took := time.Since(killed); took > 3*time.Second {
+				t.Errorf("the election took %v; want the node with the fault to vote as soon as any other", took)
+			}
+			must(t, r.Start(successor))
+			r.wantService(allRecover, "small", r.followers...)
+		}
+	})
+}
+
+// Stepping down would cost the reads, because no successor could commit its first entry.
+func TestLeaderStaysWithoutAHealthyMajority(t *testing.T) {
+	slow := func(r *liveRegion, nodes ...int) {
+		for _, i := range nodes {
+			r.t.Cleanup(r.Node(i).SlowDisk(6*time.Second))
+		}
+	}
+	for name, inject := range map[string]func(r *liveRegion){
+		"both followers hang": func(r *liveRegion) {
+			for _, i := range r.followers {
+				r.t.Cleanup(r.Node(i).HangDisk())
+			}
+		},
+		"both followers are slow":            func(r *liveRegion) { slow(r, r.followers...) },
+		"all are slow":                       func(r *liveRegion) { slow(r, r.all()...) },
+		"the leader and a follower are slow": func(r *liveRegion) { slow(r, r.leader, r.followers[0]) },
+		"the leader is slow and a follower is down": func(r *liveRegion) {
+			slow(r, r.leader)
+			r.Kill(r.followers[0])
+		},
+		"no large packets pass to or from one follower, and the leader is slow": func(r *liveRegion) {
+			slow(r, r.leader)
+			r.DropLarge(r.followers[0], clustertest.Sent|clustertest.Received)
+		},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 3)
+			term := r.term(r.leader)
+			inject(r)
+			stopWrites := r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+			stopReads := r.repeat(func(ctx context.Context) error { return r.read(ctx, r.leader) })
+			time.Sleep(25 * time.Second)
+			if err := stopReads(); err != nil {
+				t.Errorf("reads failed: %v", err)
+			}
+			if stopWrites() == nil {
+				t.Error("no write failed, so the fault proves nothing")
+			}
+			if got := r.term(r.leader); got != term {
+				t.Errorf("the term rose from %d to %d; want no election", term, got)
+			}
+		})
+	}
+}
+
+func TestReadsSurviveTwoStalledFollowersOnEveryNode(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		var releases []func()
+		for _, i := range r.followers {
+			releases = append(releases, r.Node(i).HangDisk())
+		}
+		t.Cleanup(releases[0])
+		t.Cleanup(releases[1])
+		r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+		stopReads := r.repeat(func(ctx context.Context) error {
+			return errors.Join(r.read(ctx, 0), r.read(ctx, 1), r.read(ctx, 2))
+		})
+		time.Sleep(25 * time.Second)
+		must(t, stopReads())
+		releases[0]()
+		releases[1]()
+		r.wantService(allRecover, "small", r.all()...)
+	})
+}
+
+func TestShortStallCausesNoElection(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		term := r.term(r.leader)
+		stopWrites := r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+		for range 3 {
+			release := r.Node(r.leader).HangDisk()
+			time.Sleep(2900 * time.Millisecond)
+			release()
+			time.Sleep(10 * time.Second)
+		}
+		must(t, stopWrites())
+		if got := r.term(r.leader); got != term {
+			t.Errorf("the term rose from %d to %d; want no election", term, got)
+		}
+	})
+}
+
+// Raft's own backoff would have reached ten seconds, after requests that wait for ten seconds each.
+func TestFollowerRecoversSoonAfterALongFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and gives the race detector nothing new")
+	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		victim := r.followers[0]
+		r.DropLarge(victim, clustertest.Received)
+		r.wantService(majorityWrites, largeText, r.leader, r.followers[1])
+		time.Sleep(155 * time.Second)
+		r.DropLarge(victim, 0)
+		r.wantService(11*time.Second, largeText, victim)
+	})
+}
+
+func TestDeadConnectionsAreReplaced(t *testing.T) {
+	for name, victims := range map[string]func(r *liveRegion) []int{
+		"of all nodes":  (*liveRegion).all,
+		"of the leader": func(r *liveRegion) []int { return []int{r.leader} },
+		"of a follower": func(r *liveRegion) []int { return r.followers[:1] },
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 3)
+			for _, i := range r.all() { // Each node gets pooled streams to each other node.
+				if r.Leader() != i {
+					must(t, r.Node(r.Leader()).TransferTo(t.Context(), r.Node(i)))
+				}
+				r.wantService(allRecover, "small", r.all()...)
+			}
+			r.leader, r.followers[1] = r.followers[1], r.leader
+			for _, i := range victims(r) {
+				r.DropConnections(i)
+			}
+			twoLeases := 2 * settings.DefaultTiming().Lease
+			time.Sleep(twoLeases)
+			for _, i := range r.all() {
+				if err := r.read(within(t, 100*time.Millisecond), i); err != nil {
+					t.Errorf("node %d does not read after two leases: %v", i, err)
+				}
+			}
+			r.wantService(twoLeases, "small", r.all()...)
+		})
+	}
+}
+
+// Raft's own transfer blocks forever in the second attempt, and the node then rejects writes in all its later terms.
+func TestFailedTransfersDoNotBlockTheLeader(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		leader := r.Node(r.leader)
+		dead := r.Node(r.followers[0])
+		r.Kill(r.followers[0])
+		must(t, r.write(t.Context(), r.leader, "the dead node lacks this"))
+		for attempt := range 4 {
+			if err := leader.TransferTo(within(t, 5*time.Second), dead); err == nil {
+				t.Fatal("a transfer to a dead node succeeded")
+			}
+			r.wantService(time.Second, fmt.Sprint(attempt), r.leader, r.followers[1])
+		}
+		must(t, leader.TransferTo(t.Context(), r.Node(r.followers[1])))
+		r.wantService(allRecover, "small", r.followers[1])
+		must(t, r.Node(r.followers[1]).TransferTo(t.Context(), leader))
+		r.wantService(allRecover, "small", r.leader)
+	})
+}
+
+// In an idle region, the dead voter has as long a log as the healthy one.
+func TestShutdownTransfersToAVoterThatResponds(t *testing.T) {
+	for dead := range 2 {
+		runSimulated(t, fmt.Sprint(dead), func(t *testing.T) {
+			r := newLiveRegion(t, 5)
+			r.Cut(r.followers[dead])
+			time.Sleep(time.Second)
+			began := time.Now()
+			must(t, r.Stop(r.leader))
+			r.Leader()
+			if took := time.Since(began); took >= settings.DefaultTiming().Heartbeat {
+				t.Errorf("the next leader was elected after %v; want no election timeout", took)
+			}
+		})
+	}
+}

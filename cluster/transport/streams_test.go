@@ -1,0 +1,40 @@
+package transport
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A sender that vanishes in the middle of a snapshot must not block the receiver's Raft.
+func TestInboundStreamMayIdleButNotStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		stream := &inboundStream{raftConn: &raftConn{Conn: near}}
+		go func() { // The other end reports any failure of these calls.
+			_, _ = far.Write([]byte("1"))
+			_, _ = far.Read(make([]byte, 1))
+			time.Sleep(time.Hour)
+			for _, part := range []string{"2", "3"} {
+				_, _ = far.Write([]byte(part))
+				time.Sleep(stallTimeout - time.Millisecond)
+			}
+		}()
+		_, errRequest := stream.Read(make([]byte, 1))
+		_, errResponse := stream.Write([]byte("r"))
+		_, errSlowRequest := io.ReadFull(stream, make([]byte, 2))
+		if err := errors.Join(errRequest, errResponse, errSlowRequest); err != nil {
+			t.Fatalf("an idle stream with a slow request failed: %v", err)
+		}
+		began := time.Now()
+		_, err := stream.Read(make([]byte, 1))
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != stallTimeout {
+			t.Errorf("a stalled request returned %v after %v; want a timeout after %v", err, time.Since(began), stallTimeout)
+		}
+	})
+}
