@@ -54,6 +54,8 @@ type region struct {
 	links    *links
 	launcher *launcher
 	prefix   func(n *node) []string // program and arguments that servers run below
+
+	longestWait atomic.Int64 // of waitReady, in nanoseconds
 }
 
 // layOut writes the files of a region of count nodes and some spare hosts, whose data

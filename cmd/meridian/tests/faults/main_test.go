@@ -18,6 +18,11 @@
 //     sampled rejections. Every started write has one outcome, and membership changes are recorded. "audit verify" passes
 //     and accounts for every missing record.
 //
+// Unless -faults.safety is set, two invariants about availability apply to the scenarios that run alone:
+//
+//   - While a healthy majority is connected, no 30 seconds pass without an acknowledged write.
+//   - Within 15 seconds after a fault is repaired, every running node reads and writes.
+//
 // A run counts only if enough responses overlapped a fault. TestVerifyFindsViolations tests the checker itself.
 //
 // # How faults are injected

@@ -21,7 +21,7 @@ func dropPackets(r *run) {
 			victim = r.region.without(victim)[r.rand.IntN(2)]
 		}
 		r.broken("drop packets", []*node{victim}, func() {
-			r.must(r.region.dropPackets(victim))
+			r.must(r.region.dropPackets(victim, ""))
 			began := time.Now()
 			r.probeWrites(r.region.without(victim))
 			time.Sleep(time.Until(began.Add(r.between(0, 3*leaseLength))))
@@ -40,23 +40,67 @@ func dropPackets(r *run) {
 	}
 }
 
+// dropLargePackets gives the leader's links a smaller MTU than its host knows of.
+func dropLargePackets(r *run) {
+	for range rounds(1, 5) {
+		leader := r.region.leader()
+		r.broken("large packets lost", []*node{leader}, func() {
+			r.must(r.region.dropPackets(leader, "meta length > 4000"))
+			r.wantStepDown(leader)
+			r.must(nft("delete table inet " + packetTable))
+		})
+		r.settle(7 * leaseLength) // The node may lead again.
+	}
+}
+
+// dropConnections drops the packets of all open connections between the nodes, as a firewall does that has lost its
+// state. New connections work.
+func dropConnections(r *run) {
+	for range rounds(1, 10) {
+		r.broken("dead connections", nil, func() {
+			r.must(dropOnPorts(r.dialingPorts(), ""))
+			r.settle(leaseLength + leaseMargin) // No earlier lease is left.
+			took := leaseLength + leaseMargin + r.awaitService(r.region.nodes, "")
+			r.atMost("replacing the connections", took, 3*leaseLength)
+			r.number("all nodes served again", "%v", took.Round(time.Millisecond))
+			r.must(nft("delete table inet " + packetTable))
+		})
+		r.settle(leaseLength)
+	}
+}
+
+// dialingPorts returns the local ports of the nodes' connections to the proxies.
+func (r *run) dialingPorts() (ports []string) {
+	for _, proxy := range r.region.links.proxies {
+		out, err := exec.Command("ss", "-Htn", "state", "established", "dport = :"+portOf(proxy.Listen)).Output()
+		r.must(err)
+		for line := range strings.Lines(string(out)) {
+			ports = append(ports, portOf(strings.Fields(line)[2]))
+		}
+	}
+	return ports
+}
+
 const packetTable = "meridian_faults"
 
 // dropPackets drops what goes to and from a node's cluster port and the proxies
-// through which it reaches the others.
-func (g *region) dropPackets(n *node) error {
+// through which it reaches the others. condition, in the syntax of nft, may select among these packets.
+func (g *region) dropPackets(n *node, condition string) error {
 	ports := []string{portOf(n.cluster)}
 	for _, other := range g.without(n) {
 		ports = append(ports, portOf(g.links.address(n, other)))
 	}
-	set := strings.Join(ports, ", ")
+	return dropOnPorts(ports, condition)
+}
+
+func dropOnPorts(ports []string, condition string) error {
 	return nft(fmt.Sprintf(`table inet %s {
 	chain lost {
 		type filter hook input priority 0; policy accept;
-		tcp dport { %s } drop
-		tcp sport { %s } drop
+		tcp dport { %[2]s } %[3]s drop
+		tcp sport { %[2]s } %[3]s drop
 	}
-}`, packetTable, set, set))
+}`, packetTable, strings.Join(ports, ", "), condition))
 }
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
@@ -74,14 +118,14 @@ func nft(rules string) error {
 // namespaced says that this process has a network of its own.
 const namespaced = "FAULTS_NAMESPACED"
 
-// startApart runs the scenario in a process with a network namespace of its own,
-// where rules of the packet filter can hit nobody else.
+// startApart runs the scenario in a process with network and mount namespaces of its own,
+// where its packet filter and its name server affect no other process.
 func (s scenario) startApart(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"--net", "sh", "-c", `ip link set lo up && exec "$0" "$@"`, self, "-test.run", "^" + t.Name() + "$", "-test.v"}
+	args := []string{"--net", "--mount", "sh", "-c", `ip link set lo up && exec "$0" "$@"`, self, "-test.run", "^" + t.Name() + "$", "-test.v"}
 	flag.Visit(func(f *flag.Flag) {
 		if strings.HasPrefix(f.Name, "faults.") {
 			args = append(args, "-"+f.Name+"="+f.Value.String())

@@ -88,6 +88,8 @@ func (n *node) ready() (bool, string) {
 // waitReady waits until servers can decrypt and fails if one of them ends.
 func (r *region) waitReady(nodes ...*node) {
 	r.t.Helper()
+	began := time.Now()
+	defer func() { r.longestWait.Store(max(r.longestWait.Load(), int64(time.Since(began)))) }()
 	for _, n := range nodes {
 		var reason string
 		if !eventually(patience, func() bool {

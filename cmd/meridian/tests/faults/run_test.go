@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,13 +31,14 @@ type scenario struct {
 	steady bool
 	// smooth: a client that asks another node when one does not answer gets every
 	// request for cryptography answered.
-	smooth bool
-	load   sizes // zero: usual
-	nodes  int   // zero: three
-	spare  int   // hosts that may join
-	root   bool  // needs root
-	tool   string
-	apart  bool // in a network namespace of its own
+	smooth  bool
+	load    sizes // zero: usual
+	nodes   int   // zero: three
+	spare   int   // hosts that may join
+	root    bool  // needs root
+	tool    string
+	apart   bool // in namespaces of its own
+	untimed bool // it runs beside others, so the invariants about availability do not apply
 	// least number of answers that must have overlapped the faults, in a short run
 	overlap int
 	prepare func(r *run) // before the servers start
@@ -51,6 +53,9 @@ type run struct {
 	load   *load
 	rand   *rand.Rand
 	probes map[*node]*probe
+	timed  bool // the invariants about availability apply
+
+	namesSilent atomic.Bool // see useNames
 
 	mu      sync.Mutex
 	breaks  []breakage
@@ -101,6 +106,7 @@ func TestFaults(t *testing.T) {
 	}
 	var all sync.WaitGroup // t.Parallel would run no more than there are cores
 	for _, s := range sideBySide {
+		s.untimed = true
 		all.Go(func() { t.Run(strings.ReplaceAll(s.name, " ", "-"), s.start) })
 	}
 	all.Wait()
@@ -121,6 +127,7 @@ func (s scenario) start(t *testing.T) {
 	dir := t.TempDir()
 	r := &run{
 		TB: t, rand: rand.New(rand.NewPCG(*seed, 0)), probes: map[*node]*probe{}, numbers: map[string]string{},
+		timed:  !s.untimed,
 		region: layOut(t, dir, filepath.Join(dir, "data"), cmp.Or(s.nodes, 3), s.spare, s.set...),
 	}
 	t.Logf("seed %d", *seed)
@@ -135,13 +142,19 @@ func (s scenario) start(t *testing.T) {
 	if s.load == (sizes{}) {
 		s.load = usual
 	}
+	var loadEnded int64
 	func() {
 		defer r.load.end()
 		r.load.begin(s.load)
 		r.prepareProbes()
 		s.run(r)
 		r.settle(300 * time.Millisecond)
+		loadEnded = r.load.history.now()
 	}()
+	if r.timed {
+		gap := longestWriteGap(r.load.history.all(), r.breaks, cmp.Or(s.nodes, 3), loadEnded)
+		r.atMost("a write with a healthy majority", gap, majorityLimit)
+	}
 	r.readAll(r.load.history)
 	res := r.judge(s, time.Since(began))
 	defer r.report(res)
@@ -159,11 +172,15 @@ func rounds(inShort, inLong int) int {
 }
 
 // broken runs f, in which nodes are broken and repaired again, and notes the
-// time.
+// time. It then waits until all nodes have recovered.
 func (r *run) broken(name string, nodes []*node, f func()) {
 	b := breakage{name: name, nodes: nodes, start: r.load.history.now()}
+	r.region.longestWait.Store(0)
 	f()
 	b.end = r.load.history.now()
+	if r.timed {
+		r.awaitRecovery(name, time.Duration(r.region.longestWait.Load()))
+	}
 	r.mu.Lock()
 	r.breaks = append(r.breaks, b)
 	r.rounds++

@@ -79,6 +79,26 @@ var scenarios = []scenario{
 		steady: true, smooth: true, root: true, tool: "nft", apart: true, overlap: 500, run: dropPackets,
 	},
 	{
+		name: "large packets lost", fault: "the leader's links drop packets above 4,000 bytes",
+		pass: "it steps down, and declines to lead while the fault lasts",
+		root: true, tool: "nft", apart: true, load: light, overlap: 200, run: dropLargePackets,
+	},
+	{
+		name: "dead connections", fault: "the kernel drops the packets of all open connections; new ones work",
+		pass: "all nodes read and write within three leases",
+		root: true, tool: "nft", apart: true, load: light, overlap: 6, run: dropConnections,
+	},
+	{
+		name: "silent name server", fault: "kill -9 of the leader while no name can be resolved",
+		pass:   "others serve",
+		steady: true, smooth: true, root: true, apart: true, load: light, overlap: 200, prepare: useNames, run: silenceNames,
+	},
+	{
+		name: "failed transfer", fault: "kill -9 of the target of a leadership transfer",
+		pass:   "the command fails; others serve, and accept writes",
+		steady: true, smooth: true, load: light, overlap: 200, run: failTransfer,
+	},
+	{
 		name: "rights withdrawn", fault: "access keys and policies revoked and restored while nodes are killed, paused or partitioned",
 		pass: "every node enforces the current permissions; only acknowledged writes apply; other users are unaffected; without a lease, unknown callers get 503 immediately",
 		load: trickle, overlap: 100, set: []string{"limits.aliases=1000000"}, run: withdrawRights,
@@ -87,6 +107,16 @@ var scenarios = []scenario{
 		name: "slow disk", fault: "one node's syncs take 20 to 200 ms longer",
 		pass:   "others serve",
 		steady: true, smooth: true, root: true, tool: "strace", overlap: 200, run: slowDisk,
+	},
+	{
+		name: "stalled leader", fault: "the leader's syncs take 3 s",
+		pass:   "others serve; it steps down, and declines to lead while the fault lasts",
+		steady: true, root: true, tool: "strace", load: light, overlap: 200, run: stallLeader,
+	},
+	{
+		name: "stalled followers", fault: "both followers' syncs take 3 s",
+		pass:   "the leader stays, and serves reads",
+		steady: true, root: true, tool: "strace", load: light, overlap: 200, run: stallFollowers,
 	},
 	{
 		name: "hung disk", fault: "one node's syncs never return",

@@ -1,0 +1,185 @@
+//go:build faults
+
+package faults
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// The two invariants about availability.
+const (
+	// majorityLimit is how long a healthy, connected majority may accept no write.
+	majorityLimit = 30 * time.Second
+	// recoveryLimit is how long after a fault any node may still reject reads or writes.
+	recoveryLimit = 15 * time.Second
+)
+
+// awaitRecovery waits until every running member reads and writes, after a fault has been repaired. waited is how long
+// the scenario has already waited for its nodes.
+func (r *run) awaitRecovery(fault string, waited time.Duration) {
+	r.Helper()
+	nodes := slices.DeleteFunc(slices.Clone(r.region.nodes), func(n *node) bool { return !n.proc.running() })
+	r.atMost("recovery from "+fault, waited+r.awaitService(nodes, ""), recoveryLimit)
+}
+
+// awaitService waits until each node has created a key with a description and has read it. It returns how long that took.
+func (r *run) awaitService(nodes []*node, description string) time.Duration {
+	r.Helper()
+	began := time.Now()
+	var all sync.WaitGroup
+	for _, n := range nodes {
+		c := r.load.caller("service-" + n.id)
+		all.Go(func() {
+			defer c.close()
+			var last op
+			served := eventually(patience, func() bool {
+				ctx := context.Background()
+				var created answer
+				last = c.try(ctx, n, op{Action: "CreateKey"}, map[string]string{"Description": description}, &created)
+				if last.Outcome == done {
+					key := created.KeyMetadata.KeyId
+					last = c.try(ctx, n, op{Action: "Encrypt", Object: key}, map[string]string{"KeyId": key, "Plaintext": plaintext}, nil)
+				}
+				return last.Outcome == done
+			})
+			if !served {
+				r.Errorf("%s does not serve %s: %s %s %s%s", n.id, last.Action, last.Outcome, last.Code, last.Error, n.logTail())
+			}
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+// longestWriteGap returns the longest time without an acknowledged write, up to end. A breakage of half of the voters or
+// more does not count.
+func longestWriteGap(ops []op, breaks []breakage, voters int, end int64) time.Duration {
+	type span struct{ start, end int64 }
+	excused := []span{{end, end}}
+	for _, o := range ops {
+		if o.write() && o.Outcome == done {
+			excused = append(excused, span{o.End, o.End})
+		}
+	}
+	for _, b := range breaks {
+		if 2*len(b.nodes) >= voters {
+			excused = append(excused, span{b.start, b.end})
+		}
+	}
+	slices.SortFunc(excused, func(a, b span) int { return int(a.start - b.start) })
+	var longest int64
+	covered := excused[0].start
+	for _, s := range excused {
+		longest = max(longest, s.start-covered)
+		covered = max(covered, s.end)
+	}
+	return time.Duration(longest)
+}
+
+func TestLongestWriteGap(t *testing.T) {
+	ops := []op{
+		{Action: "CreateKey", Outcome: done, End: 10},
+		{Action: "Encrypt", Outcome: done, End: 30},
+		{Action: "CreateKey", Outcome: unavailable, End: 40},
+		{Action: "CreateKey", Outcome: done, End: 60},
+	}
+	for _, c := range []struct {
+		broken int // nodes, from 15 to 50
+		end    int64
+		want   time.Duration
+	}{{1, 60, 50}, {2, 60, 10}, {2, 90, 30}} {
+		breaks := []breakage{{nodes: make([]*node, c.broken), start: 15, end: 50}}
+		if got := longestWriteGap(ops, breaks, 3, c.end); got != c.want {
+			t.Errorf("%+v: longestWriteGap returned %d", c, got)
+		}
+	}
+}
+
+// largeText makes a write larger than the packets that dropLargePackets lets pass.
+var largeText = strings.Repeat("x", 8000)
+
+// stallSyncs makes each sync of a node take three seconds, which is below disk.stall_limit.
+func (r *run) stallSyncs(n *node) *tracer {
+	const calls = "fsync," + callSync
+	return r.trace(n, calls, nil, "-e", "inject="+calls+":delay_enter=3000000")
+}
+
+// wantStepDown checks that the others take over from a leader with a fault, and that it declines to lead again.
+func (r *run) wantStepDown(old *node) {
+	r.Helper()
+	others := r.region.without(old)
+	took := r.awaitService(others, largeText)
+	r.atMost("a write at the healthy majority", took, majorityLimit)
+	r.number("writes resumed", "%v", took.Round(time.Millisecond))
+	successor := r.region.leader(old)
+	r.settle(5 * leaseLength)
+	if r.callOwn(successor, "TransferLeadership", map[string]string{"NodeId": old.member}, nil) == nil {
+		r.Errorf("%s accepted leadership while its fault lasted", old.id)
+	}
+	r.atMost("a later write at the healthy majority", r.awaitService(others, largeText), 2*(leaseLength+slack))
+}
+
+// stallLeader makes the leader's disk too slow for any write to succeed.
+func stallLeader(r *run) {
+	for range rounds(1, 5) {
+		leader := r.region.leader()
+		r.broken("stalled leader", []*node{leader}, func() {
+			stall := r.stallSyncs(leader)
+			r.wantStepDown(leader)
+			stall.detach()
+			r.region.waitReady(leader)
+		})
+		r.settle(7 * leaseLength) // The node may lead again.
+	}
+}
+
+// stallFollowers does the same to both followers. The leader is not at fault, and must keep serving reads.
+func stallFollowers(r *run) {
+	for range rounds(1, 5) {
+		leader := r.region.leader()
+		followers := r.region.without(leader)
+		r.broken("stalled followers", followers, func() {
+			first := r.stallSyncs(followers[0])
+			second := r.stallSyncs(followers[1])
+			r.settle(majorityLimit * 2 / 3)
+			if !*safety && !leader.leads() {
+				r.Errorf("%s has stepped down, although no follower could take over%s", leader.id, leader.logTail())
+			}
+			first.detach()
+			second.detach()
+			r.region.waitReady(followers...)
+		})
+	}
+}
+
+// failTransfer kills the target of a leadership transfer after the command has found it healthy.
+func failTransfer(r *run) {
+	for range rounds(1, 10) {
+		leader := r.region.leader()
+		target := r.region.without(leader)[0]
+		third := r.region.without(leader)[1]
+		r.broken("failed transfer", []*node{target}, func() {
+			// The target falls behind, and looks healthy to the third node until its lease expires.
+			r.must(r.region.links.cut(leader, target))
+			var command sync.WaitGroup
+			command.Go(func() {
+				err := r.callOwn(third, "TransferLeadership", map[string]string{"NodeId": target.member}, nil)
+				if err == nil {
+					r.Error("the transfer to an unreachable node reported success")
+				}
+			})
+			r.settle(leaseLength / 8)
+			r.region.kill(target)
+			r.region.links.heal()
+			command.Wait()
+			r.atMost("a write after the transfer", r.awaitService(r.region.without(target), ""), leaseLength+2*slack)
+			r.region.start(target)
+			r.region.waitReady(target)
+		})
+	}
+}

@@ -1,0 +1,84 @@
+//go:build faults
+
+package faults
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+
+	"golang.org/x/net/dns/dnsmessage"
+)
+
+// useNames makes the nodes dial each other by name, through a name server that can fall silent. The scenario must run
+// in namespaces of its own.
+func useNames(r *run) {
+	server, err := net.ListenPacket("udp", "127.0.0.1:53")
+	r.must(err)
+	var serving sync.WaitGroup
+	serving.Go(func() { r.serveNames(server) })
+	r.Cleanup(func() {
+		r.must(server.Close())
+		serving.Wait()
+	})
+	r.must(syscall.Mount(r.file("resolv.conf", []byte("nameserver 127.0.0.1\n")), "/etc/resolv.conf", "", syscall.MS_BIND, ""))
+	for _, n := range r.region.nodes {
+		text, err := os.ReadFile(n.config)
+		r.must(err)
+		config := string(text)
+		for _, other := range r.region.without(n) {
+			address := r.region.links.address(n, other)
+			config = strings.ReplaceAll(config, address, other.id+".kms.test:"+portOf(address))
+		}
+		r.file(filepath.Base(n.config), []byte(config))
+	}
+}
+
+// serveNames resolves every name to the loopback address, until server is closed.
+func (r *run) serveNames(server net.PacketConn) {
+	packet := make([]byte, 1500)
+	for {
+		size, client, err := server.ReadFrom(packet)
+		if err != nil {
+			return
+		}
+		var m dnsmessage.Message
+		if r.namesSilent.Load() || m.Unpack(packet[:size]) != nil {
+			continue
+		}
+		m.Response = true
+		m.Authoritative = true
+		if q := m.Questions[0]; q.Type == dnsmessage.TypeA {
+			m.Answers = []dnsmessage.Resource{{
+				Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
+				Body:   &dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}},
+			}}
+		}
+		response, err := m.Pack()
+		if err == nil {
+			_, err = server.WriteTo(response, client)
+		}
+		if err != nil {
+			r.Logf("name server: %v", err)
+		}
+	}
+}
+
+// silenceNames kills the leader while the name server does not respond.
+func silenceNames(r *run) {
+	for range rounds(1, 10) {
+		r.settle(2 * leaseLength) // Each node has dialed the others.
+		leader := r.region.leader()
+		r.broken("silent name server", []*node{leader}, func() {
+			r.namesSilent.Store(true)
+			r.region.kill(leader)
+			r.probeWrites(r.region.without(leader))
+			r.namesSilent.Store(false)
+			r.region.start(leader)
+			r.region.waitReady(leader)
+		})
+	}
+}
