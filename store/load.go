@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 
@@ -63,7 +64,7 @@ func loadBatch(tx *bbolt.Tx, next func() (Record, error)) (more bool, err error)
 		}
 		t.b.FillPercent = 0.9 // records arrive in key order, so pages can be filled
 		if err := t.b.Put(r.key, bytes.Clone(r.value)); err != nil {
-			return false, wrapWriteError(err)
+			return false, fmt.Errorf("store: write: %w", err)
 		}
 		size += len(r.key) + len(r.value)
 	}

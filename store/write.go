@@ -2,8 +2,10 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
+	bolterrors "go.etcd.io/bbolt/errors"
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
@@ -40,7 +42,7 @@ func (a *applier) putMeta(key []byte, m proto.Message) error {
 		return err
 	}
 	value, _ := record.AppendChecksum(record.Meta, key, message)
-	return wrapWriteError(a.tables[record.Meta].b.Put(key, value))
+	return guardWrite(func() error { return a.tables[record.Meta].b.Put(key, value) })
 }
 
 // encode marshals a message deterministically, with spare capacity for the checksum.
@@ -60,9 +62,12 @@ func encode(m proto.Message) ([]byte, error) {
 // errors, and normally return only rejections and ErrUnknownCommand.
 func (a *applier) fail(err error) { a.err = cmp.Or(a.err, err) }
 
-// wrapWriteError adds context to an error from a bbolt write. It returns nil for nil.
-func wrapWriteError(err error) error {
-	if err != nil {
+// guardWrite runs a bbolt write, and adds context to its error. It returns ErrCorrupt if the write meets a corrupt page.
+func guardWrite(write func() error) error {
+	switch err := catchCorruption(write); {
+	case errors.Is(err, bolterrors.ErrIncompatibleValue):
+		return corruptf("a record is marked as a bucket")
+	case err != nil:
 		return fmt.Errorf("store: write: %w", err)
 	}
 	return nil
@@ -101,7 +106,7 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	value, d := record.AppendChecksum(id, key, message)
 	a.hash.Toggle(d)
 	a.logRowChange(id, key, old, value)
-	a.fail(wrapWriteError(t.b.Put(key, value)))
+	a.fail(guardWrite(func() error { return t.b.Put(key, value) }))
 }
 
 // remove deletes a record, and updates the state hash, the record count and the change log. A missing record is
@@ -129,7 +134,7 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 	a.hash.Toggle(d)
 	a.state.Records--
 	a.logRowChange(id, key, old, nil)
-	a.fail(wrapWriteError(t.b.Delete(key)))
+	a.fail(guardWrite(func() error { return t.b.Delete(key) }))
 }
 
 // load decodes a record into m and reports whether the record exists. After a storage error, which it passes to fail,

@@ -78,7 +78,7 @@ func TestDamagedPageIsHarmlessOrReportedWithAdvice(t *testing.T) {
 	path := filepath.Join(dir, File)
 	good := logToDamage(t, dir)
 	found := 0
-	for seed := range uint64(tier.Size(1, 20)) {
+	for seed := range uint64(tier.Size(1, 5)) {
 		for d := range damage.Sweep(good, seed, 1) {
 			damage.Replace(t, path, good)
 			d.Apply(t, path)

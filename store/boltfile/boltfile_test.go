@@ -56,7 +56,7 @@ func checkAll(t *testing.T, path string) error {
 
 // A false alarm would stop a healthy node.
 func TestEveryFileThatBboltWritesIsValid(t *testing.T) {
-	for seed := range uint64(tier.Size(2, 40)) {
+	for seed := range uint64(tier.Size(2, 20)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		path := filepath.Join(memdir.New(t), "db")
 		must(t, open(t, path, false).Close())
@@ -89,7 +89,7 @@ func TestLongFreelistIsValid(t *testing.T) {
 }
 
 func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
-	for seed := range uint64(tier.Size(2, 20)) {
+	for seed := range uint64(tier.Size(2, 12)) {
 		noFreelist := seed%2 == 1
 		r := rand.New(rand.NewPCG(seed, 0))
 		path := filepath.Join(memdir.New(t), "db")

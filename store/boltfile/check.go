@@ -34,18 +34,20 @@ func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) error {
 		return nil
 	}
 	return Guard(func() error {
+		var first []byte
 		for range maxDepth {
-			page, err := p.treePage(id)
+			page, err := p.treePage(id, first)
 			if err != nil || page.kind() == leafType {
 				return err
 			}
 			i := sort.Search(page.count()-1, func(i int) bool { return bytes.Compare(page.key(i+1), key) > 0 })
 			for j := max(i-1, 0); siblings && j < min(i+2, page.count()); j++ {
-				if _, err := p.treePage(page.child(j)); err != nil {
+				if _, err := p.treePage(page.child(j), page.key(j)); err != nil {
 					return err
 				}
 			}
 			id = page.child(i)
+			first = page.key(i)
 		}
 		return corruptf("page %d leads back to itself", id)
 	})
@@ -146,7 +148,7 @@ type treeWalk struct {
 	skipLeaves bool // the first leaf has shown that the others need not be read
 }
 
-// subtree verifies a page and the pages below it. Their keys must be at least low, and less than high unless that is
+// subtree verifies a page and the pages below it. Their keys must begin with low and be less than high. Either may be
 // nil.
 func (t *treeWalk) subtree(id uint64, depth int, low, high []byte) error {
 	if depth == t.leafDepth && t.skipLeaves {
@@ -155,11 +157,11 @@ func (t *treeWalk) subtree(id uint64, depth int, low, high []byte) error {
 	if err := t.ctx.Err(); err != nil {
 		return err
 	}
-	page, err := t.treePage(id)
+	page, err := t.treePage(id, low)
 	if err != nil {
 		return err
 	}
-	if depth == maxDepth || !page.hasValidElements() || !page.isOrdered(low, high) {
+	if depth == maxDepth || !page.hasValidElements() || !page.isOrdered(high) {
 		return corruptf("page %d has invalid keys", id)
 	}
 	if err := t.claim(id, uint64(len(page))/t.pageSize); err != nil {
@@ -208,7 +210,7 @@ func (t *treeWalk) leaf(id uint64, leaf page, depth int) error {
 
 // isInlineLeaf reports whether p is valid as the page of an inline bucket, which cannot hold further buckets.
 func (p page) isInlineLeaf() bool {
-	if u64(p) != 0 || p.kind() != leafType || !p.hasSize(0) || !p.hasValidElements() || !p.isOrdered(nil, nil) {
+	if u64(p) != 0 || p.kind() != leafType || !p.hasSize(0) || !p.hasValidElements() || !p.isOrdered(nil) {
 		return false
 	}
 	for i := range p.count() {
@@ -219,14 +221,14 @@ func (p page) isInlineLeaf() bool {
 	return true
 }
 
-// isOrdered reports whether the keys ascend, are at least low, and are less than high unless that is nil.
-func (p page) isOrdered(low, high []byte) bool {
+// isOrdered reports whether the keys ascend, and are less than high unless that is nil.
+func (p page) isOrdered(high []byte) bool {
+	var previous []byte
 	for i := range p.count() {
-		key := p.key(i)
-		if order := bytes.Compare(key, low); order < 0 || order == 0 && i > 0 {
+		if bytes.Compare(previous, p.key(i)) >= 0 {
 			return false
 		}
-		low = key
+		previous = p.key(i)
 	}
-	return high == nil || bytes.Compare(low, high) < 0
+	return high == nil || bytes.Compare(previous, high) < 0
 }

@@ -1,6 +1,7 @@
 package boltfile
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/fnv"
 	"unsafe"
@@ -149,8 +150,9 @@ func (p *Pages) page(id uint64) (page, error) {
 }
 
 // treePage returns a branch or leaf page whose overflow count matches its content. It verifies the elements of a leaf
-// only, so that a lookup stays cheap.
-func (p *Pages) treePage(id uint64) (page, error) {
+// only, so that a lookup stays cheap. first is the page's key in its parent, or nil for a root. It must be the page's
+// first key, by which a write finds the reference to replace.
+func (p *Pages) treePage(id uint64, first []byte) (page, error) {
 	page, err := p.page(id)
 	if err != nil {
 		return nil, err
@@ -158,6 +160,9 @@ func (p *Pages) treePage(id uint64) (page, error) {
 	isBranch := page.kind() == branchType && page.count() > 0
 	if !isBranch && page.kind() != leafType || !page.hasSize(p.pageSize-1) || !isBranch && !page.hasValidElements() {
 		return nil, corruptf("page %d is not a valid branch or leaf page", id)
+	}
+	if first != nil && page.count() > 0 && !bytes.Equal(page.key(0), first) {
+		return nil, corruptf("page %d does not match its parent", id)
 	}
 	return page, nil
 }

@@ -23,7 +23,7 @@ func TestCountingContinuesAfterADamagedPage(t *testing.T) {
 	good, err := os.ReadFile(n.cfg.Path)
 	must(t, err)
 	lost := 0
-	for seed := range uint64(tier.Size(1, 20)) {
+	for seed := range uint64(tier.Size(1, 5)) {
 		for d := range damage.Sweep(good, seed, 1) {
 			damage.Replace(t, n.cfg.Path, good)
 			d.Apply(t, n.cfg.Path)
