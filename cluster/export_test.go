@@ -125,9 +125,6 @@ func (n *Node) SlowCalls(prefix string, delay time.Duration) (release func()) {
 	return n.disk.Delay(delay, prefix)
 }
 
-// CannotLead returns the problem for which the node avoids leading.
-func (n *Node) CannotLead() string { return n.raft.CannotLead() }
-
 // MayCampaign reports whether the node would start an election now.
 func (n *Node) MayCampaign() bool { return n.raft.MayCampaign() }
 

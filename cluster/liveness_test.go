@@ -103,7 +103,7 @@ func (r *liveRegion) term(i int) uint64 { return r.Node(i).Status().Term }
 
 // leaderFaults keep a node from committing as the leader, although its heartbeats arrive.
 var leaderFaults = map[string]func(r *liveRegion, i int) (repair func()){
-	"slow disk":  func(r *liveRegion, i int) func() { return r.Node(i).SlowDisk(6*time.Second) },
+	"slow disk":  func(r *liveRegion, i int) func() { return r.Node(i).SlowDisk(6 * time.Second) },
 	"slow log":   func(r *liveRegion, i int) func() { return r.Node(i).SlowCalls("raft log: append", 3*time.Second) },
 	"slow state": func(r *liveRegion, i int) func() { return r.Node(i).SlowCalls("state", 3*time.Second) },
 	"large packets from it are lost": func(r *liveRegion, i int) func() {
@@ -127,7 +127,7 @@ func TestStalledLeaderStepsDownAndStaysDown(t *testing.T) {
 			stopWrites := r.repeat(func(ctx context.Context) error { return r.write(ctx, first, largeText) })
 			stopReads := r.repeat(func(ctx context.Context) error { return r.read(ctx, r.followers[1]) })
 			began := time.Now()
-			waitFor(t, func() bool { return old.CannotLead() != "" })
+			waitFor(t, func() bool { return old.Status().CannotLead != "" })
 			r.wantService(majorityWrites-time.Since(began), largeText, r.followers...)
 			if err := stopReads(); err != nil {
 				t.Errorf("reads on a follower failed during the step-down: %v", err)
@@ -141,12 +141,16 @@ func TestStalledLeaderStepsDownAndStaysDown(t *testing.T) {
 			if err := r.Node(successor).TransferTo(t.Context(), old); err == nil {
 				t.Error("the node accepted a transfer while its fault lasts")
 			}
+			next, err := r.Node(successor).Membership().TransferLeader(t.Context(), "", true)
+			if err != nil || next == old.Status().NodeID {
+				t.Errorf("a transfer to any voter would choose %q, %v; want the healthy follower", next, err)
+			}
 			r.wantService(settings.DefaultTiming().Hold, largeText, r.followers...)
 
 			_ = stopWrites() // Some have failed before the step-down.
 			repair()
 			r.wantService(allRecover, largeText, r.all()...)
-			waitFor(t, func() bool { return old.CannotLead() == "" })
+			waitFor(t, func() bool { return old.Status().CannotLead == "" })
 			must(t, r.Node(r.Leader()).TransferTo(t.Context(), old))
 		})
 	}
@@ -187,7 +191,7 @@ func TestNodeThatSteppedDownVotesButCampaignsLate(t *testing.T) {
 func TestLeaderStaysWithoutAHealthyMajority(t *testing.T) {
 	slow := func(r *liveRegion, nodes ...int) {
 		for _, i := range nodes {
-			r.t.Cleanup(r.Node(i).SlowDisk(6*time.Second))
+			r.t.Cleanup(r.Node(i).SlowDisk(6 * time.Second))
 		}
 	}
 	for name, inject := range map[string]func(r *liveRegion){

@@ -150,6 +150,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)
 	s.LeaderAddress = n.members.AddressOf(string(id))
+	s.CannotLead = n.raft.CannotLead()
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
 	s.Applied = n.fsm.applied.Load()

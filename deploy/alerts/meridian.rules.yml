@@ -122,6 +122,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} stepped down as leader because the other nodes cannot connect to it at {{ $labels.address }}"
           runbook_url: docs/runbooks/no-lease.md
+      - alert: MeridianLeaderStalled
+        expr: increase(meridian_cluster_stalled_step_downs_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} stepped down as leader because its disk or network kept writes from committing"
+          runbook_url: docs/runbooks/writes-stalled.md
       - alert: MeridianNodeNotLetIn
         expr: meridian_node_refuses{reason="waiting"} == 1 or meridian_node_refuses{reason="old_disk"} == 1 or meridian_node_refuses{reason="unreachable"} == 1
         for: 30s

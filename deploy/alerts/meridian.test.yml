@@ -1048,6 +1048,21 @@ tests:
               summary: "meridian-a has a leader, but its writes take too long to commit or do not commit at all"
               runbook_url: docs/runbooks/writes-stalled.md
 
+  # A leader steps down, and the region recovers before MeridianWritesStalled fires.
+  - interval: 15s
+    input_series:
+      - { series: 'meridian_cluster_stalled_step_downs_total{job="meridian-a", instance="n1"}', values: "0x3 1x5" }
+      - { series: 'meridian_cluster_stalled_step_downs_total{job="meridian-a", instance="n2"}', values: "0x9" }
+    alert_rule_test:
+      - { alertname: MeridianLeaderStalled, eval_time: 45s, exp_alerts: [] }
+      - alertname: MeridianLeaderStalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
+            exp_annotations:
+              summary: "n1 stepped down as leader because its disk or network kept writes from committing"
+              runbook_url: docs/runbooks/writes-stalled.md
+
   # A node that has no lease because it is behind has not lost contact with the leader.
   - interval: 15s
     input_series:

@@ -78,14 +78,17 @@ type NodeStatus struct {
 	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
 	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
 	Leading  *LeaderStatus   `json:"leading,omitempty"`  // set only on the leader
-	Healthy  bool            `json:"healthy"`
-	Fault    string          `json:"fault,omitempty"` // why the node is not healthy
-	Disk     DiskStatus      `json:"disk"`
-	Lease    time.Duration   `json:"lease_ns"` // how long the node serves reads without a leader
-	Hold     time.Duration   `json:"hold_ns"`  // how long the node holds a write while there is no leader
-	Started  time.Time       `json:"started"`
-	Address  string          `json:"address"`            // the cluster address that the node advertises
-	Endpoint string          `json:"endpoint,omitempty"` // the URL of the node's API
+	// CannotLead is the problem of its disk or network for which the node has stepped down, while that lasts.
+	CannotLead string `json:"cannot_lead,omitempty"`
+
+	Healthy  bool          `json:"healthy"`
+	Fault    string        `json:"fault,omitempty"` // why the node is not healthy
+	Disk     DiskStatus    `json:"disk"`
+	Lease    time.Duration `json:"lease_ns"` // how long the node serves reads without a leader
+	Hold     time.Duration `json:"hold_ns"`  // how long the node holds a write while there is no leader
+	Started  time.Time     `json:"started"`
+	Address  string        `json:"address"`            // the cluster address that the node advertises
+	Endpoint string        `json:"endpoint,omitempty"` // the URL of the node's API
 
 	Certificates *CertificateStatus `json:"certificates,omitempty"`
 	Backups      BackupStatus       `json:"backups,omitzero"`

@@ -111,6 +111,8 @@ func UnhealthyReason(s *protocol.NodeStatus) string {
 		return "is lagging"
 	case s.Sealed:
 		return "is sealed"
+	case s.CannotLead != "":
+		return "cannot lead, because " + s.CannotLead
 	}
 	return ""
 }

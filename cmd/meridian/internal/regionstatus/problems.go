@@ -38,6 +38,12 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 	if text != "" && !runsElsewhere {
 		r.addProblem(notServingRunbook(m.notServingReason(summary.hasLeader())), m.ID+" "+text)
 	}
+	if m.Status != nil && m.Status.CannotLead != "" {
+		r.addProblem(runbookWritesStalled, fmt.Sprintf(
+			"%s cannot lead, because %s. Repair its disk or network; it then recovers by itself",
+			m.ID, cliout.Printable(m.Status.CannotLead),
+		))
+	}
 	if m.Status != nil && m.Status.Disk.Low {
 		d := m.Status.Disk
 		r.addProblem(runbookDiskLow, fmt.Sprintf(

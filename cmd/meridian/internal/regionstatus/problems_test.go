@@ -54,17 +54,20 @@ func TestUnreachableEndpointIsReportedWithItsCause(t *testing.T) {
 func TestProblemsNameTheirRunbooks(t *testing.T) {
 	leader := serving("a", "leader", 10)
 	follower := serving("b", "follower", 10)
+	steppedDown := serving("c", "follower", 10)
+	steppedDown.Status.CannotLead = "its disk is slow"
 	for want, others := range map[Runbook][]protocol.MemberStatus{
-		runbookNodeDown:    {follower, down("c", "connection refused")},
-		runbookNoLeader:    {down("b", "connection refused"), down("c", "connection refused")},
-		runbookNodeSealed:  {follower, sealed(serving("c", "follower", 10))},
-		runbookDiskLow:     {follower, diskLow(serving("c", "follower", 10))},
-		runbookNoLease:     {follower, notServing("c", protocol.NotReadyNoLease)},
-		runbookNodeBehind:  {follower, notServing("c", protocol.NotReadyBehind)},
-		runbookOldDisk:     {follower, notServing("c", protocol.NotReadyOldDisk)},
-		runbookNotAdmitted: {follower, notServing("c", protocol.NotReadyWaiting)},
-		runbookNotReady:    {follower, notServing("c", protocol.NotReadyAPI)},
-		runbookRebuilding:  {follower, rebuilding("c")},
+		runbookNodeDown:      {follower, down("c", "connection refused")},
+		runbookNoLeader:      {down("b", "connection refused"), down("c", "connection refused")},
+		runbookNodeSealed:    {follower, sealed(serving("c", "follower", 10))},
+		runbookDiskLow:       {follower, diskLow(serving("c", "follower", 10))},
+		runbookNoLease:       {follower, notServing("c", protocol.NotReadyNoLease)},
+		runbookNodeBehind:    {follower, notServing("c", protocol.NotReadyBehind)},
+		runbookOldDisk:       {follower, notServing("c", protocol.NotReadyOldDisk)},
+		runbookNotAdmitted:   {follower, notServing("c", protocol.NotReadyWaiting)},
+		runbookNotReady:      {follower, notServing("c", protocol.NotReadyAPI)},
+		runbookWritesStalled: {follower, steppedDown},
+		runbookRebuilding:    {follower, rebuilding("c")},
 	} {
 		view := statusFromOps(&cli.OpsStatus{Status: leader.Status, Members: append(others, leader)})
 		if len(view.Problems) == 0 || view.Problems[0].Runbook != want {
