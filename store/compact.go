@@ -7,7 +7,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// maxStoredFreePages is the length up to which each commit stores bbolt's list of free pages: 32 KiB for 16 MiB of pages.
+// maxStoredFreePages is the length up to which each commit stores bbolt's list of free pages: 32 KiB for 16 MiB of
+// pages.
 //
 // A stored list lets Open skip most of the file. But bbolt writes the whole list in each commit, and cannot reuse pages
 // from the end of the file while an older view is open (https://github.com/etcd-io/bbolt/issues/14). Each list would
@@ -43,7 +44,8 @@ type Space struct {
 	UnusedBytes int64 // pages that are free, or that only open views still need
 }
 
-// IsSwollen reports whether most of the file, and at least 16 MiB, is unused, so that [Store.Compact] is worth its time.
+// IsSwollen reports whether most of the file, and at least 16 MiB, is unused, so that [Store.Compact] is worth its
+// time.
 func (s Space) IsSwollen() bool { return s.UnusedBytes > max(s.UsedBytes, 16<<20) }
 
 // Space returns how the state file uses its pages. It reads none of them.

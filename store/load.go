@@ -78,8 +78,8 @@ func (s *Store) Copy(ctx context.Context, from *View) error {
 	return s.Load(next)
 }
 
-// pullRecords returns a function that yields the verified records of the view, and then io.EOF. The caller must call stop
-// before it closes the view.
+// pullRecords returns a function that yields the verified records of the view, and then io.EOF. The caller must call
+// stop before it closes the view.
 func (v *View) pullRecords(ctx context.Context) (next func() (Record, error), stop func()) {
 	pull, stop := iter.Pull2(func(yield func(Record, error) bool) {
 		stopped := errors.New("stopped")

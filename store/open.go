@@ -45,8 +45,8 @@ type Config struct {
 }
 
 // Open opens a node's state file, or creates an empty one. It reads only the branch pages and the free list, and leaves
-// the records to [Store.Check]. If a crash has left the file without a free list, it reads all pages. Once it has locked
-// the state file, it removes the temporary file of an interrupted restore or compaction.
+// the records to [Store.Check]. If a crash has left the file without a free list, it reads all pages. Once it has
+// locked the state file, it removes the temporary file of an interrupted restore or compaction.
 //
 // Open returns ErrCorrupt if the file should be moved away and the state rebuilt. It can also return ErrFeatureLevel,
 // ErrLocked or an operating system error.
@@ -106,8 +106,8 @@ func (s *Store) prepareFile() error {
 	return s.moveIntoPlace()
 }
 
-// removeTemporaryFiles removes the files of a restore or compaction that a crash interrupted. If the state file exists, the
-// caller must hold its lock, because the files may otherwise belong to a running process.
+// removeTemporaryFiles removes the files of a restore or compaction that a crash interrupted. If the state file exists,
+// the caller must hold its lock, because the files may otherwise belong to a running process.
 func (s *Store) removeTemporaryFiles() error {
 	if err := removeFile(s.cfg.Path + checkSuffix); err != nil {
 		return fmt.Errorf("store: %w", err)

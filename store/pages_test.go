@@ -1,6 +1,7 @@
 package store
 
 import (
+	"encoding/binary"
 	"errors"
 	"io"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"meridian/store/internal/record"
 	"meridian/store/storepb"
 	"meridian/store/storetest/damage"
 	"meridian/store/storetest/memdir"
@@ -132,6 +134,33 @@ func TestMetaPagesThatAreDamagedWhileOpen(t *testing.T) {
 					t.Errorf("%s, both pages damaged: %v: got %v; want ErrCorrupt", name, both, err)
 				}
 			}
+		}
+	}
+}
+
+// Open does not read leaves, and cannot know of later damage. bbolt itself would notice neither of these.
+func TestPagesOnThePathToAKeyAreVerified(t *testing.T) {
+	const overflowAt, firstChildAt = 12, 24
+	for name, spoil := range map[string]func(file []byte, root int){
+		"a leaf claims the next page": func(file []byte, root int) {
+			leaf := binary.NativeEndian.Uint64(file[root*os.Getpagesize()+firstChildAt:])
+			file[int(leaf)*os.Getpagesize()+overflowAt] ^= 1
+		},
+		"a branch leads to itself": func(file []byte, root int) {
+			binary.NativeEndian.PutUint64(file[root*os.Getpagesize()+firstChildAt:], uint64(root))
+		},
+	} {
+		r := newRegion(t)
+		r.createKeys(0, 200)
+		var root int
+		r.read(func(v *View) { root = int(v.tx.Bucket([]byte(record.Keys.Name())).Root()) })
+		file, err := os.ReadFile(r.path)
+		r.must(err)
+		spoil(file, root)
+		r.must(os.WriteFile(r.path, file, 0o600))
+		_, err = r.store.Apply([]Entry{r.entry(r.command(&storepb.DisableKey{KeyId: idOf(0)}))})
+		if !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("%s: Apply returned %v; want ErrCorrupt", name, err)
 		}
 	}
 }

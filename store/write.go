@@ -62,7 +62,8 @@ func encode(m proto.Message) ([]byte, error) {
 // errors, and normally return only rejections and ErrUnknownCommand.
 func (a *applier) fail(err error) { a.err = cmp.Or(a.err, err) }
 
-// guardWrite runs a bbolt write, and adds context to its error. It returns ErrCorrupt if the write meets a corrupt page.
+// guardWrite runs a bbolt write, and adds context to its error. It returns ErrCorrupt if the write meets a corrupt
+// page.
 func guardWrite(write func() error) error {
 	switch err := catchCorruption(write); {
 	case errors.Is(err, bolterrors.ErrIncompatibleValue):

@@ -9,7 +9,7 @@ import (
 
 // AbortError means that a node gave up a backup that it was writing.
 type AbortError struct {
-	Reason string // one line that says why, and what to do
+	Reason string // the cause and the remedy, on one line
 }
 
 const abortPrefix = "the node aborted the backup: "

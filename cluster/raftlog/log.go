@@ -103,7 +103,8 @@ func (l *Log) Close() error {
 // FindConfigurations. The entry may have been deleted since.
 func (l *Log) NewestConfiguration() uint64 { return l.newestConfiguration.Load() }
 
-// FindConfigurations scans the entries from through to, inclusive, and updates NewestConfiguration. All of them must exist.
+// FindConfigurations scans the entries from through to, inclusive, and updates NewestConfiguration. All of them must
+// exist.
 func (l *Log) FindConfigurations(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var entry raft.Log

@@ -1,8 +1,8 @@
 // Package boltfile keeps the damaged pages of a bbolt file from crashing the process.
 //
 // bbolt checksums only its meta pages, and trusts all others. Most damage makes it panic or fault in the calling
-// goroutine, which [Guard] turns into an error. Three cases cannot be recovered from, so [Pages] finds them before bbolt
-// reads the page:
+// goroutine, which [Guard] turns into an error. Three cases cannot be recovered from, so [Pages] finds them before
+// bbolt reads the page:
 //
 //   - To open a file that stores no free list, bbolt reads all pages in a goroutine of its own.
 //   - A branch page that leads back to itself overflows the stack.

@@ -17,7 +17,8 @@ import (
 //	bucket value:   u64(root page) u64(sequence), then an inline leaf page if the root page is 0
 //	free list:      u64(page) for each; if count is longFreelist, the first number is the real count
 //
-// A branch or leaf page holds its elements, and then their keys and values without gaps. Offsets count from the element.
+// A branch or leaf page holds its elements, and then their keys and values without gaps. Offsets count from the
+// element.
 const (
 	headerBytes  = 16
 	elementBytes = 16
