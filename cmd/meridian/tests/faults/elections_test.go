@@ -1,0 +1,73 @@
+//go:build faults && upgrade
+
+package faults
+
+import (
+	"flag"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+var electionsTime = flag.Duration("elections.time", 10*time.Minute, "how long TestElectionsOnABusyMachine writes")
+
+// TestElectionsOnABusyMachine counts the elections of two regions that take writes at the same time, beside a busy loop
+// on each core. One region runs this build, and the other an earlier release.
+func TestElectionsOnABusyMachine(t *testing.T) {
+	if *earlier == "" {
+		t.Fatal("-upgrade.from has to name the binary of an earlier release")
+	}
+	var finished atomic.Bool
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	defer finished.Store(true)
+	cores := runtime.GOMAXPROCS(0)
+	runtime.GOMAXPROCS(2 * cores) // The loops compete with the servers, but must not starve their clients.
+	defer runtime.GOMAXPROCS(cores)
+	for range cores {
+		loops.Go(func() {
+			for !finished.Load() {
+			}
+		})
+	}
+
+	var before, now int
+	var regions sync.WaitGroup
+	regions.Go(func() { t.Run("earlier", func(t *testing.T) { before = countElections(t, *earlier) }) })
+	regions.Go(func() { t.Run("this", func(t *testing.T) { now = countElections(t, *binary) }) })
+	regions.Wait()
+	t.Logf("elections in %v: %d with the earlier release, %d with this build", *electionsTime, before, now)
+	if now > before {
+		t.Error("this build has caused more elections")
+	}
+}
+
+// countElections returns how many terms a region of one build begins under writes.
+func countElections(t *testing.T, build string) (elections int) {
+	scenario{
+		name: "busy machine", fault: "none", pass: "no more elections than with the earlier release",
+		load: sizes{writers: 8}, untimed: true,
+		prepare: func(r *run) { r.install(build, r.region.nodes...) },
+		run: func(r *run) {
+			first := r.term()
+			r.settle(*electionsTime)
+			elections = r.term() - first
+		},
+	}.start(t)
+	return elections
+}
+
+// term returns the leader's term.
+func (r *run) term() int {
+	var term float64
+	known := false
+	if !eventually(patience, func() bool {
+		term, known = r.region.leader().metric("meridian_raft_term")
+		return known
+	}) {
+		r.Fatal("the leader does not report its term")
+	}
+	return int(term)
+}
