@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
@@ -33,10 +37,15 @@ type liveRegion struct {
 	followers []int
 }
 
-func newLiveRegion(t *testing.T, nodes int) *liveRegion {
+func newLiveRegion(t *testing.T, nodes int, changes ...func(i int, c *cluster.Config)) *liveRegion {
 	t.Helper()
-	useDefaults := func(_ int, c *cluster.Config) { c.Timing = settings.Timing{} }
-	r := &liveRegion{t: t, Cluster: clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: useDefaults})}
+	configure := func(i int, c *cluster.Config) {
+		c.Timing = settings.Timing{}
+		for _, change := range changes {
+			change(i, c)
+		}
+	}
+	r := &liveRegion{t: t, Cluster: clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: configure})}
 	var err error
 	r.key, err = clustertest.CreateKey(t.Context(), r.Node(0), regionName)
 	must(t, err)
@@ -187,6 +196,38 @@ func TestNodeThatSteppedDownVotesButCampaignsLate(t *testing.T) {
 	})
 }
 
+// With syncs this slow, the old leader notices its successor only after it has repeated its checks.
+func TestDeposedLeaderCausesNoSecondElection(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		term := r.term(r.leader)
+		t.Cleanup(r.Node(r.leader).SlowDisk(20 * time.Second))
+		r.wantService(majorityWrites, "small", r.followers...)
+		time.Sleep(15 * time.Second)
+		if got := r.term(r.followers[0]); got != term+1 {
+			t.Errorf("the term rose from %d to %d; want one election", term, got)
+		}
+	})
+}
+
+func TestStalledLeaderStepsDownBesideAnOlderVoter(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var older atomic.Int64 // the node's index plus one
+		r := newLiveRegion(t, 3, func(i int, c *cluster.Config) {
+			c.Transport.Admit = func(_, method string) error {
+				isNew := strings.HasSuffix(method, "/Probe") || strings.HasSuffix(method, "/CanLead")
+				if isNew && older.Load() == int64(i+1) {
+					return status.Error(codes.Unimplemented, "unknown method")
+				}
+				return nil
+			}
+		})
+		older.Store(int64(r.followers[0] + 1))
+		t.Cleanup(r.Node(r.leader).SlowDisk(6 * time.Second))
+		r.wantService(majorityWrites, "small", r.followers...)
+	})
+}
+
 // Stepping down would cost the reads, because no successor could commit its first entry.
 func TestLeaderStaysWithoutAHealthyMajority(t *testing.T) {
 	slow := func(r *liveRegion, nodes ...int) {
@@ -276,15 +317,25 @@ func TestFollowerRecoversSoonAfterALongFault(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow, and gives the race detector nothing new")
 	}
-	clustertest.Simulate(t, func(t *testing.T) {
-		r := newLiveRegion(t, 3)
-		victim := r.followers[0]
-		r.DropLarge(victim, clustertest.Received)
-		r.wantService(majorityWrites, largeText, r.leader, r.followers[1])
-		time.Sleep(155 * time.Second)
-		r.DropLarge(victim, 0)
-		r.wantService(11*time.Second, largeText, victim)
-	})
+	for name, trailingLogs := range map[string]uint64{"entries": 100, "a snapshot": 1} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 3, func(_ int, c *cluster.Config) { c.Timing.TrailingLogs = trailingLogs })
+			victim := r.followers[0]
+			r.Kill(victim)
+			for range 3 {
+				r.wantService(majorityWrites, largeText, r.leader)
+			}
+			must(t, r.Node(r.leader).TakeSnapshot())
+			must(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[1])))
+			r.wantService(majorityWrites, largeText, r.leader)
+			must(t, r.Node(r.followers[1]).TransferTo(t.Context(), r.Node(r.leader)))
+			r.DropLarge(victim, clustertest.Received)
+			must(t, r.Start(victim))
+			time.Sleep(135 * time.Second)
+			r.DropLarge(victim, 0)
+			r.wantService(11*time.Second, largeText, victim)
+		})
+	}
 }
 
 func TestDeadConnectionsAreReplaced(t *testing.T) {

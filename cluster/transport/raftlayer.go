@@ -73,18 +73,20 @@ func (l *RaftLayer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn,
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	stream := &raftConn{Conn: conn, layer: l, dialedNodeID: nodeID, dialedAddress: address}
+	stream.lastRead.Store(new(time.Now()))
 	if err := l.register(stream); err != nil {
 		return nil, err
 	}
-	return outboundStream{stream}, nil
+	return &outboundStream{raftConn: stream}, nil
 }
 
-// Expire makes the open streams to a Raft address fail at the start of their next request. Requests in flight continue.
-func (l *RaftLayer) Expire(address raft.ServerAddress) {
+// Expire makes the streams to a Raft address that have received nothing since a time fail at the start of their next
+// request. Requests in flight continue.
+func (l *RaftLayer) Expire(address raft.ServerAddress, since time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for conn := range l.conns {
-		if conn.dialedAddress == address {
+		if conn.dialedAddress == address && !conn.lastRead.Load().After(since) {
 			conn.expired.Store(true)
 		}
 	}

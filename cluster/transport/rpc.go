@@ -19,6 +19,9 @@ import (
 // batch of forwarded commands, each of up to about 100 KiB with all its tags and policies.
 const MaxMessage = 1 << 20
 
+// ProbeSize is the size of a message that needs the largest packets of any path, in bytes.
+const ProbeSize = 32 << 10
+
 // flowWindow is the size of HTTP/2's flow control windows, in bytes. Without a fixed size, gRPC estimates the bandwidth
 // with a ping after nearly every message, which doubles the packets of a small RPC.
 const flowWindow = 4 * MaxMessage

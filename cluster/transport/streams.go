@@ -18,7 +18,8 @@ type raftConn struct {
 	// These fields are set only for an outbound stream.
 	dialedNodeID  string
 	dialedAddress raft.ServerAddress
-	expired       atomic.Bool // see RaftLayer.Expire
+	lastRead      atomic.Pointer[time.Time] // when the stream was opened or has last received data
+	expired       atomic.Bool               // see RaftLayer.Expire
 }
 
 func (c *raftConn) Close() error {
@@ -29,36 +30,44 @@ func (c *raftConn) Close() error {
 // abort breaks an outbound stream without blocking. Raft closes the stream when it sees the error.
 func (c *raftConn) abort() { _ = c.Conn.(*trackedConn).raw.Close() }
 
-// outboundStream is a stream that this node has opened. When it fails, the other streams to the same node expire,
-// because they have probably died with it, and each would cost another timeout.
-type outboundStream struct{ *raftConn }
+// outboundStream is a stream that this node has opened. When a request fails, the other streams to the same node expire
+// unless they have received data meanwhile. They have probably died too, and each would cost another timeout.
+type outboundStream struct {
+	*raftConn
+	requestStarted time.Time
+}
 
 // SetDeadline breaks the stream if it has expired. Raft calls SetDeadline at the start of each request.
-func (s outboundStream) SetDeadline(deadline time.Time) error {
+func (s *outboundStream) SetDeadline(deadline time.Time) error {
 	if s.expired.Load() {
 		s.abort()
 	}
+	s.requestStarted = time.Now()
 	return s.Conn.SetDeadline(deadline)
 }
 
-func (s outboundStream) Read(p []byte) (int, error) {
+func (s *outboundStream) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
+	if n > 0 {
+		s.lastRead.Store(new(time.Now()))
+		s.expired.Store(false)
+	}
 	return n, s.check(err)
 }
 
-func (s outboundStream) Write(p []byte) (int, error) {
+func (s *outboundStream) Write(p []byte) (int, error) {
 	n, err := s.Conn.Write(p)
 	return n, s.check(err)
 }
 
 // check wraps an error in ErrBroken. If the error is the first sign of a problem, the other streams expire.
-func (s outboundStream) check(err error) error {
+func (s *outboundStream) check(err error) error {
 	if err == nil {
 		return nil
 	}
 	s.abort()
 	if !s.expired.Load() {
-		s.layer.Expire(s.dialedAddress)
+		s.layer.Expire(s.dialedAddress, s.requestStarted)
 	}
 	return fmt.Errorf("%w: %w", ErrBroken, err)
 }

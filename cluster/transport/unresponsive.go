@@ -4,18 +4,24 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
+
+// minUploadRate is the lowest speed, in bytes per second, at which a large request does not count as a dead connection.
+const minUploadRate = 100 << 10
 
 // clientWatch breaks the connection of a gRPC client when calls time out and nothing at all arrives, so that gRPC
 // connects again. A firewall that has lost its state drops open connections without a reset, and gRPC's keepalive needs
 // at least ten seconds to notice that.
 type clientWatch struct {
-	limit time.Duration // Config.ResponseTimeout
+	limit    time.Duration // Config.ResponseTimeout
+	inFlight atomic.Int64  // the size of the requests that wait for a response, which later ones queue behind
 
 	mu           sync.Mutex
 	raw          net.Conn  // the current connection, under TLS
@@ -44,6 +50,9 @@ func (w *clientWatch) intercept(
 	ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	options ...grpc.CallOption,
 ) error {
+	size := int64(proto.Size(request.(proto.Message)))
+	w.inFlight.Add(size)
+	defer w.inFlight.Add(-size)
 	started := time.Now()
 	err := invoke(ctx, method, request, response, conn, options...)
 	if status.Code(err) == codes.DeadlineExceeded {
@@ -62,7 +71,8 @@ func (w *clientWatch) recordTimeout(started time.Time) {
 	if w.waitingSince.IsZero() || started.Before(w.waitingSince) {
 		w.waitingSince = started
 	}
-	if time.Since(w.waitingSince) >= w.limit {
+	upload := time.Duration(w.inFlight.Load()) * time.Second / minUploadRate
+	if time.Since(w.waitingSince) >= w.limit+upload {
 		_ = w.raw.Close() // gRPC sees the error and closes the TLS layer
 	}
 }

@@ -1,6 +1,10 @@
 package raftnet
 
-import "github.com/hashicorp/raft"
+import (
+	"context"
+
+	"github.com/hashicorp/raft"
+)
 
 // SetHeartbeatHandler lets Raft handle a heartbeat outside its main loop only if the heartbeat changes neither the term
 // nor the role of this node. A follower whose disk is slow thus still responds. Every other heartbeat waits for the
@@ -14,7 +18,7 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 			return
 		}
 		select {
-		case t.incoming <- rpc:
+		case t.slowHeartbeats <- rpc:
 		case <-t.cfg.Closed:
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 		}
@@ -40,9 +44,19 @@ func (t *Transport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
 	return true
 }
 
-// blockFastPath waits for a heartbeat that is on the fast path, and keeps others off it until unblock is called. Each
-// campaign passes through it before the term is raised, so a heartbeat that has found a follower cannot overlap with
-// this node's election.
+// callRaftInTerm is callRaft for a request that can make this node follow its term.
+func (t *Transport) callRaftInTerm(ctx context.Context, term uint64, message any) (any, error) {
+	if !t.cfg.Following(term) {
+		defer t.blockFastPath()()
+	}
+	return t.callRaft(ctx, message, nil)
+}
+
+// blockFastPath waits for a heartbeat that is on the fast path, and keeps others off it until unblock is called.
+//
+// Raft's timer can make the node a candidate just after tryFastPath has found a follower, and the handler then stores
+// the heartbeat's term again. Everything that can raise the term passes through blockFastPath first, so that this store
+// never lowers it.
 func (t *Transport) blockFastPath() (unblock func()) {
 	t.fastPath <- struct{}{}
 	return func() { <-t.fastPath }

@@ -13,6 +13,15 @@ func heartbeat(term uint64) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: term}
 }
 
+// run passes the incoming requests on until the test ends.
+func run(t *testing.T, tr *Transport) {
+	go func() {
+		if err := tr.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}()
+}
+
 func TestOnlyAFollowerInTheSameTermTakesTheFastPath(t *testing.T) {
 	for _, c := range []struct {
 		following, term uint64 // following is 0 for a leader or candidate
@@ -20,6 +29,7 @@ func TestOnlyAFollowerInTheSameTermTakesTheFastPath(t *testing.T) {
 	}{{7, 7, true}, {7, 8, false}, {0, 7, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			tr, _ := newLoopback(t, Config{Following: func(term uint64) bool { return term == c.following }})
+			run(t, tr)
 			var fast atomic.Bool
 			tr.SetHeartbeatHandler(func(rpc raft.RPC) {
 				fast.Store(true)
@@ -42,34 +52,50 @@ func TestOnlyAFollowerInTheSameTermTakesTheFastPath(t *testing.T) {
 	}
 }
 
-// A heartbeat that has found a follower would otherwise reset the term of the candidate that the node has become.
-func TestCampaignWaitsForAHeartbeatOnTheFastPath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		tr, _ := newLoopback(t, Config{Following: func(uint64) bool { return true }})
-		handled := make(chan struct{})
-		tr.SetHeartbeatHandler(func(rpc raft.RPC) {
-			<-handled
-			rpc.Respond(new(raft.AppendEntriesResponse), nil)
-		})
-		sent := make(chan error)
-		go func() { sent <- tr.AppendEntries("b", "b", heartbeat(7), new(raft.AppendEntriesResponse)) }()
-		synctest.Wait()
-		go func() {
-			sent <- tr.RequestPreVote("b", "b", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
-		}()
-		synctest.Wait()
-		select {
-		case <-tr.NetworkTransport.Consumer():
-			t.Fatal("the pre-vote was sent while the heartbeat was being handled")
-		default:
-		}
-		close(handled)
-		rpc := <-tr.NetworkTransport.Consumer()
-		rpc.Respond(new(raft.RequestPreVoteResponse), nil)
-		for range 2 {
-			if err := <-sent; err != nil {
-				t.Error(err)
+// The node may become a candidate under a heartbeat, which then stores its term again and would undo a newer one.
+func TestNoTermIsRaisedUnderAHeartbeatOnTheFastPath(t *testing.T) {
+	for name, send := range map[string]func(*Transport) error{
+		"its own campaign": func(tr *Transport) error {
+			return tr.RequestPreVote("b", "b", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
+		},
+		"a vote": func(tr *Transport) error {
+			return tr.RequestVote("b", "b", &raft.RequestVoteRequest{Term: 8}, new(raft.RequestVoteResponse))
+		},
+		"entries": func(tr *Transport) error {
+			return tr.AppendOnce("b", "b", &raft.AppendEntriesRequest{Term: 8, PrevLogEntry: 1}, new(raft.AppendEntriesResponse))
+		},
+		"a heartbeat": func(tr *Transport) error {
+			return tr.AppendOnce("b", "b", heartbeat(8), new(raft.AppendEntriesResponse))
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tr, _ := newLoopback(t, Config{Following: func(term uint64) bool { return term == 7 }})
+			run(t, tr)
+			handled := make(chan struct{})
+			tr.SetHeartbeatHandler(func(rpc raft.RPC) {
+				<-handled
+				rpc.Respond(new(raft.AppendEntriesResponse), nil)
+			})
+			sent := make(chan error)
+			go func() { sent <- tr.AppendEntries("b", "b", heartbeat(7), new(raft.AppendEntriesResponse)) }()
+			synctest.Wait()
+			go func() { sent <- send(tr) }()
+			synctest.Wait()
+			var rpc raft.RPC
+			select {
+			case rpc = <-tr.Consumer():
+				t.Errorf("%s: the request reached Raft while the heartbeat was being handled", name)
+				close(handled)
+			default:
+				close(handled)
+				rpc = <-tr.Consumer()
 			}
-		}
-	})
+			rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			for range 2 {
+				if err := <-sent; err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+		})
+	}
 }

@@ -33,6 +33,9 @@ func (t *Transport) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case rpc := <-t.slowHeartbeats:
+			m := rpc.Command.(*raft.AppendEntriesRequest)
+			rpc.Respond(t.callRaftInTerm(ctx, m.Term, m))
 		case rpc := <-t.NetworkTransport.Consumer():
 			switch m := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
@@ -76,7 +79,7 @@ func (t *Transport) callRaft(ctx context.Context, message any, data io.Reader) (
 
 // handleTimeoutNow makes Raft campaign at the leader's request, unless this node declines to lead.
 func (t *Transport) handleTimeoutNow(ctx context.Context, m *raft.TimeoutNowRequest) (any, error) {
-	if err := t.cfg.CheckTakeover(); err != nil {
+	if err := t.cfg.CheckTakeover(raft.ServerID(m.ID)); err != nil {
 		return nil, err
 	}
 	defer t.blockFastPath()()
@@ -99,7 +102,10 @@ func (t *Transport) handleVote(
 	if len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.IsMember(string(from.ID)) {
 		from.ID = []byte(voters[0])
 	}
-	return t.callRaft(ctx, request, nil)
+	if vote, ok := request.(*raft.RequestVoteRequest); ok {
+		return t.callRaftInTerm(ctx, vote.Term, vote)
+	}
+	return t.callRaft(ctx, request, nil) // A pre-vote changes nothing.
 }
 
 // handleAppendEntries passes an AppendEntries request to Raft, and returns ErrForked if it contradicts an applied
@@ -145,7 +151,7 @@ func contradicts(m *raft.AppendEntriesRequest, committed protocol.LogPosition) b
 func (t *Transport) callAppendEntries(
 	ctx context.Context, m raft.AppendEntriesRequest,
 ) (*raft.AppendEntriesResponse, error) {
-	resp, err := t.callRaft(ctx, &m, nil)
+	resp, err := t.callRaftInTerm(ctx, m.Term, &m)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 // Raft is told of no commit beyond what a message vouches for, and of nothing that the node's snapshot covers.
 func TestEntriesAsRaftGetsThem(t *testing.T) {
 	const snapshot, snapshotTerm, leaderTerm, committed = 100, 3, 3, 500
-	tr := &Transport{incoming: make(chan raft.RPC), cfg: Config{Applied: func() (protocol.LogPosition, uint64) { return protocol.LogPosition{}, 0 }, Snapshots: func() ([]*raft.SnapshotMeta, error) {
+	tr := &Transport{incoming: make(chan raft.RPC), cfg: Config{Following: func(uint64) bool { return true }, Applied: func() (protocol.LogPosition, uint64) { return protocol.LogPosition{}, 0 }, Snapshots: func() ([]*raft.SnapshotMeta, error) {
 		return []*raft.SnapshotMeta{{Index: snapshot, Term: snapshotTerm}}, nil
 	}}}
 	defer close(tr.incoming)
@@ -57,7 +57,7 @@ func TestEntriesAsRaftGetsThem(t *testing.T) {
 
 // Only a leader of the node's own term, or a later one, proves a fork.
 func TestForks(t *testing.T) {
-	tr := &Transport{incoming: make(chan raft.RPC), cfg: Config{Applied: func() (protocol.LogPosition, uint64) { return protocol.LogPosition{Term: 5, Index: 40}, 8 }}}
+	tr := &Transport{incoming: make(chan raft.RPC), cfg: Config{Following: func(uint64) bool { return true }, Applied: func() (protocol.LogPosition, uint64) { return protocol.LogPosition{Term: 5, Index: 40}, 8 }}}
 	stopped, stop := context.WithCancel(t.Context()) // what is no fork goes on to a Raft that is not there
 	stop()
 	for _, c := range []struct {

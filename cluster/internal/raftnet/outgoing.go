@@ -13,19 +13,18 @@ import (
 
 const (
 	// retryTimeout bounds how long one request is retried while its peer is unreachable.
-	retryTimeout = time.Minute
+	retryTimeout = 10 * time.Minute
 	// retryInterval is the time between two attempts.
 	retryInterval = 50 * time.Millisecond
 )
 
 // AppendEntries sends entries to a peer, and retries for up to retryTimeout while the peer does not respond. It first
-// blocks while isPremature is true and the term lasts. Heartbeats, which carry no log position, are sent as by
-// AppendOnce.
+// blocks while isPremature is true and the term lasts. Heartbeats, which carry no log position, wait for nothing.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	if args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
-		return t.AppendOnce(id, target, args, resp)
+		return t.retryStaleStreams(func() error { return t.heartbeats.AppendEntries(id, target, args, resp) })
 	}
 	for t.isPremature(id, args.Entries) {
 		if t.IsShutdown() || !t.cfg.Leading(args.Term) {
@@ -36,7 +35,7 @@ func (t *Transport) AppendEntries(
 	err := t.AppendOnce(id, target, args, resp)
 	if isTransient(err) && t.cfg.Leading(args.Term) {
 		// Either the stream was dead, or the peer needs more time. A new stream with a long timeout serves both cases.
-		err = t.retry(args.Term, isTransient, func() error { return t.unpooled.AppendEntries(id, target, args, resp) })
+		err = t.retry(id, args.Term, func() error { return t.unpooled.AppendEntries(id, target, args, resp) })
 	}
 	if err == nil && resp.Success {
 		t.cfg.Accepted(raft.Server{ID: id, Address: target}, args)
@@ -59,10 +58,8 @@ func isBroken(err error) bool {
 	return errors.Is(err, transport.ErrBroken)
 }
 
-func isUnreachable(err error) bool { return errors.Is(err, transport.ErrUnreachable) }
-
 // isTransient reports whether a request has failed because of the network, and was not rejected by the peer.
-func isTransient(err error) bool { return isUnreachable(err) || isBroken(err) }
+func isTransient(err error) bool { return errors.Is(err, transport.ErrUnreachable) || isBroken(err) }
 
 // isPremature reports whether entries would send an uncommitted configuration to a non-voter, which is not needed to
 // commit it. If only a demoted node had the entry of its own demotion, it would neither campaign nor vote for the
@@ -77,8 +74,8 @@ func (t *Transport) isPremature(to raft.ServerID, entries []*raft.Log) bool {
 	})
 }
 
-// InstallSnapshot sends a snapshot, and retries while the peer is unreachable. A retry can reuse data, because nothing
-// is read from it before there is a connection.
+// InstallSnapshot sends a snapshot. data can be read only once, so InstallSnapshot first waits until a large request
+// reaches the peer.
 func (t *Transport) InstallSnapshot(
 	id raft.ServerID,
 	target raft.ServerAddress,
@@ -86,19 +83,26 @@ func (t *Transport) InstallSnapshot(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
-	return t.retry(args.Term, isUnreachable, func() error {
-		return t.unpooled.InstallSnapshot(id, target, args, resp, data)
+	// Its term is 0, so the peer rejects this request without looking at it.
+	probe := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Leader: make([]byte, transport.ProbeSize)}
+	err := t.retry(id, args.Term, func() error {
+		return t.unpooled.AppendEntries(id, target, probe, new(raft.AppendEntriesResponse))
 	})
+	if err != nil {
+		return err
+	}
+	return t.unpooled.InstallSnapshot(id, target, args, resp, data)
 }
 
-// retry calls send until its error is not retryable, the term is over, or retryTimeout has passed. This hides the
+// retry calls send until the peer responds or is no member, the term is over, or retryTimeout has passed. This hides the
 // failures from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only
 // heartbeats during that backoff.
-func (t *Transport) retry(term uint64, retryable func(error) bool, send func() error) error {
+func (t *Transport) retry(id raft.ServerID, term uint64, send func() error) error {
 	deadline := time.Now().Add(retryTimeout)
 	for {
 		err := send()
-		if !retryable(err) || t.IsShutdown() || !t.cfg.Leading(term) || time.Now().After(deadline) {
+		isWanted := !t.IsShutdown() && t.cfg.Leading(term) && t.cfg.IsMember(string(id))
+		if !isTransient(err) || !isWanted || time.Now().After(deadline) {
 			return err
 		}
 		time.Sleep(retryInterval)
@@ -107,9 +111,6 @@ func (t *Transport) retry(term uint64, retryable func(error) bool, send func() e
 
 // RequestPreVote sends a pre-vote request, unless this node's own log is not Electable or the node must not campaign
 // yet. A pre-vote precedes every election except one started by a leadership transfer.
-//
-// An election begins on new streams. Followers do not talk to each other, so their pooled streams may have died long
-// ago, and each would cost an election round.
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
@@ -120,7 +121,7 @@ func (t *Transport) RequestPreVote(
 		return errAbstaining
 	}
 	t.blockFastPath()() // Later heartbeats find a candidate.
-	t.cfg.Streams.Expire(target)
+	t.expireIdleStreams(target)
 	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
@@ -132,10 +133,14 @@ func (t *Transport) RequestVote(
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	if args.LeadershipTransfer {
-		t.cfg.Streams.Expire(target)
-	}
+	t.expireIdleStreams(target)
 	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+}
+
+// expireIdleStreams keeps an election off the streams of earlier elections. Followers do not talk to each other, so
+// these may have died long ago, and each would cost an election round.
+func (t *Transport) expireIdleStreams(target raft.ServerAddress) {
+	t.cfg.Streams.Expire(target, time.Now().Add(-2*t.cfg.Timeout))
 }
 
 // TimeoutNow asks a voter to start an election.

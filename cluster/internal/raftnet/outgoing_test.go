@@ -33,7 +33,10 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		failing.Store(true)
 		p := &Transport{
 			NetworkTransport: new(raft.NetworkTransport), // open, for IsShutdown
-			cfg:              Config{Leading: func(term uint64) bool { return leads.Load() && term == 7 }},
+			cfg: Config{
+				Leading:  func(term uint64) bool { return leads.Load() && term == 7 },
+				IsMember: func(id string) bool { return id == "b" },
+			},
 		}
 		sent := 0
 		send := func() error {
@@ -45,7 +48,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		started := time.Now()
 		go func() { time.Sleep(20 * time.Second); failing.Store(false) }()
-		if err := p.retry(7, isUnreachable, send); err != nil {
+		if err := p.retry("b", 7, send); err != nil {
 			t.Fatal(err)
 		}
 		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryInterval {
@@ -54,21 +57,26 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		failing.Store(true)
 		sent = 0
-		if err := p.retry(6, isUnreachable, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
+		if err := p.retry("b", 6, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
 			t.Errorf("another term: %v after %d attempts", err, sent)
 		}
+		sent = 0
+		if err := p.retry("gone", 7, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
+			t.Errorf("a former member: %v after %d attempts", err, sent)
+		}
+
 		started = time.Now()
 		go func() { time.Sleep(time.Second); leads.Store(false) }()
-		if err := p.retry(7, isUnreachable, send); err == nil || time.Since(started) > 2*time.Second {
+		if err := p.retry("b", 7, send); err == nil || time.Since(started) > 2*time.Second {
 			t.Errorf("deposed: %v after %v; want an error and at most %v", err, time.Since(started), 2*time.Second)
 		}
 		leads.Store(true)
 		started = time.Now()
-		if err := p.retry(7, isUnreachable, send); err == nil || time.Since(started) > 2*retryTimeout {
+		if err := p.retry("b", 7, send); err == nil || time.Since(started) > 2*retryTimeout {
 			t.Errorf("for ever: %v after %v; want an error and at most %v", err, time.Since(started), 2*retryTimeout)
 		}
 		broken := errors.New("connection reset")
-		if err := p.retry(7, isUnreachable, func() error { return broken }); !errors.Is(err, broken) {
+		if err := p.retry("b", 7, func() error { return broken }); !errors.Is(err, broken) {
 			t.Errorf("an error of a request that was sent: %v; want the error %v", err, broken)
 		}
 	})
@@ -78,7 +86,7 @@ func TestHeartbeatsAreNotHeldUp(t *testing.T) {
 	layer := deadEnd{dials: make(chan time.Time, 16)}
 	net := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: layer, Timeout: time.Second, Logger: hclog.NewNullLogger()})
 	defer net.Close()
-	p := &Transport{NetworkTransport: net, cfg: Config{Leading: func(uint64) bool { return true }}}
+	p := &Transport{heartbeats: net, cfg: Config{Leading: func(uint64) bool { return true }}}
 	err := p.AppendEntries("b", "b:1", &raft.AppendEntriesRequest{Term: 7}, new(raft.AppendEntriesResponse))
 	if !errors.Is(err, transport.ErrUnreachable) || len(layer.dials) != 1 {
 		t.Errorf("heartbeat: %v after %d attempts, want one", err, len(layer.dials))

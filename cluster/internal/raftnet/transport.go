@@ -31,8 +31,8 @@ type Config struct {
 	Electable func(term, index uint64) bool
 	// MayCampaign reports whether the node may start an election now.
 	MayCampaign func() bool
-	// CheckTakeover returns an error if the node declines a leadership transfer.
-	CheckTakeover func() error
+	// CheckTakeover returns an error if the node declines a leadership transfer from a peer.
+	CheckTakeover func(from raft.ServerID) error
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
 	Applied func() (last protocol.LogPosition, term uint64)
 	// Voters returns the voters of the node's latest configuration, and the node's commit index.
@@ -50,20 +50,23 @@ type Config struct {
 // StreamLayer opens and accepts the streams of a Transport.
 type StreamLayer interface {
 	raft.StreamLayer
-	// Expire makes the open streams to an address fail at the start of their next request.
-	Expire(raft.ServerAddress)
+	// Expire makes the streams to an address that have received nothing since a time fail at their next request.
+	Expire(address raft.ServerAddress, since time.Time)
 }
 
-// Transport is a raft.Transport. Raft receives only heartbeats unless Run is running.
+// Transport is a raft.Transport. Raft receives only the heartbeats of its current leader unless Run is running.
 type Transport struct {
 	// NetworkTransport pools its streams, and has the short Config.Timeout.
 	*raft.NetworkTransport
+	// heartbeats has a pool of its own, so that a heartbeat need not connect because another request has timed out.
+	heartbeats *raft.NetworkTransport
 	// unpooled opens a stream for each request, and has slowTimeout. It sends snapshots, and entries after a failure.
 	unpooled *raft.NetworkTransport
 
-	cfg      Config
-	incoming chan raft.RPC
-	fastPath chan struct{} // a semaphore; see blockFastPath
+	cfg            Config
+	incoming       chan raft.RPC
+	slowHeartbeats chan raft.RPC // those that Run must pass to Raft's main loop
+	fastPath       chan struct{} // a semaphore; see blockFastPath
 }
 
 var (
@@ -94,16 +97,18 @@ func New(cfg Config) *Transport {
 	}
 	return &Transport{
 		NetworkTransport: network(cfg.Streams, maxIdleStreams, cfg.Timeout),
-		unpooled:         network(&dialOnly{StreamLayer: cfg.Streams, closed: make(chan struct{})}, 0, slowTimeout),
+		heartbeats:       network(newDialOnly(cfg.Streams), 1, cfg.Timeout),
+		unpooled:         network(newDialOnly(cfg.Streams), 0, slowTimeout),
 		cfg:              cfg,
 		incoming:         make(chan raft.RPC),
+		slowHeartbeats:   make(chan raft.RPC),
 		fastPath:         make(chan struct{}, 1),
 	}
 }
 
 // Close closes all streams.
 func (t *Transport) Close() error {
-	return errors.Join(t.unpooled.Close(), t.NetworkTransport.Close())
+	return errors.Join(t.heartbeats.Close(), t.unpooled.Close(), t.NetworkTransport.Close())
 }
 
 // dialOnly is a stream layer that accepts no streams.
@@ -111,6 +116,10 @@ type dialOnly struct {
 	raft.StreamLayer
 	closed chan struct{}
 	once   sync.Once
+}
+
+func newDialOnly(streams raft.StreamLayer) *dialOnly {
+	return &dialOnly{StreamLayer: streams, closed: make(chan struct{})}
 }
 
 func (d *dialOnly) Accept() (net.Conn, error) {

@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"context"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/transport"
 )
 
@@ -34,7 +36,7 @@ func (p pipes) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	p.dialled <- near
 	return breakable{near}, nil
 }
-func (p pipes) Expire(raft.ServerAddress) {}
+func (p pipes) Expire(raft.ServerAddress, time.Time) {}
 
 // breakable reports its errors as the streams of package transport do.
 type breakable struct{ net.Conn }
@@ -55,9 +57,13 @@ func newLoopback(t *testing.T, cfg Config) (*Transport, pipes) {
 	cfg.Logger = hclog.NewNullLogger()
 	cfg.Electable = func(_, _ uint64) bool { return true }
 	cfg.MayCampaign = func() bool { return true }
+	cfg.Voters = func() ([]raft.ServerID, uint64) { return nil, 0 }
+	cfg.Applied = func() (protocol.LogPosition, uint64) { return protocol.LogPosition{}, 0 }
+	cfg.Validate = func(context.Context, []*raft.Log) error { return nil }
 	tr := New(cfg)
 	t.Cleanup(func() {
 		tr.CloseStreams()
+		tr.heartbeats.CloseStreams()
 		if err := tr.Close(); err != nil {
 			t.Error(err)
 		}

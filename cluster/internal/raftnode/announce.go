@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -103,11 +104,15 @@ func (a *Announcer) sendUntilCurrent(s raft.Server, p *followerState) {
 }
 
 // send tells follower s of the commit index with an AppendEntries request that has no entries. It does nothing unless
-// this node is the leader. It reports whether the follower responded with a rejection, and ignores other failures.
+// this node is the leader. It reports whether the follower lacks the entry, and ignores other failures.
 func (a *Announcer) send(s raft.Server, c commit) (rejected bool) {
 	term := a.raft.CurrentTerm()
 	if !a.raft.Leads(term) {
 		return false
+	}
+	// Requests would pile up at a follower that is installing a snapshot, or whose disk has stalled.
+	if time.Since(a.raft.Progress(s.ID).At) > 4*a.raft.cfg.Heartbeat {
+		return true
 	}
 	request := &raft.AppendEntriesRequest{
 		RPCHeader:         a.raft.header(),

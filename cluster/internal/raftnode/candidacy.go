@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // abstainHeartbeats is how long a node that has stepped down leaves an election to the others, in heartbeat timeouts.
@@ -51,8 +53,12 @@ func (r *Replica) CannotLead() string {
 	return c.problem
 }
 
-// CheckTakeover returns an error if this node declines a leadership transfer.
-func (r *Replica) CheckTakeover() error {
+// CheckTakeover returns an error if this node declines a leadership transfer. Raft itself obeys any TimeoutNow, even one
+// that a deposed leader has sent or that has waited behind a slow disk.
+func (r *Replica) CheckTakeover(from raft.ServerID) error {
+	if _, leader := r.LeaderWithID(); leader != from {
+		return fmt.Errorf("it does not follow %s", from)
+	}
 	if problem := r.CannotLead(); problem != "" {
 		return fmt.Errorf("it cannot lead: %s", problem)
 	}

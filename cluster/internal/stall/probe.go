@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/clusterpb"
@@ -19,7 +21,7 @@ import (
 )
 
 // padding makes a probe and its response larger than a jumbo frame.
-var padding = make([]byte, 32<<10)
+var padding = make([]byte, transport.ProbeSize)
 
 // errPath marks the failure of a check of the network.
 var errPath = errors.New("large messages do not pass between it and a majority of the voters")
@@ -81,7 +83,7 @@ func (p *Prober) checkSuccessor(ctx context.Context, leader string, committed ui
 	if p.Raft.LastIndex() < committed {
 		return errors.New("its log is behind")
 	}
-	if err := p.Raft.CheckTakeover(); err != nil {
+	if err := p.Raft.CheckTakeover(raft.ServerID(leader)); err != nil {
 		return err
 	}
 	if err := p.checkDisk(ctx, p.syncLimit()); err != nil {
@@ -147,7 +149,10 @@ func (p *Prober) probeMajority(
 func (p *Prober) probe(ctx context.Context, id raft.ServerID, check func(*clusterpb.ProbeResponse) error) error {
 	err := p.call(id, func(peer clusterpb.InternodeClient) error {
 		response, err := peer.Probe(ctx, &clusterpb.ProbeRequest{Padding: padding})
-		if err != nil {
+		switch {
+		case status.Code(err) == codes.Unimplemented: // A voter before version 0.4.0 can only show that it is reachable.
+			return nil
+		case err != nil:
 			return err
 		}
 		return check(response)

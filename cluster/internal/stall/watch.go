@@ -25,7 +25,7 @@ import (
 )
 
 // confirmations is the number of consecutive checks that must fail before a leader steps down, and that must pass
-// before it may lead again.
+// before it may lead again. A check of the disk needs a slow proposal at that moment, so a short stall is not enough.
 const confirmations = 3
 
 // Config holds the settings and dependencies of a Watch.
@@ -86,7 +86,7 @@ func (w *Watch) chooseCheck(last error) func(context.Context) error {
 		return nil
 	case delay >= 2*t.Hold: // The probes have not found the cause, but a healthy majority will do better.
 		return func(context.Context) error { return errors.New("its writes do not commit") }
-	case delay >= t.Hold/4: // A write may have to wait for the batch before it, and for a lease to expire.
+	case delay >= t.Hold/4: // A caller also waits for the batch before its own, and perhaps for a lease to expire.
 		return w.cfg.Prober.CheckLeader
 	case errors.Is(last, errPath), slices.ContainsFunc(w.cfg.Raft.OtherVoters(), w.missesRenewals):
 		return w.cfg.Prober.CheckPath
@@ -126,7 +126,7 @@ func (w *Watch) stepDown(ctx context.Context, term uint64, problem error) bool {
 		return true
 	}
 	w.cfg.Logger.Warn(
-		"this leader has a problem, but no healthy majority can take over",
+		"this leader has a problem, but no other voter can take over",
 		"problem", problem, "error", errors.Join(objections...),
 	)
 	return false

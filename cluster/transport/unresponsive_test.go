@@ -1,0 +1,66 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/internal/clusterpb"
+)
+
+type closeRecorder struct {
+	net.Conn
+	closed bool
+}
+
+func (c *closeRecorder) Close() error {
+	c.closed = true
+	return nil
+}
+
+func TestOnlyAConnectionThatReceivesNothingIsReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		timeouts  int  // of consecutive calls, each after half of the limit
+		receives  bool // another response arrives during each call
+		uploading int  // the size of a request that is in flight meanwhile
+		want      bool
+	}{
+		"below the limit":           {timeouts: 1},
+		"at the limit":              {timeouts: 2, want: true},
+		"other responses arrive":    {timeouts: 9, receives: true},
+		"behind a large request":    {timeouts: 3, uploading: minUploadRate},
+		"after its time has passed": {timeouts: 5, uploading: minUploadRate, want: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			raw := new(closeRecorder)
+			w := &clientWatch{limit: time.Second}
+			w.watch(&trackedConn{raw: raw})
+			call := func(ctx context.Context, size int) {
+				invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+					<-ctx.Done()
+					if c.receives {
+						w.recordRead()
+					}
+					return status.FromContextError(ctx.Err()).Err()
+				}
+				if w.intercept(ctx, "", &clusterpb.ProbeRequest{Padding: make([]byte, size)}, nil, nil, invoke) == nil {
+					t.Errorf("%s: the call's error was lost", name)
+				}
+			}
+			go call(t.Context(), c.uploading)
+			for range c.timeouts {
+				ctx, cancel := context.WithTimeout(t.Context(), w.limit/2)
+				call(ctx, 0)
+				cancel()
+			}
+			if raw.closed != c.want {
+				t.Errorf("%s: the connection was closed: %t", name, raw.closed)
+			}
+		})
+	}
+}
