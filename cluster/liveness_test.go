@@ -312,11 +312,7 @@ func TestShortStallCausesNoElection(t *testing.T) {
 	})
 }
 
-// Raft's own backoff would have reached ten seconds, after requests that wait for ten seconds each.
-func TestFollowerRecoversSoonAfterALongFault(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow, and gives the race detector nothing new")
-	}
+func TestFollowerCatchesUpOnceLargePacketsPass(t *testing.T) {
 	for name, trailingLogs := range map[string]uint64{"entries": 100, "a snapshot": 1} {
 		runSimulated(t, name, func(t *testing.T) {
 			r := newLiveRegion(t, 3, func(_ int, c *cluster.Config) { c.Timing.TrailingLogs = trailingLogs })
@@ -331,9 +327,9 @@ func TestFollowerRecoversSoonAfterALongFault(t *testing.T) {
 			must(t, r.Node(r.followers[1]).TransferTo(t.Context(), r.Node(r.leader)))
 			r.DropLarge(victim, clustertest.Received)
 			must(t, r.Start(victim))
-			time.Sleep(135 * time.Second)
+			time.Sleep(12 * time.Second)
 			r.DropLarge(victim, 0)
-			r.wantService(11*time.Second, largeText, victim)
+			r.wantService(allRecover, largeText, victim)
 		})
 	}
 }

@@ -1,8 +1,10 @@
 package raftnet
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -90,5 +92,74 @@ func TestHeartbeatsAreNotHeldUp(t *testing.T) {
 	err := p.AppendEntries("b", "b:1", &raft.AppendEntriesRequest{Term: 7}, new(raft.AppendEntriesResponse))
 	if !errors.Is(err, transport.ErrUnreachable) || len(layer.dials) != 1 {
 		t.Errorf("heartbeat: %v after %d attempts, want one", err, len(layer.dials))
+	}
+}
+
+// smallPackets is a stream layer whose streams break on a large write until a time.
+type smallPackets struct {
+	pipes
+	until time.Time
+}
+
+func (s smallPackets) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	near, far := net.Pipe()
+	s.accepted <- far
+	return smallPacketStream{near, s.until}, nil
+}
+
+type smallPacketStream struct {
+	net.Conn
+	until time.Time
+}
+
+func (s smallPacketStream) Write(p []byte) (int, error) {
+	if len(p) > 1500 && time.Now().Before(s.until) {
+		time.Sleep(slowTimeout)
+		return 0, transport.ErrBroken
+	}
+	return s.Conn.Write(p)
+}
+
+// Each failure that Raft sees doubles its backoff, which would delay the follower's recovery by up to ten seconds.
+func TestRaftSeesNoFailureWhileLargePacketsAreLost(t *testing.T) {
+	large := make([]byte, 8000)
+	for name, send := range map[string]func(*Transport) error{
+		"entries": func(tr *Transport) error {
+			request := &raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Data: large}}}
+			return tr.AppendEntries("b", "b", request, new(raft.AppendEntriesResponse))
+		},
+		"a snapshot": func(tr *Transport) error {
+			request := &raft.InstallSnapshotRequest{Term: 7, Size: int64(len(large))}
+			return tr.InstallSnapshot("b", "b", request, new(raft.InstallSnapshotResponse), bytes.NewReader(large))
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			repaired := time.Now().Add(5 * time.Minute)
+			tr := New(Config{
+				Streams:  smallPackets{pipes{accepted: make(chan net.Conn)}, repaired},
+				Timeout:  time.Second,
+				Logger:   hclog.NewNullLogger(),
+				Leading:  func(uint64) bool { return true },
+				IsMember: func(string) bool { return true },
+			})
+			defer tr.Close()
+			go func() {
+				for {
+					select {
+					case <-t.Context().Done():
+						return
+					case rpc := <-tr.NetworkTransport.Consumer():
+						var err error
+						if rpc.Reader != nil {
+							_, err = io.Copy(io.Discard, rpc.Reader)
+						}
+						rpc.Respond(new(raft.InstallSnapshotResponse), err)
+					}
+				}
+			}()
+			if err := send(tr); err != nil || time.Since(repaired) > slowTimeout+retryInterval {
+				t.Errorf("%s: got %v, %v after the repair; want success within %v", name, err, time.Since(repaired), slowTimeout)
+			}
+		})
 	}
 }
