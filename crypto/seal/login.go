@@ -69,7 +69,8 @@ func (n *NodeKey) callProtector(ctx context.Context, provesLogin bool, call func
 	case errors.Is(err, ErrLoginRejected):
 		n.loginAllowedAt.Store(0)
 		rejected = rejectedLogins{Count: rejected.Count + 1, Provider: n.Name(), Error: err.Error()}
-		return errors.Join(n.errRejected(rejected), n.writeRejected(rejected))
+		errWrite := n.writeRejected(rejected) // comes first, because the advice depends on it
+		return errors.Join(n.errRejected(rejected), errWrite)
 	case err != nil || !provesLogin || !hasRecord:
 		return err
 	}
@@ -86,6 +87,9 @@ func (n *NodeKey) errRejected(r rejectedLogins) error {
 }
 
 func (n *NodeKey) retryAdvice() string {
+	if n.unsaved.Load() != nil { // no other process can clear it
+		return "this process has stopped trying: correct the PIN, and then restart the node or repeat the command"
+	}
 	return "this host has stopped trying: correct the PIN, and then run meridian seal retry on this host, or delete " +
 		n.path + RejectedSuffix
 }

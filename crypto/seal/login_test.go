@@ -16,6 +16,7 @@ import (
 // countingHSM is a Protector that logs in only to decrypt, and counts its failed logins.
 type countingHSM struct {
 	isPINWrong, isDown bool
+	returnsWrongKey    bool
 	failedLogins       int
 }
 
@@ -29,6 +30,8 @@ func (h *countingHSM) Unprotect(_ context.Context, protected []byte) (crypto.Sec
 	switch {
 	case h.isDown:
 		return nil, errors.New("CKR_DEVICE_ERROR")
+	case h.returnsWrongKey:
+		return make([]byte, crypto.KeyBytes), nil
 	case h.isPINWrong:
 		h.failedLogins++
 		return nil, fmt.Errorf("CKR_PIN_INCORRECT: %w", ErrLoginRejected)
@@ -135,8 +138,12 @@ func TestRejectedLoginThatCannotBeRecordedIsNotRepeated(t *testing.T) {
 	hsm := &countingHSM{isPINWrong: true}
 	n := NewNodeKey(filepath.Join(t.TempDir(), "missing", "seal.key"), hsm)
 	for range 3 {
-		if err := n.CheckProtector(t.Context()); !errors.Is(err, ErrLoginRejected) {
+		err := n.CheckProtector(t.Context())
+		if !errors.Is(err, ErrLoginRejected) {
 			t.Fatalf("got %v, want a rejected login", err)
+		}
+		if text := err.Error(); !strings.Contains(text, "restart the node") || strings.Contains(text, "seal retry") {
+			t.Errorf("got %v, want a restart as the only remedy", err)
 		}
 	}
 	if hsm.failedLogins != 1 {
@@ -158,4 +165,15 @@ func TestCorruptRecordOfRejectedLoginsStopsLoginsUntilARetry(t *testing.T) {
 	if err := errors.Join(n.RetryLogin(t.Context()), n.Load(t.Context())); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestWrongKeyKeepsTheRecordOfRejectedLogins(t *testing.T) {
+	hsm := new(countingHSM)
+	n := newStaleNodeKey(t, hsm)
+	wantRejected(t, n)
+	hsm.returnsWrongKey = true
+	if err := NewNodeKey(n.Path(), hsm).RetryLogin(t.Context()); err == nil {
+		t.Fatal("the wrong key was accepted")
+	}
+	wantRejected(t, n)
 }

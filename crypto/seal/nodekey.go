@@ -408,15 +408,14 @@ func (n *NodeKey) decode(ctx context.Context, text []byte) (crypto.Secret, error
 	var raw crypto.Secret
 	err := n.callProtector(ctx, true, func(ctx context.Context) (err error) {
 		raw, err = n.protector.Unprotect(ctx, file.Ciphertext)
+		if err == nil && (len(raw) != crypto.KeyBytes || fingerprint(raw) != file.ID) { // only the key proves a login
+			return fmt.Errorf("it returned %d bytes that are not the key %s", len(raw), file.ID)
+		}
 		return err
 	})
 	if err != nil {
 		raw.Wipe()
 		return nil, fmt.Errorf("the %s provider cannot decrypt it: %w", n.Name(), err)
-	}
-	if len(raw) != crypto.KeyBytes || fingerprint(raw) != file.ID {
-		raw.Wipe()
-		return nil, fmt.Errorf("the %s provider returned %d bytes that are not the key %s", n.Name(), len(raw), file.ID)
 	}
 	return raw, nil
 }

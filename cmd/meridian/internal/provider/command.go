@@ -33,16 +33,18 @@ func (Command) Name() string { return "command" }
 
 // Protect implements [seal.Protector].
 func (c Command) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
-	return c.run(ctx, c.Encrypt, key)
+	return c.run(ctx, c.Encrypt, key, func(output []byte) bool { return len(output) > 0 })
 }
 
 // Unprotect implements [seal.Protector].
 func (c Command) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
-	return c.run(ctx, c.Decrypt, protected)
+	return c.run(ctx, c.Decrypt, protected, func(output []byte) bool { return len(output) == crypto.KeyBytes })
 }
 
-// run runs a program on input and returns its output. Errors omit the arguments, which may include a PIN.
-func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, error) {
+// run runs a program on input and returns its output. Errors omit the arguments, which may include a PIN, and the
+// output, which may include a key. A pipeline hides the exit code of a rejected login, so run also looks for one after
+// exit code 0, unless the output can be a result.
+func (c Command) run(ctx context.Context, argv []string, input []byte, hasValidSize func([]byte) bool) ([]byte, error) {
 	if len(argv) == 0 {
 		return nil, errors.New("no program is configured")
 	}
@@ -61,11 +63,13 @@ func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, 
 	cmd.Stderr = stderr
 	cmd.WaitDelay = pipeGrace
 	err := runInProcessGroup(cmd, c.Sources)
+	isResult := err == nil && hasValidSize(stdout.data) && !rejectionCode.Match(stdout.data)
+	isRejected := !isResult && isLoginRejected(cmd.ProcessState.ExitCode(), ctx.Err() != nil, stdout.data, stderr.data)
 	switch {
 	case stdout.overflowed:
 		err = fmt.Errorf("its output is longer than %d bytes", seal.MaxProtectedBytes)
-	case err == nil && len(stdout.data) == 0 && rejectedLogin.Match(stderr.data): // a pipeline hides the exit code
-		err = errors.New("it has no output")
+	case err == nil && isRejected:
+		err = errors.New("it reported a failed login in place of a result")
 	case err == nil:
 		return bytes.Clone(stdout.data), nil
 	case ctx.Err() != nil:
@@ -74,7 +78,7 @@ func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, 
 		err = errors.New("it left a process behind that kept its output open")
 	}
 	err = fmt.Errorf("%s: %w%s", argv[0], err, diagnostic(stderr.data))
-	if isLoginRejected(cmd.ProcessState.ExitCode(), stdout.data, stderr.data) {
+	if isRejected {
 		return nil, loginError{err}
 	}
 	return nil, err

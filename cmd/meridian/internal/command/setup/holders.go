@@ -31,6 +31,10 @@ import (
 // init that resumes whether --recovery-key still names that key.
 const recoveryIDFile = "recovery.id"
 
+// minAssumedNodes is the least number of hosts that a setup command shares failed logins with, because cluster.peers
+// does not list the other hosts that are about to join.
+const minAssumedNodes = 4
+
 // checkProvider tests that seal.type can protect a node key on this host. After a rejected login, each run
 // tries once more within the host's share of logins, because a container is restarted whatever its exit code.
 func (h *host) checkProvider(ctx context.Context, cfg *config.Config) error {
@@ -38,7 +42,7 @@ func (h *host) checkProvider(ctx context.Context, cfg *config.Config) error {
 		return nil
 	}
 	key := cfg.Seal.NewNodeKey()
-	key.AllowLogin(max(len(cfg.Cluster.Peers), 1))
+	key.AllowLogin(max(len(cfg.Cluster.Peers), minAssumedNodes))
 	if err := key.CheckProtector(ctx); err != nil {
 		// The outer error only names the key of the test.
 		err = fmt.Errorf("seal.type %s cannot protect a node key on this host: %w",

@@ -1,12 +1,15 @@
 package setup
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto/seal"
 )
 
@@ -28,5 +31,22 @@ func TestResumingRejectsARecoveryKeyThatTheRegionDidNotGet(t *testing.T) {
 	built.KeyHolders = append(built.KeyHolders, protocol.KeyHolder{KeyID: keyID(key)})
 	if err := h.checkResumedRecoveryKey(built, nil); err != nil {
 		t.Errorf("with the key of the interrupted run: %v", err)
+	}
+}
+
+func TestRepeatedSetupLeavesLoginsForOtherHosts(t *testing.T) {
+	dir := t.TempDir()
+	logins := filepath.Join(dir, "logins")
+	cfg := new(config.Config)
+	cfg.Seal.Type = config.SealCommand
+	cfg.Seal.NodeKey = filepath.Join(dir, "seal.key")
+	cfg.Seal.Command.Encrypt = []string{"sh", "-c", `printf x >>"$0"; exit 77`, logins}
+	for range 4 {
+		if err := new(host).checkProvider(t.Context(), cfg); !errors.Is(err, seal.ErrLoginRejected) {
+			t.Fatalf("got %v, want a rejected login", err)
+		}
+	}
+	if got, err := os.ReadFile(logins); len(got) != 2 {
+		t.Errorf("got %d failed logins (%v), want 2", len(got), err)
 	}
 }
