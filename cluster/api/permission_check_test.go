@@ -63,3 +63,53 @@ func TestCheckPermissionsOfARename(t *testing.T) {
 	u.ok(t, "CheckPermissions", check)
 	u.fails(t, protocol.CodeNoPermission, "CheckPermissions", with(check, "NewUserName", "other"))
 }
+
+func TestCheckPermissionsAssumesTagsOnlyForTheNewKey(t *testing.T) {
+	h := newHarness(t, Limits{})
+	other := h.keyCalled(t, "alias/other")
+	u := h.newUser(t, allow("kms:*", kmsARN+"alias/*"), allow("kms:CreateKey", "*"),
+		allow("kms:*", "*", when("StringEquals", "kms:tag/team", "pay")))
+	check := func(write string, more ...string) params {
+		return with(params{
+			protocol.ParamCheckedAction: write, protocol.ParamNewKey: "true", "KeyId": other,
+			"Tags": `[{"TagKey":"team","TagValue":"pay"}]`,
+		}, more...)
+	}
+	u.ok(t, "CheckPermissions", check("CreateAlias", "AliasName", "alias/new"))
+	u.ok(t, "CheckPermissions", check("SetDeletionProtection", "EnableDeletionProtection", "true"))
+	for _, p := range []params{
+		check("CreateAlias", "AliasName", "alias/new", "Tags", "-"),
+		check("UpdateAlias", "AliasName", "alias/other"),
+		check("DeleteAlias", "AliasName", "alias/other"),
+		check("UntagResources", "ResourceType", "key", "ResourceId.1", other, "TagKey.1", "team"),
+	} {
+		u.fails(t, protocol.CodeForbiddenNoPermission, "CheckPermissions", p)
+	}
+
+	// The response must not depend on whether KeyId names a key.
+	for _, id := range []string{other, "alias/other", "alias/absent"} {
+		u.fails(t, protocol.CodeForbiddenKeyNotFound, "CheckPermissions", check("CreateKeyVersion", "KeyId", id))
+	}
+}
+
+func TestCheckPermissionsOfACancellationThatEnablesTheKey(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t)
+	key := h.newKey(t)
+	named := awsPrincipal("user/" + u.user)
+	check := params{protocol.ParamCheckedAction: "CancelKeyDeletion", "KeyId": key}
+	h.putAWSPolicy(t, key, allow("kms:CancelKeyDeletion", "*", named))
+	u.failsSaying(t, protocol.CodeForbiddenNoPermission, "kms:EnableKey", "CheckPermissions", check)
+	h.putAWSPolicy(t, key, allow("kms:CancelKeyDeletion kms:EnableKey", "*", named))
+	u.ok(t, "CheckPermissions", check)
+}
+
+func TestCheckPermissionsOfAWriteForThePartner(t *testing.T) {
+	f := newFailoverFixture(t)
+	check := params{protocol.ParamCheckedAction: "CreateKey"}
+	f.partner.ok(t, "CheckPermissions", check)
+	for _, param := range []string{protocol.ParamRegionID, protocol.ParamFailoverFrom} {
+		f.partner.failsSaying(t, protocol.CodeInvalidParameter, "has not taken over", "CheckPermissions",
+			with(check, param, regionA))
+	}
+}

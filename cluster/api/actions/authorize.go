@@ -142,8 +142,8 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	if err = cmp.Or(err, c.RefreshCaller(v)); err != nil {
 		return err
 	}
-	if c.newKey != nil {
-		terms = *c.newKey
+	if c.newKey != nil && c.newKey.id == id {
+		terms = c.newKey.attributes
 	}
 	r := c.policyRequest(action, c.KeyARN(id), terms)
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {

@@ -46,11 +46,11 @@ type Call struct {
 	firstKey      *store.Key       // see FirstKey and LastKey
 	lastKey       *store.Key
 	lastResult    *storepb.Result
-	signedFor     string               // the region for which the request is signed, unless that is this one
-	forPartner    []*storepb.PairItem  // what the call's commands have changed of paired objects
-	revokes       bool                 // one of those changes may revoke access
-	hasProposed   bool                 // Proposer has used the request's nonce
-	newKey        *store.KeyAttributes // see AssumeNewKey
+	signedFor     string              // the region for which the request is signed, unless that is this one
+	forPartner    []*storepb.PairItem // what the call's commands have changed of paired objects
+	revokes       bool                // one of those changes may revoke access
+	hasProposed   bool                // Proposer has used the request's nonce
+	newKey        *assumedKey         // see AssumeNewKey
 	service       *Service
 	scratch       []byte
 	retired       [][]byte // outgrown scratch buffers that still have to be wiped

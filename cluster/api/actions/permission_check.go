@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -21,6 +22,9 @@ func (c *Call) CheckPermissions(ctx context.Context, write string) error {
 	defer func() { c.Action = own }()
 	c.Action = &all[i]
 	if err := CheckParams(c.Action, c.Params); err != nil {
+		return err
+	}
+	if err := c.checkSignedRegion(ctx); err != nil { // the first check was that of a read
 		return err
 	}
 	if err := c.WithAuthView(ctx, c.authorizeNonKey); err != nil {
@@ -39,6 +43,21 @@ func (c *Call) CheckPermissions(ctx context.Context, write string) error {
 	}
 }
 
-// AssumeNewKey makes the call's later checks of permissions on a key see these attributes, as those of a key that has
-// not been created yet. It is only for CheckPermissions.
-func (c *Call) AssumeNewKey(attributes store.KeyAttributes) { c.newKey = &attributes }
+// assumedKey is a key that has not been created yet.
+type assumedKey struct {
+	id         crypto.KeyID
+	attributes store.KeyAttributes
+}
+
+// AssumeNewKey replaces the value of the parameter KeyId with a fresh id, for which the call's later checks of
+// permissions see these attributes. The caller chooses the attributes, so they must never apply to a key that exists.
+// It is only for CheckPermissions.
+func (c *Call) AssumeNewKey(attributes store.KeyAttributes) {
+	c.newKey = &assumedKey{id: crypto.NewKeyID(), attributes: attributes}
+	c.Params = slices.Clone(c.Params)
+	for i := range c.Params {
+		if c.Params[i].Name == ParamKeyID {
+			c.Params[i].Value = c.newKey.id.String()
+		}
+	}
+}

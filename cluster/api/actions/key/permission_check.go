@@ -26,7 +26,7 @@ var checkPermissionsAction = actions.Action{
 	},
 	Errors: []string{
 		protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission,
-		protocol.CodeForbiddenExportNotAllowed,
+		protocol.CodeForbiddenExportNotAllowed, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound,
 	},
 	Handle: handleCheckPermissions,
 }

@@ -101,7 +101,13 @@ var cancelKeyDeletionAction = actions.Action{
 	States:         onlyPendingDeletion,
 	Errors:         stateChangeErrors,
 	Handle:         handleCancelKeyDeletion,
-	Authorize:      withoutKey(authorizeStateChange),
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		if err := authorizeEnabling(ctx, c); err != nil {
+			return err
+		}
+		_, err := authorizeStateChange(ctx, c)
+		return err
+	},
 }
 
 func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
