@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -123,6 +125,51 @@ func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
 		}
 		if found == 0 {
 			t.Errorf("seed %d: no damage was found", seed)
+		}
+	}
+}
+
+// The test rewrites a view's meta page over and over, as the second commit after the view's start does once.
+func TestViewNeverTakesTheFreelistOfALaterCommit(t *testing.T) {
+	path := filepath.Join(memdir.New(t), "db")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, InitialMmapSize: 1 << 20})
+	must(t, err)
+	defer db.Close()
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	must(t, err)
+	defer file.Close()
+	tx, err := db.Begin(false)
+	must(t, err)
+	defer tx.Rollback()
+	want := PagesOf(tx).freelist
+	at := int64(tx.ID()%metaPages*db.Info().PageSize + headerBytes)
+	var metas [2][metaBytes]byte
+	for i := range metas {
+		_, err := file.ReadAt(metas[i][:], at)
+		must(t, err)
+		for range metaPages {
+			must(t, db.Update(func(*bbolt.Tx) error { return nil }))
+		}
+	}
+	if pages := PagesOf(tx); pages.HasFreelist() || pages.Check(t.Context()) != nil {
+		t.Errorf("without its meta page, the view has free list %d and error %v; want neither",
+			pages.freelist, pages.Check(t.Context()))
+	}
+	var done atomic.Bool
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	writer.Go(func() {
+		defer done.Store(true)
+		for i := range 50_000 {
+			if _, err := file.WriteAt(metas[i%2][:], at); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for !done.Load() {
+		if pages := PagesOf(tx); pages.HasFreelist() && pages.freelist != want {
+			t.Fatalf("the view has the free list on page %d; want page %d or none", pages.freelist, want)
 		}
 	}
 }

@@ -34,6 +34,7 @@ const (
 	metaFreelistAt = 32 // offsets in a meta page's content
 	metaTxIDAt     = 48
 	metaChecksumAt = 56
+	metaBytes      = 64
 	noFreelist     = ^uint64(0)
 )
 
@@ -50,8 +51,8 @@ type Pages struct {
 	freelist uint64 // the free list's page, or noFreelist
 }
 
-// PagesOf returns the pages of a transaction that has written nothing yet. It knows the free list only if no other
-// transaction has committed since tx began. Call it under Guard.
+// PagesOf returns the pages of a transaction that has written nothing yet. If later commits have overwritten the
+// transaction's meta page, the free list is unknown and the checks skip it. Call it under Guard.
 func PagesOf(tx *bbolt.Tx) *Pages {
 	info := tx.DB().Info()
 	p := &Pages{
@@ -65,7 +66,8 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 		committed--
 	}
 	for id := range uint64(metaPages) {
-		meta := p.data[id*p.pageSize+headerBytes:]
+		// A commit may rewrite the page at any time, so read it only once. A torn copy fails the checksum.
+		meta := [metaBytes]byte(p.data[id*p.pageSize+headerBytes:])
 		sum := fnv.New64a()
 		sum.Write(meta[:metaChecksumAt])
 		if u64(meta[metaTxIDAt:]) == committed && u64(meta[metaChecksumAt:]) == sum.Sum64() {
