@@ -34,8 +34,14 @@ type Backups struct {
 type backupStreams struct {
 	mu        sync.Mutex
 	suspended bool // a Raft snapshot is replacing the state
-	// open has the size of the state when each stream began.
-	open map[*io.PipeWriter]int64
+	open      map[*io.PipeWriter]backupLimit
+}
+
+// backupLimit decides when the writes during a backup have taken too much of the disk.
+type backupLimit struct {
+	sizeAtStart int64  // of the state
+	minFree     uint64 // bytes that must stay free
+	setting     string // the origin of minFree, for the error
 }
 
 // errReplacing aborts a backup that would delay the installation of the leader's snapshot.
@@ -43,13 +49,13 @@ var errReplacing = fmt.Errorf("%w: the node is catching up from a snapshot", Err
 
 // newBackups runs before the node opens its files, because the metrics need the status of the backups.
 func newBackups(n *Node) *Backups {
-	b := &Backups{node: n, streams: &backupStreams{open: make(map[*io.PipeWriter]int64)}}
+	b := &Backups{node: n, streams: &backupStreams{open: make(map[*io.PipeWriter]backupLimit)}}
 	b.scheduler = backup.NewScheduler(backup.Config{
 		Node:         n.cfg.NodeID,
 		Ring:         n.keys,
 		Logger:       n.log,
 		Now:          n.cfg.Now,
-		CheckSpace:   b.checkFreeSpace,
+		SpaceCheck:   b.spaceCheck,
 		Origin:       b.origin,
 		List:         b.listRevocations,
 		PeerStatuses: b.peerStatuses,
@@ -165,7 +171,7 @@ func (b *Backups) openView(w *io.PipeWriter) (v *store.View, release func(), err
 	if b.streams.suspended {
 		return nil, nil, errReplacing
 	}
-	size, err := b.node.store.Size()
+	limit, err := b.newLimit()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -173,7 +179,7 @@ func (b *Backups) openView(w *io.PipeWriter) (v *store.View, release func(), err
 	if err != nil {
 		return nil, nil, err
 	}
-	b.streams.open[w] = size
+	b.streams.open[w] = limit
 	stop := context.AfterFunc(b.node.life.Ctx, func() { w.CloseWithError(ErrStopped) })
 	return v, func() {
 		stop()
@@ -184,12 +190,28 @@ func (b *Backups) openView(w *io.PipeWriter) (v *store.View, release func(), err
 	}, nil
 }
 
-// maxGrowthOnFullDisk is how much the state may grow during a backup on a disk that has less than the reserve free. It
-// lets a backup finish beside the few writes that a full disk still accepts.
+// newLimit returns the limit of a backup that begins now. The backup must leave the reserve free. If the node still
+// accepts writes, the backup must also end before the node rejects them, because the state file does not shrink.
+func (b *Backups) newLimit() (backupLimit, error) {
+	cfg := &b.node.cfg
+	size, err := b.node.store.Size()
+	limit := backupLimit{sizeAtStart: size, minFree: cfg.Disk.ReserveBytes(), setting: "disk.reserve"}
+	// The disk monitor reports a failure to measure, which must not prevent a backup.
+	free, errFree := cfg.Disk.Free(cfg.DataDir)
+	forWrites := cfg.Disk.MinFree + cfg.Disk.MinFree/8
+	if errFree == nil && free >= cfg.Disk.MinFree && forWrites > cfg.Disk.ReserveToLeave(cfg.DataDir, free) {
+		limit.minFree = forWrites
+		limit.setting = "an eighth more than disk.min_free, to protect writes and disk.reserve"
+	}
+	return limit, err
+}
+
+// maxGrowthOnFullDisk is how much the state may grow during a backup on a disk that has less free than the backup must
+// leave. It lets a backup finish beside the few writes that a full disk still accepts.
 const maxGrowthOnFullDisk = 1 << 20
 
-// abortIfDiskFills aborts the backups whose views have made the state file grow, if the disk has less than the reserve
-// free. The FSM calls it after each batch, because a backup whose reader has stalled cannot check for itself.
+// abortIfDiskFills aborts the backups whose views have made the state file grow, if the disk is below their limit.
+// The FSM calls it after each batch, because a backup whose reader has stalled cannot check for itself.
 func (b *Backups) abortIfDiskFills() {
 	b.streams.mu.Lock()
 	defer b.streams.mu.Unlock()
@@ -200,15 +222,16 @@ func (b *Backups) abortIfDiskFills() {
 	free, errFree := cfg.Disk.Free(cfg.DataDir)
 	size, errSize := b.node.store.Size()
 	// The disk monitor and the next read report these errors.
-	if errFree != nil || errSize != nil || free >= cfg.Disk.ReserveBytes() {
+	if errFree != nil || errSize != nil {
 		return
 	}
-	for w, sizeAtStart := range b.streams.open {
-		if growth := size - sizeAtStart; growth > int64(min(maxGrowthOnFullDisk, free/8)) {
+	for w, limit := range b.streams.open {
+		growth := size - limit.sizeAtStart
+		if free < limit.minFree && growth > int64(min(maxGrowthOnFullDisk, free/8)) {
 			w.CloseWithError(&backup.AbortError{Reason: fmt.Sprintf(
 				"writes during the backup have grown the state file of node %s by %d MiB, and its disk has %d MiB free, "+
-					"less than disk.reserve (%d MiB): free up space there, use another node, or use a faster connection",
-				cfg.NodeID, growth>>20, free>>20, cfg.Disk.ReserveBytes()>>20)})
+					"but a backup must leave %d MiB (%s): free up space there, use another node, or use a faster connection",
+				cfg.NodeID, growth>>20, free>>20, limit.minFree>>20, limit.setting)})
 		}
 	}
 }
@@ -309,19 +332,27 @@ func (b *Backups) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 	return all
 }
 
-// checkFreeSpace returns an error if dir has less than twice the free space at which the node rejects writes, or less
-// than the reserve. Backups may share the node's disk and must not fill it.
-func (b *Backups) checkFreeSpace(dir string) error {
+// spaceCheck returns the check for a backup to dir that begins now. The check fails if dir has less than twice the free
+// space at which the node rejects writes, or less than the reserve. Backups may share the node's disk and must not fill
+// it.
+func (b *Backups) spaceCheck(dir string) func() error {
 	limits := &b.node.cfg.Disk
-	free, err := limits.Free(dir)
-	if needed := max(2*limits.MinFree, limits.ReserveBytes()); err == nil && free < needed {
-		err = fmt.Errorf(
+	freeAtStart, err := limits.Free(dir)
+	if err != nil {
+		return func() error { return err }
+	}
+	needed := max(2*limits.MinFree, limits.ReserveToLeave(b.node.cfg.DataDir, freeAtStart))
+	return func() error {
+		free, err := limits.Free(dir)
+		if err != nil || free >= needed {
+			return err
+		}
+		return fmt.Errorf(
 			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free, or disk.reserve if that is "+
 				"more): free up space there",
 			dir, free>>20, needed>>20,
 		)
 	}
-	return err
 }
 
 // lastReconfiguration returns the index of the last change of the members or key holders, which a backup should follow.

@@ -18,11 +18,11 @@ import (
 const testReserve = 2 << 20
 
 // soleNodeWithFreeSpace starts a region of one node, whose disk has as many free bytes as free says. The node accepts
-// writes until that is 0.
-func soleNodeWithFreeSpace(t *testing.T, free *atomic.Uint64) *clustertest.Cluster {
+// writes while that is at least minFree.
+func soleNodeWithFreeSpace(t *testing.T, free *atomic.Uint64, minFree uint64) *clustertest.Cluster {
 	free.Store(1 << 30)
 	return clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
-		c.Disk.MinFree = 1
+		c.Disk.MinFree = minFree
 		c.Disk.Reserve = testReserve
 		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
 	}})
@@ -56,7 +56,7 @@ func TestBackupIsAbortedOnlyIfItTakesTheReserve(t *testing.T) {
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			var free atomic.Uint64
-			r := soleNodeWithFreeSpace(t, &free)
+			r := soleNodeWithFreeSpace(t, &free, 1)
 			free.Store(test.free)
 			err := backupDuringWrites(t, r, test.writes)
 			if !test.wantAbort {
@@ -71,7 +71,7 @@ func TestBackupIsAbortedOnlyIfItTakesTheReserve(t *testing.T) {
 func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		var free atomic.Uint64
-		r := soleNodeWithFreeSpace(t, &free)
+		r := soleNodeWithFreeSpace(t, &free, 1)
 		must(t, backupDuringWrites(t, r, 700))
 		key, err := clustertest.CreateKey(within(t, time.Minute), r.Node(0), regionName)
 		must(t, err)
@@ -95,5 +95,67 @@ func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
 		start("with space for the copy", true)
 		must(t, os.Remove(path))
 		start("rebuilt from the snapshot", true)
+	})
+}
+
+const testMinFree = 8 * testReserve
+
+func TestBackupIsAbortedBeforeItStopsWrites(t *testing.T) {
+	const limit = testMinFree + testMinFree/8
+	for name, test := range map[string]struct {
+		minFree, free uint64
+		wantAbort     bool
+	}{
+		"at the limit":            {testMinFree, limit, false},
+		"below the limit":         {testMinFree, limit - 1, true},
+		"the disk is already low": {testMinFree, testMinFree - 1, false},
+		"the file is the reserve": {1, testReserve / 2, false},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			var free atomic.Uint64
+			r := soleNodeWithFreeSpace(t, &free, test.minFree)
+			free.Store(test.free) // the node goes on writing until its next periodic check
+			err := backupDuringWrites(t, r, 100)
+			if !test.wantAbort {
+				must(t, err)
+			} else if !errors.As(err, new(*backup.AbortError)) || !strings.Contains(err.Error(), "disk.min_free") {
+				t.Errorf("the backup ended with %v; want an AbortError that names disk.min_free", err)
+			}
+		})
+	}
+}
+
+func TestStateIsCompactedAtStartIfThatCuresALowDisk(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var free atomic.Uint64
+		r := soleNodeWithFreeSpace(t, &free, testMinFree)
+		must(t, backupDuringWrites(t, r, 100)) // leaves a few MiB unused, too little to count as swollen
+		for _, step := range []struct {
+			free          uint64
+			wantCompacted bool
+		}{{testMinFree, false}, {testMinFree / 8, false}, {testMinFree - 1, true}} {
+			r.Kill(0)
+			free.Store(step.free)
+			must(t, r.Start(0))
+			r.WaitReady()
+			size, err := r.Node(0).StateSize()
+			must(t, err)
+			if compacted := size < 1<<20; compacted != step.wantCompacted {
+				t.Errorf("%d bytes free: the state has %d bytes; want it compacted: %v", step.free, size, step.wantCompacted)
+			}
+		}
+	})
+}
+
+func TestRoutineSnapshotLeavesTheReserveFree(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var free atomic.Uint64
+		r := soleNodeWithFreeSpace(t, &free, 1)
+		free.Store(testReserve)
+		if err := r.Node(0).TakeSnapshot(); err == nil || !strings.Contains(err.Error(), "disk.reserve") {
+			t.Errorf("the snapshot ended with %v; want an error that names disk.reserve", err)
+		}
+		free.Store(testReserve / 2) // the reserve file counts now
+		must(t, r.Node(0).TakeSnapshot())
 	})
 }

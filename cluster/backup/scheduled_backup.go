@@ -23,7 +23,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	p.checkSpace = func() error { return s.cfg.CheckSpace(schedule.To) }
+	p.checkSpace = s.cfg.SpaceCheck(schedule.To)
 	covers, err := store.FromView(s.cfg.State(), CoverageOf)
 	if err != nil {
 		return err

@@ -33,8 +33,8 @@ type Config struct {
 	Ring         keys.Ring
 	Logger       *slog.Logger
 	Now          func() time.Time
-	CheckSpace   func(dir string) error // returns an error if dir has too little free space
-	Reconfigured func() uint64          // returns the index of the last change of the members or key holders
+	SpaceCheck   func(dir string) func() error // returns the check of the free space for one backup to dir
+	Reconfigured func() uint64                 // returns the index of the last change of the members or key holders
 
 	State func() *store.Store
 	// StartIndex returns the last log index at the node's start. alone reports whether, ever since, the node has been

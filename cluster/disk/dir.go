@@ -46,8 +46,7 @@ func (l *Limits) SetDefaults() {
 	}
 }
 
-// ReserveBytes returns the size of the reserve file, or 0 if there is none. Backups and snapshots leave at least that
-// much space free.
+// ReserveBytes returns the size of the reserve file, or 0 if there is none.
 func (l Limits) ReserveBytes() uint64 { return uint64(max(l.Reserve, 0)) }
 
 // Dir is a node's data directory.

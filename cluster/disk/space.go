@@ -76,6 +76,23 @@ func (d *Dir) CheckSpace() {
 	}
 }
 
+// ReserveToLeave returns how many bytes a backup or snapshot must leave free for the reserve, if it begins with free
+// bytes. dir is the data directory.
+//
+// That is the size of the reserve, unless the disk is well below it already and the reserve file exists. The file then
+// counts as the reserve, because a large one would otherwise prevent all snapshots. An aborted backup leaves the disk
+// just below the reserve, so the exception begins an eighth lower and does not apply to a retry.
+func (l Limits) ReserveToLeave(dir string, free uint64) uint64 {
+	reserve := l.ReserveBytes()
+	if free >= reserve-reserve/8 {
+		return reserve
+	}
+	if info, err := os.Stat(filepath.Join(dir, reserveName)); err == nil && info.Size() >= l.Reserve {
+		return 0
+	}
+	return reserve
+}
+
 func (d *Dir) reservePath() string { return filepath.Join(d.path, reserveName) }
 
 // ensureReserve creates the reserve file unless a complete one exists.

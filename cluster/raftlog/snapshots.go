@@ -32,16 +32,15 @@ const (
 // fills the volume.
 type Snapshots struct {
 	*raft.FileSnapshotStore
-	dir       string
-	freeBytes func(dir string) (uint64, error)
-	minFree   uint64 // bytes that must stay free
+	dir    string
+	limits disk.Limits
 
 	removing sync.Mutex   // a local snapshot and one from the leader may finish concurrently
 	reading  sync.RWMutex // held for reading while a snapshot is open
 }
 
 // OpenSnapshots opens the snapshot store in a data directory and deletes incomplete snapshots. limits.Free must be set.
-// Snapshots are aborted before they leave less than limits.Reserve, or half of limits.MinFree, free.
+// Snapshots are aborted when less than half of limits.MinFree is free. See also [LeaveReserve].
 func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots, error) {
 	// Let Raft retain one more than removeOld does, so that Raft never deletes a large file in one step.
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots+1, log)
@@ -58,8 +57,7 @@ func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots
 			return nil, err
 		}
 	}
-	minFree := max(limits.MinFree/2, limits.ReserveBytes())
-	return &Snapshots{FileSnapshotStore: files, dir: dir, freeBytes: limits.Free, minFree: minFree}, nil
+	return &Snapshots{FileSnapshotStore: files, dir: dir, limits: limits}, nil
 }
 
 // List returns the snapshots, newest first. It leaves out a snapshot whose position or id differs from the name of its
@@ -178,7 +176,7 @@ func (s *Snapshots) Create(
 	configurationIndex uint64,
 	transport raft.Transport,
 ) (raft.SnapshotSink, error) {
-	if err := s.checkSpace(); err != nil {
+	if err := s.checkSpace(0); err != nil {
 		return nil, err
 	}
 	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
@@ -192,19 +190,41 @@ func (s *Snapshots) Create(
 	return &spaceCheckingSink{SnapshotSink: sink, snapshots: s, file: file}, nil
 }
 
-// checkSpace fails if the writes up to the next check could leave fewer than minFree bytes free. The pages that the
-// snapshot's view keeps in the state file count too, because they are on the same volume.
-func (s *Snapshots) checkSpace() error {
-	free, err := s.freeBytes(s.dir)
+// checkSpace fails if less than half of the limit for writes is free, or if the writes up to the next check could leave
+// fewer than reserve bytes. The pages that the snapshot's view keeps in the state file count too, because they are on
+// the same volume.
+func (s *Snapshots) checkSpace(reserve uint64) error {
+	free, err := s.limits.Free(s.dir)
 	if err != nil {
 		return err
 	}
-	if free < s.minFree+syncIntervalBytes {
-		return fmt.Errorf("cluster: not enough space for a snapshot: %d MiB are free, and it must leave %d MiB free "+
-			"(disk.reserve, or half of disk.min_free if that is more): free up space on the volume of %s",
-			free>>20, s.minFree>>20, s.dir)
+	needed := s.limits.MinFree / 2
+	setting := "half of disk.min_free"
+	switch {
+	case reserve > 0 && free < reserve+syncIntervalBytes:
+		needed = reserve
+		setting = "disk.reserve"
+	case free >= needed:
+		return nil
 	}
-	return nil
+	return fmt.Errorf("cluster: not enough space for a snapshot: %d MiB are free, and it must leave %d MiB free (%s): "+
+		"free up space on the volume of %s", free>>20, needed>>20, setting, s.dir)
+}
+
+// LeaveReserve makes a sink from [Snapshots.Create] fail before it takes the disk below the reserve. It is meant for
+// routine snapshots, which can wait. A node cannot work without a snapshot that it receives or needs for a repair.
+// Other sinks are left unchanged.
+func LeaveReserve(sink raft.SnapshotSink) error {
+	s, ok := sink.(*spaceCheckingSink)
+	if !ok {
+		return nil
+	}
+	free, err := s.snapshots.limits.Free(s.snapshots.dir)
+	if err != nil {
+		return err
+	}
+	s.reserve = s.snapshots.limits.ReserveToLeave(s.snapshots.dir, free)
+	return s.snapshots.checkSpace(s.reserve)
 }
 
 // spaceCheckingSink is a snapshot sink that checks the free space and syncs every syncIntervalBytes, and removes old
@@ -213,6 +233,7 @@ type spaceCheckingSink struct {
 	raft.SnapshotSink
 	snapshots *Snapshots
 	file      *os.File // a second handle on the sink's file, used only to sync it
+	reserve   uint64   // bytes to leave free; set by LeaveReserve
 	unsynced  int
 }
 
@@ -221,7 +242,7 @@ func (s *spaceCheckingSink) Write(p []byte) (int, error) {
 	s.unsynced += len(p)
 	if s.unsynced >= syncIntervalBytes {
 		s.unsynced = 0
-		if err := s.snapshots.checkSpace(); err != nil {
+		if err := s.snapshots.checkSpace(s.reserve); err != nil {
 			return 0, err
 		}
 		if err := s.file.Sync(); err != nil {

@@ -152,20 +152,56 @@ func TestOldSnapshotsAreRemoved(t *testing.T) {
 	}
 }
 
-func TestSnapshotLeavesTheReserveFree(t *testing.T) {
-	const reserve = 50 << 20
-	for free, wantAbort := range map[uint64]bool{reserve + syncIntervalBytes: false, reserve + syncIntervalBytes - 1: true} {
-		limits := disk.Limits{MinFree: 20 << 20, Reserve: reserve, Free: func(string) (uint64, error) { return free, nil }}
-		s, err := OpenSnapshots(t.TempDir(), limits, hclog.NewNullLogger())
+func TestOnlyRoutineSnapshotsLeaveTheReserveFree(t *testing.T) {
+	const (
+		minFree   = 20 << 20
+		reserve   = 64 << 20
+		above     = reserve + syncIntervalBytes
+		wellBelow = reserve - reserve/8 - 1
+	)
+	for name, test := range map[string]struct {
+		routine, reserveFile bool
+		atStart, later       uint64
+		wantSetting          string // the setting that the error names; empty for success
+	}{
+		"stays above the reserve":    {true, true, above, above, ""},
+		"begins too close":           {true, true, above - 1, above, "disk.reserve"},
+		"would go below":             {true, true, above, above - 1, "disk.reserve"},
+		"begins just below":          {true, true, wellBelow + 1, wellBelow + 1, "disk.reserve"},
+		"the file is the reserve":    {true, true, wellBelow, minFree / 2, ""},
+		"the file, and a full disk":  {true, true, wellBelow, minFree/2 - 1, "disk.min_free"},
+		"well below, without a file": {true, false, wellBelow, wellBelow, "disk.reserve"},
+		"received":                   {false, false, minFree / 2, minFree / 2, ""},
+		"received, and a full disk":  {false, false, above, minFree/2 - 1, "disk.min_free"},
+	} {
+		dir := t.TempDir()
+		if path := filepath.Join(dir, "reserve"); test.reserveFile {
+			if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, reserve)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		free := test.atStart
+		limits := disk.Limits{MinFree: minFree, Reserve: reserve, Free: func(string) (uint64, error) { return free, nil }}
+		s, err := OpenSnapshots(dir, limits, hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
 		sink, err := s.Create(1, 10, 1, raft.Configuration{}, 1, nil)
-		if err == nil {
-			err = sink.Cancel()
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
 		}
-		if (err != nil) != wantAbort || wantAbort && !strings.Contains(err.Error(), "disk.reserve") {
-			t.Errorf("%d bytes free: error %v; want one that names disk.reserve: %v", free, err, wantAbort)
+		if test.routine {
+			err = LeaveReserve(sink)
+		}
+		free = test.later
+		if err == nil {
+			_, err = sink.Write(make([]byte, syncIntervalBytes))
+		}
+		if (err != nil) != (test.wantSetting != "") || err != nil && !strings.Contains(err.Error(), test.wantSetting) {
+			t.Errorf("%s: error %v; want one that names %q, or none if that is empty", name, err, test.wantSetting)
+		}
+		if err := sink.Cancel(); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -8,12 +8,17 @@ import (
 	"meridian/store"
 )
 
-// compactIfSwollen shrinks a state file that is mostly unused, if a copy of its data fits on the disk. A failure that
-// leaves the old file usable is only logged.
+// compactIfSwollen shrinks a state file that is mostly unused, or whose unused space keeps the node from accepting
+// writes, if a copy of its data fits on the disk. A failure that leaves the old file usable is only logged.
 func (d *Dir) compactIfSwollen(ctx context.Context) error {
 	space, err := d.Store.Space()
-	if err != nil || !space.IsSwollen() {
+	if err != nil {
 		return err
+	}
+	free, minFree := d.env.Disk.FreeSpace()
+	curesLowDisk := free < minFree && free+uint64(space.UnusedBytes) >= minFree
+	if !space.IsSwollen() && !curesLowDisk {
+		return nil
 	}
 	log := d.cfg.Logger.With("used_bytes", space.UsedBytes, "unused_bytes", space.UnusedBytes)
 	d.env.Disk.CheckSpace()

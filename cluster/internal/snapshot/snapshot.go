@@ -60,8 +60,11 @@ func NewCancelable(ctx context.Context, view *store.View, idle func() bool) *Can
 	return l
 }
 
-// Persist implements raft.FSMSnapshot.
+// Persist implements raft.FSMSnapshot. It fails before it takes the disk below the reserve.
 func (l *Cancelable) Persist(sink raft.SnapshotSink) error {
+	if err := raftlog.LeaveReserve(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
 	l.mu.Lock()
 	cause := context.Cause(l.ctx)
 	l.writing = cause == nil
