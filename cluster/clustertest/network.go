@@ -93,8 +93,8 @@ const (
 // MaxPacket is the size of the largest packet that DropLarge lets pass.
 const MaxPacket = 4000
 
-// DropLarge makes a node's link drop large packets, as with a wrong MTU. A connection then delivers nothing more in that
-// direction, and reports no error. The direction 0 repairs the link, but not such connections.
+// DropLarge makes a node's link drop large packets, as with a wrong MTU. A connection then delivers nothing more in
+// that direction, and reports no error. The direction 0 repairs the link, but not such connections.
 func (r *Cluster) DropLarge(i int, direction Direction) {
 	l := r.nodes[i].link
 	l.mu.Lock()

@@ -31,7 +31,8 @@ func (t *Transport) serverTLS(peer *string) *tls.Config {
 			return err
 		},
 		SessionTicketsDisabled: true, // every connection is verified in full
-		// A new connection would otherwise begin with small packets, and hide a path that drops large ones from a probe.
+		// A new connection would otherwise begin with small packets, and hide a path that drops large ones from a
+		// probe.
 		DynamicRecordSizingDisabled: true,
 	}
 }

@@ -48,7 +48,8 @@ func newNameCache() *nameCache {
 	}
 }
 
-// dial is like net.Dialer.DialContext. It tries the addresses of a name in turn, and returns the first error if all fail.
+// dial is like net.Dialer.DialContext. It tries the addresses of a name in turn, and returns the first error if all
+// fail.
 func (c *nameCache) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if _, errIP := netip.ParseAddr(host); err != nil || errIP == nil || host == "" {

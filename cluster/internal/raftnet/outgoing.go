@@ -94,9 +94,9 @@ func (t *Transport) InstallSnapshot(
 	return t.unpooled.InstallSnapshot(id, target, args, resp, data)
 }
 
-// retry calls send until the peer responds or is no member, the term is over, or retryTimeout has passed. This hides the
-// failures from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only
-// heartbeats during that backoff.
+// retry calls send until the peer responds or is no member, the term is over, or retryTimeout has passed. This hides
+// the failures from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive
+// only heartbeats during that backoff.
 func (t *Transport) retry(id raft.ServerID, term uint64, send func() error) error {
 	deadline := time.Now().Add(retryTimeout)
 	for {

@@ -77,7 +77,8 @@ var (
 const (
 	// maxIdleStreams is how many idle streams are pooled for each peer.
 	maxIdleStreams = 3
-	// slowTimeout limits a request that may have to wait for a slow disk or link. Raft multiplies it for a large snapshot.
+	// slowTimeout limits a request that may have to wait for a slow disk or link. Raft multiplies it for a large
+	// snapshot.
 	slowTimeout = 10 * time.Second
 )
 
@@ -88,8 +89,8 @@ func New(cfg Config) *Transport {
 			Stream:  streams,
 			MaxPool: pooled,
 			Timeout: timeout,
-			// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently while
-			// heartbeats look healthy.
+			// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently
+			// while heartbeats look healthy.
 			MaxRPCsInFlight:         1,
 			MsgpackUseNewTimeFormat: true,
 			Logger:                  cfg.Logger,

@@ -53,8 +53,8 @@ func (r *Replica) CannotLead() string {
 	return c.problem
 }
 
-// CheckTakeover returns an error if this node declines a leadership transfer. Raft itself obeys any TimeoutNow, even one
-// that a deposed leader has sent or that has waited behind a slow disk.
+// CheckTakeover returns an error if this node declines a leadership transfer. Raft itself obeys any TimeoutNow, even
+// one that a deposed leader has sent or that has waited behind a slow disk.
 func (r *Replica) CheckTakeover(from raft.ServerID) error {
 	if _, leader := r.LeaderWithID(); leader != from {
 		return fmt.Errorf("it does not follow %s", from)

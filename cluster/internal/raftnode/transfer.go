@@ -13,10 +13,10 @@ import (
 	"meridian/cluster/wait"
 )
 
-// Leadership is transferred here and not by Raft's LeadershipTransfer, which can block forever if the target is down. The
-// node then rejects all writes, also in later terms (https://github.com/hashicorp/raft/issues/696). The steps are those of
-// the Raft thesis: stop proposing, wait until the target has the whole log, and send it TimeoutNow. Only availability
-// depends on them, because the target still has to win an election.
+// Leadership is transferred here and not by Raft's LeadershipTransfer, which can block forever if the target is down.
+// The node then rejects all writes, also in later terms (https://github.com/hashicorp/raft/issues/696). The steps are
+// those of the Raft thesis: stop proposing, wait until the target has the whole log, and send it TimeoutNow. Only
+// availability depends on them, because the target still has to win an election.
 
 const (
 	// transferPoll is the interval at which a transfer checks its progress.

@@ -103,8 +103,8 @@ func (p *Prober) ServeProbe(ctx context.Context) *clusterpb.ProbeResponse {
 // candidate waits for one to two heartbeat timeouts.
 func (p *Prober) syncLimit() time.Duration { return p.Timing.Heartbeat / 4 }
 
-// checkDisk returns an error if a sync takes longer than syncLimit now, or a recent storage call was slow. A write needs
-// two such calls on the leader, so the limit for each is half of the delay at which a Watch begins its checks.
+// checkDisk returns an error if a sync takes longer than syncLimit now, or a recent storage call was slow. A write
+// needs two such calls on the leader, so the limit for each is half of the delay at which a Watch begins its checks.
 func (p *Prober) checkDisk(ctx context.Context, syncLimit time.Duration) error {
 	if call := p.Disk.SlowestRecent(); call >= p.Timing.Hold/8 {
 		return fmt.Errorf("its disk is slow: a write has taken %v", call.Round(100*time.Millisecond))
@@ -150,8 +150,8 @@ func (p *Prober) probe(ctx context.Context, id raft.ServerID, check func(*cluste
 	err := p.call(id, func(peer clusterpb.InternodeClient) error {
 		response, err := peer.Probe(ctx, &clusterpb.ProbeRequest{Padding: padding})
 		switch {
-		case status.Code(err) == codes.Unimplemented: // A voter before version 0.4.0 can only show that it is reachable.
-			return nil
+		case status.Code(err) == codes.Unimplemented:
+			return nil // A voter before version 0.4.0 can only show that it is reachable.
 		case err != nil:
 			return err
 		}
