@@ -84,6 +84,7 @@ func (t *Transport) InstallSnapshot(
 	data io.Reader,
 ) error {
 	// Its term is 0, so the peer rejects this request without looking at it.
+	//lint:ignore SA1019 The field only carries the padding, because Raft does not read it.
 	probe := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Leader: make([]byte, transport.ProbeSize)}
 	err := t.retry(id, args.Term, func() error {
 		return t.unpooled.AppendEntries(id, target, probe, new(raft.AppendEntriesResponse))
