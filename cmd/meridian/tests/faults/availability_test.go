@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -157,29 +158,28 @@ func stallFollowers(r *run) {
 	}
 }
 
-// failTransfer kills the target of a leadership transfer after the command has found it healthy.
+// failTransfer kills the target of a leadership transfer after the command has found it healthy. The command waits a
+// second for the status of another voter that is cut off, which leaves time for the kill.
 func failTransfer(r *run) {
 	for range rounds(1, 10) {
 		leader := r.region.leader()
 		target := r.region.without(leader)[0]
-		third := r.region.without(leader)[1]
-		r.broken("failed transfer", []*node{target}, func() {
-			// The target falls behind, and looks healthy to the third node until its lease expires.
-			r.must(r.region.links.cut(leader, target))
-			var command sync.WaitGroup
-			command.Go(func() {
-				err := r.callOwn(third, "TransferLeadership", map[string]string{"NodeId": target.member}, nil)
-				if err == nil {
-					r.Error("the transfer to an unreachable node reported success")
-				}
-			})
-			r.settle(leaseLength / 8)
+		cutOff := r.region.without(leader)[1]
+		r.broken("failed transfer", []*node{target, cutOff}, func() {
+			r.must(r.region.links.isolate(cutOff))
+			r.settle(leaseLength + slack)
+			kill := time.AfterFunc(slack, func() { target.proc.signal(syscall.SIGKILL) })
+			defer kill.Stop()
+			err := r.callOwn(leader, "TransferLeadership", map[string]string{"NodeId": target.member}, nil)
+			if !*safety && (err == nil || !strings.Contains(err.Error(), "ServiceUnavailable")) {
+				r.Errorf("the transfer returned %v; want it to begin and then fail", err)
+			}
 			r.region.kill(target)
+			took := r.awaitService(r.region.without(target, cutOff), "")
+			r.atMost("a write after the transfer", took, leaseLength+2*slack)
 			r.region.links.heal()
-			command.Wait()
-			r.atMost("a write after the transfer", r.awaitService(r.region.without(target), ""), leaseLength+2*slack)
 			r.region.start(target)
-			r.region.waitReady(target)
+			r.region.waitReady(target, cutOff)
 		})
 	}
 }

@@ -74,8 +74,12 @@ func silenceNames(r *run) {
 		leader := r.region.leader()
 		r.broken("silent name server", []*node{leader}, func() {
 			r.namesSilent.Store(true)
+			// The followers must connect to each other again, as if they had not talked for long.
+			followers := r.region.without(leader)
+			r.must(r.region.links.cut(followers[0], followers[1]))
+			r.region.links.heal()
 			r.region.kill(leader)
-			r.probeWrites(r.region.without(leader))
+			r.atMost("a write after the failover", r.awaitService(followers, ""), 2*(leaseLength+slack))
 			r.namesSilent.Store(false)
 			r.region.start(leader)
 			r.region.waitReady(leader)

@@ -96,7 +96,7 @@ var scenarios = []scenario{
 	{
 		name: "failed transfer", fault: "kill -9 of the target of a leadership transfer",
 		pass:   "the command fails; others serve, and accept writes",
-		steady: true, smooth: true, load: light, overlap: 200, run: failTransfer,
+		steady: true, smooth: true, nodes: 5, load: light, overlap: 200, run: failTransfer,
 	},
 	{
 		name: "rights withdrawn", fault: "access keys and policies revoked and restored while nodes are killed, paused or partitioned",
