@@ -64,6 +64,17 @@ func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
+// redial ends the backoff of the shared connection to a node that has just connected. Calls fail during a backoff, so a
+// node that has started would otherwise count as unreachable for up to half a second.
+func (t *Transport) redial(nodeID string) {
+	t.mu.Lock()
+	conn := t.clients[nodeID]
+	t.mu.Unlock()
+	if conn != nil {
+		conn.ResetConnectBackoff()
+	}
+}
+
 // Connect is like Client, but returns a new connection that the caller must close. If address is not empty, only that
 // address is dialed.
 func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {

@@ -305,6 +305,7 @@ func (t *Transport) deliver(peer *peerConn, protocol string) error {
 		}
 		return t.raft.deliver(peer)
 	case ProtocolRPC:
+		t.redial(peer.nodeID)
 		return t.rpc.deliver(peer)
 	}
 	return fmt.Errorf("protocol %q is not served here", protocol)

@@ -35,7 +35,7 @@ func (t *Transport) AppendEntries(
 	err := t.AppendOnce(id, target, args, resp)
 	if isTransient(err) && t.cfg.Leading(args.Term) {
 		// Either the stream was dead, or the peer needs more time. A new stream with a long timeout serves both cases.
-		err = t.retry(id, args.Term, func() error { return t.unpooled.AppendEntries(id, target, args, resp) })
+		err = t.retry(args.Term, func() error { return t.unpooled.AppendEntries(id, target, args, resp) })
 	}
 	if err == nil && resp.Success {
 		t.cfg.Accepted(raft.Server{ID: id, Address: target}, args)
@@ -86,7 +86,7 @@ func (t *Transport) InstallSnapshot(
 	// Its term is 0, so the peer rejects this request without looking at it.
 	//lint:ignore SA1019 The field only carries the padding, because Raft does not read it.
 	probe := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Leader: make([]byte, transport.ProbeSize)}
-	err := t.retry(id, args.Term, func() error {
+	err := t.retry(args.Term, func() error {
 		return t.unpooled.AppendEntries(id, target, probe, new(raft.AppendEntriesResponse))
 	})
 	if err != nil {
@@ -95,14 +95,14 @@ func (t *Transport) InstallSnapshot(
 	return t.unpooled.InstallSnapshot(id, target, args, resp, data)
 }
 
-// retry calls send until the peer responds or is no member, the term is over, or retryTimeout has passed. This hides
-// the failures from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive
-// only heartbeats during that backoff.
-func (t *Transport) retry(id raft.ServerID, term uint64, send func() error) error {
+// retry calls send until the peer responds, the term is over, or retryTimeout has passed. This hides the failures from
+// Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only heartbeats
+// during that backoff.
+func (t *Transport) retry(term uint64, send func() error) error {
 	deadline := time.Now().Add(retryTimeout)
 	for {
 		err := send()
-		isWanted := !t.IsShutdown() && t.cfg.Leading(term) && t.cfg.IsMember(string(id))
+		isWanted := !t.IsShutdown() && t.cfg.Leading(term)
 		if !isTransient(err) || !isWanted || time.Now().After(deadline) {
 			return err
 		}

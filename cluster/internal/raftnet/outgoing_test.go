@@ -36,8 +36,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		p := &Transport{
 			NetworkTransport: new(raft.NetworkTransport), // open, for IsShutdown
 			cfg: Config{
-				Leading:  func(term uint64) bool { return leads.Load() && term == 7 },
-				IsMember: func(id string) bool { return id == "b" },
+				Leading: func(term uint64) bool { return leads.Load() && term == 7 },
 			},
 		}
 		sent := 0
@@ -50,7 +49,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		started := time.Now()
 		go func() { time.Sleep(20 * time.Second); failing.Store(false) }()
-		if err := p.retry("b", 7, send); err != nil {
+		if err := p.retry(7, send); err != nil {
 			t.Fatal(err)
 		}
 		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryInterval {
@@ -59,26 +58,21 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		failing.Store(true)
 		sent = 0
-		if err := p.retry("b", 6, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
+		if err := p.retry(6, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
 			t.Errorf("another term: %v after %d attempts", err, sent)
 		}
-		sent = 0
-		if err := p.retry("gone", 7, send); !errors.Is(err, transport.ErrUnreachable) || sent != 1 {
-			t.Errorf("a former member: %v after %d attempts", err, sent)
-		}
-
 		started = time.Now()
 		go func() { time.Sleep(time.Second); leads.Store(false) }()
-		if err := p.retry("b", 7, send); err == nil || time.Since(started) > 2*time.Second {
+		if err := p.retry(7, send); err == nil || time.Since(started) > 2*time.Second {
 			t.Errorf("deposed: %v after %v; want an error and at most %v", err, time.Since(started), 2*time.Second)
 		}
 		leads.Store(true)
 		started = time.Now()
-		if err := p.retry("b", 7, send); err == nil || time.Since(started) > 2*retryTimeout {
+		if err := p.retry(7, send); err == nil || time.Since(started) > 2*retryTimeout {
 			t.Errorf("for ever: %v after %v; want an error and at most %v", err, time.Since(started), 2*retryTimeout)
 		}
 		broken := errors.New("connection reset")
-		if err := p.retry("b", 7, func() error { return broken }); !errors.Is(err, broken) {
+		if err := p.retry(7, func() error { return broken }); !errors.Is(err, broken) {
 			t.Errorf("an error of a request that was sent: %v; want the error %v", err, broken)
 		}
 	})
@@ -136,11 +130,10 @@ func TestRaftSeesNoFailureWhileLargePacketsAreLost(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			repaired := time.Now().Add(5 * time.Minute)
 			tr := New(Config{
-				Streams:  smallPackets{pipes{accepted: make(chan net.Conn)}, repaired},
-				Timeout:  time.Second,
-				Logger:   hclog.NewNullLogger(),
-				Leading:  func(uint64) bool { return true },
-				IsMember: func(string) bool { return true },
+				Streams: smallPackets{pipes{accepted: make(chan net.Conn)}, repaired},
+				Timeout: time.Second,
+				Logger:  hclog.NewNullLogger(),
+				Leading: func(uint64) bool { return true },
 			})
 			defer tr.Close()
 			go func() {
