@@ -9,6 +9,7 @@
 //   - The output is synced before the checkpoint that covers it, and a checkpoint covers a prefix of the input. A run
 //     that is killed at any moment therefore resumes without losing or duplicating a row.
 //   - A row that fails is left as it was.
+//   - A run in place is done only after it has read its rows back, and found none of the moved ones with its old blob.
 //   - The memory held by the rows in flight is bounded, whatever the size of the input.
 //
 // The engine imports these subpackages:

@@ -12,7 +12,8 @@ import (
 
 // Pairs iterates over rows as they were before a migration and as they are after it.
 type Pairs interface {
-	// Next returns the next pair, or [io.EOF] after the last. Other errors are [ErrRowMismatch] and read errors.
+	// Next returns the next pair, or [io.EOF] after the last. Other errors are [ErrRowMismatch] and read errors. before
+	// is nil if another writer has replaced the moved row, so that it may hold another data key.
 	Next(ctx context.Context) (before, after *rowfile.Row, err error)
 }
 

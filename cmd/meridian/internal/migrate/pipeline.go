@@ -37,7 +37,7 @@ func (b *batch) merge(other *batch) {
 }
 
 // move reads, transfers and writes rows until the input ends, an error occurs or ctx is done. It returns nil only if
-// the run is done.
+// every row has been processed.
 func (r *runner) move(ctx context.Context) error {
 	reading, endReading := context.WithCancel(ctx)
 	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // batches in flight outlive ctx

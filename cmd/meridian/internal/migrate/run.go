@@ -63,8 +63,13 @@ type Config struct {
 	// Failed, if not nil, receives the failed rows before the checkpoint that covers them. It is called from one
 	// goroutine and must not keep the slice, which the run reuses.
 	Failed func([]journal.Failure)
-	// AlreadyDone, if not nil, is called if an earlier start has already finished the run.
+	// AlreadyDone, if not nil, is called if an earlier start has finished the run and no row had to be moved again.
 	AlreadyDone func(journal.History)
+	// NeedsSource, if not nil, reports whether a row's blob is under a key of the source. The final check of a run in
+	// place counts such rows.
+	NeedsSource func(ctx context.Context, row *rowfile.Row) (bool, error)
+	// Checked, if not nil, receives the result of that check.
+	Checked func(Check)
 }
 
 // DefaultParallel is the default number of concurrent calls.
@@ -84,7 +89,7 @@ var (
 // error unless the run is done. When ctx is canceled, Run first finishes the batches in flight.
 //
 // Run returns [ErrStopped], [ErrTooManyFailures], [ErrNoContexts], [journal.ErrInputChanged], [journal.ErrOtherRun],
-// [journal.ErrCorrupt], [undo.ErrRolledBack], or an error of the method, the store or the disk.
+// [journal.ErrCorrupt], [undo.ErrRolledBack], [undo.ErrNotKept], or an error of the method, the store or the disk.
 func Run(ctx context.Context, cfg Config) (last journal.Checkpoint, err error) {
 	defer func() { err = errors.Join(err, cfg.Store.Close()) }()
 	if _, keeps := cfg.Store.(contextKeeper); !keeps && len(cfg.Rules.Contexts) > 0 {
@@ -97,10 +102,16 @@ func Run(ctx context.Context, cfg Config) (last journal.Checkpoint, err error) {
 		cfg.CheckpointInterval = time.Second
 	}
 	r := &runner{cfg: cfg, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
+	if s, ok := cfg.Store.(inPlaceStore); ok && s.IsInPlace() && cfg.Journal != "" {
+		r.inPlace = s
+	}
 	if err := r.open(ctx); err != nil || r.last.Done {
 		return r.last, err
 	}
 	err = r.move(ctx)
+	if err == nil && r.inPlace != nil {
+		err = r.finishInPlace(ctx)
+	}
 	if r.journal != nil {
 		err = errors.Join(err, r.journal.Close())
 	}
@@ -111,6 +122,8 @@ func Run(ctx context.Context, cfg Config) (last journal.Checkpoint, err error) {
 type runner struct {
 	cfg      Config
 	journal  *journal.Journal // nil if the run keeps none
+	inPlace  inPlaceStore     // nil unless the store replaces its rows in place
+	resumed  bool             // an earlier start did not finish
 	last     journal.Checkpoint
 	inFlight *semaphore.Weighted // bytes held by the rows in flight
 
@@ -120,6 +133,9 @@ type runner struct {
 	written  journal.Checkpoint   // covers all rows written so far; Output is updated only by a sync
 	failures []journal.Failure    // since the last checkpoint
 	groups   journal.GroupCounter // since the last checkpoint
+
+	locked      []lockedRow // covered by written.Rows, but neither written nor counted yet
+	lockedSince time.Time   // since when locked has not been empty
 }
 
 // open prepares the store and the journal for a new run, or resumes those of an earlier start. If the run is already
@@ -144,11 +160,12 @@ func (r *runner) open(ctx context.Context) (err error) {
 		return errors.Join(err, r.journal.Close())
 	}
 	r.written = r.last
+	r.resumed = true
 	return r.recordStart()
 }
 
 // checkStillDone returns an error if a finished run has since been rolled back, or if the store can tell that its input
-// or output has changed. Otherwise it calls AlreadyDone. A rollback also clears r.last.Done.
+// or output has changed. A rollback also clears r.last.Done. A run in place repeats its final check.
 func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
 	rollbackStatus, err := undo.ReadStatus(r.cfg.Journal, r.cfg.Header, h)
 	if rollbackStatus.Begun {
@@ -160,6 +177,11 @@ func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
 	}
 	if m, ok := r.cfg.Store.(unchangedChecker); ok {
 		if err := m.CheckUnchanged(ctx, h); err != nil {
+			return err
+		}
+	}
+	if r.inPlace != nil {
+		if check, err := r.checkFinished(ctx, h); err != nil || check.MovedAgain > 0 {
 			return err
 		}
 	}

@@ -149,6 +149,9 @@ func (o *sequencer) isContiguous() bool {
 	return o.written < first
 }
 
+// isComplete reports whether every batch of the input has been written.
+func (o *sequencer) isComplete() bool { return o.last && o.isContiguous() }
+
 // stopBefore stops dequeuing and restricts writing to the pending batches that precede b.
 func (o *sequencer) stopBefore(b *batch) { o.stopAt = min(o.stopAt, b.seq) }
 

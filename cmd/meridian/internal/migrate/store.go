@@ -23,6 +23,7 @@ type RowStore interface {
 	Position() journal.Position
 	// Write stores rows with their outcomes, in input order unless the run is unordered. It runs on a different
 	// goroutine than Next. It may change an outcome to Failed, for example if another writer has modified the row.
+	// If it changes an outcome to Locked, it gets that row and outcome again later.
 	Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error
 	// Sync makes all earlier writes durable and returns the size of the output in bytes, or 0 if there is no output
 	// file.

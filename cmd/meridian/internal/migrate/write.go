@@ -8,10 +8,12 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // write writes finished batches in the order that the sequencer allows, and takes a checkpoint periodically and at the
-// end. It calls stop when a batch fails or too many rows have failed. It returns nil only if the run is done.
+// end. It calls stop when a batch fails or too many rows have failed. It returns nil only if every row of
+// the input has been processed.
 func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 	next := time.Now().Add(r.cfg.CheckpointInterval)
 	var end error // why the run ends early
@@ -38,25 +40,37 @@ func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 				stop()
 			}
 		}
-		if len(r.failures) < journal.MaxPendingFailures && time.Now().Before(next) {
+		isFull := len(r.failures) >= journal.MaxPendingFailures || len(r.locked) >= undo.MaxLockedRows
+		if !isFull && time.Now().Before(next) {
+			continue
+		}
+		// A checkpoint has to wait for the locked rows. Later batches are written meanwhile, but not for long.
+		if err := r.retryLocked(ctx, isFull || time.Since(r.lockedSince) > undo.LockTimeout); err != nil {
+			return errors.Join(end, err)
+		}
+		if len(r.locked) > 0 {
+			next = time.Now().Add(undo.LockPause)
 			continue
 		}
 		o.pausing = !r.canCheckpoint(o)
 		if o.pausing {
 			continue
 		}
-		if err := r.checkpoint(o); err != nil {
+		if err := r.checkpoint(o.isComplete() && r.inPlace == nil); err != nil {
 			return errors.Join(end, err)
 		}
 		next = time.Now().Add(r.cfg.CheckpointInterval)
 	}
+	if err := r.retryLocked(ctx, true); err != nil {
+		return errors.Join(end, err)
+	}
 	if r.canCheckpoint(o) { // otherwise there is a gap, and the rows after it are moved again on resume
-		if err := r.checkpoint(o); err != nil {
+		if err := r.checkpoint(o.isComplete() && r.inPlace == nil); err != nil {
 			return errors.Join(end, err)
 		}
 	}
 	switch {
-	case r.last.Done:
+	case o.isComplete():
 		return nil
 	case end == nil:
 		return fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
@@ -94,11 +108,10 @@ func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	}
 	r.inFlight.Release(b.bytes)
 	for i, row := range b.rows {
-		outcome := &b.outcomes[i]
-		r.written.Counts.Add(journal.CountOf(outcome.Status))
-		r.groups.CountRow(row, outcome)
-		if outcome.Status == rowfile.Failed {
-			r.failures = append(r.failures, journal.NewFailure(row, outcome.Err))
+		if b.outcomes[i].Status == rowfile.Locked {
+			r.setAside(row, b.outcomes[i])
+		} else {
+			r.count(row, &b.outcomes[i])
 		}
 	}
 	r.written.Counts.Others += b.others
@@ -111,10 +124,19 @@ func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	return nil
 }
 
+// count counts the final outcome of a row.
+func (r *runner) count(row *rowfile.Row, outcome *rowfile.Outcome) {
+	r.written.Counts.Add(journal.CountOf(outcome.Status))
+	r.groups.CountRow(row, outcome)
+	if outcome.Status == rowfile.Failed {
+		r.failures = append(r.failures, journal.NewFailure(row, outcome.Err))
+	}
+}
+
 // checkpoint syncs the store and then records the progress in the journal, if there is one. It also calls the Failed
 // and Progress hooks. It does nothing if there has been no progress since the last checkpoint.
-func (r *runner) checkpoint(o *sequencer) (err error) {
-	r.written.Done = o.last && o.isContiguous()
+func (r *runner) checkpoint(done bool) (err error) {
+	r.written.Done = done
 	if r.written == r.last {
 		return nil
 	}

@@ -31,7 +31,7 @@ The ciphertexts can be in:
   - files of rows: JSON lines, CSV or TSV, optionally compressed with gzip or
     zstd (- is standard input)
   - a directory of files that hold one ciphertext each (--dir)
-  - a database table (--db)`,
+  - a database table (--db), with its history if it is system-versioned`,
 		Example: `  meridian key census keys.jsonl archive.csv --output json
   meridian key census --dir keys --glob '*.dek'
   meridian key census --db env://DB --table data_keys --key id --column wrapped_key`,
@@ -44,10 +44,10 @@ The ciphertexts can be in:
 			return err
 		}
 		var census report.Census
-		if err := countAll(c, &census, f, dir, table, args); err != nil {
+		p := v.Output.Printer(c)
+		if err := countAll(c, p, &census, f, dir, table, args); err != nil {
 			return err
 		}
-		p := v.Output.Printer(c)
 		err := p.Value(census, func(w io.Writer) {
 			var cells [][]string
 			for _, n := range census.Counts {
@@ -78,7 +78,8 @@ The ciphertexts can be in:
 // countAll adds the rows of the files, the directory or the table to the census. The command line may name only one of
 // these kinds.
 func countAll(
-	c *cobra.Command, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags, args []string,
+	c *cobra.Command, p *cliout.Printer, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags,
+	args []string,
 ) error {
 	switch {
 	case table.given() && len(args) > 0:
@@ -86,7 +87,7 @@ func countAll(
 	case table.given() && dir.given():
 		return clierr.UsageError("pass either --dir or --db, not both")
 	case table.given():
-		return table.count(c, census)
+		return table.count(c, p, census)
 	case dir.given() && len(args) > 0:
 		return clierr.UsageError(
 			"%s: pass either files or --dir, not both", args[0],

@@ -35,7 +35,7 @@ func (f *dirFlags) addContextTo(c *cobra.Command) {
 	f.addDirTo(c)
 	c.Flags().StringArrayVar(
 		&f.context, "context", nil,
-		"`NAME=VALUE` of the encryption context for files in --dir that have no FILE.context",
+		"`NAME=VALUE` of the encryption context, for all rows of a table or for files in --dir without FILE.context",
 	)
 }
 
@@ -52,12 +52,15 @@ func (f *dirFlags) addDirTo(c *cobra.Command) {
 // given reports whether --dir is set.
 func (f *dirFlags) given() bool { return f.dir != "" }
 
-// checkNoDirFlags rejects the flags that require --dir.
+// checkNoDirFlags rejects the flags that require --dir. A table takes --context too.
 func checkNoDirFlags(c *cobra.Command) error {
-	for _, name := range []string{"glob", "context", "to-key"} {
+	for _, name := range []string{"glob", "to-key"} {
 		if c.Flags().Changed(name) {
 			return clierr.UsageError("--%s requires --dir", name)
 		}
+	}
+	if c.Flags().Changed("context") && !c.Flags().Changed("db") {
+		return clierr.UsageError("--context requires --dir or --db")
 	}
 	return nil
 }

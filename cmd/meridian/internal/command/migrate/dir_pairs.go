@@ -69,7 +69,7 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 }
 
 // checkSameDir checks that the flags describe the same in-place run as the journal, and returns that run's undo log. It
-// also sets f.movedBefore from the journal.
+// also sets f.recorded from the journal.
 func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {
@@ -90,6 +90,6 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	case h.Options[journal.OptionContext] != options[journal.OptionContext]:
 		return undoFile, clierr.UsageError("the run used a different --context")
 	}
-	f.recorded = history.Last().Counts
+	f.recorded = new(history.Last())
 	return undo.FileOf(f.journal, h, history), nil
 }

@@ -23,6 +23,7 @@ import (
 type plannableMethod interface {
 	migrate.Method
 	Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*remote.Plan, error)
+	NeedsSource(ctx context.Context, row *rowfile.Row) (bool, error)
 }
 
 // transfer is an open transfer method with its two regions and the rules for the rows.
@@ -188,7 +189,9 @@ func (f *methodFlags) identify(ctx context.Context, w *transfer) error {
 // adds its transport key to w.options.
 func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.Mapping) error {
 	if w.name == journal.MethodPlaintext {
-		w.plannableMethod = remote.NewPlaintext(w.from, w.to, mapping)
+		plaintext := remote.NewPlaintext(w.from, w.to, mapping)
+		plaintext.PlanDecrypts = f.allowPlaintext
+		w.plannableMethod = plaintext
 		return nil
 	}
 	if w.name != journal.MethodStandard {

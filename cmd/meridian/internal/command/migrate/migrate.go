@@ -50,14 +50,19 @@ type regionFlags struct {
 }
 
 func (f *regionFlags) addTo(c *cobra.Command) {
+	f.addAccessTo(c)
+	c.Flags().StringVar(&f.from, "from", "", "`ID` of the source region")
+	c.Flags().StringVar(&f.to, "to", "", "`ID` of the destination region")
+}
+
+// addAccessTo declares the flags that say how to reach a region.
+func (f *regionFlags) addAccessTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(
 		&f.regionsFile, "regions", "",
-		"YAML or JSON `FILE` that describes both regions, such as a ready file (default: this host's region and the "+
+		"YAML or JSON `FILE` that describes the regions, such as a ready file (default: this host's region and the "+
 			"regions it trusts, or the dev instance)",
 	)
-	fl.StringVar(&f.from, "from", "", "`ID` of the source region")
-	fl.StringVar(&f.to, "to", "", "`ID` of the destination region")
 	fl.StringVar(&f.signature, "signature", "v3", "request signature `SCHEME`: v3, v1 or v1-sha256")
 	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "timeout for each attempt on a node")
 }
@@ -70,8 +75,7 @@ func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *rem
 	case f.from == f.to:
 		return nil, nil, clierr.UsageError("--from and --to must be different regions")
 	}
-	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
-	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
+	targets, err := f.targets(ctx, c, f.from, f.to)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return nil, nil, clierr.UsageError(
 			"run this command on a host of a region that trusts the other one (meridian region " +
@@ -91,6 +95,12 @@ func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *rem
 		from.Close()
 	}
 	return from, to, err
+}
+
+// targets finds the endpoints and credentials of regions.
+func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...string) ([]*cli.Target, error) {
+	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
+	return flags.Targets(ctx, c.InOrStdin(), ids...)
 }
 
 // newRegion returns the client for one region and remembers its credentials.

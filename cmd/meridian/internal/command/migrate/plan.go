@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
@@ -41,9 +42,11 @@ func newPlanCommand() *cobra.Command {
 		Short: "Preview a run and check the permissions that it needs",
 		Long: `Reads every row of INPUT and shows the source key and version of the data keys,
 their destination keys, and the rows that would fail. Dry runs check that both
-regions would accept the calls. Nothing is decrypted and nothing is written.
+regions would accept the calls. To find a missing or wrong encryption context,
+the source also decrypts a few rows of each key. Nothing is written.
 
-With --db it also checks that the table is writable, without changing it.
+With --db it also checks that the table is writable, and that the new
+ciphertexts fit the column.
 
 Exits with code 7 if any row would fail.`,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
@@ -83,7 +86,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer transfer.Close()
-	rows, end, err := f.openRows(ctx, c, args)
+	rows, end, err := f.openRows(ctx, c, args, transfer)
 	if err != nil {
 		return err
 	}
@@ -103,6 +106,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		}
 		return f.method.regions.callError(err)
 	}
+	if transfer.name == journal.MethodPlaintext && !f.method.allowPlaintext {
+		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")
+	}
 	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
@@ -115,10 +121,10 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 
 // openRows opens the rows to plan. The caller must call end after reading them.
 func (f *planFlags) openRows(
-	ctx context.Context, c *cobra.Command, args []string,
+	ctx context.Context, c *cobra.Command, args []string, w *transfer,
 ) (rows rowfile.Format, end func() error, err error) {
 	if f.table.given() {
-		return f.table.openForPlan(ctx)
+		return f.table.openForPlan(ctx, f.output.Printer(c), w)
 	}
 	if f.program.given() {
 		e, err := f.program.newStore(c, f.output.Printer(c), f.columns, f.method.regions.secrets)

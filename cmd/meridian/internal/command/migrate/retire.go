@@ -147,7 +147,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err != nil {
 		return err
 	}
-	if err := f.count(c, r); err != nil {
+	if err := f.count(c, s.Printer, r); err != nil {
 		return err
 	}
 	r.Use, err = s.KeyUsage(ctx, k, false)
@@ -204,7 +204,7 @@ func (f *retireFlags) checkDir(c *cobra.Command) error {
 
 // count runs the census over all sources and adds the totals to r. It returns an error if a row is under the version, a
 // source is empty, or a row holds no Meridian ciphertext without --allow-unreadable.
-func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
+func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) error {
 	var found []string
 	for _, path := range f.census {
 		var census report.Census
@@ -228,7 +228,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	}
 	if f.table.given() {
 		var census report.Census
-		if err := f.table.count(c, &census); err != nil {
+		if err := f.table.count(c, p, &census); err != nil {
 			return err
 		}
 		source := "table " + f.table.spec.Table

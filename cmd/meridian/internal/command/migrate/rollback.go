@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/migrate/table"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
@@ -32,15 +33,19 @@ func newRollbackCommand() *cobra.Command {
 		Long: `Restores the ciphertexts that a run replaced in a table, or in a directory in
 place, from the undo file next to the run's journal (FILE.undo). A row is
 restored only if it still holds the run's new ciphertext. Rows that another
-writer has changed since are left unchanged and counted. The old ciphertexts can
-be decrypted as long as their key and key version exist.
+writer has changed since are left unchanged and counted.
+
+The command first asks the source region whether each old key version is still
+usable, and refuses otherwise. If no source region is configured, or the caller
+may not ask, it warns and goes on.
 
 You can roll back a finished or an unfinished run, but you cannot resume the run
 afterwards. To resume an interrupted rollback, run it again. --dry-run changes
 nothing. The journal identifies the table or directory. For a table, pass its
 database with --db. A directory's path is used as it was passed to the run.
 
-Exits with code 7 if any row could not be restored.`,
+Exits with code 6 if an old key version is not usable, and with code 7 if any
+row could not be restored.`,
 		Example: `  meridian migrate rollback --journal keys.journal --dry-run
   meridian migrate rollback --journal keys.journal
   meridian migrate rollback --journal keys.journal --db env://DB`,
@@ -52,6 +57,8 @@ Exits with code 7 if any row could not be restored.`,
 	fl.StringVar(&f.journal, "journal", "", "`FILE` of the run's journal")
 	fl.StringVar(&f.table.db, "db", "", dbUsage)
 	fl.BoolVar(&f.dryRun, "dry-run", false, "count the rows without changing anything")
+	f.regions.addAccessTo(c)
+	fl.BoolVar(&f.force, "force", false, "restore the old ciphertexts without checking that their keys are usable")
 	return c
 }
 
@@ -59,7 +66,9 @@ Exits with code 7 if any row could not be restored.`,
 type rollbackFlags struct {
 	journal string
 	table   tableFlags
+	regions regionFlags
 	dryRun  bool
+	force   bool
 	output  cliout.PrinterFlags
 }
 
@@ -75,13 +84,18 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	}
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
-	to, end, err := f.openRestorer(ctx, header)
+	p := f.output.Printer(c)
+	undoLog := undo.FileOf(f.journal, header, history)
+	to, end, err := f.openRestorer(ctx, p, header, undoLog)
 	if err != nil {
 		return err
 	}
 	defer end()
-	p := f.output.Printer(c)
-	r, err := undo.RollBack(ctx, undo.FileOf(f.journal, header, history), to, f.dryRun, rollbackProgress(p))
+	f.regions.from = header.From
+	if err := f.checkOldKeys(ctx, c, p, undoLog, history.Groups); err != nil {
+		return err
+	}
+	r, err := undo.RollBack(ctx, undoLog, to, f.dryRun, rollbackProgress(p))
 	if err != nil {
 		return rollbackError(r, tableError(err))
 	}
@@ -90,22 +104,26 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 
 // openRestorer opens the table or directory that the run has changed. The caller must call end.
 func (f *rollbackFlags) openRestorer(
-	ctx context.Context, h journal.Header,
+	ctx context.Context, p *cliout.Printer, h journal.Header, undoLog undo.File,
 ) (to undo.Restorer, end func() error, err error) {
 	switch {
 	case journal.IsTableRun(h) && !f.table.given():
 		return nil, nil, clierr.UsageError("--db URL is required to roll back a table")
 	case journal.IsTableRun(h) || f.table.given():
-		t, err := f.table.openFromHeader(ctx, h)
+		if err := f.table.applyHeader(h); err != nil {
+			return nil, nil, err
+		}
+		// The undo log says which rows to restore, and nothing is decrypted.
+		f.table.spec = table.Spec{Table: f.table.spec.Table, Key: f.table.spec.Key, Blob: f.table.spec.Blob}
+		t, err := f.table.openOfRun(ctx, p, undoLog, false)
 		if err != nil {
 			return nil, nil, err
 		}
-		if f.dryRun {
-			if err := t.CheckWritable(ctx); err != nil {
-				return nil, nil, errors.Join(tableError(err), t.Close())
-			}
+		if err := t.CheckWritable(ctx); err != nil {
+			t.Close()
+			return nil, nil, tableError(err)
 		}
-		return t, t.Close, nil
+		return t, closer(t), nil
 	case h.Output != "":
 		return nil, nil, clierr.UsageError(
 			"there is nothing to roll back: this run wrote %s and did not change its input %s", h.Output, h.Input,

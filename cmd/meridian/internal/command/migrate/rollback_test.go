@@ -14,13 +14,13 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // The journal says where a run has changed something, and a run that did not change its input is named as that.
 func TestWhatARollbackPutsBack(t *testing.T) {
 	inFolder := (&dirFlags{glob: "*.dek"}).options()
-	table := (&tableFlags{}).options()
-	table["table"] = "data_keys"
+	table := map[string]string{"table": "data_keys"}
 	for _, c := range []struct {
 		what   string
 		header journal.Header
@@ -32,21 +32,21 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL is required to roll back a table"},
 	} {
 		f := &rollbackFlags{}
-		_, _, err := f.openRestorer(t.Context(), c.header)
+		_, _, err := f.openRestorer(t.Context(), nil, c.header, undo.File{})
 		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: openRestorer() returned %v; want exit code clierr.ExitUsage and an error that contains %q",
 				c.what, err, c.says)
 		}
 	}
 	f := &rollbackFlags{}
-	to, end, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir(), Options: inFolder})
+	to, end, err := f.openRestorer(t.Context(), nil, journal.Header{Input: t.TempDir(), Options: inFolder}, undo.File{})
 	if _, ok := to.(*rowdir.Dir); !ok || err != nil {
 		t.Fatalf("a folder in place: %T, %v", to, err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); clierr.ExitCode(err) != clierr.ExitNotFound {
+	if _, _, err := f.openRestorer(t.Context(), nil, journal.Header{Input: t.TempDir() + "/none", Options: inFolder}, undo.File{}); clierr.ExitCode(err) != clierr.ExitNotFound {
 		t.Errorf("a folder that is gone: %v", err)
 	}
 }

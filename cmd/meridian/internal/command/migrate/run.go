@@ -36,7 +36,8 @@ type runFlags struct {
 	maxFailures string
 	restart     bool
 
-	read rowfile.Format // the format that the run reads from
+	read    rowfile.Format // the format that the run reads from
+	checked *migrate.Check // the result of the final check of a run in place
 }
 
 func newRunCommand() *cobra.Command {
@@ -84,13 +85,17 @@ JOURNAL.undo, and "meridian migrate rollback" restores them. To pick up rows
 that were inserted behind the run's position, start a second run with another
 --journal. It leaves rows that were already moved unchanged.
 
+After a run in place, the rows are read back. Moved rows that have fallen back,
+as in a failover of the database, are moved again. The run then reports how many
+other rows still need a key of the source.
+
 Other storage: --exec runs your own program to read and write the rows. See
 docs/guides/migrate-tables.md.
 
-To resume an interrupted run, run the same command again. A finished run does
-nothing more, unless you pass --restart to start over. With --shard I/N, several
-machines share one input: each reads all of it and writes its own part, chosen
-by a hash of the row ids.
+To resume an interrupted run, run the same command again. A finished run only
+repeats that check, unless you pass --restart to start over. With --shard I/N,
+several machines share one input: each reads all of it and writes its own part,
+chosen by a hash of the row ids.
 
 Exits with code 7 if any row failed.`,
 		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
@@ -152,12 +157,12 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	process.TuneMemory(runMemory())
 	ctx, stop := process.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
-	rows, err := f.table.openIfGiven(ctx)
+	p := f.output.Printer(c)
+	rows, tableName, err := f.openTable(ctx, p)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	p := f.output.Printer(c)
 	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
 		return err
@@ -180,6 +185,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		Parallel: f.parallel,
 		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
 		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
+		NeedsSource: transfer.NeedsSource, Checked: func(check migrate.Check) { f.checked = &check },
 	}
 	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.maxFailures)
 	if err != nil {
@@ -191,8 +197,8 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	switch {
 	case rows != nil:
-		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), transfer)
-		cfg.Store = rows.NewStore(transfer, transfer.rules, rows.Name(), undo.Path(f.journal))
+		cfg.Header = f.tableHeader(tableName, rows.KeyOrder(), transfer)
+		cfg.Store = rows.NewStore(transfer, transfer.rules, tableName, undo.Path(f.journal))
 	case f.program.given():
 		cfg.Store, err = f.newExecStore(c, p, cfg.Shard)
 		if err != nil {
@@ -428,9 +434,14 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		}
 	}
 	v := newRunView(f.journalPath(), header, last, history)
+	if f.checked != nil {
+		v.MovedAgain = &f.checked.MovedAgain
+		v.NeedSource = &f.checked.NeedSource
+	}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
+	f.warnOfRest(p)
 	if v.Rows == 0 && !p.Quiet {
 		fmt.Fprintln(p.Err, "there were no rows to move; check that the input is correct")
 	}
@@ -438,6 +449,26 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
 	}
 	return nil
+}
+
+// warnOfRest says what the final check of a run in place has found, beyond the run's own counts.
+func (f *runFlags) warnOfRest(p *cliout.Printer) {
+	if f.checked == nil {
+		return
+	}
+	if rows := f.checked.MovedAgain; rows > 0 {
+		p.Warn("%s had fallen back to the source key, and had to be moved again.", cliout.FormatCount(uint64(rows), "row", "rows"))
+	}
+	scope := ""
+	if f.table.spec.Where != "" || f.shard != "" {
+		scope = " Rows outside --where and --shard were not counted."
+	}
+	if rows := f.checked.NeedSource; rows > 0 {
+		p.WarnAlways(
+			"A key of %s is still needed by %s. Keep the old keys, and move these rows with another run.%s",
+			f.method.regions.from, cliout.FormatCount(uint64(rows), "row", "rows"), scope,
+		)
+	}
 }
 
 // isResumable reports whether the rows that the last checkpoint covers are intact. They may not be if the journal or

@@ -26,6 +26,7 @@ func newSourceFlags() sourceFlags {
 func (f *sourceFlags) addTo(c *cobra.Command) {
 	f.rowFlags.addTo(c)
 	f.table.addTo(c)
+	f.table.addContextTo(c)
 }
 
 // check validates the flags for files, tables and programs.
@@ -43,6 +44,7 @@ func (f *sourceFlags) inFile() bool {
 func (f *sourceFlags) args(c *cobra.Command, args []string) error {
 	switch {
 	case f.table.given():
+		f.table.constants = f.dir.context
 		return f.table.args(c, args)
 	case f.dir.given() && f.program.given():
 		return clierr.UsageError("pass either --dir or --exec, not both")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"strings"
 
@@ -14,7 +13,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -24,8 +22,11 @@ import (
 
 // tableFlags select a database table that holds data keys.
 type tableFlags struct {
-	db   string
-	spec table.Spec
+	db        string
+	key       []string // --key; each may name several columns
+	entries   []string // --context-from
+	constants []string // --context
+	spec      table.Spec
 }
 
 const dbUsage = "database `URL`: env://NAME or file://PATH to read it from, or the URL itself if it has no password"
@@ -34,7 +35,9 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.db, "db", "", dbUsage)
 	fl.StringVar(&f.spec.Table, "table", "", "`NAME` of the table, optionally with its schema")
-	fl.StringVar(&f.spec.Key, "key", "", "`COLUMN` that identifies a row; must be unique and NOT NULL")
+	fl.StringArrayVar(
+		&f.key, "key", nil, "`COLUMNS` that identify a row, separated by commas: the NOT NULL columns of a unique index",
+	)
 	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext, as Base64 text or binary")
 	cli.OnlyOnce(c, "db", "table", "column")
 	fl.StringVar(&f.spec.Context, "context-column", "", "`COLUMN` with the encryption context as a JSON object")
@@ -42,6 +45,14 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 	fl.StringVar(
 		&f.spec.Where, "where", "",
 		"`SQL` condition that selects the rows; sent to the database verbatim",
+	)
+}
+
+// addContextTo declares the flag for commands that decrypt the rows.
+func (f *tableFlags) addContextTo(c *cobra.Command) {
+	c.Flags().StringArrayVar(
+		&f.entries, "context-from", nil,
+		"`NAME=COLUMN`: an entry of the encryption context whose value is a text, integer or UUID column of the row",
 	)
 }
 
@@ -55,12 +66,30 @@ func (f *tableFlags) check(c *cobra.Command) error {
 	}
 	for _, n := range []struct{ name, value, is string }{
 		{"table", f.spec.Table, "is required: it names the table"},
-		{"key", f.spec.Key, "is required: it names the column that identifies a row"},
+		{"key", strings.Join(f.key, ","), "is required: it names the columns that identify a row"},
 		{"column", f.spec.Blob, "is required: it names the column with the ciphertext"},
 	} {
 		if n.value == "" {
 			return clierr.UsageError("--%s %s", n.name, n.is)
 		}
+	}
+	return f.completeSpec()
+}
+
+// completeSpec parses the flags that are lists into f.spec, and checks the result.
+func (f *tableFlags) completeSpec() (err error) {
+	f.spec.Key = strings.Join(f.key, ",")
+	f.spec.Constants, err = cli.ParseContext(f.constants)
+	if err != nil {
+		return err
+	}
+	f.spec.Entries = nil
+	for _, text := range f.entries {
+		name, column, _ := strings.Cut(text, "=")
+		if name == "" || column == "" {
+			return clierr.UsageError("--context-from %q: want NAME=COLUMN", text)
+		}
+		f.spec.Entries = append(f.spec.Entries, table.ContextEntry{Name: name, Column: column})
 	}
 	if err := f.spec.Check(); err != nil {
 		return clierr.UsageError("%w", err)
@@ -71,7 +100,7 @@ func (f *tableFlags) check(c *cobra.Command) error {
 // checkConflicts rejects table flags without --db, and flags for other sources with --db.
 func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
-		for _, n := range f.named() {
+		for _, n := range f.recorded() {
 			if c.Flags().Changed(n.flag) {
 				return clierr.UsageError("--%s requires --db", n.flag)
 			}
@@ -109,7 +138,7 @@ func (f *tableFlags) args(c *cobra.Command, args []string) error {
 }
 
 // open connects to the database and inspects the table.
-func (f *tableFlags) open(ctx context.Context) (*table.Table, error) {
+func (f *tableFlags) open(ctx context.Context, p *cliout.Printer) (*table.Table, error) {
 	text, err := databaseURL(f.db)
 	if err != nil {
 		return nil, err
@@ -119,15 +148,11 @@ func (f *tableFlags) open(ctx context.Context) (*table.Table, error) {
 		return nil, clierr.UsageError("--db: %w", err)
 	}
 	t, err := table.Open(ctx, source, f.spec)
-	return t, tableError(err)
-}
-
-// openIfGiven is like open but returns nil if --db is not set.
-func (f *tableFlags) openIfGiven(ctx context.Context) (*table.Table, error) {
-	if !f.given() {
-		return nil, nil
+	if err != nil {
+		return nil, tableError(err)
 	}
-	return f.open(ctx)
+	t.OnOutage = func(err error) { p.Warn("the database is unavailable, retrying: %v", err) }
+	return t, nil
 }
 
 // databaseURL resolves the value of --db. It rejects a literal URL that has a password or cannot be parsed, because
@@ -158,14 +183,16 @@ func databaseURL(text string) (string, error) {
 	return text, nil
 }
 
-// tableError gives the errors of a table, a cancellation and [undo.ErrRolledBack] their exit codes. It returns other
-// errors unchanged.
+// tableError gives the errors of a table, a cancellation and the errors of an undo log their exit codes. It returns
+// other errors unchanged.
 func tableError(err error) error {
 	var dbErr *table.Error
 	switch {
 	case errors.Is(err, context.Canceled):
 		return clierr.Fail(clierr.ExitInterrupted, fmt.Errorf("stopped: %w", err))
-	case errors.Is(err, table.ErrUnsupported), errors.Is(err, undo.ErrRolledBack):
+	case errors.Is(err, undo.ErrNotKept):
+		return clierr.Fail(clierr.ExitFailedRows, err)
+	case errors.Is(err, table.ErrUnsupported), errors.Is(err, undo.ErrRolledBack), errors.Is(err, journal.ErrOtherRun):
 		return clierr.Fail(clierr.ExitUsage, err)
 	case errors.Is(err, table.ErrNoTable):
 		return clierr.Fail(clierr.ExitNotFound, err)
@@ -179,89 +206,55 @@ func tableError(err error) error {
 	return err
 }
 
-// tableHeader returns the journal header that identifies a run over a table.
-func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
-	options := maps.Clone(t.options)
-	maps.Copy(options, f.table.options())
-	options["order of keys"] = order
-	options[journal.OptionShard] = f.shard
-	return journal.Header{
-		Method: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options,
-	}
-}
-
-// options returns the journal header's options for the table.
-func (f *tableFlags) options() map[string]string {
-	options := map[string]string{}
-	for _, n := range f.named() {
-		options[n.option] = *n.value
-	}
-	return options
-}
-
-// tableFlag links a table flag to the header option that records it.
-type tableFlag struct {
-	flag, option string
-	value        *string
-}
-
-// named returns the flags that describe the table, all but --db, each with its name, a label and a pointer to its
-// value.
-func (f *tableFlags) named() []tableFlag {
-	return []tableFlag{
-		{"table", "table", &f.spec.Table}, {"key", "key column", &f.spec.Key},
-		{"column", "ciphertext column", &f.spec.Blob},
-		{"context-column", "context column", &f.spec.Context}, {"to-column", "to column", &f.spec.To},
-		{"where", "where", &f.spec.Where},
-	}
-}
-
-// applyHeader takes the table and its columns from a journal's header, and rejects flags that contradict it. It drops
-// the condition, because the undo log already says which rows the run changed.
-func (f *tableFlags) applyHeader(h journal.Header) error {
-	if !journal.IsTableRun(h) {
-		return clierr.UsageError("--db: the run was over %q, not over a table", h.Input)
-	}
-	for _, n := range f.named() {
-		switch recorded := h.Options[n.option]; {
-		case *n.value == "" || *n.value == recorded:
-		case recorded == "":
-			return clierr.UsageError(
-				"--%s: the run did not use this flag; omit it, because the journal describes the table", n.flag,
-			)
-		default:
-			return clierr.UsageError(
-				"--%s: the run used --%s %q; omit the flag, because the journal describes the table", n.flag, n.flag,
-				recorded,
-			)
-		}
-		*n.value = h.Options[n.option]
-	}
-	f.spec.Where = ""
-	return nil
-}
-
-// openForPlan opens the table for reading, and checks that a run could write it. The caller must call end.
-func (f *tableFlags) openForPlan(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
-	t, err := f.open(ctx)
+// openForPlan opens the table for reading, and checks that a run could write it. Rows whose new ciphertext would not fit
+// the column are invalid. The caller must call end.
+func (f *tableFlags) openForPlan(
+	ctx context.Context, p *cliout.Printer, w *transfer,
+) (rows rowfile.Format, end func() error, err error) {
+	t, err := f.open(ctx, p)
 	if err != nil {
 		return nil, nil, err
 	}
 	if err := t.CheckWritable(ctx); err != nil {
-		return nil, nil, errors.Join(tableError(err), t.Close())
+		t.Close()
+		return nil, nil, tableError(err)
 	}
-	return tableRows{ctx, t}, t.Close, nil
+	warnOfHistory(p, t)
+	return plannedRows{tableRows{ctx, t}, w}, closer(t), nil
 }
 
-// count adds the table's rows to the census.
-func (f *tableFlags) count(c *cobra.Command, census *report.Census) error {
+// closer adapts [table.Table.Close] to the functions that close the other sources of rows.
+func closer(t *table.Table) func() error {
+	return func() error {
+		t.Close()
+		return nil
+	}
+}
+
+// warnOfHistory warns that a run cannot move all ciphertexts of a versioned table.
+func warnOfHistory(p *cliout.Printer, t *table.Table) {
+	if t.IsVersioned() {
+		p.WarnAlways(
+			"The table is system-versioned, so its history keeps the old ciphertexts and still needs their keys. " +
+				"meridian key census counts them.",
+		)
+	}
+}
+
+// count adds the table's rows to the census, including those of its history.
+func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *report.Census) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
-	t, err := f.open(ctx)
+	f.spec.History = true
+	t, err := f.open(ctx, p)
 	if err != nil {
 		return err
 	}
-	return errors.Join(census.Add(tableRows{ctx, t}), t.Close())
+	defer t.Close()
+	if t.IsVersioned() {
+		p.Warn("The table is system-versioned, so the rows of its history are counted too.")
+	}
+	return census.Add(tableRows{ctx, t})
 }
 
 // tableRows adapts a table to a read-only [rowfile.Format] whose errors carry exit codes.
@@ -282,66 +275,27 @@ func (r tableRows) Offset() int64 { return 0 }
 // AppendRow appends nothing, because a table has no output file.
 func (r tableRows) AppendRow(dst []byte, _ *rowfile.Row, _ *rowfile.Outcome) []byte { return dst }
 
-// tablePairs returns the rows that a run has changed according to its undo log, and a function that closes them. It
-// also sets f.movedBefore from the journal.
-func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), error) {
-	header, history, err := readJournal(f.journal)
-	if err != nil {
-		return nil, nil, err
-	}
-	f.recorded = history.Last().Counts
-	t, err := f.table.openFromHeader(ctx, header)
-	if err != nil {
-		return nil, nil, err
-	}
-	pairs, err := t.Pairs(undo.FileOf(f.journal, header, history))
-	if err != nil {
-		return nil, nil, errors.Join(err, t.Close())
-	}
-	return pairs, func() { _, _ = pairs.Close(), t.Close() }, nil // only used for reading
+// plannedRows rejects the rows of a table whose new ciphertext would not fit the column.
+type plannedRows struct {
+	tableRows
+	transfer *transfer
 }
 
-// openFromHeader opens the table that a journal's header names, and checks that --db leads to the same table. It
-// overwrites f.spec by calling applyHeader.
-func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) (*table.Table, error) {
-	if err := f.applyHeader(header); err != nil {
-		return nil, err
-	}
-	t, err := f.open(ctx)
+func (r plannedRows) Next() (*rowfile.Row, error) {
+	row, err := r.tableRows.Next()
 	if err != nil {
 		return nil, err
 	}
-	if t.Name() != header.Input {
-		return nil, errors.Join(
-			clierr.UsageError("the journal belongs to a run over %q, but --db refers to %q", header.Input, t.Name()),
-			t.Close(),
-		)
+	r.transfer.rules.Apply(row)
+	if row.Err != nil || row.Skip {
+		return row, nil
 	}
-	return t, nil
-}
-
-// reportUncompared prints and returns the number of rows of an in-place run that could not be compared, because another
-// writer changed them or the run's change is not there. It returns 0 for any other run.
-func (f *verifyFlags) reportUncompared(p *cliout.Printer, pairs migrate.Pairs) int64 {
-	changes, ok := pairs.(interface {
-		Changed() int64
-		NotApplied() int64
-	})
-	if !ok {
-		return 0
+	if tooLong := r.table.CheckRoom(row, r.transfer.to.NewBlobBytes(row)); tooLong != nil {
+		var needsMove bool
+		needsMove, err = r.transfer.NeedsSource(r.ctx, row)
+		if needsMove {
+			row.Err = tooLong
+		}
 	}
-	changed := changes.Changed()
-	notApplied := changes.NotApplied()
-	if changed > 0 && !p.Quiet {
-		fmt.Fprintf(
-			p.Err, "%s rows were not compared because other writers changed or deleted them after the run\n",
-			cliout.FormatNumber(uint64(changed)),
-		)
-	}
-	if notApplied > 0 && !p.Quiet {
-		fmt.Fprintf(
-			p.Err, "%s changes were never applied, or were rolled back\n", cliout.FormatNumber(uint64(notApplied)),
-		)
-	}
-	return changed + notApplied
+	return row, err
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -30,29 +31,33 @@ func TestTableHeader(t *testing.T) {
 	}
 }
 
-// Whoever names another table to verify than the journal has is told, and gets no answer about the journal's.
+// A flag that contradicts the journal is an error, because the answer would be about another table.
 func TestTableOfAJournal(t *testing.T) {
-	ran := tableFlags{spec: table.Spec{Table: "keys", Key: "id", Blob: "wrapped", Where: "id > 1"}}
-	h := journal.Header{Input: "keys of db", Options: ran.options()}
-	want := table.Spec{Table: "keys", Key: "id", Blob: "wrapped"} // what was moved decides, and no condition
-	for _, given := range []table.Spec{{}, ran.spec, {Blob: "wrapped"}} {
-		f := tableFlags{spec: given}
-		if err := f.applyHeader(h); err != nil || f.spec != want {
-			t.Errorf("%+v: f.spec, err = %+v, %v; want %+v and no error", given, f.spec, err, want)
+	ran := tableFlags{
+		key: []string{"tenant", "id"}, entries: []string{"row=id", "a,b=tenant"},
+		spec: table.Spec{Table: "keys", Blob: "wrapped", Where: "id > 1"},
+	}
+	h := (&runFlags{sourceFlags: sourceFlags{table: ran}}).tableHeader("keys of db", "", &transfer{options: map[string]string{}})
+	want := table.Spec{
+		Table: "keys", Key: "tenant,id", Blob: "wrapped", Where: "id > 1",
+		Entries: []table.ContextEntry{{Name: "a,b", Column: "tenant"}, {Name: "row", Column: "id"}},
+	}
+	for _, f := range []tableFlags{{}, ran, {key: []string{"tenant,id"}}} {
+		if err := f.applyHeader(h); err != nil || !reflect.DeepEqual(f.spec, want) {
+			t.Errorf("got %+v, %v; want %+v", f.spec, err, want)
 		}
 	}
-	for says, given := range map[string]table.Spec{
-		`--table: the run used --table "keys"`:            {Table: "other"},
-		`--key: the run used --key "id"`:                  {Key: "name"},
-		`--column: the run used --column "wrapped"`:       {Table: "keys", Blob: "name"},
-		"--context-column: the run did not use this flag": {Context: "sealed_in"},
-		"--to-column: the run did not use this flag":      {To: "target"},
-		`--where: the run used --where "id > 1"`:          {Where: "id > 2"},
+	for says, f := range map[string]tableFlags{
+		`--table: the run used --table "keys"`:            {spec: table.Spec{Table: "other"}},
+		`--key: the run used --key "tenant,id"`:           {key: []string{"id"}},
+		`--column: the run used --column "wrapped"`:       {spec: table.Spec{Table: "keys", Blob: "name"}},
+		"--context-column: the run did not use this flag": {spec: table.Spec{Context: "sealed_in"}},
+		"--context-from: the run used":                    {entries: []string{"row=id"}},
+		"--to-column: the run did not use this flag":      {spec: table.Spec{To: "target"}},
+		`--where: the run used --where "id > 1"`:          {spec: table.Spec{Where: "id > 2"}},
 	} {
-		f := tableFlags{db: "env://DB", spec: given}
-		_, err := f.openFromHeader(t.Context(), h)
-		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), says) {
-			t.Errorf("%+v: %v, want %s", given, err, says)
+		if err := f.applyHeader(h); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), says) {
+			t.Errorf("got %v; want %s", err, says)
 		}
 	}
 }

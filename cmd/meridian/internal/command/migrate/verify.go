@@ -1,10 +1,10 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 
@@ -31,7 +31,7 @@ type verifyFlags struct {
 	all      bool
 	open     bool
 
-	recorded journal.Counts // the counts in the run's journal; zero if there is none
+	recorded *journal.Checkpoint // the last checkpoint in the run's journal; nil if there is no journal
 }
 
 func newVerifyCommand() *cobra.Command {
@@ -52,16 +52,18 @@ must pass --open, and both regions must allow exports to any key
 (export.allow: any).
 
 For a table, pass --db and the run's --journal. The old ciphertexts in
-JOURNAL.undo are compared with the current rows. Rows that other writers have
-changed since are counted on standard error. The table and columns come from the
-journal, and flags that contradict it are rejected.
+JOURNAL.undo are compared with the current rows. A row that another writer has
+changed since cannot be compared, but its ciphertext must open. The table and
+columns come from the journal, and flags that contradict it are rejected. The
+journal does not store the values of --context, so pass these again.
 
 For a directory, pass the same --dir, --glob, --context and --out as for the
 run. With --out, the files of the two directories are compared. If the run
 replaced the files in place, they are compared with the undo file of --journal
 (default: DIR.journal).
 
-Exits with code 6 if any data key differs.`,
+Exits with code 6 if the run is not done, or if a moved row holds its old
+ciphertext, an unreadable one, or another data key.`,
 		Example: `  meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate verify --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2
   meridian migrate verify --db env://DB --journal keys.journal --from cn-local-1 --to cn-local-2`,
@@ -123,7 +125,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := f.applyJournal(c, args, f.output.Printer(c)); err != nil {
+	if err := f.applyJournal(c, args); err != nil {
 		return err
 	}
 	pairs, end, err := f.pairs(ctx, c, args)
@@ -146,8 +148,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	case err != nil:
 		return f.method.regions.callError(err)
 	}
-	p := f.output.Printer(c)
-	return f.report(p, v, f.reportUncompared(p, pairs))
+	return f.report(f.output.Printer(c), v, pairs)
 }
 
 // check rejects an inconsistent command line. It also completes the output flags.
@@ -173,12 +174,12 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 	)
 }
 
-// applyJournal takes the settings of a run over files from its journal, and warns if the run is not done. A missing
-// journal is an error only if --journal names it. A run from one directory to another supplies only its shard.
+// applyJournal takes the settings of a run over files from its journal. A missing journal is an error only if
+// --journal names it. A run from one directory to another supplies only its shard and its counts.
 // For a table or an in-place run applyJournal does nothing.
-func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Printer) error {
+func (f *verifyFlags) applyJournal(c *cobra.Command, args []string) error {
 	if f.dir.given() && f.out != "" {
-		return f.applyDirShard(c)
+		return f.applyDirJournal(c)
 	}
 	if f.table.given() || f.dir.given() {
 		return nil
@@ -190,7 +191,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 	case err != nil:
 		return journalError(f.journalPath(), err)
 	}
-	f.recorded = history.Last().Counts
+	f.recorded = new(history.Last())
 	if f.shard == "" {
 		f.shard = header.Options[journal.OptionShard]
 	}
@@ -200,27 +201,21 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 		f.unordered = true
 		f.columns.Numbered = true
 	}
-	if last := history.Last(); !last.Done && !p.Quiet {
-		fmt.Fprintf(
-			p.Err, "the run is not done: it has processed %s rows so far\n", cliout.FormatNumber(uint64(last.Rows)),
-		)
-	}
 	return nil
 }
 
-// applyDirShard takes the shard of a run from one directory to another from its journal, unless --shard is set.
-func (f *verifyFlags) applyDirShard(c *cobra.Command) error {
-	if f.shard != "" {
-		return nil
-	}
-	header, _, err := journal.Read(f.journalPath())
+// applyDirJournal takes the counts of a run from one directory to another from its journal, and its shard unless --shard
+// is set.
+func (f *verifyFlags) applyDirJournal(c *cobra.Command) error {
+	header, history, err := journal.Read(f.journalPath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !c.Flags().Changed("journal"):
 		return nil // the output may have come from another machine
 	case err != nil:
 		return journalError(f.journalPath(), err)
 	}
-	f.shard = header.Options[journal.OptionShard]
+	f.recorded = new(history.Last())
+	f.shard = cmp.Or(f.shard, header.Options[journal.OptionShard])
 	return nil
 }
 
@@ -251,7 +246,7 @@ func (f *verifyFlags) recordExposure(p *cliout.Printer) error {
 func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string) (migrate.Pairs, func(), error) {
 	switch {
 	case f.table.given():
-		return f.tablePairs(ctx)
+		return f.tablePairs(ctx, f.output.Printer(c))
 	case f.dir.given():
 		return f.dirPairs()
 	}
@@ -313,34 +308,4 @@ func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 		return 0, fmt.Errorf("sampling needs the row count from the journal: %w; --all works without a journal", err)
 	}
 	return min(float64(sample)/float64(max(history.Last().Counts.Moved, 1)), 1), nil
-}
-
-// report prints the result of a verification. It fails if data keys differ, or if fewer moved rows were found than the
-// journal records. uncompared counts moved rows that were changed since.
-func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, uncompared int64) error {
-	err := p.Value(*v, func(w io.Writer) {
-		fmt.Fprintf(
-			w, "rows %s: moved %s, compared %s, equal %s\n", cliout.FormatNumber(uint64(v.Rows)), cliout.FormatNumber(uint64(v.Moved)),
-			cliout.FormatNumber(uint64(v.Checked)), cliout.FormatNumber(uint64(v.Equal)),
-		)
-		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
-	})
-	if f.recorded.Failed > 0 {
-		p.WarnAlways(
-			"%s failed in the run. Only moved rows are verified; failed rows still need the source region.",
-			cliout.FormatCount(uint64(f.recorded.Failed), "row", "rows"),
-		)
-	}
-	if err == nil && v.Equal != v.Checked {
-		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%d of %d data keys could not be verified as unchanged", v.Checked-v.Equal, v.Checked,
-		))
-	}
-	if found := v.Moved + uncompared; err == nil && found < f.recorded.Moved {
-		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
-			cliout.FormatNumber(uint64(f.recorded.Moved)), cliout.FormatNumber(uint64(found)),
-		))
-	}
-	return err
 }

@@ -111,6 +111,23 @@ func NewFailure(row *rowfile.Row, rowErr *rowfile.RowError) Failure {
 	}
 }
 
+// RowName identifies a row in the same way as [Failure.RowName]. A failure has only the beginning of a long id, so the
+// name of such a row includes its number.
+func RowName(number int64, id string) string {
+	id = truncate(id, maxFailureIDBytes)
+	return Failure{Row: number, ID: id}.RowName()
+}
+
+// RowName identifies the row that failed.
+func (f Failure) RowName() string {
+	if strings.HasSuffix(f.ID, ellipsis) {
+		return fmt.Sprint(f.ID, f.Row)
+	}
+	return f.ID
+}
+
+const ellipsis = "…"
+
 // truncate cuts text to at most maxBytes at a character boundary, and appends an ellipsis if it was longer.
 func truncate(text string, maxBytes int) string {
 	if len(text) <= maxBytes {
@@ -119,7 +136,7 @@ func truncate(text string, maxBytes int) string {
 	for maxBytes > 0 && !utf8.RuneStart(text[maxBytes]) {
 		maxBytes--
 	}
-	return text[:maxBytes] + "…"
+	return text[:maxBytes] + ellipsis
 }
 
 // entry is one line of the journal. Exactly one of its pointers is set. The other fields accompany a Checkpoint.

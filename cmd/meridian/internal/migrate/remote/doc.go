@@ -11,6 +11,8 @@
 // Native and Standard also implement [Verifier]. A data key is in this process's memory only with Plaintext and during
 // [Standard.Verify].
 //
+// [Region.CheckKeys] tells a rollback whether the old blobs would still open.
+//
 // Errors are of two kinds throughout. A [*rowfile.RowError] fails one row and the run continues. Any other error stops
 // the run.
 package remote

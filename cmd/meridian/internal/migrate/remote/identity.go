@@ -32,6 +32,20 @@ func (r *Region) Identify(ctx context.Context) error {
 	return err
 }
 
+// NewBlobBytes predicts the size of the blob that the region would give a row. Another service's blob does not reveal the
+// size of its data key, so the result is then a lower bound. It is 0 if the region is another service.
+func (r *Region) NewBlobBytes(row *rowfile.Row) int {
+	const minDataKeyBytes = 16
+	if !r.isMeridian {
+		return 0
+	}
+	blob, err := crypto.ParseBlob(row.Blob)
+	if err != nil {
+		return crypto.BlobBytes(r.ID, minDataKeyBytes)
+	}
+	return crypto.BlobBytes(r.ID, blob.PlaintextBytes())
+}
+
 // maxNewBlobBytes limits the size of a blob that another service returns. Meridian's blobs are shorter.
 const maxNewBlobBytes = 16 << 10
 

@@ -18,11 +18,15 @@ import (
 // Plaintext transfers rows by calling Decrypt in the source and Encrypt in the destination, so each data key is briefly
 // in this process's memory. It needs neither a transport key nor permission to export, and carries any plaintext that
 // the destination accepts. This package wipes its own buffers, but not the copies made by the runtime, HTTP and TLS.
-type Plaintext struct{ *router }
+type Plaintext struct {
+	*router
+	// PlanDecrypts allows a plan to decrypt a sample of the rows. Otherwise the plan checks no encryption context.
+	PlanDecrypts bool
+}
 
 // NewPlaintext returns the plaintext method between two regions.
 func NewPlaintext(from, to *Region, mapping Mapping) *Plaintext {
-	p := &Plaintext{newRouter(from, to, mapping)}
+	p := &Plaintext{router: newRouter(from, to, mapping)}
 	p.allowsText = true
 	return p
 }

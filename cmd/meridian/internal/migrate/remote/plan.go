@@ -24,8 +24,9 @@ import (
 	"meridian/crypto"
 )
 
-// Plan predicts the result of a run. Planning changes nothing in either region and decrypts nothing: permissions are
-// checked by dry runs with the first row of each group.
+// Plan predicts the result of a run. Planning changes nothing in either region. Permissions are checked by dry runs
+// with the first row of each group. A dry run does not notice a wrong encryption context, so the source also decrypts a
+// sample of the rows.
 type Plan struct {
 	Rows    int64   `json:"rows"`
 	Kept    int64   `json:"kept"` // already under the target key
@@ -42,6 +43,7 @@ type Plan struct {
 	method             planner
 	routes             *router
 	groups             map[string]*Group
+	samples            map[sampleKey]*sample
 	trip               time.Duration               // the longest pair of dry runs
 	unknownKeyFailures int                         // rows of unknown keys that would fail
 	each               func(journal.Failure) error // if set, receives the failures instead of Failures
@@ -67,6 +69,8 @@ type Group struct {
 type planner interface {
 	dryRunSource(ctx context.Context, row *rowfile.Row, method route) error
 	dryRunDestination(ctx context.Context, row *rowfile.Row, method route) error
+	// tryDecrypt has the source decrypt a row, and discards the result.
+	tryDecrypt(ctx context.Context, row *rowfile.Row) (*rowfile.RowError, error)
 	estimate(rows int64, trip time.Duration) Estimate
 }
 
@@ -81,7 +85,7 @@ func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(jour
 func planRows(
 	ctx context.Context, method planner, router *router, rows rowfile.Format, each func(journal.Failure) error,
 ) (*Plan, error) {
-	p := &Plan{method: method, routes: router, groups: map[string]*Group{}, each: each}
+	p := &Plan{method: method, routes: router, groups: map[string]*Group{}, samples: map[sampleKey]*sample{}, each: each}
 	for more := true; more; {
 		next, err := readPlanBatch(rows)
 		if err := p.addAll(ctx, next); err != nil {
@@ -138,6 +142,9 @@ func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {
 		}
 	}
 	if err := p.createGroups(ctx, readable, routed); err != nil {
+		return err
+	}
+	if err := p.checkContexts(ctx, readable, routed); err != nil {
 		return err
 	}
 	for _, row := range rows {

@@ -81,8 +81,8 @@ func TestPlanGroups(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("groups\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if from.calls["ExportDataKey"] != 4 || to.calls["ReEncrypt"] != 4 {
-		t.Errorf("%d and %d tries, want 4 each", from.calls["ExportDataKey"], to.calls["ReEncrypt"])
+	if from.calls["ExportDataKey"] != 8 || to.calls["ReEncrypt"] != 4 {
+		t.Errorf("%d and %d calls; want a dry run per group in each region, and one decryption per group", from.calls["ExportDataKey"], to.calls["ReEncrypt"])
 	}
 }
 

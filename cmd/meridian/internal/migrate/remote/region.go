@@ -224,6 +224,7 @@ type Key struct {
 	Names []string // id and aliases
 
 	isReplicated bool // the key has ever been replicated, so the region also decrypts other regions' ciphertexts
+	isImported   bool
 }
 
 // Key looks up the key with the given id, ARN or alias, and lists its aliases.
@@ -250,14 +251,15 @@ func (r *Region) probeKey(ctx context.Context, name string) (Key, error) {
 func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) (Key, error) {
 	var described struct {
 		KeyMetadata struct {
-			KeyId, KeyState, KeySpec, KeyUsage string
-			MultiRegion                        *struct{}
+			KeyId, KeyState, KeySpec, KeyUsage, Origin string
+			MultiRegion                                *struct{}
 		}
 	}
 	err := r.Call(ctx, protocol.ActionDescribeKey, params, &described)
 	m := described.KeyMetadata
 	k := Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}
 	k.isReplicated = m.MultiRegion != nil
+	k.isImported = m.Origin == "EXTERNAL"
 	return k, err
 }
 

@@ -71,6 +71,16 @@ func (r *router) route(ctx context.Context, row *rowfile.Row) (route, *rowfile.R
 	return a.value, routeError(row, a), nil
 }
 
+// NeedsSource reports whether a row's blob depends on a key of the source, whether or not a run could move the row.
+func (r *router) NeedsSource(ctx context.Context, row *rowfile.Row) (bool, error) {
+	if len(row.Blob) == 0 {
+		return false, nil
+	}
+	rt, rowErr, err := r.route(ctx, row)
+	isElsewhere := rowErr != nil && (rowErr.Code == rowfile.CodeRegion || rowErr.Code == rowfile.CodeNoBlob)
+	return err == nil && !rt.kept && !isElsewhere, err
+}
+
 // routeAll returns the routes of many valid rows. Lookups that miss the cache run concurrently.
 func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupResult[route], error) {
 	found := make([]lookupResult[route], len(rows))

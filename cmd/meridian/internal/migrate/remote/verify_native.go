@@ -18,7 +18,7 @@ import (
 func (n *Native) Verify(
 	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
 ) (*Verification, error) {
-	v := &nativeVerifier{method: n}
+	v := &nativeVerifier{method: n, verifyCollector: verifyCollector{router: n.router, decrypt: n.decrypt}}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
 	var next pairChunk
@@ -96,42 +96,89 @@ func (v *nativeVerifier) compareChunk(ctx context.Context, c pairChunk) error {
 
 // compareTags returns an error for each pair of a chunk, or nil where the tags match.
 func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c pairChunk) ([]*rowfile.RowError, error) {
-	outcomes := make([]rowfile.Outcome, len(c.before))
-	results := make([]*rowfile.Outcome, len(c.before))
-	for i := range outcomes {
-		results[i] = &outcomes[i]
-	}
-	message, tags, err := n.export(ctx, transport, c.before, results, carriesTags)
+	message, tags, found, err := n.sourceTags(ctx, transport, c.before)
 	if err != nil {
 		return nil, err
 	}
-	found := make([]*rowfile.RowError, len(c.before))
 	var sent []int
-	body := wire.AppendMessage(nil, message)
+	var rows []*rowfile.Row
 	for i, tag := range tags {
-		if tag == nil {
-			found[i] = outcomes[i].Err
-			continue
+		if tag != nil {
+			sent = append(sent, i)
+			rows = append(rows, c.after[i])
 		}
-		sent = append(sent, i)
-		body = wire.AppendBytes(wire.AppendBytes(body, c.after[i].Blob), c.after[i].Context.Canonical())
 	}
 	if len(sent) == 0 {
 		return found, nil
 	}
-	resp, err := n.to.CallRows(ctx, protocol.ActionTagDataKeys, transport.params("From", n.from.ID), body)
+	newTags, rejected, err := n.destinationTags(ctx, transport, message, rows)
 	if err != nil {
 		return nil, err
 	}
-	r := wire.NewReader(resp)
-	for _, i := range sent {
-		tag, rejection := r.Outcome()
-		switch {
-		case rejection != nil:
-			found[i] = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
-		case string(tag) != string(tags[i]):
+	for at, i := range sent {
+		found[i] = rejected[at]
+		if rejected[at] == nil && string(newTags[at]) != string(tags[i]) {
 			found[i] = errDiffers()
 		}
 	}
-	return found, checkFullyRead(r, n.to, protocol.ActionTagDataKeys)
+	return found, nil
+}
+
+// sourceTags has the source compute a tag or an error for each row. message carries the tag key to the destination.
+func (n *Native) sourceTags(
+	ctx context.Context, transport nativeTransport, rows []*rowfile.Row,
+) (message []byte, tags [][]byte, rejected []*rowfile.RowError, err error) {
+	results := make([]*rowfile.Outcome, len(rows))
+	for i := range results {
+		results[i] = &rowfile.Outcome{}
+	}
+	message, tags, err = n.export(ctx, transport, rows, results, carriesTags)
+	for _, result := range results {
+		rejected = append(rejected, result.Err)
+	}
+	return message, tags, rejected, err
+}
+
+// destinationTags has the destination compute a tag or an error for each row, under the tag key in message.
+func (n *Native) destinationTags(
+	ctx context.Context, transport nativeTransport, message []byte, rows []*rowfile.Row,
+) (tags [][]byte, rejected []*rowfile.RowError, err error) {
+	body := wire.AppendMessage(nil, message)
+	for _, row := range rows {
+		body = wire.AppendBytes(wire.AppendBytes(body, row.Blob), row.Context.Canonical())
+	}
+	resp, err := n.to.CallRows(ctx, protocol.ActionTagDataKeys, transport.params("From", n.from.ID), body)
+	if err != nil {
+		return nil, nil, err
+	}
+	r := wire.NewReader(resp)
+	rejected = make([]*rowfile.RowError, len(rows))
+	for i := range rows {
+		tag, rejection := r.Outcome()
+		tags = append(tags, tag)
+		if rejection != nil {
+			rejected[i] = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
+		}
+	}
+	return tags, rejected, checkFullyRead(r, n.to, protocol.ActionTagDataKeys)
+}
+
+// decrypt has one of the two regions decrypt rows, by asking for their tags. It returns an error or nil for each row.
+func (n *Native) decrypt(ctx context.Context, r *Region, rows []*rowfile.Row) (rejected []*rowfile.RowError, err error) {
+	err = n.withTransportKey(ctx, func(t nativeTransport) error {
+		if r == n.from {
+			_, _, rejected, err = n.sourceTags(ctx, t, rows)
+			return err
+		}
+		message, _, _, err := n.sourceTags(ctx, t, nil)
+		if err != nil {
+			return err
+		}
+		_, rejected, err = n.destinationTags(ctx, t, message, rows)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rejected, nil
 }

@@ -33,6 +33,7 @@ func (s *Standard) Verify(
 		return nil, err
 	}
 	v := &standardVerifier{method: s, pair: pair, public: base64.StdEncoding.EncodeToString(der)}
+	v.verifyCollector = verifyCollector{router: s.router, decrypt: v.decryptEach}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
@@ -69,6 +70,19 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 	}
 	v.record(before, rowErr)
 	return nil
+}
+
+// decryptEach has a region decrypt rows, by asking it to export their data keys. It returns an error or nil for each.
+func (v *standardVerifier) decryptEach(ctx context.Context, r *Region, rows []*rowfile.Row) ([]*rowfile.RowError, error) {
+	rejected := make([]*rowfile.RowError, len(rows))
+	for i, row := range rows {
+		var err error
+		rejected[i], err = splitRowError(r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rejected, nil
 }
 
 // fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it. The caller must wipe the

@@ -125,8 +125,8 @@ func New(
 		output = undo.Path(journalPath)
 	}
 	r.Output, err = digestOutput(ctx, output, last)
-	if r.Begun && r.Output.Bytes > last.Output {
-		r.Output.Problem = "" // each rollback appends to the undo log
+	if (r.Begun || r.InPlace && r.Done) && r.Output.Bytes > last.Output {
+		r.Output.Problem = "" // a rollback appends to the undo log, and so does a finished run that moves rows again
 	}
 	return r, err
 }

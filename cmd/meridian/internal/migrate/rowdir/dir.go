@@ -248,7 +248,7 @@ func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
 		row.Err = dirErr
 		return row, nil
 	}
-	row.Err = f.read(row, file)
+	row.Err = f.read(row, file, f.maxBytes)
 	if row.Err == nil {
 		f.bytes += int64(len(file.content))
 	}
@@ -281,8 +281,8 @@ func (f *blobFile) newContent(o *rowfile.Outcome) []byte {
 }
 
 // read reads a file's blob and encryption context into the row.
-func (f *Dir) read(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
-	file.content, rowErr = readSmall(f.root, row.ID, file.info, f.maxBytes)
+func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowfile.RowError) {
+	file.content, rowErr = readSmall(f.root, row.ID, file.info, maxBytes)
 	if rowErr != nil {
 		return rowErr
 	}
@@ -341,6 +341,20 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte
 	}
 	return content, nil
 }
+
+// IsInPlace reports whether the run replaces the files, rather than writing them to another directory.
+func (f *Dir) IsInPlace() bool { return f.cfg.Out == "" }
+
+// Rewind makes Next start again with the first file. It returns true, because the walk has no condition that a moved
+// file could stop meeting.
+func (f *Dir) Rewind() bool {
+	f.number = 0
+	f.walk = newWalker(f.root, f.cfg.Glob, "")
+	return true
+}
+
+// Outages returns 0, because a directory has no connection to lose.
+func (f *Dir) Outages() int64 { return 0 }
 
 // Position returns the path of the last file and the number of bytes read.
 func (f *Dir) Position() journal.Position { return journal.Position{Input: f.bytes, Key: f.last} }

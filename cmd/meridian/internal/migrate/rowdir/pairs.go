@@ -62,9 +62,8 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 	return before, after, nil
 }
 
-// Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
-// unreadable file ends the iteration with an error. A file whose context has become unreadable counts as changed by
-// another writer.
+// Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. A
+// file that may not be read ends the iteration with an error.
 func (f *Dir) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 	return undo.OpenPairs(undoLog, f.currentRows)
 }
@@ -75,54 +74,38 @@ func (f *Dir) currentRows(ctx context.Context, changes []undo.Change) (found []u
 		if err := ctx.Err(); err != nil {
 			return found, err
 		}
-		content, err := f.currentContent(c.Key)
+		r, err := f.currentRow(c)
 		if err != nil {
 			return found, err
-		}
-		r := undo.CurrentRow{State: undo.StateOther}
-		switch {
-		case content != nil && bytes.Equal(content, c.Before):
-			r.State = undo.StateBefore
-		case content != nil && bytes.Equal(content, c.After):
-			r.Before, r.After = f.pair(c)
-			if r.Before != nil {
-				r.State = undo.StateAfter
-			}
 		}
 		found = append(found, r)
 	}
 	return found, nil
 }
 
-// currentContent returns a file's content, or nil if the path is not a file that a run could have written.
-func (f *Dir) currentContent(at string) ([]byte, error) {
-	info, err := f.root.Lstat(at)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// currentRow returns the current state of a changed file. Anything but a regular file counts as missing.
+func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
+	info, err := f.root.Lstat(c.Key)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+		return undo.CurrentRow{State: undo.StateMissing}, nil
 	}
 	if err != nil {
-		return nil, err
+		return undo.CurrentRow{}, err
 	}
-	content, rowErr := readSmall(f.root, at, info, maxReplacedBytes)
-	if rowErr != nil && rowErr.Code == CodeFile && info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: %s", at, rowErr.Reason)
+	file := &blobFile{info: info, siblings: &f.blobs}
+	row := &rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context, To: f.cfg.To, Source: file}
+	row.Err = f.read(row, file, maxReplacedBytes)
+	r := undo.CurrentRow{State: undo.StateOther, Now: row}
+	switch {
+	case row.Err != nil && row.Err.Code == CodeFile:
+		return r, fmt.Errorf("%s: %s", c.Key, row.Err.Reason)
+	case len(file.content) == 0:
+	case bytes.Equal(file.content, c.Before):
+		r.State = undo.StateBefore
+	case bytes.Equal(file.content, c.After):
+		r.State = undo.StateAfter
+		r.Before = &rowfile.Row{Number: c.Row, ID: c.Key, Context: row.Context}
+		r.Before.Blob, _, err = blobtext.ParseFile(c.Before)
 	}
-	return content, nil
-}
-
-// pair returns the rows before and after a change, or nil if a blob or the context file cannot be read.
-func (f *Dir) pair(c undo.Change) (before, after *rowfile.Row) {
-	row := rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context}
-	if f.readContext(&row, &blobFile{}) != nil {
-		return nil, nil
-	}
-	oldRow := row
-	newRow := row
-	var err, errAfter error
-	oldRow.Blob, _, err = blobtext.ParseFile(c.Before)
-	newRow.Blob, _, errAfter = blobtext.ParseFile(c.After)
-	if err != nil || errAfter != nil {
-		return nil, nil
-	}
-	return &oldRow, &newRow
+	return r, err
 }

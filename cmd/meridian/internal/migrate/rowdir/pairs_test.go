@@ -20,7 +20,7 @@ import (
 // comparer is all pairs, by the name of the file.
 type comparer map[string][2]string
 
-// readPairs reads all pairs.
+// readPairs reads the pairs whose data keys can be compared.
 func readPairs(ctx context.Context, t *testing.T, pairs migrate.Pairs) (comparer, error) {
 	t.Helper()
 	found := comparer{}
@@ -31,6 +31,8 @@ func readPairs(ctx context.Context, t *testing.T, pairs migrate.Pairs) (comparer
 			return found, nil
 		case err != nil:
 			return found, err
+		case before == nil || before.Err == nil && after.Err != nil:
+			continue
 		case before.ID != after.ID || before.Number == 0 || !before.Context.Equal(after.Context):
 			t.Errorf("%+v is the other side of %+v", after, before)
 		}
@@ -58,15 +60,15 @@ func runPairs(t *testing.T, base string) *Dir {
 	return f
 }
 
-// undoPairs reads what a run in place has changed, and how many files were left out.
-func undoPairs(t *testing.T, base string, f *Dir) (found comparer, changed, notMade int64, err error) {
+// undoPairs reads what a run in place has changed, and counts the files by their state.
+func undoPairs(t *testing.T, base string, f *Dir) (found comparer, counts undo.Counts, err error) {
 	t.Helper()
 	pairs, err := f.Pairs(undo.File{Path: undo.Path(filepath.Join(base, "journal")), Input: testHeader.Input})
 	if err != nil {
 		t.Fatal(err)
 	}
 	found, err = readPairs(t.Context(), t, pairs)
-	return found, pairs.Changed(), pairs.NotApplied(), errors.Join(err, pairs.Close())
+	return found, pairs.Counts, errors.Join(err, pairs.Close())
 }
 
 // What a run in place has changed is compared with what is there now; what others have changed is left out, and counted.
@@ -74,9 +76,9 @@ func TestPairsOfAFolderInPlace(t *testing.T) {
 	base := t.TempDir()
 	f := runPairs(t, base)
 	all := comparer{"a.dek": {"blob a", "kblob a"}, "b.dek": {"blob b", "kblob b"}, "raw.dek": {"blob \x00 raw", "kblob \x00 raw"}, "sub/c.dek": {"blob c", "kblob c"}}
-	found, changed, notMade, err := undoPairs(t, base, f)
-	if err != nil || changed != 0 || notMade != 0 || len(found) != len(all) {
-		t.Fatalf("%v, %d changed, %d not made, %v", found, changed, notMade, err)
+	found, counts, err := undoPairs(t, base, f)
+	if err != nil || counts != (undo.Counts{Intact: 4}) || len(found) != len(all) {
+		t.Fatalf("%v, %+v, %v", found, counts, err)
 	}
 	for name, want := range all {
 		if found[name] != want {
@@ -89,16 +91,16 @@ func TestPairsOfAFolderInPlace(t *testing.T) {
 	if err := errors.Join(os.Remove(at("raw.dek")), os.Symlink("b.dek", at("raw.dek"))); err != nil {
 		t.Fatal(err)
 	}
-	found, changed, notMade, err = undoPairs(t, base, f)
-	if err != nil || len(found) != 0 || changed != 3 || notMade != 1 {
-		t.Errorf("%v, %d changed, %d not made, %v", found, changed, notMade, err)
+	found, counts, err = undoPairs(t, base, f)
+	if err != nil || len(found) != 0 || counts != (undo.Counts{Intact: 1, Replaced: 1, Reverted: 1, Deleted: 1}) {
+		t.Errorf("%v, %+v, %v", found, counts, err)
 	}
 	if err := errors.Join(os.Remove(at("raw.dek")), os.WriteFile(at("raw.dek"), make([]byte, maxReplacedBytes+1), 0o600), os.Remove(at("a.dek")), os.Remove(at("sub/c.dek.context"))); err != nil {
 		t.Fatal(err)
 	}
-	found, changed, notMade, err = undoPairs(t, base, f)
-	if err != nil || len(found) != 1 || found["sub/c.dek"] != all["sub/c.dek"] || changed != 2 || notMade != 1 {
-		t.Errorf("%v, %d changed, %d not made, %v", found, changed, notMade, err)
+	found, counts, err = undoPairs(t, base, f)
+	if err != nil || len(found) != 1 || found["sub/c.dek"] != all["sub/c.dek"] || counts != (undo.Counts{Intact: 1, Replaced: 1, Reverted: 1, Deleted: 1}) {
+		t.Errorf("%v, %+v, %v", found, counts, err)
 	}
 }
 
@@ -127,9 +129,9 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found, err := readPairs(t.Context(), t, pairs); err == nil || len(found) != 2 || found["a.dek"] != [2]string{"blob a", "kblob a"} || pairs.Changed() != 0 {
+	if found, err := readPairs(t.Context(), t, pairs); err == nil || len(found) != 2 || found["a.dek"] != [2]string{"blob a", "kblob a"} || pairs.Replaced != 0 {
 		t.Errorf(`%v, %d changed, %v; want an error, len(found) = 2, found["a.dek"] = [2]string{"blob a", "kblob a"} `+
-			"and pairs.Changed() = 0", found, pairs.Changed(), err)
+			"and pairs.Replaced = 0", found, pairs.Replaced, err)
 	}
 	if err := pairs.Close(); err != nil {
 		t.Fatal(err)

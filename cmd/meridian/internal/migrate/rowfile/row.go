@@ -76,6 +76,8 @@ const (
 	CodeRegion    = "OtherRegion" // the blob belongs to a third region, or to another destination key
 	CodeNoTarget  = "NoTarget"    // neither the row nor the mapping names a target key
 	CodeChanged   = "Changed"     // another writer changed the row, and its value is kept
+	CodeLocked    = "Locked"      // another transaction kept the row locked
+	CodeReverted  = "Reverted"    // a moved row holds its old blob again
 	CodeTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
 	CodeText      = "Text"        // the blob holds a text, which the method cannot transfer
 )

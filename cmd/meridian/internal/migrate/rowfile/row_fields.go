@@ -3,6 +3,7 @@ package rowfile
 import (
 	"bytes"
 	"io"
+	"unicode/utf8"
 
 	"meridian/crypto/blobtext"
 )
@@ -17,14 +18,44 @@ func (r *Row) ReadBlob(column *blobtext.Column, text []byte) {
 	r.Source = columnText(text)
 }
 
-// columnText is the original text of a blob in a table column.
-type columnText []byte
+// minEncodedBytes is the length from which a binary value that is valid Base64 or hexadecimal counts as encoded. No raw
+// ciphertext of that length consists of such digits by chance.
+const minEncodedBytes = 32
 
-// ColumnValues returns the old and the new value for the column that [Row.ReadBlob] has read. If isText is true, both
-// are the column's literal text. Otherwise they are raw blobs, which the column stores as standard Base64 or as bytes.
+// ReadBinaryBlob reads a blob from a binary table column. The column holds either the raw blob, or its text as the API
+// returned it.
+func (r *Row) ReadBinaryBlob(column *blobtext.Column, value []byte) {
+	r.Blob = value
+	if len(value) < minEncodedBytes || !utf8.Valid(value) {
+		return
+	}
+	blob, form, err := blobtext.Parse(value, make([]byte, blobtext.MaxDecodedLen(len(value))))
+	if err != nil {
+		return
+	}
+	column.Learn(value, form)
+	r.Blob = blob
+	r.form = form
+	r.Source = binaryText(value)
+}
+
+// columnText and binaryText are the original text of a blob in a text column and in a binary column.
+type (
+	columnText []byte
+	binaryText []byte
+)
+
+// ColumnValues returns the old and the new value for the column that the row was read from. If isText is true, both are
+// the column's literal text. Otherwise they are raw blobs, which the column stores as standard Base64 or as bytes.
 func (r *Row) ColumnValues(column *blobtext.Column, blob []byte) (before, after []byte, isText bool) {
-	if form := column.Form(r.form); form != nil {
-		return r.Source.(columnText), form.Append(nil, blob), true
+	form := column.Form(r.form)
+	switch text := r.Source.(type) {
+	case binaryText:
+		return text, form.Append(nil, blob), true
+	case columnText:
+		if form != nil {
+			return text, form.Append(nil, blob), true
+		}
 	}
 	return r.Blob, blob, false
 }

@@ -2,29 +2,55 @@ package table
 
 import (
 	"context"
+	"encoding/base64"
+	"time"
 
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-// database is the SQL access to one table. It knows nothing about runs. Keys are strings that the database can parse
-// again: integers in decimal, UUIDs, text as is, and bytes in hex.
+// database is the access to one table. It knows nothing about runs. [keyColumns] describes the keys.
 type database interface {
-	// page returns up to the given number of rows, in key order, starting after a key or at the beginning if after is
-	// nil. cut is true if maxPageBytes ended the page early.
-	page(ctx context.Context, after *string, rows int) (page []record, cut bool, err error)
+	// page reads rows in key order. It returns [errMiscount] if they are not all the rows of their range.
+	page(ctx context.Context, r pageRequest) (page, error)
 	// find returns the row for each key, or nil if there is none. The database's collation decides which keys are
 	// equal.
 	find(ctx context.Context, keys []string) ([]*record, error)
-	// swap replaces Before with After in one transaction, and reports which changes were applied. The changes have
-	// distinct keys. If guarded is true, a row must also still meet the condition and name the same target key. After
-	// an error it is unknown whether the transaction committed, except that [errAltered] means that it did not.
-	swap(ctx context.Context, changes []change, guarded bool) ([]bool, error)
+	// swap replaces Before with After in one transaction, and waits for no row. The changes have distinct keys. If
+	// guarded is true, a row must also still meet the condition and name the same target key. After an error it is
+	// unknown whether the transaction committed, except that [errAltered] means that it did not.
+	swap(ctx context.Context, changes []change, guarded bool) ([]swapStatus, error)
 	// checkWritable checks that the server and the user's privileges allow swap, without writing anything.
 	checkWritable(ctx context.Context) error
 	// classify returns the class of an error.
 	classify(err error) errorClass
-	close() error
+	// dropConnections closes the idle connections, which may lead to a server that has been replaced.
+	dropConnections()
+	close()
 }
+
+// pageRequest asks for the rows after a key that meet the condition.
+type pageRequest struct {
+	after *string // nil for the beginning
+	rows  int     // the most rows to return
+	// window, if not 0, is the most rows to examine, whether or not they meet the condition.
+	window int
+}
+
+// page holds all rows of a range of keys that meet the condition.
+type page struct {
+	records []record
+	last    *string // the last key of the range; nil if the range reaches the end of the table
+	cut     bool    // maxPageBytes ended the page early
+}
+
+// swapStatus says what a transaction did with a change.
+type swapStatus int
+
+const (
+	swapPassed    swapStatus = iota // the row is locked or missing
+	swapUnchanged                   // the row did not match, or the database ignored the write
+	swapApplied
+)
 
 // change is an update of one row.
 type change struct {
@@ -39,8 +65,9 @@ type record struct {
 	blob     []byte // the column's raw content; empty if larger than maxColumnBytes
 	context  textValue
 	to       textValue
-	meets    bool // the row meets the condition
-	keyIndex int  // index of the key by which find found it
+	entries  []textValue // as in [Spec.Entries]
+	meets    bool        // the row meets the condition
+	keyIndex int         // index of the key by which find found it
 }
 
 // textValue is the content of a text column.
@@ -49,13 +76,19 @@ type textValue struct {
 	value *string // nil for NULL, or if larger than maxColumnBytes
 }
 
+// text returns the value, or "" if there is none.
+func (v textValue) text() string {
+	if v.value == nil {
+		return ""
+	}
+	return *v.value
+}
+
 // bytes returns the number of bytes read for the row.
 func (r *record) bytes() int {
-	n := len(r.key) + len(r.blob)
-	for _, t := range []textValue{r.context, r.to} {
-		if t.value != nil {
-			n += len(*t.value)
-		}
+	n := len(r.key) + len(r.blob) + len(r.context.text()) + len(r.to.text())
+	for _, e := range r.entries {
+		n += len(e.text())
 	}
 	return n
 }
@@ -72,6 +105,7 @@ type errorClass int
 const (
 	classFatal      errorClass = iota // stops the run
 	classConnection                   // the connection or the server is temporarily unavailable
+	classReadOnly                     // the server accepts no writes, as during a failover
 	classConflict                     // deadlock, serialization failure or lock timeout
 	classCanceled                     // the statement timed out or was canceled on the server
 	classRow                          // caused by the values of a row
@@ -81,7 +115,7 @@ const (
 
 // isTransient reports whether a retry may succeed.
 func (t errorClass) isTransient() bool {
-	return t == classConnection || t == classConflict || t == classCanceled
+	return t == classConnection || t == classReadOnly || t == classConflict || t == classCanceled
 }
 
 // columnKind is the type of a column, as far as it matters here.
@@ -90,17 +124,30 @@ type columnKind int
 const (
 	kindInteger  columnKind = iota
 	kindUnsigned            // MySQL only
-	kindUUID
 	kindText
 	kindBytes
+	kindOther // such as a UUID or a date; only for keys
 )
 
 // layout holds the results of inspecting a table.
 type layout struct {
 	name       string // quoted, with its schema
-	keyKind    columnKind
-	order      string     // describes the key order: the type, and the collation for text
-	blobKind   columnKind // kindText for encoded blobs, kindBytes for raw blobs
+	key        keyColumns
+	blobKind   columnKind // kindText or kindBytes
 	maxBlobLen int64      // capacity of the blob column in characters or bytes; 0 if unlimited
 	rows       int64      // estimated row count; -1 if unknown
+	versioned  bool       // the database keeps the old versions of the rows
+	// flushDelay is how long after a commit the server may still lose it in a crash.
+	flushDelay time.Duration
 }
+
+// columnValue returns the old or new blob of a change as the column stores it.
+func (l *layout) columnValue(c undo.Change, blob []byte) string {
+	if l.blobKind == kindText && !c.Text {
+		return encode(blob)
+	}
+	return string(blob)
+}
+
+// encode returns a blob in standard Base64, as a text column stores it.
+func encode(blob []byte) string { return base64.StdEncoding.EncodeToString(blob) }

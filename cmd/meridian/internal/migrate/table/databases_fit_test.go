@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // fitCase is a table that cannot be moved, and why.
@@ -24,12 +26,16 @@ func TestUnfitTables(t *testing.T) {
 		return s
 	}
 	common := []fitCase{
-		{"id int, b text", plain, "no unique index of its own"},
-		{"id int, b text, PRIMARY KEY (b(20))", plain, "primary key is b"},
-		{"id int, k int, b text, PRIMARY KEY (id, k)", plain, "composite primary key (id, k)"},
+		{"id int, b text", plain, "no unique index consists of exactly (id)"},
+		{"id int, k int PRIMARY KEY, b text", plain, "try --key k"},
+		{"id int, k int, b text, PRIMARY KEY (id, k)", plain, "try --key id,k"},
+		{"id int, k int, b text, UNIQUE (id, k)", with(func(s *Spec) { s.Key = "id,k" }), `"id" is nullable`},
+		{"id int PRIMARY KEY, k int, b text", with(func(s *Spec) { s.Key = "id,k" }), "exactly (id, k)"},
+		{"id int PRIMARY KEY, b text, c date", with(func(s *Spec) { s.Entries = []ContextEntry{{"on", "c"}} }), `column "c" is of type date`},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Entries = []ContextEntry{{"on", "c"}} }), `there is no column "c"`},
 		{"id int UNIQUE, b text", plain, "is nullable"},
 		{"id int PRIMARY KEY, b int", plain, "want"},
-		{"id date PRIMARY KEY, b text", plain, `key column "id" is of type date`},
+		{"id float PRIMARY KEY, b text", plain, `key column "id" is of type float`},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Key = "nr" }), `there is no column "nr"; the columns are b, id`},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Blob = "blob" }), `there is no column "blob"`},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Context = "c" }), `there is no column "c"`},
@@ -46,9 +52,6 @@ func TestUnfitTables(t *testing.T) {
 	}
 	for name, s := range servers(t) {
 		for _, c := range common {
-			if name == "postgres" {
-				c.columns = strings.ReplaceAll(c.columns, "b(20)", "b")
-			}
 			t.Run(name+" "+c.fault, func(t *testing.T) {
 				s.create(t, "fit", c.columns)
 				s.isUnfit(t, c.spec, c.fault)
@@ -66,7 +69,8 @@ func (s *server) isUnfit(t *testing.T, spec Spec, fault string) {
 	}
 	table, err := Open(t.Context(), source, spec)
 	if err == nil {
-		t.Errorf("Open returned %+v; want an error", table.Close())
+		table.Close()
+		t.Fatalf("Open succeeded; want %q", fault)
 	}
 	if !errors.Is(err, ErrUnsupported) && !errors.Is(err, ErrNoTable) || !strings.Contains(err.Error(), fault) {
 		t.Errorf("%v, want %q", err, fault)
@@ -239,17 +243,21 @@ type planned struct {
 
 // plans are the statements of a run.
 func (t *Table) plans(tb testing.TB, key string) []planned {
-	switch db := t.db.(type) {
-	case *postgres:
-		return []planned{{db.first + limit(100), nil}, {db.next + limit(100), []any{key}}, {db.byKeys, []any{[]string{key}}}, {db.guarded, []any{[]string{key}, []string{"a"}, []string{"b"}, []string{""}}}}
-	case *mySQL:
-		value, err := db.keyValue(key)
+	db := t.db.(*sqlDatabase)
+	var all []planned
+	add := func(text string, args []any, err error) {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		return []planned{{db.first + limit(100), nil}, {db.next + limit(100), []any{value}}, {strings.TrimSuffix(db.byKey[0]+"0"+db.byKey[1], ";"), []any{value}}, {strings.TrimSuffix(db.guarded, ";"), []any{"b", value, "a"}}}
+		all = append(all, planned{text, args})
 	}
-	return nil
+	add(db.pageQuery(nil, nil, 100))
+	add(db.pageQuery(&key, nil, 100))
+	if p, ok := db.dialect.(*postgres); ok { // MySQL is told which index to use for these
+		add(p.findQuery([]string{key}, true))
+		add(p.updateQuery([]change{{Change: undo.Change{Key: key, After: []byte("b")}}}))
+	}
+	return all
 }
 
 // explain returns the plan of a statement as text.

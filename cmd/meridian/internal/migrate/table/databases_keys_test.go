@@ -157,9 +157,9 @@ func TestKeyInOtherLetters(t *testing.T) {
 // swapEach changes every row at once, twice, and puts it back.
 func swapEach(t *testing.T, table *Table, keys []string) {
 	t.Helper()
-	records, err := table.db.find(t.Context(), keys)
-	if err != nil || len(records) != len(keys) {
-		t.Fatalf("%d of %q, %v; want len(records) = %d and no error", len(records), keys, err, len(keys))
+	records, err := table.db.find(t.Context(), slices.Repeat(keys, 2)) // an undo log can have a key twice
+	if err != nil || len(records) != 2*len(keys) || slices.Contains(records, nil) {
+		t.Fatalf("%d of %q, %v; want each row twice", len(records), keys, err)
 	}
 	var changes, back []change
 	for i, key := range keys {

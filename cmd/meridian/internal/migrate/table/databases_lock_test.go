@@ -65,7 +65,7 @@ func TestLockedTable(t *testing.T) {
 			if _, err := Open(ctx, source, spec); !errors.Is(err, context.Canceled) {
 				t.Errorf("opened and ended: %v; want context.Canceled", err)
 			}
-			if _, _, err := table.db.page(t.Context(), nil, 1); table.db.classify(err) != classConflict {
+			if _, err := table.db.page(t.Context(), pageRequest{rows: 1}); table.db.classify(err) != classConflict {
 				t.Errorf("read: %v; want table.db.classify(err) = %v", err, classConflict)
 			}
 			if _, err := table.db.swap(t.Context(), threeChanges(), true); table.db.classify(err) != classConflict {

@@ -17,7 +17,7 @@ func (s *server) texts(t *testing.T, name string, rows int) {
 		s.exec(t, fmt.Sprintf("INSERT INTO %s SELECT 'k' || lpad(n::text, 6, '0'), 'YWJj' FROM generate_series(1, %d) AS n", name, rows))
 		return
 	}
-	s.exec(t, fmt.Sprintf("INSERT INTO %s SELECT concat('k', lpad(seq, 6, '0')), 'YWJj' FROM seq_1_to_%d", name, rows))
+	s.exec(t, fmt.Sprintf("INSERT INTO %s SELECT concat('k', lpad(seq, 6, '0')), 'YWJj' FROM %s", name, s.series(rows)))
 }
 
 // A page has as many rows as were asked for, the first one and those behind a key, and if nobody says 1000: no query
@@ -38,9 +38,9 @@ func TestRowsOfAPage(t *testing.T) {
 					if left := map[bool]int{true: rows, false: rows - 1}[after == nil]; n > left {
 						want = left
 					}
-					page, cut, err := table.db.page(t.Context(), after, n)
-					if err != nil || cut || len(page) != want {
-						t.Errorf("asked for %d: %d rows, cut %v, %v; want %d", n, len(page), cut, err, want)
+					p, err := table.db.page(t.Context(), pageRequest{after: after, rows: n})
+					if err != nil || p.cut || len(p.records) != want {
+						t.Errorf("asked for %d: %d rows, cut %v, %v; want %d", n, len(p.records), p.cut, err, want)
 					}
 				}
 			}

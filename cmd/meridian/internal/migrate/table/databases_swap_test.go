@@ -102,8 +102,8 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 					last, err)
 			}
 			got := strings.Join(failures(t, journalFile), ", ")
-			if got != "2 2 RefusedByServer, 3 3 Locked, 4 4 ColumnTooShort" {
-				t.Errorf(`failures %s; want "2 2 RefusedByServer, 3 3 Locked, 4 4 ColumnTooShort"`, got)
+			if got != "2 2 RefusedByServer, 4 4 ColumnTooShort, 3 3 Locked" {
+				t.Errorf(`failures %s; want "2 2 RefusedByServer, 4 4 ColumnTooShort, 3 3 Locked"`, got)
 			}
 			if err := tx.Commit(); err != nil {
 				t.Fatal(err)

@@ -5,6 +5,7 @@ package table
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -31,12 +32,15 @@ func servers(t testing.TB) map[string]*server {
 			t.Fatal(err)
 		}
 		s := &server{url: text, quote: postgresQuote}
-		if name == "postgres" {
-			s.db = source.openPostgres()
-		} else if s.db, err = source.openMySQL(true); err != nil {
-			t.Fatal(err)
-		} else {
+		if name == "mysql" {
 			s.quote = mySQLQuote
+			// The test's own sessions wait for locks and stay open, as those of an application do.
+			source.mysql.Params = map[string]string{"autocommit": "1"}
+			source.mysql.ReadTimeout = 0
+		}
+		s.db, err = source.openPool()
+		if err != nil {
+			t.Fatal(err)
 		}
 		t.Cleanup(func() {
 			if err := s.db.Close(); err != nil {
@@ -58,7 +62,10 @@ func (s *server) in(t testing.TB, name, options string) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other.db = source.openPostgres()
+	other.db, err = source.openPool()
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() {
 		if err := other.db.Close(); err != nil {
 			t.Error(err)
@@ -106,10 +113,26 @@ func (s *server) open(t testing.TB, spec Spec) *Table {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := table.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(table.Close)
 	return table
+}
+
+// isMariaDB tells MariaDB from MySQL.
+func (s *server) isMariaDB(t testing.TB) bool {
+	t.Helper()
+	var version string
+	if err := s.db.QueryRowContext(t.Context(), "SELECT version()").Scan(&version); err != nil {
+		t.Fatal(err)
+	}
+	return strings.Contains(version, "MariaDB")
+}
+
+// series returns a relation of MySQL or MariaDB whose column seq counts from 1 to n, which may be up to 100,000.
+func (s *server) series(n int) string {
+	digits := "(SELECT 0 AS d" + strings.Repeat(" UNION ALL SELECT %d", 9) + ")"
+	digits = fmt.Sprintf(digits, 1, 2, 3, 4, 5, 6, 7, 8, 9)
+	return fmt.Sprintf(
+		"(SELECT 1 + a.d + 10*b.d + 100*c.d + 1000*d.d + 10000*e.d AS seq FROM %[1]s a, %[1]s b, %[1]s c, %[1]s d, %[1]s e "+
+			"HAVING seq <= %[2]d ORDER BY seq LIMIT %[2]d) AS series", digits, n,
+	)
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 
@@ -20,6 +23,44 @@ var (
 	// ErrNoTable means that a table or column does not exist or is not visible to the user.
 	ErrNoTable = errors.New("not found")
 )
+
+var (
+	errReadOnly = errors.New("the database does not accept writes")
+	// errMiscount means that a page does not have as many rows as the database counts in its range of keys.
+	errMiscount = errors.New(
+		"the rows that the database returned do not match its own count, so rows would be missed; check the key's " +
+			"index, any proxy that limits results, and that the condition always selects the same rows",
+	)
+	errRowSecurity = errors.New(
+		"row-level security now hides rows of the table from this user; connect as a user that can see all rows " +
+			"(BYPASSRLS)",
+	)
+	// errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger
+	// may have changed it to a value that a rollback would not recognize.
+	errAltered = errors.New(
+		"a trigger or rule on the table changes the written value or the key; the write was rolled back",
+	)
+)
+
+// classifyCommon classifies an error that did not come from the server.
+func classifyCommon(err error) errorClass {
+	var broken net.Error
+	switch {
+	case errors.Is(err, context.Canceled):
+		return classFatal
+	case errors.Is(err, errReadOnly):
+		return classReadOnly
+	case errors.Is(err, errRowSecurity):
+		return classDenied
+	case errors.Is(err, errAltered):
+		return classRow
+	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, net.ErrClosed), errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken),
+		errors.Is(err, mysql.ErrInvalidConn), errors.Is(err, pgconn.ErrConnClosed):
+		return classConnection
+	}
+	return classFatal
+}
 
 // Error is an error from a database or from the connection to it.
 type Error struct {
@@ -96,24 +137,21 @@ func isPreparedElsewhere(pgErr *pgconn.PgError) bool {
 	return pgErr.Code == "42P05" || pgErr.Code == "26000"
 }
 
-// keyNotUniqueError returns the error for a key column without a unique index. primary lists the primary key's columns.
-func keyNotUniqueError(key, primary string) error {
-	switch {
-	case strings.Contains(primary, ", "):
-		return fmt.Errorf(
-			"%w: column %q is not unique by itself, and a composite primary key (%s) is not supported; choose a column "+
-				"that has its own unique index",
-			ErrUnsupported, key, primary,
-		)
-	case primary != "":
-		return fmt.Errorf(
-			"%w: column %q has no unique index; the primary key is %s", ErrUnsupported, key, primary,
-		)
+// keyNotUniqueError returns the error for key columns that are not those of a unique index.
+func keyNotUniqueError(key []string, indexes []index) error {
+	hint := ""
+	if len(indexes) > 0 {
+		hint = "; try --key " + strings.Join(indexes[0].columns, ",")
 	}
 	return fmt.Errorf(
-		"%w: column %q has no unique index of its own that covers whole values and is always valid", ErrUnsupported,
-		key,
+		"%w: no unique index consists of exactly (%s), covers whole values and is always valid%s", ErrUnsupported,
+		strings.Join(key, ", "), hint,
 	)
+}
+
+// keyTypeError returns the error for a key column of an unsupported type.
+func keyTypeError(c column, want string) error {
+	return fmt.Errorf("%w: the key column %q is of type %s; want %s", ErrUnsupported, c.name, c.kind, want)
 }
 
 // keyGeneratedError returns the error for a generated key column.

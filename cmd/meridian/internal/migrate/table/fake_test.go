@@ -24,13 +24,18 @@ type fake struct {
 	// before is called before each swap; what it returns is the answer.
 	before func(call int, changes []change) error
 	// after is called behind each swap that was made; what it returns is the answer.
-	after  func(call int) error
-	barred error // what checkWritable says
-	layout layout
-	probed func()
-	calls  int
-	reads  int
-	asked  []int // rows, by each read
+	after func(call int) error
+	// beforeRead and beforeFind are called before each page and each lookup. An error is returned to the caller.
+	beforeRead func(pageRequest) error
+	beforeFind func(keys []string) error
+	locked     func(key string) bool // reports whether another transaction has locked a row
+	where      string
+	barred     error // what checkWritable says
+	layout     layout
+	probed     func()
+	calls      int
+	reads      int
+	asked      []int // rows, by each read
 }
 
 var (
@@ -41,21 +46,38 @@ var (
 	errCode = errors.New("a code of its own")
 )
 
-func (f *fake) page(_ context.Context, after *string, rows int) (page []record, cut bool, err error) {
+func (f *fake) page(_ context.Context, request pageRequest) (p page, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
-	f.asked = append(f.asked, rows)
-	size := 0
-	for _, key := range f.keys() {
-		if r := f.rows[key]; (after == nil || key > *after) && len(page) < rows {
-			if size += r.bytes(); size > maxPageBytes && len(page) > 0 {
-				return page, true, nil
-			}
-			page = append(page, r)
+	f.asked = append(f.asked, request.rows)
+	if f.beforeRead != nil {
+		if err := f.beforeRead(request); err != nil {
+			return p, err
 		}
 	}
-	return page, false, nil
+	size := 0
+	examined := 0
+	for _, key := range f.keys() {
+		if request.after != nil && key <= *request.after {
+			continue
+		}
+		examined++
+		if r := f.rows[key]; !f.outside[key] {
+			size += r.bytes()
+			p.cut = size > maxPageBytes && len(p.records) > 0
+			if p.cut {
+				p.last = &p.records[len(p.records)-1].key
+				return p, nil
+			}
+			p.records = append(p.records, r)
+		}
+		if len(p.records) == request.rows || examined == request.window {
+			p.last = &key
+			break
+		}
+	}
+	return p, nil
 }
 
 func (f *fake) keys() []string {
@@ -70,6 +92,11 @@ func (f *fake) keys() []string {
 func (f *fake) find(_ context.Context, keys []string) ([]*record, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.beforeFind != nil {
+		if err := f.beforeFind(keys); err != nil {
+			return nil, err
+		}
+	}
 	found := make([]*record, len(keys))
 	for i, key := range keys {
 		if r, there := f.rows[key]; there {
@@ -80,7 +107,7 @@ func (f *fake) find(_ context.Context, keys []string) ([]*record, error) {
 	return found, nil
 }
 
-func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]bool, error) {
+func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]swapStatus, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls++
@@ -89,14 +116,19 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]bool, 
 			return nil, err
 		}
 	}
-	applied := make([]bool, len(changes))
+	applied := make([]swapStatus, len(changes))
 	for i, c := range changes {
 		r, there := f.rows[c.Key]
-		if there && !f.ignored[c.Key] && string(r.blob) == f.layout.columnValue(c.Change, c.Before) && (!guarded || !f.outside[c.Key] && valueOf(r.to.value) == c.to) {
+		if !there || f.locked != nil && f.locked(c.Key) {
+			continue
+		}
+		applied[i] = swapUnchanged
+		isGuardMet := !guarded || !f.outside[c.Key] && r.to.text() == c.to
+		if !f.ignored[c.Key] && f.layout.compare(c.Change, &r) == undo.StateBefore && isGuardMet {
 			r.blob = []byte(f.layout.columnValue(c.Change, c.After))
 			r.size = int64(len(r.blob))
 			f.rows[c.Key] = r
-			applied[i] = true
+			applied[i] = swapApplied
 		}
 	}
 	if f.after != nil {
@@ -105,14 +137,6 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]bool, 
 		}
 	}
 	return applied, nil
-}
-
-// valueOf is a text, empty for NULL.
-func valueOf(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 func (f *fake) put(key, blob string) {
@@ -139,10 +163,11 @@ func (f *fake) classify(err error) errorClass {
 	case errors.Is(err, errCode):
 		return classUnknown
 	}
-	return classFatal
+	return classifyCommon(err)
 }
 
-func (f *fake) close() error { return nil }
+func (f *fake) dropConnections() {}
+func (f *fake) close()           {}
 
 // newFake returns a fake database whose rows have the keys 01, 02 and so on.
 func newFake(blobs ...string) *fake {
@@ -160,19 +185,25 @@ func (f *fake) table(t testing.TB) *Table {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Table{source: source, spec: Spec{Page: f.size, Blob: "wrapped"}, db: f, layout: f.layout}
+	return &Table{source: source, spec: Spec{Page: f.size, Blob: "wrapped", Where: f.where}, db: f, layout: f.layout}
 }
 
 // run migrates the fake's rows.
 func (f *fake) run(t testing.TB, journalFile string, method migrate.Method) (journal.Checkpoint, error) {
 	t.Helper()
+	return migrate.Run(t.Context(), f.config(t, journalFile, method))
+}
+
+// config returns the configuration of a run over the fake's rows.
+func (f *fake) config(t testing.TB, journalFile string, method migrate.Method) migrate.Config {
+	t.Helper()
 	table := f.table(t)
-	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile))
-	medium.batchRows = method.BatchSize() // so that a test knows what is written when
-	return migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1,
-		Store: medium,
-	})
+	store := table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile))
+	store.batchRows = method.BatchSize() // so that a test knows what is written when
+	return migrate.Config{
+		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method,
+		CheckpointInterval: 1, Parallel: 1, Store: store, NeedsSource: isUnmarked,
+	}
 }
 
 // wantBlobs fails the test unless the rows hold these blobs.

@@ -86,3 +86,18 @@ func TestPairsWithABrokenContext(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestBinaryColumnKeepsItsEncoding(t *testing.T) {
+	forms := func(blob string) []string {
+		plain := base64.StdEncoding.EncodeToString([]byte(blob))
+		return []string{blob, plain, plain + "\n", hex.EncodeToString([]byte(blob))}
+	}
+	blob := "\x01 a blob that is long enough to be one"
+	f := newFake(forms(blob)...)
+	journalFile := journalPath(t)
+	if last, err := f.run(t, journalFile, smallBatches{batch: 3}); err != nil || last.Counts != (journal.Counts{Moved: 4}) {
+		t.Fatalf("got %+v, %v; want 4 moved rows", last, err)
+	}
+	f.wantBlobs(t, forms("moved:"+blob)...)
+	rollBack(t, f, journalFile, undo.Result{Restored: 4}, forms(blob)...)
+}

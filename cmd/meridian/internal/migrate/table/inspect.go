@@ -1,8 +1,8 @@
 package table
 
 import (
-	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,105 +11,183 @@ import (
 
 // inspector queries a database's catalog about one table.
 type inspector interface {
-	// findTable checks that the table exists and is supported, and records it in the inspector and the layout. It must
-	// be called first.
+	syntax() syntax
+	// findTable checks that the table exists and is supported, and records it in the selection. It must be called first.
 	findTable(ctx context.Context, schema, name string) error
-	columns(ctx context.Context) (map[string]column, error)
-	// checkKey checks the key column's type, finds the index that makes it unique, and records its kind and order in
-	// the layout.
-	checkKey(ctx context.Context, key column) error
+	readColumns(ctx context.Context) (map[string]column, error)
+	// uniqueIndexes returns the unique indexes that cover whole values and are always valid, the primary key first.
+	uniqueIndexes(ctx context.Context) ([]index, error)
+	// setKey checks the types of the index's columns, and records them as the selection's key.
+	setKey(ctx context.Context, x index, columns map[string]column) error
+	// asText returns the SQL for a column's value as text.
+	asText(c column) string
+}
+
+// syntax describes a dialect's names and column types. The lists of types are separated by spaces.
+type syntax struct {
+	quote              byte
+	texts, bytes, json string
+	scalars            string // the other types that can be the value of a context entry
+	blobs              string // texts and bytes, worded for an error message
 }
 
 // column describes a column of a table.
 type column struct {
+	name      string
+	sql       string // the name, quoted and with the table's alias
 	kind      string // the name of its type
 	nullable  bool
 	maxLen    int64 // in characters, or bytes if binary; 0 if unlimited
 	generated bool
-	number    int    // PostgreSQL: the attribute number
-	fullType  string // MySQL: the type with its attributes
+	fullType  string // MySQL: the type with its attributes. PostgreSQL: the quoted name of an enum type.
 	collation string // MySQL only
 }
 
-// columnTypes lists a database's supported column types, separated by spaces.
-type columnTypes struct {
-	texts, bytes, json string
-	blobs              string // texts and bytes, worded for an error message
+// index is a unique index.
+type index struct {
+	name       string
+	columns    []string
+	collations []uint32 // PostgreSQL: the oid for each column, or 0
 }
 
-// inspect checks that a table can be migrated, and fills in l.
-func inspect(ctx context.Context, i inspector, spec Spec, types columnTypes, l *layout, schema, name string) error {
-	if err := i.findTable(ctx, schema, name); err != nil {
-		return err
+// inspect checks that the table can be migrated, and prepares the selection.
+func (d *sqlDatabase) inspect(ctx context.Context) (layout, error) {
+	quote := d.syntax().quote
+	schema, name, err := parseTable(d.spec.Table, quote)
+	if err != nil {
+		return layout{}, fmt.Errorf("%w: table: %w", ErrUnsupported, err)
 	}
-	columns, err := i.columns(ctx)
+	if err := d.findTable(ctx, schema, name); err != nil {
+		return layout{}, err
+	}
+	columns, err := d.readColumns(ctx)
+	if err != nil {
+		return layout{}, err
+	}
+	if err := d.inspectKey(ctx, columns); err != nil {
+		return layout{}, err
+	}
+	if err := d.inspectBlob(columns); err != nil {
+		return layout{}, err
+	}
+	if err := d.inspectTexts(columns); err != nil {
+		return layout{}, err
+	}
+	return d.layout, d.checkReadable(ctx)
+}
+
+// inspectKey finds the unique index that consists of the key's columns.
+func (d *sqlDatabase) inspectKey(ctx context.Context, columns map[string]column) error {
+	names := d.spec.keyNames()
+	if _, ok := columns[d.spec.Key]; ok { // a name may itself contain a comma
+		names = []string{d.spec.Key}
+	}
+	for _, name := range names {
+		switch c, ok := columns[name]; {
+		case !ok:
+			return noColumnError(name, columns)
+		case c.generated:
+			return keyGeneratedError(name)
+		}
+	}
+	indexes, err := d.uniqueIndexes(ctx)
 	if err != nil {
 		return err
 	}
-	key, ok := columns[spec.Key]
-	if !ok {
-		return noColumnError(spec.Key, columns)
+	sorted := func(names []string) []string { return slices.Sorted(slices.Values(names)) }
+	at := slices.IndexFunc(indexes, func(x index) bool { return slices.Equal(sorted(x.columns), sorted(names)) })
+	if at < 0 {
+		return keyNotUniqueError(names, indexes)
 	}
-	if err := i.checkKey(ctx, key); err != nil {
+	if err := d.setKey(ctx, indexes[at], columns); err != nil {
 		return err
 	}
-	blob, ok := columns[spec.Blob]
-	switch {
-	case key.nullable:
-		return fmt.Errorf(
-			"%w: the key column %q is nullable, and rows with a NULL key would be missed; declare it NOT NULL",
-			ErrUnsupported, spec.Key,
-		)
-	case !ok:
-		return noColumnError(spec.Blob, columns)
-	case blob.generated:
-		return fmt.Errorf("%w: column %q is generated, and cannot be written", ErrUnsupported, spec.Blob)
-	case slices.Contains(strings.Fields(types.texts), blob.kind):
-		l.blobKind = kindText
-	case slices.Contains(strings.Fields(types.bytes), blob.kind):
-		l.blobKind = kindBytes
-	default:
-		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, spec.Blob, blob.kind, types.blobs)
+	for i, name := range indexes[at].columns {
+		if columns[name].nullable {
+			return fmt.Errorf(
+				"%w: the key column %q is nullable, and rows with a NULL key would be missed; declare it NOT NULL",
+				ErrUnsupported, name,
+			)
+		}
+		d.key[i].place = slices.Index(names, name)
 	}
-	l.maxBlobLen = blob.maxLen
-	return cmp.Or(
-		checkTextColumn(spec.Context, types.json+" "+types.texts, columns),
-		checkTextColumn(spec.To, types.texts, columns),
-	)
+	return nil
 }
 
-// checkTextColumn returns an error if an optional column is configured but is missing or has none of the given types.
-func checkTextColumn(name, types string, columns map[string]column) error {
-	c, ok := columns[name]
-	switch want := strings.Fields(types); {
-	case name == "" || slices.Contains(want, c.kind):
-		return nil
+// inspectBlob checks the ciphertext column, and selects it.
+func (d *sqlDatabase) inspectBlob(columns map[string]column) error {
+	types := d.syntax()
+	blob, ok := columns[d.spec.Blob]
+	switch {
 	case !ok:
-		return noColumnError(name, columns)
+		return noColumnError(d.spec.Blob, columns)
+	case blob.generated:
+		return fmt.Errorf("%w: column %q is generated, and cannot be written", ErrUnsupported, blob.name)
+	case slices.Contains(strings.Fields(types.texts), blob.kind):
+		d.blobKind = kindText
+	case slices.Contains(strings.Fields(types.bytes), blob.kind):
+		d.blobKind = kindBytes
 	default:
-		return fmt.Errorf(
-			"%w: column %q is of type %s; want %s", ErrUnsupported, name, c.kind, strings.Join(want, ", "),
-		)
+		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, blob.name, blob.kind, types.blobs)
 	}
+	d.maxBlobLen = blob.maxLen
+	d.blob = quoteName(blob.name, types.quote)
+	d.columns = []string{blob.sql}
+	return nil
 }
+
+// inspectTexts checks the columns for the encryption context and the target key, and selects them.
+func (d *sqlDatabase) inspectTexts(columns map[string]column) error {
+	types := d.syntax()
+	type wanted struct{ name, types string }
+	var all []wanted
+	if d.spec.Context != "" {
+		all = append(all, wanted{d.spec.Context, types.json + " " + types.texts})
+	}
+	if d.spec.To != "" {
+		all = append(all, wanted{d.spec.To, types.texts})
+	}
+	for _, e := range d.spec.Entries {
+		all = append(all, wanted{e.Column, types.texts + " " + types.scalars})
+	}
+	for _, w := range all {
+		c, ok := columns[w.name]
+		if !ok {
+			return noColumnError(w.name, columns)
+		}
+		if want := strings.Fields(w.types); !slices.Contains(want, c.kind) {
+			return fmt.Errorf(
+				"%w: column %q is of type %s; want %s", ErrUnsupported, c.name, c.kind, strings.Join(want, ", "),
+			)
+		}
+		d.columns = append(d.columns, d.asText(c))
+	}
+	return nil
+}
+
+// ErrCondition is [ErrUnsupported] for a condition that the database rejects.
+var ErrCondition = fmt.Errorf("%w: invalid condition", ErrUnsupported)
 
 // checkReadable uses EXPLAIN to check that the condition is valid and that the user may run the query for the first
 // page. It reads no rows. With a condition, even a missing privilege may be reported as an invalid condition.
-func checkReadable(ctx context.Context, db interface {
-	database
-	explain(ctx context.Context, query string, args ...any) error
-}, spec Spec, table, first string) error {
-	if spec.Where != "" {
-		err := db.explain(ctx, "SELECT 1 FROM "+table+" AS t WHERE CASE WHEN\n"+spec.Where+"\nTHEN 1 ELSE 0 END = 1")
-		if err != nil && !db.classify(err).isTransient() && !errors.Is(err, context.Canceled) {
-			return fmt.Errorf("%w: invalid condition: %w", ErrUnsupported, err)
+func (d *sqlDatabase) checkReadable(ctx context.Context) error {
+	return d.transact(ctx, modeRead, func(tx *sql.Tx) error {
+		if d.spec.Where != "" {
+			err := explain(ctx, tx, "SELECT 1 FROM "+d.from+" WHERE CASE WHEN\n"+d.spec.Where+"\nTHEN 1 ELSE 0 END = 1")
+			if err != nil && !d.classify(err).isTransient() && !errors.Is(err, context.Canceled) {
+				return fmt.Errorf("%w: %w", ErrCondition, err)
+			}
+			if err != nil {
+				return err
+			}
 		}
+		first, _, err := d.pageQuery(nil, nil, 1)
 		if err != nil {
 			return err
 		}
-	}
-	if err := db.explain(ctx, first); err != nil {
-		return fmt.Errorf("reading %s: %w", table, err)
-	}
-	return nil
+		if err := explain(ctx, tx, first); err != nil {
+			return fmt.Errorf("reading %s: %w", d.name, err)
+		}
+		return nil
+	})
 }

@@ -1,273 +1,226 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 )
 
-// mySQL implements database for MySQL and MariaDB.
+// mySQL is the dialect of MySQL and MariaDB. Keys are compared and ordered by the columns' own collations, which are
+// those of the unique index, so no two keys compare equal.
 type mySQL struct {
-	db              *sql.DB
-	multi           *sql.DB // allows multiple statements per query
-	layout          layout
-	first, next     string    // select the first page, and the page after a key
-	change, guarded string    // update one row, without and with the guard
-	byKey           [2]string // select one row; the key's index goes between the two parts
-	blobs           string    // select the blobs for a list of keys, which must be appended
-	guards          bool      // guarded has a parameter for the target key
+	*selection
+	pool          *sql.DB
+	database      string // the default schema
+	schema, table string // as the server spells them
+	rowEnd        string // for a system-versioned table, the column with the end of a version's validity
+	// byKey is the table with the key's index forced, because a scan would lock other rows too.
+	byKey string
 }
 
 const mySQLQuote = '`'
 
-// prepare builds the SQL statements. Keys are compared and ordered by the column's own collation, which is that of its
-// unique index, so no two keys compare equal.
-func (m *mySQL) prepare(spec Spec) {
-	quoted := func(name string) string { return "t." + quoteName(name, mySQLQuote) }
-	key := quoted(spec.Key)
-	blob := quoted(spec.Blob)
-	table := m.layout.name
-	keyText := key
-	if m.layout.keyKind == kindBytes {
-		keyText = "HEX(" + key + ")"
+// afterBegin does nothing, because prepareMySQL sets up the session.
+func (m *mySQL) afterBegin(context.Context, *sql.Tx, txMode) error { return nil }
+
+// beforeCommit rejects a write to a read-only server. An administrator's write would succeed there, but the server may
+// have become a replica.
+func (m *mySQL) beforeCommit(ctx context.Context, tx *sql.Tx, mode txMode) error {
+	if mode != modeWrite {
+		return nil
 	}
-	exact := blob
-	if m.layout.blobKind == kindText {
-		// Compare bytes, because the column's collation may treat different letters as equal.
-		exact = "CAST(CONVERT(" + blob + " USING utf8mb4) AS BINARY)"
-	}
-	list, where := spec.selectList(keyText, mySQLQuote, "")
-	m.first = fmt.Sprintf("SELECT %sTRUE, 0 FROM %s AS t WHERE %s ORDER BY %s", list, table, where, key)
-	m.next = fmt.Sprintf("SELECT %sTRUE, 0 FROM %s AS t WHERE %s > ? AND %s ORDER BY %s", list, table, key, where, key)
-	m.byKey[0] = fmt.Sprintf("SELECT %sCASE WHEN %s THEN TRUE ELSE FALSE END, ", list, where)
-	m.byKey[1] = fmt.Sprintf(" FROM %s AS t WHERE %s = ?;", table, key)
-	m.blobs = fmt.Sprintf(
-		"SELECT CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END FROM %s AS t WHERE %s IN ", blob, maxColumnBytes, blob,
-		table, key,
-	)
-	m.change = fmt.Sprintf("UPDATE %s AS t SET %s = ? WHERE %s = ? AND %s = ?", table, blob, key, exact)
-	m.guarded = m.change + " AND " + where
-	if spec.To != "" {
-		m.guarded += " AND CAST(CONVERT(COALESCE(" + quoted(spec.To) + ", '') USING utf8mb4) AS BINARY) = ?"
-		m.guards = true
-	}
-	m.change = m.change + ";"
-	m.guarded = m.guarded + ";"
+	return m.checkNotReadOnly(ctx, tx)
 }
 
-// keyValue converts a key to a parameter of the column's type, so that the index is used.
-func (m *mySQL) keyValue(key string) (any, error) {
-	switch m.layout.keyKind {
-	case kindInteger:
-		return strconv.ParseInt(key, 10, 64)
-	case kindUnsigned:
-		return strconv.ParseUint(key, 10, 64)
-	case kindBytes:
-		return hex.DecodeString(key)
-	default:
-		return key, nil
+func (m *mySQL) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
+	var readOnly string
+	if err := tx.QueryRowContext(ctx, "SELECT @@global.read_only").Scan(&readOnly); err != nil {
+		return err
 	}
+	if isReadOnly(readOnly) {
+		return fmt.Errorf("%w: this server is read-only (read_only) and may be a replica", errReadOnly)
+	}
+	return nil
 }
 
-func (m *mySQL) page(ctx context.Context, after *string, rows int) (page []record, cut bool, err error) {
-	if after == nil {
-		return queryPage(ctx, m.db, m.first+limit(rows))
+// isReadOnly interprets the read_only variable. It is a number, or since MariaDB 12 one of several words.
+func isReadOnly(value string) bool { return value != "0" && value != "OFF" }
+
+// keyValues converts a key to parameters of the columns' types, so that the index is used.
+func (m *mySQL) keyValues(key string) ([]any, error) {
+	texts, err := m.key.split(key)
+	values := make([]any, len(texts))
+	for i := 0; i < len(texts) && err == nil; i++ {
+		switch m.key[i].kind {
+		case kindInteger:
+			values[i], err = strconv.ParseInt(texts[i], 10, 64)
+		case kindUnsigned:
+			values[i], err = strconv.ParseUint(texts[i], 10, 64)
+		case kindBytes:
+			values[i], err = hex.DecodeString(texts[i])
+		default:
+			values[i] = texts[i]
+		}
 	}
-	key, err := m.keyValue(*after)
+	return values, err
+}
+
+// compareKey compares column by column, because the optimizer uses no index to compare rows of values.
+func (m *mySQL) compareKey(key string, isAfter bool, args *[]any) (string, error) {
+	values, err := m.keyValues(key)
 	if err != nil {
-		return nil, false, err
+		return "", err
 	}
-	return queryPage(ctx, m.db, m.next+limit(rows), key)
+	strict := " < ?"
+	final := " <= ?"
+	if isAfter {
+		strict = " > ?"
+		final = strict
+	}
+	last := len(m.key) - 1
+	condition := ""
+	for i, c := range m.key[:last] {
+		condition += "(" + c.ordered + strict + " OR " + c.ordered + " = ? AND "
+		*args = append(*args, values[i], values[i])
+	}
+	*args = append(*args, values[last])
+	return condition + m.key[last].ordered + final + strings.Repeat(")", last), nil
 }
 
-// find sends one statement per key, many in one query, because that is the only way to tell which key matched each row.
-func (m *mySQL) find(ctx context.Context, keys []string) ([]*record, error) {
-	found := make([]*record, len(keys))
-	for next := 0; next < len(keys); {
-		var text strings.Builder
-		var args []any
-		for size := 0; next < len(keys); next++ {
-			size += len(m.byKey[0]) + len(m.byKey[1]) + 2*len(keys[next]) + 64
-			if size > maxQueryBytes && len(args) > 0 {
-				break
-			}
-			key, err := m.keyValue(keys[next])
-			if err != nil {
-				return nil, err
-			}
-			text.WriteString(m.byKey[0] + strconv.Itoa(next) + m.byKey[1])
-			args = append(args, key)
-		}
-		records, err := queryRecords(ctx, m.multi, text.String(), args...)
+const (
+	// maxStatementRows limits the keys of a statement, because the server compares each row with each key.
+	maxStatementRows = 125
+	// maxStatementBytes limits the values of a statement. They appear twice and may double by escaping, and the result
+	// must be below the smallest max_allowed_packet in common use.
+	maxStatementBytes = 256 << 10
+)
+
+// keyedStatement holds the parts of a statement that picks a value for each of several keys.
+type keyedStatement struct {
+	rows  int    // the number of keys that it covers
+	value string // a CASE expression
+	where string
+	args  []any // of value and then of where
+}
+
+// statementFor returns the parts of a statement for the first keys: as many as fit, but at least one. valueOf returns
+// the parameter for a key, and its size. Without keys, the statement matches no row.
+func (m *mySQL) statementFor(keys []string, valueOf func(i int) (value any, size int)) (keyedStatement, error) {
+	if len(keys) == 0 {
+		return keyedStatement{value: "NULL", where: "FALSE"}, nil
+	}
+	var s keyedStatement
+	var keyArgs []any
+	for size := 0; s.rows < min(len(keys), maxStatementRows) && size < maxStatementBytes; s.rows++ {
+		key, err := m.keyValues(keys[s.rows])
 		if err != nil {
-			return nil, err
+			return s, err
 		}
-		for i := range records {
-			found[records[i].keyIndex] = &records[i]
-		}
+		value, valueSize := valueOf(s.rows)
+		size += len(keys[s.rows]) + valueSize
+		keyArgs = append(keyArgs, key...)
+		s.args = append(append(s.args, key...), value)
+	}
+	s.args = append(s.args, keyArgs...)
+	if len(m.key) == 1 {
+		s.value = "CASE " + m.key[0].ordered + strings.Repeat(" WHEN ? THEN ?", s.rows) + " END"
+		s.where = m.key[0].ordered + " IN (?" + strings.Repeat(", ?", s.rows-1) + ")"
+		return s, nil
+	}
+	matches := m.key[0].ordered + " = ?"
+	for _, c := range m.key[1:] {
+		matches += " AND " + c.ordered + " = ?"
+	}
+	s.value = "CASE" + strings.Repeat(" WHEN "+matches+" THEN ?", s.rows) + " END"
+	s.where = matches + strings.Repeat(" OR "+matches, s.rows-1)
+	return s, nil
+}
+
+// lockingRead is the format of a SELECT that locks rows and passes over those that are locked already. Versions without
+// SKIP LOCKED ignore the comments, and a locked row fails the statement there. MariaDB gets a timeout that it never
+// uses, because with 0 it rejects the commit after a row was skipped.
+const lockingRead = "/*M!100600 SET STATEMENT innodb_lock_wait_timeout = 1 FOR */ %s FOR UPDATE " +
+	"/*!80001 SKIP LOCKED */ /*M!100600 SKIP LOCKED */"
+
+// findRows gives a repeated key the row of its first occurrence, because the server returns each row only once.
+func (m *mySQL) findRows(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error) {
+	found, err := m.findFirst(ctx, tx, keys, lock)
+	if err != nil || !slices.Contains(found, nil) {
+		return found, err
+	}
+	byKey := map[string]*record{}
+	for i, key := range keys {
+		found[i] = cmp.Or(found[i], byKey[key])
+		byKey[key] = found[i]
 	}
 	return found, nil
 }
 
-// maxQueryBytes limits a multi-statement query. It is below the smallest max_allowed_packet in common use.
-const maxQueryBytes = 1 << 20
-
-// swap sends one UPDATE per row, many in one query. Each finds its row by the unique key, and so locks no other row.
-func (m *mySQL) swap(ctx context.Context, changes []change, guarded bool) ([]bool, error) {
-	conn, err := m.multi.Conn(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	applied, err := m.transaction(ctx, conn, changes, guarded)
-	if err == nil {
-		return applied, nil
-	}
-	if _, rollbackErr := conn.ExecContext(ctx, "ROLLBACK"); rollbackErr != nil {
-		// Discard the connection. The server then rolls the transaction back.
-		drop := func(any) error { return driver.ErrBadConn }
-		_ = conn.Raw(drop)
-	}
-	return nil, err
-}
-
-// transaction applies and verifies the changes and commits them. After an error the caller must roll back.
-func (m *mySQL) transaction(ctx context.Context, conn *sql.Conn, changes []change, guarded bool) ([]bool, error) {
-	if _, err := conn.ExecContext(ctx, "START TRANSACTION"); err != nil {
-		return nil, err
-	}
-	applied := make([]bool, 0, len(changes))
-	for len(applied) < len(changes) {
-		some, err := m.send(ctx, conn, changes[len(applied):], guarded)
+func (m *mySQL) findFirst(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error) {
+	found := make([]*record, len(keys))
+	for done := 0; ; {
+		s, err := m.statementFor(keys[done:], func(i int) (any, int) { return done + i, 0 })
 		if err != nil {
 			return nil, err
 		}
-		if err := m.verifyStored(ctx, conn, changes[len(applied):], some); err != nil {
-			return nil, err
+		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s", m.list(m.meets(), s.value), m.byKey, s.where)
+		if lock {
+			query = fmt.Sprintf(lockingRead, query)
 		}
-		applied = append(applied, some...)
+		err = m.eachRecord(ctx, tx, storeByKeyIndex(found), query, s.args...)
+		done += s.rows
+		if err != nil || done == len(keys) {
+			return found, err
+		}
 	}
-	_, err := conn.ExecContext(ctx, "COMMIT")
-	return applied, err
 }
 
-// verifyStored returns [errAltered] unless the applied changes are stored as written. One statement reads all of their
-// blobs. It need not match blobs to keys, because no two ciphertexts are equal.
-func (m *mySQL) verifyStored(ctx context.Context, conn *sql.Conn, changes []change, applied []bool) error {
-	want := map[string]int{}
-	var keys []any
-	for i, ok := range applied {
-		if !ok {
-			continue
-		}
-		key, err := m.keyValue(changes[i].Key)
+func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error {
+	for {
+		s, err := m.statementFor(keysOfChanges(changes), func(i int) (any, int) {
+			c := changes[i]
+			if m.blobKind == kindBytes {
+				return c.After, len(c.After)
+			}
+			text := m.columnValue(c.Change, c.After)
+			return text, len(text)
+		})
 		if err != nil {
 			return err
 		}
-		keys = append(keys, key)
-		want[m.layout.columnValue(changes[i].Change, changes[i].After)]++
-	}
-	if len(keys) == 0 {
-		return nil
-	}
-	err := eachRow(ctx, conn, func(rows *sql.Rows) error {
-		var blob sql.RawBytes
-		err := rows.Scan(&blob)
-		want[string(blob)]--
-		if want[string(blob)] == 0 {
-			delete(want, string(blob))
+		query := fmt.Sprintf("UPDATE %s SET t.%s = %s WHERE %s", m.byKey, m.blob, s.value, s.where)
+		if dry {
+			return explain(ctx, tx, query, s.args...)
 		}
-		return err
-	}, m.blobs+"(?"+strings.Repeat(", ?", len(keys)-1)+")", keys...)
-	if err == nil && len(want) > 0 { // some blob is missing or unexpected
-		return errAltered
-	}
-	return err
-}
-
-// send executes as many of the changes as fit in one query, and reports which of them were applied.
-func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guarded bool) (applied []bool, err error) {
-	statements, n, args, err := m.buildUpdates(changes, guarded)
-	if err != nil {
-		return nil, err
-	}
-	err = conn.Raw(func(c any) error {
-		exec, ok := c.(driver.ExecerContext)
-		if !ok {
-			return errors.New("the driver does not support multiple statements")
-		}
-		result, err := exec.ExecContext(ctx, statements, args)
-		if err != nil {
+		_, err = tx.ExecContext(ctx, query, s.args...)
+		changes = changes[s.rows:]
+		if err != nil || len(changes) == 0 {
 			return err
 		}
-		each, ok := result.(mysql.Result)
-		if !ok || len(each.AllRowsAffected()) != n {
-			return errors.New("the driver does not report the result of each statement")
-		}
-		for _, rows := range each.AllRowsAffected() {
-			applied = append(applied, rows == 1)
-		}
-		return nil
-	})
-	return applied, err
-}
-
-// buildUpdates returns a query for the first n changes: as many as fit in maxQueryBytes, but at least one.
-func (m *mySQL) buildUpdates(changes []change, guarded bool) (text string, n int, args []driver.NamedValue, err error) {
-	statement := m.change
-	if guarded {
-		statement = m.guarded
 	}
-	size := 0
-	for _, c := range changes {
-		size += len(statement) + 2*len(c.Key) + 2*len(c.Before) + 2*len(c.After) + 2*len(c.to) + 64
-		if size > maxQueryBytes && n > 0 { // size assumes that every byte is escaped
-			break
-		}
-		key, err := m.keyValue(c.Key)
-		if err != nil {
-			return "", 0, nil, err
-		}
-		var before, after any = c.Before, c.After
-		if m.layout.blobKind == kindText {
-			before = m.layout.columnValue(c.Change, c.Before)
-			after = m.layout.columnValue(c.Change, c.After)
-		}
-		values := []any{after, key, before}
-		if guarded && m.guards {
-			values = append(values, c.to)
-		}
-		for _, value := range values {
-			args = append(args, driver.NamedValue{Ordinal: len(args) + 1, Value: value})
-		}
-		n++
-	}
-	return strings.Repeat(statement, n), n, args, nil
 }
 
 // classify classifies an error by its MySQL error number.
 func (m *mySQL) classify(err error) errorClass {
 	var serverErr *mysql.MySQLError
 	if !errors.As(err, &serverErr) {
-		if errors.Is(err, mysql.ErrInvalidConn) {
-			return classConnection
-		}
-		return classifyConnError(err)
+		return classifyCommon(err)
 	}
 	switch serverErr.Number {
-	case 1205, 1213, 1020: // lock wait timeout, deadlock, record has changed since last read
+	case 1205, 1213, 1020, 1412: // lock wait timeout, deadlock, row or table has changed since the snapshot
 		return classConflict
 	case 1317, 1969, 3024: // interrupted, time limits of MariaDB and MySQL
 		return classCanceled
-	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927:
-		// too many connections, not in its cluster, shutdown, aborted, network, killed
+	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927, 4031:
+		// too many connections, not in its cluster, shutdown, aborted, network, killed, idle too long
 		return classConnection
 	case 1044, 1045, 1142, 1143, 1227, 1370, 1698:
 		// access denied: database, user, table, column, privilege, routine, user
@@ -275,11 +228,11 @@ func (m *mySQL) classify(err error) errorClass {
 	case 1048, 1062, 1264, 1265, 1366, 1406, 1452, 1644, 3819, 4025:
 		// NULL, duplicate, out of range, truncated, wrong value, too long, foreign key, signal, check
 		return classRow
-	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1290, 1598, 1792, 1836:
-		// disk, files, memory, table full, commit, log, read-only
+	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1598:
+		// disk, files, memory, table full, commit, log
 		return classFatal
+	case 1290, 1792, 1836:
+		return classReadOnly
 	}
 	return classUnknown
 }
-
-func (m *mySQL) close() error { return errors.Join(m.db.Close(), m.multi.Close()) }

@@ -1,63 +1,44 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 )
 
-// openMySQLTable connects and checks that the table can be migrated.
-func openMySQLTable(ctx context.Context, source *Source, spec Spec) (*mySQL, error) {
-	schema, name, err := parseTable(spec.Table, mySQLQuote)
-	if err != nil {
-		return nil, fmt.Errorf("%w: table: %w", ErrUnsupported, err)
+const mySQLIntegers = "tinyint smallint mediumint int bigint"
+
+func (m *mySQL) syntax() syntax {
+	return syntax{
+		quote: mySQLQuote, texts: "char varchar tinytext text mediumtext longtext", json: "json",
+		bytes: "varbinary tinyblob blob mediumblob longblob", scalars: mySQLIntegers + " uuid",
+		blobs: "char, varchar, varbinary, or a text or blob type",
 	}
-	if schema == "" {
-		schema = source.mysql.DBName
-	}
-	m := &mySQL{}
-	m.db, err = source.openMySQL(false)
-	if err != nil {
-		return nil, err
-	}
-	m.multi, err = source.openMySQL(true)
-	if err != nil {
-		return nil, errors.Join(err, m.db.Close())
-	}
-	i := &mySQLInspector{db: m.db, spec: spec, layout: &m.layout}
-	if err := inspect(ctx, i, spec, mySQLTypes, &m.layout, schema, name); err != nil {
-		return nil, errors.Join(err, m.close())
-	}
-	m.prepare(spec)
-	if err := checkReadable(ctx, m, spec, m.layout.name, m.first); err != nil {
-		return nil, errors.Join(err, m.close())
-	}
-	return m, nil
 }
 
-// mySQLInspector implements inspector for MySQL and MariaDB.
-type mySQLInspector struct {
-	db           *sql.DB
-	spec         Spec
-	layout       *layout
-	schema, name string // as the server spells them
+// asText drops the leading zeros of a ZEROFILL column, as an application that reads a number does.
+func (m *mySQL) asText(c column) string {
+	switch {
+	case slices.Contains(strings.Fields(mySQLIntegers), c.kind):
+		return "CAST(" + c.sql + " + 0 AS CHAR)"
+	case c.kind == "uuid":
+		return "CAST(" + c.sql + " AS CHAR)"
+	}
+	return c.sql
 }
 
-// mySQLTypes lists the supported column types.
-var mySQLTypes = columnTypes{
-	texts: "char varchar tinytext text mediumtext longtext", bytes: "varbinary tinyblob blob mediumblob longblob",
-	json:  "json",
-	blobs: "char, varchar or a text type (Base64), or varbinary or a blob type",
-}
-
-func (i *mySQLInspector) findTable(ctx context.Context, schema, name string) error {
+func (m *mySQL) findTable(ctx context.Context, schema, name string) error {
+	schema = cmp.Or(schema, m.database)
 	var kind, engine string
-	err := i.db.QueryRowContext(ctx, `
+	err := m.pool.QueryRowContext(ctx, `
 SELECT table_schema, table_name, table_type, COALESCE(engine, ''), COALESCE(table_rows, -1) FROM information_schema.tables
 WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) = ? AND CAST(table_name AS BINARY) = ? DESC LIMIT 1`,
-		schema, name, schema, name).Scan(&i.schema, &i.name, &kind, &engine, &i.layout.rows)
+		schema, name, schema, name).Scan(&m.schema, &m.table, &kind, &engine, &m.rows)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return fmt.Errorf(
@@ -68,12 +49,36 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	case err != nil:
 		return err
 	}
-	i.layout.name = quoteName(i.schema, mySQLQuote) + "." + quoteName(i.name, mySQLQuote)
-	if kind != "BASE TABLE" && kind != "SYSTEM VERSIONED" {
-		return fmt.Errorf("%w: %s is not a table, and a view has no unique key", ErrUnsupported, i.layout.name)
+	m.name = quoteName(m.schema, mySQLQuote) + "." + quoteName(m.table, mySQLQuote)
+	m.from = m.name + " AS t"
+	m.versioned = kind == "SYSTEM VERSIONED"
+	switch {
+	case m.versioned && m.spec.History:
+		m.from = m.name + " FOR SYSTEM_TIME ALL AS t"
+	case m.versioned:
+		if err := m.checkReadsPresent(ctx); err != nil {
+			return err
+		}
+	case kind != "BASE TABLE":
+		return fmt.Errorf("%w: %s is not a table, and a view has no unique key", ErrUnsupported, m.name)
 	}
+	return m.inspectEngine(ctx, engine)
+}
+
+// checkReadsPresent rejects a session that reads versioned tables as of some other time.
+func (m *mySQL) checkReadsPresent(ctx context.Context) error {
+	var asOf string
+	err := m.pool.QueryRowContext(ctx, "SELECT @@system_versioning_asof").Scan(&asOf)
+	if err == nil && asOf != "DEFAULT" {
+		return fmt.Errorf("%w: system_versioning_asof hides the current rows of %s; unset it", ErrUnsupported, m.name)
+	}
+	return err
+}
+
+// inspectEngine checks that the table's engine has transactions, and finds out how soon a commit is durable.
+func (m *mySQL) inspectEngine(ctx context.Context, engine string) error {
 	var transactions string
-	err = i.db.QueryRowContext(
+	err := m.pool.QueryRowContext(
 		ctx, "SELECT COALESCE(transactions, 'NO') FROM information_schema.engines WHERE engine = ?", engine,
 	).Scan(&transactions)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -82,124 +87,135 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	if transactions != "YES" {
 		return fmt.Errorf(
 			"%w: %s uses the %s engine, which has no transactions and locks whole tables; convert it to InnoDB",
-			ErrUnsupported, i.layout.name, engine,
+			ErrUnsupported, m.name, engine,
 		)
 	}
-	return nil
+	if engine != "InnoDB" {
+		return nil
+	}
+	// A session cannot ask for durable commits. The server looks once a second whether its periodic flush is due.
+	var seconds int
+	err = m.pool.QueryRowContext(
+		ctx, "SELECT IF(@@innodb_flush_log_at_trx_commit IN (1, 3), 0, @@innodb_flush_log_at_timeout + 1)",
+	).Scan(&seconds)
+	m.flushDelay = time.Duration(seconds) * time.Second
+	return err
 }
 
-func (i *mySQLInspector) columns(ctx context.Context) (map[string]column, error) {
+// implicitRowEnd is the hidden column of a versioned table that declares none itself.
+const implicitRowEnd = "row_end"
+
+func (m *mySQL) readColumns(ctx context.Context) (map[string]column, error) {
 	columns := map[string]column{}
-	return columns, eachRow(ctx, i.db, func(rows *sql.Rows) error {
-		var name string
+	m.rowEnd = ""
+	err := eachRow(ctx, m.pool, func(rows *sql.Rows) error {
 		var c column
-		err := rows.Scan(&name, &c.kind, &c.fullType, &c.nullable, &c.collation, &c.maxLen, &c.generated)
+		var expression string
+		err := rows.Scan(&c.name, &c.kind, &c.fullType, &c.nullable, &c.collation, &c.maxLen, &expression)
+		c.sql = "t." + quoteName(c.name, mySQLQuote)
 		c.kind = strings.ToLower(c.kind)
-		columns[name] = c
+		c.generated = expression != ""
+		if expression == "ROW END" {
+			m.rowEnd = c.name
+		}
+		columns[c.name] = c
 		return err
 	}, `
 SELECT column_name, data_type, column_type, is_nullable = 'YES', COALESCE(collation_name, ''), COALESCE(character_maximum_length, 0),
-	COALESCE(generation_expression, '') <> '' FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, i.schema, i.name)
+	COALESCE(generation_expression, '') FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, m.schema, m.table)
+	if m.versioned && m.rowEnd == "" {
+		m.rowEnd = implicitRowEnd
+		columns[m.rowEnd] = column{name: m.rowEnd, sql: "t." + m.rowEnd, kind: "timestamp", generated: true}
+	}
+	return columns, err
 }
 
-func (i *mySQLInspector) checkKey(ctx context.Context, key column) error {
-	switch key.kind {
-	case "tinyint", "smallint", "mediumint", "int", "bigint":
-		i.layout.order = "integer"
-		i.layout.keyKind = kindInteger
-		if strings.Contains(key.fullType, "unsigned") {
-			i.layout.keyKind = kindUnsigned
+// uniqueIndexes leaves out the column that the server adds to each unique index of a versioned table. All current rows
+// have the same value there.
+func (m *mySQL) uniqueIndexes(ctx context.Context) (found []index, err error) {
+	partial := map[string]bool{}
+	err = eachRow(ctx, m.pool, func(rows *sql.Rows) error {
+		var name, column string
+		var isPartial bool
+		err := rows.Scan(&name, &column, &isPartial)
+		if len(found) == 0 || found[len(found)-1].name != name {
+			found = append(found, index{name: name})
 		}
-	case "uuid":
-		i.layout.keyKind = kindUUID
-		i.layout.order = key.fullType // MariaDB has changed the order of UUIDs
-	case "char", "varchar":
-		i.layout.keyKind = kindText
-		i.layout.order = "text in collation " + key.collation
-	case "binary", "varbinary":
-		i.layout.keyKind = kindBytes
-		i.layout.order = "bytes"
-	default:
-		return fmt.Errorf(
-			"%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary",
-			ErrUnsupported, i.spec.Key, key.kind,
-		)
-	}
-	if key.generated {
-		return keyGeneratedError(i.spec.Key)
-	}
-	indexes, err := i.uniqueIndexes(ctx)
-	if err != nil {
-		return err
-	}
-	primary := ""
-	for _, x := range indexes {
-		if len(x.columns) == 1 && strings.EqualFold(x.columns[0], i.spec.Key) && !x.partial {
-			return nil
+		if last := &found[len(found)-1]; column != m.rowEnd {
+			last.columns = append(last.columns, column)
 		}
-		if x.name == "PRIMARY" {
-			primary = strings.Join(x.columns, ", ")
-		}
-	}
-	return keyNotUniqueError(i.spec.Key, primary)
-}
-
-// mySQLIndex is a unique index.
-type mySQLIndex struct {
-	name    string
-	columns []string
-	partial bool // covers only a column prefix, or is not a B-tree
-}
-
-// uniqueIndexes returns the table's unique indexes with their columns in order. An index is marked partial if it covers
-// only a prefix of a column or is not a B-tree.
-func (i *mySQLInspector) uniqueIndexes(ctx context.Context) (found []mySQLIndex, err error) {
-	err = eachRow(ctx, i.db, func(rows *sql.Rows) error {
-		var index, column string
-		var partial bool
-		err := rows.Scan(&index, &column, &partial)
-		if len(found) == 0 || found[len(found)-1].name != index {
-			found = append(found, mySQLIndex{name: index})
-		}
-		last := &found[len(found)-1]
-		last.columns = append(last.columns, column)
-		last.partial = last.partial || partial
+		partial[name] = partial[name] || isPartial
 		return err
 	}, `
-SELECT index_name, COALESCE(column_name, ''), sub_part IS NOT NULL OR index_type <> 'BTREE' FROM information_schema.statistics
-WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name, seq_in_index`, i.schema, i.name)
-	return found, err
+SELECT index_name, COALESCE(column_name, ''), column_name IS NULL OR sub_part IS NOT NULL OR index_type <> 'BTREE'
+FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? AND non_unique = 0
+ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, m.schema, m.table)
+	return slices.DeleteFunc(found, func(x index) bool { return partial[x.name] }), err
 }
 
-// checkWritable checks that the server is not read-only, and uses EXPLAIN to check that the user may update the table.
-func (m *mySQL) checkWritable(ctx context.Context) error {
-	var readOnly string
-	if err := m.db.QueryRowContext(ctx, "SELECT @@global.read_only").Scan(&readOnly); err != nil {
-		return err
+func (m *mySQL) setKey(ctx context.Context, x index, columns map[string]column) error {
+	m.byKey = m.from + " FORCE INDEX (" + quoteName(x.name, mySQLQuote) + ")"
+	names := x.columns
+	if m.versioned && m.spec.History {
+		names = append(slices.Clone(names), m.rowEnd)
 	}
-	if isReadOnly(readOnly) {
-		return fmt.Errorf("%w: this server is read-only (read_only) and may be a replica", ErrUnsupported)
-	}
-	placeholders := map[columnKind]string{
-		kindInteger: "0", kindUnsigned: "0", kindUUID: "00000000-0000-0000-0000-000000000000",
-	}
-	key, err := m.keyValue(placeholders[m.layout.keyKind])
-	if err == nil {
-		values := []any{[]byte{}, key, []byte{}}
-		if m.guards {
-			values = append(values, "")
+	m.key = make(keyColumns, len(names))
+	for i, name := range names {
+		var err error
+		m.key[i], err = m.keyColumn(ctx, columns[name])
+		if err != nil {
+			return err
 		}
-		err = m.explain(ctx, strings.TrimSuffix(m.guarded, ";"), values...)
-	}
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", m.layout.name, err)
+		m.key[i].place = i
 	}
 	return nil
 }
 
-// isReadOnly interprets the read_only variable. It is a number, or since MariaDB 12 one of several words.
-func isReadOnly(value string) bool { return value != "0" && value != "OFF" }
+// keyColumn describes a column of the key.
+func (m *mySQL) keyColumn(ctx context.Context, c column) (keyColumn, error) {
+	k := keyColumn{name: c.name, kind: kindOther, order: c.kind, ordered: c.sql, text: c.sql}
+	switch c.kind {
+	case "tinyint", "smallint", "mediumint", "int", "bigint":
+		k.order = "integer"
+		k.kind = kindInteger
+		if strings.Contains(c.fullType, "unsigned") {
+			k.kind = kindUnsigned
+		}
+	case "uuid":
+		k.order = c.fullType // MariaDB has changed the order of UUIDs
+	case "char", "varchar":
+		k.order = "text in collation " + c.collation
+	case "binary", "varbinary":
+		k.kind = kindBytes
+		k.order = "bytes"
+		k.text = "HEX(" + c.sql + ")"
+	case "date", "datetime":
+		k.text = "CAST(" + c.sql + " AS CHAR)"
+	case "timestamp":
+		k.text = "CAST(" + c.sql + " AS CHAR)"
+		return k, m.checkUTC(ctx, c)
+	default:
+		return k, keyTypeError(c, "an integer, uuid, char, varchar, binary, varbinary, date, datetime or timestamp")
+	}
+	return k, nil
+}
 
-func (m *mySQL) explain(ctx context.Context, query string, args ...any) error {
-	return eachRow(ctx, m.db, func(*sql.Rows) error { return nil }, "EXPLAIN "+query, args...)
+// checkUTC rejects a session in a local time zone, where two timestamps can have the same text. It does not change the
+// zone itself, because triggers and the condition depend on it too.
+func (m *mySQL) checkUTC(ctx context.Context, c column) error {
+	var zone string
+	err := m.pool.QueryRowContext(
+		ctx, "SELECT IF(@@time_zone = 'SYSTEM', @@system_time_zone, @@time_zone)",
+	).Scan(&zone)
+	if err != nil || zone == "UTC" || zone == "Etc/UTC" || zone == "+00:00" {
+		return err
+	}
+	reason := fmt.Sprintf("the key column %q is a timestamp", c.name)
+	if c.name == m.rowEnd {
+		reason = "the history of a versioned table is ordered by timestamps"
+	}
+	return fmt.Errorf(
+		"%w: %s, which can be ambiguous in the time zone %s; add time_zone='%%2B00:00' to the URL's parameters",
+		ErrUnsupported, reason, zone,
+	)
 }

@@ -5,223 +5,176 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-// postgres implements database for PostgreSQL.
+// postgres is the dialect of PostgreSQL.
 type postgres struct {
-	db     *sql.DB
-	layout layout
-	// SQL statements that select the first page, the page after a key and the rows for a list of keys, and that update
-	// rows without and with the guard.
-	first, next, byKeys, change, guarded string
+	*selection
+	pool  *sql.DB
+	table uint32 // oid
 }
 
 const postgresQuote = '"'
 
-// castKey returns SQL that converts the text expression to the key's type.
-func (k columnKind) castKey(text, sqlType string) string {
-	if k == kindBytes {
-		return "decode(" + text + ", 'hex')"
+const (
+	// postgresLockTimeout is how long a write waits for a lock that it cannot pass over, such as in a trigger. It is far
+	// below the default deadlock_timeout, so the server never ends the application's transaction instead of ours.
+	postgresLockTimeout = 50 * time.Millisecond
+	// postgresStatementTimeout applies if the server sets no limit. It expires before the client's own deadline, so
+	// that a slow statement is not mistaken for an outage.
+	postgresStatementTimeout = attemptTimeout - 5*time.Second
+)
+
+// afterBegin changes the settings for this transaction only, because a pooler may share the session.
+func (p *postgres) afterBegin(ctx context.Context, tx *sql.Tx, mode txMode) error {
+	lockTimeout := tableLockTimeout
+	if mode == modeWrite {
+		lockTimeout = postgresLockTimeout
 	}
-	return text + "::" + sqlType
+	_, err := tx.ExecContext(ctx, fmt.Sprintf(`
+SELECT set_config('lock_timeout', '%d', true), set_config('idle_in_transaction_session_timeout', '%d', true),
+	CASE current_setting('statement_timeout') WHEN '0' THEN set_config('statement_timeout', '%d', true) END,
+	CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END`,
+		lockTimeout.Milliseconds(), idleTimeout.Milliseconds(), postgresStatementTimeout.Milliseconds()))
+	return err
 }
 
-// prepare builds the SQL statements. A text key is compared in the collation of its unique index. In any other
-// collation two keys might be equal, and a page boundary between them would lose the second.
-func (p *postgres) prepare(spec Spec, keyType, collation string) {
-	quoted := func(name string) string { return "t." + quoteName(name, postgresQuote) }
-	key := quoted(spec.Key)
-	blob := quoted(spec.Blob)
-	table := p.layout.name
-	ordered := key
-	keyText := key + "::text"
-	if p.layout.keyKind == kindText {
-		ordered += " COLLATE " + collation
-	}
-	if p.layout.keyKind == kindBytes {
-		keyText = "encode(" + key + ", 'hex')"
-	}
-	exact := blob
-	array := "bytea[]"
-	if p.layout.blobKind == kindText {
-		exact = blob + ` COLLATE "C"`
-		array = "text[]"
-	}
-	list, where := spec.selectList(keyText, postgresQuote, "::text")
-	p.first = fmt.Sprintf("SELECT %strue, 0 FROM %s AS t WHERE %s ORDER BY %s", list, table, where, ordered)
-	p.next = fmt.Sprintf("SELECT %strue, 0 FROM %s AS t WHERE %s > %s AND %s ORDER BY %s",
-		list, table, ordered, p.layout.keyKind.castKey("$1::text", keyType), where, ordered)
-	// The parameter columns have names that no table uses, so that names in the condition refer to the table.
-	const (
-		given = `"meridian v"("meridian k", "meridian o", "meridian n", "meridian to")`
-		k     = `"meridian k"`  // key
-		o     = `"meridian o"`  // old blob
-		n     = `"meridian n"`  // new blob
-		to    = `"meridian to"` // target key
-	)
-	matches := ordered + " = " + p.layout.keyKind.castKey(k, keyType)
-	p.byKeys = fmt.Sprintf(
-		`SELECT %scoalesce(%s, false), "meridian place" - 1 FROM unnest($1::text[]) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s AS t ON %s`,
-		list, where, k, table, matches,
-	)
-	p.change = fmt.Sprintf(
-		"UPDATE %s AS t SET %s = %s FROM unnest($1::text[], $2::%s, $3::%s, $4::text[]) AS %s WHERE %s AND %s = %s",
-		table, quoteName(spec.Blob, postgresQuote), n, array, array, given, matches, exact, o,
-	)
-	p.guarded = p.change + " AND " + where
-	if spec.To != "" {
-		p.guarded += fmt.Sprintf(` AND coalesce(%s::text, '') COLLATE "C" = %s`, quoted(spec.To), to)
-	}
-	p.change = p.change + " RETURNING " + k
-	p.guarded = p.guarded + " RETURNING " + k
-}
-
-func (p *postgres) page(ctx context.Context, after *string, rows int) (page []record, cut bool, err error) {
-	tx, end, err := p.begin(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	defer end()
-	query := p.first
-	args := []any(nil)
-	if after != nil {
-		query = p.next
-		args = []any{*after}
-	}
-	page, cut, err = queryPage(ctx, tx, query+limit(rows), args...)
-	if err != nil {
-		return nil, false, err
-	}
-	return page, cut, tx.Commit()
-}
-
-// limit returns a LIMIT clause. The number is a literal because PostgreSQL would plan a parameter as if for many rows.
-func limit(rows int) string { return fmt.Sprintf(" LIMIT %d", rows) }
-
-func (p *postgres) find(ctx context.Context, keys []string) ([]*record, error) {
-	tx, end, err := p.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	records, err := queryRecords(ctx, tx, p.byKeys, keys)
-	if err != nil {
-		return nil, err
-	}
-	return byKeyIndex(records, len(keys)), tx.Commit()
-}
-
-// begin starts a transaction with a lock timeout. end rolls it back unless it was committed.
-func (p *postgres) begin(ctx context.Context) (tx *sql.Tx, end func(), err error) {
-	tx, err = p.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return nil, nil, err
-	}
-	end = func() { _ = tx.Rollback() } // the connection is dropped if it fails
-	if _, err := tx.ExecContext(ctx, fmt.Sprintf("SET LOCAL lock_timeout = '%ds'", lockTimeoutSeconds)); err != nil {
-		end()
-		return nil, nil, err
-	}
-	return tx, end, nil
-}
-
-// swap updates all rows with one statement. It waits briefly for rows that another writer has locked. Under READ
-// COMMITTED it then sees that writer's change and leaves the row alone.
-func (p *postgres) swap(ctx context.Context, changes []change, guarded bool) ([]bool, error) {
-	tx, end, err := p.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	indexes := make(map[string]int, len(changes))
-	keys := make([]string, len(changes))
-	to := make([]string, len(changes))
-	for i, c := range changes {
-		keys[i] = c.Key
-		to[i] = c.to
-		indexes[c.Key] = i
-	}
-	query := p.change
-	if guarded {
-		query = p.guarded
-	}
-	before, after := p.layout.values(changes)
-	applied := make([]bool, len(changes))
-	err = eachRow(ctx, tx, func(rows *sql.Rows) error {
-		var key string
-		err := rows.Scan(&key)
-		applied[indexes[key]] = true
-		return err
-	}, query, keys, before, after, to)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.verifyStored(ctx, tx, changes, applied); err != nil {
-		return nil, err
-	}
-	return applied, tx.Commit()
-}
-
-// verifyStored returns [errAltered] unless the applied changes are stored as written. RETURNING would not show the
-// effect of an AFTER trigger.
-func (p *postgres) verifyStored(ctx context.Context, tx *sql.Tx, changes []change, applied []bool) error {
-	var done []change
-	var keys []string
-	for i, c := range changes {
-		if applied[i] {
-			done = append(done, c)
-			keys = append(keys, c.Key)
-		}
-	}
-	records, err := queryRecords(ctx, tx, p.byKeys, keys)
-	if err != nil {
+// beforeCommit checks that no row was hidden. The transaction's lock on the table has kept row security from changing.
+// The setting row_security = off would do the same, but would also fail triggers that use other tables.
+func (p *postgres) beforeCommit(ctx context.Context, tx *sql.Tx, _ txMode) error {
+	var hidden bool
+	if err := tx.QueryRowContext(ctx, "SELECT row_security_active($1::text)", p.name).Scan(&hidden); err != nil {
 		return err
 	}
-	for i, r := range byKeyIndex(records, len(done)) {
-		if r == nil || string(r.blob) != p.layout.columnValue(done[i].Change, done[i].After) {
-			return errAltered
-		}
+	if hidden {
+		return errRowSecurity
 	}
 	return nil
 }
 
-// columnValue returns the old or new blob of a change as the column stores it.
-func (l *layout) columnValue(c undo.Change, blob []byte) string {
-	if l.blobKind == kindText && !c.Text {
-		return encode(blob)
+func (p *postgres) compareKey(key string, isAfter bool, args *[]any) (string, error) {
+	texts, err := p.key.split(key)
+	if err != nil {
+		return "", err
 	}
-	return string(blob)
+	values := make([]string, len(texts))
+	for i, text := range texts {
+		*args = append(*args, text)
+		values[i] = fmt.Sprintf(p.key[i].cast, fmt.Sprintf("$%d::text", len(*args)))
+	}
+	operator := "<="
+	if isAfter {
+		operator = ">"
+	}
+	return fmt.Sprintf("(%s) %s (%s)", p.key.ordered(), operator, strings.Join(values, ", ")), nil
 }
 
-// values returns the old and the new column values of the changes, as array parameters.
-func (l *layout) values(changes []change) (before, after any) {
-	if l.blobKind == kindBytes {
-		b := make([][]byte, len(changes))
-		a := make([][]byte, len(changes))
-		for i, c := range changes {
-			b[i] = c.Before
-			a[i] = c.After
+// givenKeys is a list of keys as a relation of parameters. Its columns have names that no table uses, so that names in
+// the condition refer to the table.
+type givenKeys struct {
+	arrays, names string // the SQL lists for unnest and for its alias
+	matches       string // the condition that joins the relation to the table
+	args          []any  // one array per column of the key
+}
+
+func (p *postgres) givenKeys(keys []string) (givenKeys, error) {
+	columns := make([][]string, len(p.key))
+	for _, key := range keys {
+		texts, err := p.key.split(key)
+		if err != nil {
+			return givenKeys{}, err
 		}
-		return b, a
+		for i, text := range texts {
+			columns[i] = append(columns[i], text)
+		}
 	}
-	b := make([]string, len(changes))
-	a := make([]string, len(changes))
+	var arrays, names, matches []string
+	var args []any
+	for i, c := range p.key {
+		name := fmt.Sprintf(`"meridian key %d"`, i)
+		arrays = append(arrays, fmt.Sprintf("$%d::text[]", i+1))
+		names = append(names, name)
+		matches = append(matches, c.ordered+" = "+fmt.Sprintf(c.cast, name))
+		args = append(args, columns[i])
+	}
+	return givenKeys{strings.Join(arrays, ", "), strings.Join(names, ", "), strings.Join(matches, " AND "), args}, nil
+}
+
+func (p *postgres) findRows(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error) {
+	query, args, err := p.findQuery(keys, lock)
+	if err != nil {
+		return nil, err
+	}
+	found := make([]*record, len(keys))
+	return found, p.eachRecord(ctx, tx, storeByKeyIndex(found), query, args...)
+}
+
+func (p *postgres) findQuery(keys []string, lock bool) (query string, args []any, err error) {
+	given, err := p.givenKeys(keys)
+	query = fmt.Sprintf(
+		`SELECT %s FROM unnest(%s) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s ON %s`,
+		p.list(p.meets(), `"meridian place" - 1`), given.arrays, given.names, p.from, given.matches,
+	)
+	if lock {
+		query += " FOR NO KEY UPDATE OF t SKIP LOCKED"
+	}
+	return query, given.args, err
+}
+
+func (p *postgres) update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error {
+	query, args, err := p.updateQuery(changes)
+	switch {
+	case err != nil:
+		return err
+	case dry:
+		return explain(ctx, tx, query, args...)
+	}
+	_, err = tx.ExecContext(ctx, query, args...)
+	return err
+}
+
+func (p *postgres) updateQuery(changes []change) (query string, args []any, err error) {
+	given, err := p.givenKeys(keysOfChanges(changes))
+	values := make([][]byte, len(changes))
 	for i, c := range changes {
-		b[i] = l.columnValue(c.Change, c.Before)
-		a[i] = l.columnValue(c.Change, c.After)
+		values[i] = []byte(p.columnValue(c.Change, c.After))
 	}
-	return b, a
+	array := "bytea[]"
+	if p.blobKind == kindText {
+		array = "text[]"
+	}
+	return fmt.Sprintf(
+		`UPDATE %s SET %s = "meridian new" FROM unnest(%s, $%d::%s) AS "meridian v"(%s, "meridian new") WHERE %s`,
+		p.from, p.blob, given.arrays, len(given.args)+1, array, given.names, given.matches,
+	), append(given.args, values), err
+}
+
+func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
+	var readOnly, replica bool
+	err := tx.QueryRowContext(
+		ctx, "SELECT current_setting('transaction_read_only')::boolean, pg_is_in_recovery()",
+	).Scan(&readOnly, &replica)
+	switch {
+	case err != nil:
+		return err
+	case replica:
+		return fmt.Errorf("%w: this server is a replica", errReadOnly)
+	case readOnly:
+		return fmt.Errorf("%w: default_transaction_read_only is on for this user, the database or the server. If you "+
+			"may override it for the migration, add ?default_transaction_read_only=off to the URL", errReadOnly)
+	}
+	return nil
 }
 
 // classify classifies an error by its SQLSTATE.
 func (p *postgres) classify(err error) errorClass {
 	var pgErr *pgconn.PgError
 	if !errors.As(err, &pgErr) {
-		return classifyConnError(err)
+		return classifyCommon(err)
 	}
 	switch pgErr.Code {
 	case "40001", "40P01", "55P03": // serialization, deadlock, lock not available
@@ -231,6 +184,8 @@ func (p *postgres) classify(err error) errorClass {
 	case "57P01", "57P02", "57P03", "57P05", "25P03", "53300":
 		// shut down, crashed, starting, idle too long, too many connections
 		return classConnection
+	case "25006":
+		return classReadOnly
 	case "42501": // insufficient privilege
 		return classDenied
 	}
@@ -244,10 +199,8 @@ func (p *postgres) classify(err error) errorClass {
 		return classDenied
 	case "22", "23", "44", "P0": // data, integrity, WITH CHECK OPTION, RAISE of a trigger
 		return classRow
-	case "25", "53", "58", "F0": // read-only and the like, disk full or no memory, files, configuration
+	case "25", "53", "58", "F0": // state of the transaction, disk full or no memory, files, configuration
 		return classFatal
 	}
 	return classUnknown
 }
-
-func (p *postgres) close() error { return p.db.Close() }

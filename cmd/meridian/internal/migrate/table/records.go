@@ -3,101 +3,104 @@ package table
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"unicode/utf8"
+	"strings"
 )
 
-// querier is a pool, a connection or a transaction.
+// querier is a pool or a transaction.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// eachRow runs a query and calls scan for each row of every result set.
+// errEnough ends [eachRow] early without an error.
+var errEnough = errors.New("no more rows are needed")
+
+// eachRow runs a query and calls scan for each row.
 func eachRow(ctx context.Context, in querier, scan func(*sql.Rows) error, query string, args ...any) error {
 	rows, err := in.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
-	for more := true; more; more = rows.NextResultSet() {
-		for rows.Next() {
-			if err := scan(rows); err != nil {
-				return errors.Join(err, rows.Close())
-			}
+	for err == nil && rows.Next() {
+		err = scan(rows)
+	}
+	if err == errEnough {
+		err = nil
+	}
+	return errors.Join(err, rows.Err(), rows.Close())
+}
+
+// explain runs EXPLAIN on a query and discards the plan, to learn whether the database accepts the query without
+// executing it.
+func explain(ctx context.Context, in querier, query string, args ...any) error {
+	return eachRow(ctx, in, func(*sql.Rows) error { return nil }, "EXPLAIN "+query, args...)
+}
+
+// selection holds the results of inspecting a table, and the parts of SQL that all statements share.
+type selection struct {
+	layout
+	spec    Spec
+	from    string   // the table with the alias t
+	blob    string   // the ciphertext column, quoted
+	columns []string // the expressions for the blob, the context, the target key and the entries that the spec has
+}
+
+// list returns the select list for [selection.eachRecord], given the expressions for its last two columns.
+func (s *selection) list(meets, keyIndex string) string {
+	var list strings.Builder
+	list.WriteString(s.key.texts())
+	for _, c := range s.columns {
+		fmt.Fprintf(
+			&list, ", COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END", c, c,
+			maxColumnBytes, c,
+		)
+	}
+	return list.String() + ", " + meets + ", " + keyIndex
+}
+
+// meets returns the SQL that tells whether a row meets the condition. It is never NULL.
+func (s *selection) meets() string {
+	return "CASE WHEN " + s.spec.condition() + " THEN TRUE ELSE FALSE END"
+}
+
+// eachRecord runs a query with the select list of [selection.list], and calls do for each row.
+func (s *selection) eachRecord(ctx context.Context, tx *sql.Tx, do func(record) error, query string, args ...any) error {
+	var r record
+	texts := make([]string, len(s.key))
+	entries := make([]textValue, len(s.spec.Entries))
+	var into []any
+	for i := range texts {
+		into = append(into, &texts[i])
+	}
+	into = append(into, &r.size, &r.blob)
+	if s.spec.Context != "" {
+		into = append(into, &r.context.size, &r.context.value)
+	}
+	if s.spec.To != "" {
+		into = append(into, &r.to.size, &r.to.value)
+	}
+	for i := range entries {
+		into = append(into, &entries[i].size, &entries[i].value)
+	}
+	into = append(into, &r.meets, &r.keyIndex)
+	return eachRow(ctx, tx, func(rows *sql.Rows) (err error) {
+		if err := rows.Scan(into...); err != nil {
+			return err
 		}
-	}
-	return errors.Join(rows.Err(), rows.Close())
-}
-
-// queryRecords runs a query and scans all of its rows as records.
-func queryRecords(ctx context.Context, in querier, query string, args ...any) (found []record, err error) {
-	err = eachRow(ctx, in, func(rows *sql.Rows) error {
-		r, err := scanRecord(rows)
-		found = append(found, r)
-		return err
-	}, query, args...)
-	return found, err
-}
-
-// queryPage is like queryRecords but stops before the record that would exceed maxPageBytes, and reports whether it
-// did. The first record is always included.
-func queryPage(ctx context.Context, in querier, query string, args ...any) (page []record, cut bool, err error) {
-	rows, err := in.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, false, err
-	}
-	for size := 0; rows.Next(); {
-		r, err := scanRecord(rows)
+		r.entries = append([]textValue(nil), entries...)
+		r.key, err = s.key.join(texts)
 		if err != nil {
-			return nil, false, errors.Join(err, rows.Close())
+			return err
 		}
-		size += r.bytes()
-		if size > maxPageBytes && len(page) > 0 {
-			cut = true
-			break
-		}
-		page = append(page, r)
-	}
-	return page, cut, errors.Join(rows.Err(), rows.Close())
+		return do(r)
+	}, query, args...)
 }
 
-// scanRecord scans these columns: the key; the size and value of the blob, the context and the target key; whether the
-// row meets the condition; and the index of its key. A key that is not UTF-8 is an error.
-func scanRecord(rows *sql.Rows) (r record, err error) {
-	err = rows.Scan(
-		&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex,
-	)
-	if err == nil && !utf8.ValidString(r.key) {
-		err = fmt.Errorf("the key %q is not UTF-8 and cannot be stored in the journal", r.key)
+// storeByKeyIndex returns a callback for [selection.eachRecord] that stores each record at the index of its key.
+func storeByKeyIndex(found []*record) func(record) error {
+	return func(r record) error {
+		found[r.keyIndex] = &r
+		return nil
 	}
-	return r, err
-}
-
-// byKeyIndex returns a slice with one element per requested key, which is nil for a key without a record.
-func byKeyIndex(records []record, keys int) []*record {
-	found := make([]*record, keys)
-	for i := range records {
-		found[records[i].keyIndex] = &records[i]
-	}
-	return found
-}
-
-// encode returns a blob in standard Base64, as a text column stores it.
-func encode(blob []byte) string { return base64.StdEncoding.EncodeToString(blob) }
-
-// classifyConnError classifies an error that did not come from the server.
-func classifyConnError(err error) errorClass {
-	var broken net.Error
-	switch {
-	case errors.Is(err, context.Canceled):
-		return classFatal
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
-		errors.Is(err, net.ErrClosed), errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken):
-		return classConnection
-	}
-	return classFatal
 }

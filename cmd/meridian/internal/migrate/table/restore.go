@@ -8,36 +8,38 @@ import (
 
 // Restore implements [undo.Restorer]. It also restores rows that no longer meet the table's condition.
 func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
-	records, err := t.lookUp(ctx, keysOf(changes))
-	if err != nil {
-		return nil, err
-	}
 	found := make([]undo.RowState, len(changes))
-	var back []change
-	var indexes []int
-	for i, c := range changes {
-		found[i] = t.compare(c, records[i])
-		if found[i] == undo.StateAfter {
-			back = append(back, change{Change: undo.Change{
-				Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text,
-			}})
-			indexes = append(indexes, i)
+	if dry {
+		records, err := t.lookUp(ctx, keysOf(changes))
+		if err != nil {
+			return nil, err
 		}
-	}
-	if dry || len(back) == 0 {
+		for i, c := range changes {
+			found[i] = t.layout.compare(c, records[i])
+		}
 		return found, nil
+	}
+	back := make([]change, len(changes))
+	for i, c := range changes {
+		back[i].Change = undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}
 	}
 	results, err := t.swapAll(ctx, back, false)
 	if err != nil {
 		return nil, wrapError(t.db, "writing the table", err)
 	}
+	// The results describe the reversed changes.
 	for i, r := range results {
 		switch {
-		// the database rejected or silently ignored the write
-		case r.rowErr != nil || r.found == undo.StateBefore:
-			found[indexes[i]] = undo.StateRejected
-		case r.found != undo.StateAfter: // another writer came first
-			found[indexes[i]] = undo.StateOther
+		case r.applied:
+			found[i] = undo.StateAfter
+		case r.locked:
+			found[i] = undo.StateLocked
+		case r.rowErr != nil, r.found == undo.StateBefore: // the database rejected or silently ignored the write
+			found[i] = undo.StateRejected
+		case r.found == undo.StateAfter:
+			found[i] = undo.StateBefore
+		default:
+			found[i] = r.found
 		}
 	}
 	return found, nil

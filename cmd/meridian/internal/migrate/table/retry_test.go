@@ -1,6 +1,7 @@
 package table
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,7 @@ func TestJudge(t *testing.T) {
 		"57P01": classConnection, "57P03": classConnection, "57P05": classConnection, "25P03": classConnection, "08006": classConnection, "53300": classConnection,
 		"42501": classDenied, "28P01": classDenied, "23514": classRow, "P0001": classRow,
 		"LH001": classUnknown, "42703": classUnknown, "XX000": classUnknown,
-		"53100": classFatal, "25006": classFatal, "58030": classFatal,
+		"53100": classFatal, "25006": classReadOnly, "58030": classFatal,
 	} {
 		if got := (*postgres)(nil).classify(fmt.Errorf("writing: %w", &pgconn.PgError{Code: code})); got != want {
 			t.Errorf("%s: %d, want %d", code, got, want)
@@ -26,7 +27,7 @@ func TestJudge(t *testing.T) {
 	}
 	for number, want := range map[uint16]errorClass{
 		1205: classConflict, 1213: classConflict, 1317: classCanceled, 1969: classCanceled, 3024: classCanceled, 1053: classConnection, 1047: classConnection, 1927: classConnection,
-		1142: classDenied, 1644: classRow, 4025: classRow, 31001: classUnknown, 1054: classUnknown, 1021: classFatal, 1290: classFatal,
+		1142: classDenied, 1644: classRow, 4025: classRow, 31001: classUnknown, 1054: classUnknown, 1021: classFatal, 1290: classReadOnly,
 	} {
 		if got := (*mySQL)(nil).classify(fmt.Errorf("writing: %w", &mysql.MySQLError{Number: number})); got != want {
 			t.Errorf("%d: %d, want %d", number, got, want)
@@ -46,11 +47,12 @@ func TestOpenedAgain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, left := time.Now(), test.times
-			_, err := openWithRetry(t.Context(), Spec{Table: "t"}, func() (*postgres, error) {
+			db := &sqlDatabase{dialect: &postgres{}}
+			_, err := retry(t.Context(), db, retryPolicy{timeout: openTimeout}, func(context.Context) (layout, error) {
 				if left--; left >= 0 {
-					return nil, test.err
+					return layout{}, test.err
 				}
-				return &postgres{}, nil
+				return layout{}, nil
 			})
 			if (err == nil) != test.opens || err != nil && !errors.Is(err, test.err) || time.Since(began) > openTimeout {
 				t.Errorf("%v, %d times: got %v after %s; want opened = %t, otherwise that error, within openTimeout",

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
@@ -29,7 +30,7 @@ type Source struct {
 	mysql    *mysql.Config
 }
 
-// dialTimeout is the default connection timeout for MySQL. PostgreSQL has connect_timeout.
+// dialTimeout is the connection timeout, unless the URL sets another.
 const dialTimeout = 10 * time.Second
 
 // ParseSource parses postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS, or the same with mysql:// or mariadb://.
@@ -109,6 +110,7 @@ func parsePostgres(text string) (*Source, error) {
 		// be used.
 		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
+	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, dialTimeout)
 	if cfg.RuntimeParams["application_name"] == "" {
 		cfg.RuntimeParams["application_name"] = applicationName
 	}
@@ -199,9 +201,10 @@ func parseMySQL(text string) (*Source, error) {
 			return nil, err
 		}
 	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = dialTimeout
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, dialTimeout)
+	// The driver commits without a context, so only these timeouts end a commit on a frozen connection.
+	cfg.ReadTimeout = cmp.Or(cfg.ReadTimeout, attemptTimeout+time.Second)
+	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, attemptTimeout+time.Second)
 	return &Source{mysql: cfg}, prepareMySQL(cfg)
 }
 
@@ -218,9 +221,6 @@ func tlsConfigWithCA(file, host string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: pool, ServerName: host, MinVersion: tls.VersionTLS12}, nil
 }
 
-// lockTimeoutSeconds is how long a statement waits for a locked row or table.
-const lockTimeoutSeconds = 2
-
 // prepareMySQL sets the driver options and session variables that our SQL relies on. They silently override those of
 // the URL.
 func prepareMySQL(cfg *mysql.Config) error {
@@ -236,9 +236,14 @@ func prepareMySQL(cfg *mysql.Config) error {
 		// Reads see current data, and locks end with the transaction.
 		"autocommit":      "1",
 		"completion_type": "0",
-		// The timeouts for a row lock and for a table lock.
-		"innodb_lock_wait_timeout": fmt.Sprint(lockTimeoutSeconds),
-		"lock_wait_timeout":        fmt.Sprint(lockTimeoutSeconds),
+		// InnoDB ends a deadlock by rolling back the smaller transaction, which is the application's. So a statement
+		// must not wait for a row, not even in a trigger. Only MariaDB accepts 0 and runs the comment.
+		"innodb_lock_wait_timeout": "1 /*M! - 1 */",
+		"lock_wait_timeout":        fmt.Sprint(tableLockTimeout.Seconds()),
+		"wait_timeout":             fmt.Sprint(idleTimeout.Seconds()),
+		// A sort must compare whole keys, and a result must have all rows.
+		"max_sort_length":  "65536",
+		"sql_select_limit": "18446744073709551615",
 	}
 	for name := range cfg.Params { // variable names are case-insensitive, so remove duplicates
 		if _, ok := ours[strings.ToLower(name)]; ok {
@@ -266,26 +271,32 @@ func disableCharPadding(params map[string]string) {
 // String returns the database's URL without user, password and parameters.
 func (s *Source) String() string {
 	if s.postgres != nil {
-		return fmt.Sprintf(
-			"postgres://%s/%s", net.JoinHostPort(s.postgres.Host, fmt.Sprint(s.postgres.Port)), s.postgres.Database,
-		)
+		return s.server() + s.postgres.Database
 	}
-	return fmt.Sprintf("mysql://%s/%s", s.mysql.Addr, s.mysql.DBName)
+	return s.server() + s.mysql.DBName
+}
+
+// server returns the part of String that comes before the name of the database.
+func (s *Source) server() string {
+	if s.postgres != nil {
+		return "postgres://" + net.JoinHostPort(s.postgres.Host, fmt.Sprint(s.postgres.Port)) + "/"
+	}
+	return "mysql://" + s.mysql.Addr + "/"
 }
 
 // GoString keeps %#v from printing the password.
 func (s *Source) GoString() string { return s.String() }
 
-// openPostgres returns a connection pool that connects lazily.
-func (s *Source) openPostgres() *sql.DB { return stdlib.OpenDB(*s.postgres) }
-
-// openMySQL returns a connection pool that connects lazily. multiStatements allows several statements per query.
-func (s *Source) openMySQL(multiStatements bool) (*sql.DB, error) {
-	cfg := s.mysql.Clone()
-	cfg.MultiStatements = multiStatements
-	connector, err := mysql.NewConnector(cfg)
+// openPool returns a connection pool that connects lazily.
+func (s *Source) openPool() (*sql.DB, error) {
+	if s.postgres != nil {
+		return stdlib.OpenDB(*s.postgres), nil
+	}
+	connector, err := mysql.NewConnector(s.mysql)
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(connector), nil
+	pool := sql.OpenDB(connector)
+	pool.SetConnMaxIdleTime(idleTimeout / 2) // before the server closes it
+	return pool, nil
 }

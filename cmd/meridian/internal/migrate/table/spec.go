@@ -4,24 +4,36 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"meridian/crypto"
 )
 
 // Spec says where in a database the data keys are stored. Names are always quoted, so their letter case is preserved.
 type Spec struct {
-	Table   string // optionally with a schema; a quoted part may contain dots
-	Key     string // the unique, non-null column that identifies a row
-	Blob    string // the ciphertext column: Base64 text or binary
-	Context string // optional column with the encryption context as a JSON object
-	To      string // optional column that names the target key
+	Table string // optionally with a schema; a quoted part may contain dots
+	Key   string // the non-null columns of a unique index, separated by commas
+	Blob  string // the ciphertext column: text or binary
+	To    string // optional column that names the target key
+
+	// A row's encryption context is the union of these three optional parts.
+	Context   string         // column with a JSON object
+	Entries   []ContextEntry // entries whose values are columns
+	Constants crypto.Context // entries that all rows share
+
 	// Where is an SQL condition supplied by the operator. If it is empty, all rows are selected.
 	Where string
+	// History also selects the old versions of the rows of a system-versioned table. They cannot be written.
+	History bool
 	// Page is the number of rows read at a time. The default is 1000.
 	Page int
 }
 
+// ContextEntry is an entry of the encryption context whose value is a column of the row.
+type ContextEntry struct{ Name, Column string }
+
 const defaultPage = 1000
 
-// Check reports missing or invalid names of the table, the key and the ciphertext column, a column that is given twice,
+// Check reports missing or invalid names of the table and its columns, a column or a context entry that is given twice,
 // and a blank condition. It needs no database. The syntax of Table is checked only by [Open].
 func (s Spec) Check() error {
 	var errs []error
@@ -34,11 +46,21 @@ func (s Spec) Check() error {
 		}
 	}
 	seen := map[string]bool{}
-	for _, name := range []string{s.Key, s.Blob, s.Context, s.To} {
+	for _, name := range append(s.keyNames(), s.Blob, s.Context, s.To) {
 		if name != "" && seen[name] {
 			errs = append(errs, fmt.Errorf("column %q is given for two purposes", name))
 		}
 		seen[name] = true
+	}
+	pairs := s.Constants.Pairs()
+	for _, e := range s.Entries {
+		if e.Column == s.Blob {
+			errs = append(errs, fmt.Errorf("column %q is given for two purposes", e.Column))
+		}
+		pairs = append(pairs, crypto.Pair{Name: e.Name})
+	}
+	if _, err := crypto.NewContext(pairs); err != nil {
+		errs = append(errs, err)
 	}
 	if s.Where != "" && strings.TrimSpace(s.Where) == "" {
 		errs = append(errs, errors.New("the condition is empty"))
@@ -46,25 +68,19 @@ func (s Spec) Check() error {
 	return errors.Join(errs...)
 }
 
-// selectList returns the select list for scanRecord without its last two columns, and the condition. asText is the
-// dialect's suffix for a cast to text.
-func (s Spec) selectList(key string, quote byte, asText string) (list, where string) {
-	bounded := func(column string) string {
-		return fmt.Sprintf(
-			"COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END, ", column, column,
-			maxColumnBytes, column,
-		)
+// keyNames returns the names in Key.
+func (s Spec) keyNames() []string {
+	names := strings.Split(s.Key, ",")
+	for i := range names {
+		names[i] = strings.TrimSpace(names[i])
 	}
-	list = key + ", " + bounded("t."+quoteName(s.Blob, quote))
-	for _, name := range []string{s.Context, s.To} {
-		if name == "" {
-			list += "-1, NULL, "
-			continue
-		}
-		list += bounded("t." + quoteName(name, quote) + asText)
-	}
+	return names
+}
+
+// condition returns Where as an operand of AND.
+func (s Spec) condition() string {
 	if s.Where == "" {
-		return list, "TRUE"
+		return "TRUE"
 	}
-	return list, "(\n" + s.Where + "\n)" // on its own lines, because it may end in a comment
+	return "(\n" + s.Where + "\n)" // on its own lines, because it may end in a comment
 }

@@ -2,7 +2,6 @@ package table
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"meridian/cmd/meridian/internal/migrate"
@@ -39,14 +38,16 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 		)
 	}
 	s.run = ctx
-	if err := s.CheckWritable(ctx); err != nil {
-		return err
+	last := h.Last()
+	if !last.Done { // the check of a finished run normally only reads
+		if err := s.CheckWritable(ctx); err != nil {
+			return err
+		}
 	}
 	if !h.Begun {
 		s.undo, err = undo.Create(s.path, s.input)
 		return err
 	}
-	last := h.Last()
 	s.undo, err = undo.Open(s.path, s.input, last.Output)
 	if err != nil {
 		return err
@@ -69,14 +70,18 @@ func (s *Store) WriteBatchSize() int { return s.batchRows }
 // Position returns the key of the last row read.
 func (s *Store) Position() journal.Position { return journal.Position{Key: s.last} }
 
-// Sync returns the size of the undo log. Written rows are already durable, because the database has committed them.
+// IsInPlace returns true.
+func (s *Store) IsInPlace() bool { return true }
+
+// Sync returns the size of the undo log. The database has already committed the written rows. If it loses them, the
+// run's final check moves them again.
 func (s *Store) Sync() (int64, error) { return s.undo.Size(), nil }
 
 // Close closes the connections and the undo log.
 func (s *Store) Close() error {
-	err := s.Table.Close()
-	if s.undo != nil {
-		err = errors.Join(err, s.undo.Close())
+	s.Table.Close()
+	if s.undo == nil {
+		return nil
 	}
-	return err
+	return s.undo.Close()
 }

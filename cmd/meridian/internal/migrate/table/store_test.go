@@ -298,7 +298,7 @@ func TestRowsThatFailAlone(t *testing.T) {
 				last, err)
 		}
 		f.wantBlobs(t, "moved:a", "b", "c", "moved:d", "e")
-		if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer", "3 03 Locked", "5 05 RefusedByServer"}; !slices.Equal(got, want) {
+		if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer", "5 05 RefusedByServer", "3 03 Locked"}; !slices.Equal(got, want) {
 			t.Errorf("failures %q, want %q", got, want)
 		}
 		f.before = nil
@@ -477,9 +477,15 @@ func TestPairs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got = append(got, fmt.Sprintf("%s %s %s %d", before.ID, before.Blob, after.Blob, after.Number))
+		old := "?"
+		if before != nil {
+			old = string(before.Blob)
+		}
+		got = append(got, fmt.Sprintf("%s %s %s %d %t", after.ID, old, after.Blob, after.Number, after.Err != nil))
 	}
-	if want := []string{"01 a moved:a 1", "03 C moved:C 3"}; !slices.Equal(got, want) || pairs.Changed() != 2 || pairs.NotApplied() != 1 {
-		t.Errorf("%q, changed %d, not made %d; want %q", got, pairs.Changed(), pairs.NotApplied(), want)
+	want := []string{"01 a moved:a 1 false", "03 C moved:C 3 false", "04 ? D 4 false", "05 e e 5 true"}
+	counts := undo.Counts{Intact: 2, Replaced: 1, Reverted: 1, Deleted: 1}
+	if !slices.Equal(got, want) || pairs.Counts != counts {
+		t.Errorf("got %q and %+v; want %q and %+v", got, pairs.Counts, want, counts)
 	}
 }

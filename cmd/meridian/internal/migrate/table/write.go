@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"context"
 
 	"meridian/cmd/meridian/internal/migrate"
@@ -10,8 +11,8 @@ import (
 
 // Write replaces the old blobs with the new ones by compare-and-swap, after syncing them to the undo log. A row that
 // another writer has changed since it was read is read, moved and written once more. It fails if it has changed again
-// or was deleted. A row that no longer meets the condition is skipped. Write stores each row's final result in
-// outcomes.
+// or was deleted. A row that no longer meets the condition is skipped. Write stores each row's result in outcomes,
+// which is [rowfile.Locked] if the caller should pass the row again later.
 func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	unwritten, err := s.replace(ctx, rows, outcomes)
 	if err != nil || len(unwritten) == 0 {
@@ -46,7 +47,11 @@ func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfi
 		moved[l.index] = failed(moved[l.index], rowErr)
 	}
 	for i, index := range indexes {
-		outcomes[index] = moved[i]
+		if moved[i].Status == rowfile.Locked { // the next attempt starts from the row that the caller has
+			outcomes[index].Status = rowfile.Locked
+		} else {
+			outcomes[index] = moved[i]
+		}
 	}
 	return nil
 }
@@ -68,8 +73,8 @@ type unwrittenRow struct {
 }
 
 // replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
-// of rows that were rejected, deleted or no longer meet the condition, and returns the other rows that do not hold
-// their new blob.
+// of rows that were rejected, are locked or deleted, or no longer meet the condition. It returns the other rows
+// that do not hold their new blob.
 func (s *Store) replace(
 	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome,
 ) (unwritten []unwrittenRow, err error) {
@@ -78,18 +83,21 @@ func (s *Store) replace(
 	var indexes []int
 	for i, row := range rows {
 		o := &outcomes[i]
-		if o.Status != rowfile.Moved {
+		if o.Status != rowfile.Moved && o.Status != rowfile.Locked {
 			continue
 		}
-		before, after, isText := row.ColumnValues(&s.blobs, o.Blob)
-		c := change{undo.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
+		c := change{s.changeOf(row, o.Blob), row.To}
 		if rowErr := s.checkFits(c.Change); rowErr != nil {
 			*o = failed(*o, rowErr)
 			continue
 		}
 		changes = append(changes, c)
-		undoChanges = append(undoChanges, c.Change)
 		indexes = append(indexes, i)
+		if !bytes.Equal(o.Logged, c.After) { // the change of a locked row is in the log already
+			undoChanges = append(undoChanges, c.Change)
+			o.Logged = c.After
+		}
+		o.Status = rowfile.Moved
 	}
 	if len(changes) == 0 {
 		return nil, nil
@@ -113,6 +121,8 @@ func (s *Store) replace(
 				rowfile.CodeChanged, "another writer deleted the row during the run",
 			))
 		case r.found == undo.StateAfter:
+		case r.locked:
+			outcomes[indexes[i]].Status = rowfile.Locked
 		case r.outside:
 			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
 		default:

@@ -83,11 +83,12 @@ type File struct {
 	Path    string
 	Input   string // as the journal's header names it
 	Covered int64  // bytes that the last checkpoint covers
+	Journal string // path of the journal, which lists the rows that failed; optional
 }
 
 // FileOf locates the undo log that belongs to a journal. It does not check that the file exists.
 func FileOf(journalPath string, run journal.Header, h journal.History) File {
-	return File{Path(journalPath), run.Input, h.Last().Output}
+	return File{Path: Path(journalPath), Input: run.Input, Covered: h.Last().Output, Journal: journalPath}
 }
 
 // check returns an error if the header belongs to a different run.
@@ -206,6 +207,9 @@ func openForRollback(f File) (*Log, error) {
 	r := newReader(file.File)
 	r.covered = f.Covered
 	_, err = r.readHeader()
+	if err == nil {
+		err = r.skipTo(f.Covered)
+	}
 	if err == nil {
 		_, err = u.truncateTornTail(r)
 	}

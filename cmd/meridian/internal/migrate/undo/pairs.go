@@ -3,59 +3,97 @@ package undo
 import (
 	"cmp"
 	"context"
+	"io"
 
+	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
-// Pairs iterates over the rows that a run has changed in place. It takes the old blobs from the undo log and compares
+// Pairs iterates over the rows that a run has moved in place. It takes the old blobs from the undo log and compares
 // them with the rows' current state.
+//
+// The rows that hold their new blob come first. The others follow after the end of the log, because a later change of
+// the same key may still match. Memory use grows only with the number of these other rows.
 type Pairs struct {
+	Counts
+	file       File
+	rolledBack bool
 	changes    *Reader
-	lookup     func(context.Context, []Change) ([]CurrentRow, error)
-	read       []Change     // read from the log but not yet returned
+	lookup     Lookup
+	read       []Change     // looked up but not yet returned
 	found      []CurrentRow // current state of the first len(found) of these changes
 	err        error        // returned once found is exhausted
-	changed    map[string]bool
-	notApplied int64
+
+	differing map[string]leftRow // by key: rows that match the new blob of none of their changes
+	logEnded  bool
+	rest      []string // after the end of the log: the keys of differing that are not looked up yet
 }
 
-// CurrentRow is the current state of a row that a run has changed. Before and After are set only if State is
-// [StateAfter].
+// Counts counts the moved rows by their current state. The numbers are final once [Pairs.Next] has returned [io.EOF],
+// and Reverted already once it has returned a row that differs.
+type Counts struct {
+	Intact     int64 // hold the new blob
+	Reverted   int64 // hold the old blob, although the run was not rolled back
+	RolledBack int64 // hold the old blob after a rollback
+	Replaced   int64 // hold another value
+	Deleted    int64 // are deleted or NULL
+}
+
+// Total returns the number of moved rows that are accounted for.
+func (c Counts) Total() int64 { return c.Intact + c.Reverted + c.RolledBack + c.Replaced + c.Deleted }
+
+// CurrentRow is the current state of a row that a run has changed.
 type CurrentRow struct {
-	State         RowState
-	Before, After *rowfile.Row
+	State RowState
+	// Now is the row as it is, or nil for [StateMissing]. Its Skip is set if it no longer meets the run's condition.
+	Now *rowfile.Row
+	// Before is the row with its old blob. It is set only for [StateAfter].
+	Before *rowfile.Row
 }
 
-// OpenPairs opens an undo log for verification. lookup must return the current state of the changed rows in order, or
-// on failure the states that it found before the error. It may be called with no changes.
-func OpenPairs(file File, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*Pairs, error) {
+// Lookup returns the current state of the changed rows in order, or on failure the states that it found before the
+// error. A change without blobs matches no row. The list of changes may be empty.
+type Lookup func(context.Context, []Change) ([]CurrentRow, error)
+
+// OpenPairs opens an undo log for comparison.
+func OpenPairs(file File, lookup Lookup) (*Pairs, error) {
+	status, err := file.readStatus()
+	if err != nil {
+		return nil, err
+	}
 	changes, err := OpenReader(file)
 	if err != nil {
 		return nil, err
 	}
-	return &Pairs{changes: changes, lookup: lookup, changed: map[string]bool{}}, nil
+	return &Pairs{
+		file: file, rolledBack: status.Begun, changes: changes, lookup: lookup, differing: map[string]leftRow{},
+	}, nil
 }
 
-// Next returns the next row before and after its change, or [io.EOF] after the last. It skips and counts rows that
-// another writer has since changed or deleted, and changes that were never applied or were rolled back. Any error ends
-// the iteration, even a single corrupt line.
+// Next returns the next row before its change and as it is now, or [io.EOF] after the last. If the row holds its old
+// blob again, after has the error [rowfile.CodeReverted]. If another writer has replaced the blob, before is nil.
+//
+// Next passes over deleted rows, rows that were rolled back, and rows that the journal lists as failed. It also passes
+// over a row that holds its old blob and no longer meets the condition, because the run may have skipped that row. The
+// caller must therefore compare Total with the journal. Any error ends the iteration, even a single corrupt line.
 func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
-			key := p.read[0].Key
+			c := p.read[0]
 			r := p.found[0]
 			p.read = p.read[1:]
 			p.found = p.found[1:]
-			switch r.State {
-			case StateAfter:
-				delete(p.changed, key)
-				return r.Before, r.After, nil
-			case StateBefore:
-				delete(p.changed, key)
-				p.notApplied++
-			default: // a later change of the same key may still match
-				p.changed[key] = true
+			if p.logEnded {
+				before, after = p.pairDiffering(c, r)
+			} else {
+				before, after = p.pairLogged(c, r)
 			}
+			if after != nil {
+				return before, after, nil
+			}
+		}
+		if p.err == io.EOF && !p.logEnded {
+			p.err = p.endLog()
 		}
 		if p.err != nil {
 			return nil, nil, p.err
@@ -64,12 +102,75 @@ func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error
 	}
 }
 
-// fill reads the next batch of changes and looks up their rows. It stores an error, including [io.EOF], in p.err.
+// pairLogged returns the pair for a change of the log if the row holds the new blob. It sets any other row aside.
+func (p *Pairs) pairLogged(c Change, r CurrentRow) (before, after *rowfile.Row) {
+	switch {
+	case r.State == StateAfter:
+		delete(p.differing, c.Key)
+		p.Intact++
+		return r.Before, r.Now
+	case r.State == StateBefore && p.rolledBack:
+		delete(p.differing, c.Key)
+		p.RolledBack++
+	case r.State == StateBefore && r.Now.Skip:
+		delete(p.differing, c.Key)
+	case r.State == StateBefore || p.differing[c.Key].found != StateBefore:
+		p.differing[c.Key] = leftRow{c.Row, r.State}
+	}
+	return nil, nil
+}
+
+// endLog drops the rows that the run reported as failed, and queues the other rows that differ.
+func (p *Pairs) endLog() error {
+	p.logEnded = true
+	if p.file.Journal != "" && len(p.differing) > 0 {
+		keys := make(map[string]string, len(p.differing))
+		for key, row := range p.differing {
+			keys[journal.RowName(row.number, key)] = key
+		}
+		_, _, err := journal.EachFailure(p.file.Journal, func(f journal.Failure) error {
+			if key, ok := keys[f.RowName()]; ok {
+				delete(p.differing, key)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, row := range p.differing {
+		if row.found == StateBefore {
+			p.Reverted++
+		}
+	}
+	p.rest = sortedByRow(p.differing)
+	return nil
+}
+
+// pairDiffering returns the pair for a row that was set aside, or nil if the row is deleted.
+func (p *Pairs) pairDiffering(c Change, r CurrentRow) (before, after *rowfile.Row) {
+	isReverted := p.differing[c.Key].found == StateBefore
+	switch {
+	case r.Now == nil && isReverted: // deleted only now, and already counted
+		return nil, nil
+	case r.Now == nil:
+		p.Deleted++
+		return nil, nil
+	case !isReverted:
+		p.Replaced++
+		return nil, r.Now
+	}
+	reverted := *r.Now
+	reverted.Err = rowfile.RowErrorf(rowfile.CodeReverted, "the row holds its old ciphertext, not the new one")
+	return r.Now, &reverted
+}
+
+// fill takes the next batch of changes and looks up their rows. It stores an error, including [io.EOF], in p.err.
 func (p *Pairs) fill(ctx context.Context) {
 	p.read = nil
-	for p.err == nil && len(p.read) < restoreBatchSize {
+	for p.err == nil && len(p.read) < batchSize {
 		var c Change
-		c, p.err = p.changes.Next()
+		c, p.err = p.nextChange()
 		if p.err == nil {
 			p.read = append(p.read, c)
 		}
@@ -79,12 +180,18 @@ func (p *Pairs) fill(ctx context.Context) {
 	p.err = cmp.Or(err, p.err)
 }
 
-// Changed returns the number of rows that another writer has changed or deleted since the run moved them. The number is
-// final only after Next has returned [io.EOF].
-func (p *Pairs) Changed() int64 { return int64(len(p.changed)) }
-
-// NotApplied returns the number of changes that were never applied or were rolled back.
-func (p *Pairs) NotApplied() int64 { return p.notApplied }
+// nextChange returns the next change of the log. After the log it returns one without blobs for each row that differs.
+func (p *Pairs) nextChange() (Change, error) {
+	if !p.logEnded {
+		return p.changes.Next()
+	}
+	if len(p.rest) == 0 {
+		return Change{}, io.EOF
+	}
+	key := p.rest[0]
+	p.rest = p.rest[1:]
+	return Change{Row: p.differing[key].number, Key: key}, nil
+}
 
 // Close closes the undo log.
 func (p *Pairs) Close() error { return p.changes.Close() }

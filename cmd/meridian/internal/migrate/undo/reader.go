@@ -63,6 +63,15 @@ func (r *Reader) seek(at int64) error {
 	return err
 }
 
+// skipTo passes over the changes before an offset, unless the file is too short to have them.
+func (r *Reader) skipTo(at int64) error {
+	info, err := r.file.Stat()
+	if err != nil || at <= r.offset || at > info.Size() {
+		return err
+	}
+	return r.seek(at)
+}
+
 // readHeader reads and checks the first line.
 func (r *Reader) readHeader() (Header, error) {
 	l, err := r.readLine()
@@ -97,6 +106,46 @@ func (r *Reader) Next() (Change, error) {
 		default:
 			return Change{}, fmt.Errorf("%w: unexpected line at byte %d", ErrCorrupt, at)
 		}
+	}
+}
+
+// batchSize is the number of changes that are compared or restored together.
+const batchSize = 500
+
+// EachBatch passes the changes of a log to do, in batches with distinct keys. It passes over corrupt lines, and calls
+// corrupt for each if that is not nil. An error from do stops the reading.
+func EachBatch(f File, do func([]Change) error, corrupt func(error)) error {
+	r, err := OpenReader(f)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	var batch []Change
+	keys := map[string]bool{}
+	for {
+		c, err := r.Next()
+		switch {
+		case err == io.EOF && len(batch) == 0:
+			return nil
+		case err == io.EOF:
+			return do(batch)
+		case errors.Is(err, ErrCorrupt):
+			if corrupt != nil {
+				corrupt(err)
+			}
+			continue
+		case err != nil:
+			return err
+		}
+		if keys[c.Key] || len(batch) == batchSize {
+			if err := do(batch); err != nil {
+				return err
+			}
+			batch = nil
+			clear(keys)
+		}
+		batch = append(batch, c)
+		keys[c.Key] = true
 	}
 }
 

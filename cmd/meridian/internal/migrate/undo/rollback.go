@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -33,6 +34,8 @@ const (
 	StateMissing RowState = "none"   // the row has been deleted
 	// StateRejected means that the row has the new blob but cannot be restored now, or that it cannot be read.
 	StateRejected RowState = "refused"
+	// StateLocked means that the row has the new blob, and that another transaction has locked it for now.
+	StateLocked RowState = "locked"
 )
 
 // Restorer writes old blobs back to a table or directory.
@@ -44,6 +47,12 @@ type Restorer interface {
 
 // reserver is a Restorer that must be locked against concurrent runs and rollbacks.
 type reserver interface{ Reserve() error }
+
+// DelayedStore is a store whose writes become durable only some time after they are acknowledged.
+type DelayedStore interface {
+	// AwaitDurable returns when the writes so far are durable.
+	AwaitDurable(ctx context.Context) error
+}
 
 // Result counts the outcomes of a rollback. Changes is the sum of the next four fields.
 type Result struct {
@@ -57,24 +66,40 @@ type Result struct {
 	Omitted  int64             `json:"failures_cut,omitempty"` // failures that are not listed
 }
 
-// restoreBatchSize is the number of changes passed to one Restore call.
-const restoreBatchSize = 500
+// Limits that a run and a rollback share.
+const (
+	// LockTimeout is how long a locked row is retried, and LockPause is the time between the attempts.
+	LockTimeout = 8 * time.Second
+	LockPause   = 200 * time.Millisecond
+	// MaxLockedRows is the number of locked rows at which other rows have to wait, so that memory stays bounded.
+	MaxLockedRows = 5000
+	// MaxChecks limits how often the store is checked for writes that it has lost.
+	MaxChecks = 5
+)
+
+// ErrNotKept means that a store has lost writes, and that repeating them did not help.
+var ErrNotKept = errors.New("rows did not keep the ciphertext that was written")
 
 // RollBack restores the old blobs recorded in a run's undo log, whether or not the run has finished. The run cannot be
 // resumed afterwards. A rollback may be interrupted at any point and started again. A dry run changes nothing and takes
 // no lock. Rows that are not restored are counted in [Result.Left] and are not an error. Memory use grows only with the
 // number of such rows. If progress is not nil, it is called after each batch.
 //
+// A database can lose committed writes in a failover. So RollBack finally reads all rows once more, and restores those
+// that have the new blob again.
+//
 // RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
-// the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], the restorer's errors, and I/O
-// errors.
+// the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], [ErrNotKept], the restorer's
+// errors, and I/O errors.
 func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress func(Result)) (*Result, error) {
 	r, err := OpenReader(file)
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close()
-	b := &rollback{to: to, dry: dry, left: map[string]leftRow{}, progress: progress}
+	if err := r.Close(); err != nil {
+		return nil, err
+	}
+	b := &rollback{to: to, dry: dry, left: map[string]leftRow{}, locked: map[string]Change{}, progress: progress}
 	end := func() error { return nil }
 	if dry {
 		if err := unix.Access(file.Path, unix.W_OK); err != nil {
@@ -93,7 +118,7 @@ func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress fu
 		defer log.Close()
 		end = func() error { return log.MarkRollbackEnded(b.Left) }
 	}
-	if err := b.restoreAll(ctx, r); err != nil {
+	if err := b.restoreAll(ctx, file); err != nil {
 		return &b.Result, err
 	}
 	b.finish()
@@ -118,8 +143,7 @@ type rollback struct {
 	to       Restorer
 	dry      bool
 	progress func(Result)
-	batch    []Change
-	keys     map[string]bool    // of the batch
+	locked   map[string]Change  // by key: changes that wait for their row's lock, and are not counted yet
 	left     map[string]leftRow // by key: rows that match none of their changes so far
 }
 
@@ -137,88 +161,160 @@ func (l leftRow) failure(key string) journal.Failure {
 	switch l.found {
 	case StateMissing:
 		f.Reason = "another writer deleted the row after the run"
-	case StateRejected:
+	case StateRejected, StateLocked:
 		f.Code = CodeRejected
 		f.Reason = "the row is locked, access was denied, or the old value was rejected; you can retry the rollback"
 	}
 	return f
 }
 
-// restoreAll reads the whole log and restores it in batches. A batch ends early if a key would appear in it twice. A
-// corrupt line is counted in Left and is not an error.
-func (b *rollback) restoreAll(ctx context.Context, r *Reader) error {
-	for {
-		c, err := r.Next()
-		switch {
-		case err == io.EOF:
-			return b.restoreBatch(ctx)
-		case errors.Is(err, ErrCorrupt):
-			b.Changes = b.Changes + 1
-			b.Left = b.Left + 1
-			if len(b.Failures) < journal.MaxReported {
-				b.Failures = append(b.Failures, journal.Failure{Code: CodeCorrupt, Reason: err.Error()})
-			}
-			continue
-		case err != nil:
+// restoreAll restores the changes of the log, and then checks that the store has kept the old blobs. A corrupt line is
+// counted in Left and is not an error.
+func (b *rollback) restoreAll(ctx context.Context, file File) error {
+	err := EachBatch(file, func(batch []Change) error { return b.restoreBatch(ctx, batch) }, b.countCorrupt)
+	if err != nil || b.dry {
+		return err
+	}
+	for range MaxChecks {
+		if err := b.awaitLocked(ctx); err != nil {
 			return err
 		}
-		if b.keys[c.Key] || len(b.batch) == restoreBatchSize {
-			if err := b.restoreBatch(ctx); err != nil {
-				return err
-			}
+		if lost, err := b.restoreLost(ctx, file); err != nil || lost == 0 {
+			return err
 		}
-		if b.keys == nil {
-			b.keys = map[string]bool{}
-		}
-		b.batch = append(b.batch, c)
-		b.keys[c.Key] = true
+	}
+	return fmt.Errorf("%w: another writer or the database keeps bringing the new ciphertexts back", ErrNotKept)
+}
+
+func (b *rollback) countCorrupt(err error) {
+	b.Changes++
+	b.Left++
+	if len(b.Failures) < journal.MaxReported {
+		b.Failures = append(b.Failures, journal.Failure{Code: CodeCorrupt, Reason: err.Error()})
 	}
 }
 
-// restoreBatch restores the collected changes and counts the results.
-func (b *rollback) restoreBatch(ctx context.Context) error {
-	if len(b.batch) == 0 {
+// restoreLost restores the rows that have the new blob although they were counted as restored, and returns their number.
+// A store loses its latest writes first, and these are checked last, so a failover during the check is noticed too.
+func (b *rollback) restoreLost(ctx context.Context, file File) (lost int, err error) {
+	if delayed, ok := b.to.(DelayedStore); ok {
+		if err := delayed.AwaitDurable(ctx); err != nil {
+			return 0, err
+		}
+	}
+	err = EachBatch(file, func(batch []Change) error {
+		found, err := b.to.Restore(ctx, batch, true)
+		if err != nil {
+			return err
+		}
+		var again []Change
+		for i, c := range batch {
+			if _, isLeft := b.left[c.Key]; found[i] == StateAfter && !isLeft {
+				again = append(again, c)
+				b.uncount()
+			}
+		}
+		lost += len(again)
+		return b.restoreBatch(ctx, again)
+	}, nil)
+	return lost, err
+}
+
+// uncount takes back the count of a change whose row was taken to have the old blob.
+func (b *rollback) uncount() {
+	b.Changes--
+	if b.Restored > 0 {
+		b.Restored--
+	} else {
+		b.AsBefore--
+	}
+}
+
+// restoreBatch restores changes and reports the progress. It waits for locked rows only if there are too many.
+func (b *rollback) restoreBatch(ctx context.Context, batch []Change) error {
+	if len(batch) == 0 {
 		return nil
 	}
-	found, err := b.to.Restore(ctx, b.batch, b.dry)
-	if err != nil {
+	if err := b.restore(ctx, batch); err != nil {
 		return err
 	}
-	for i, c := range b.batch {
-		b.Changes++
-		if _, twice := b.left[c.Key]; twice {
-			b.Repeated++
-		}
-		switch found[i] {
-		case StateAfter:
-			b.Restored++
-			delete(b.left, c.Key)
-		case StateBefore:
-			b.AsBefore++
-			delete(b.left, c.Key)
-		default: // a later change of the same key may still match
-			b.left[c.Key] = leftRow{c.Row, found[i]}
-		}
-	}
-	b.batch = b.batch[:0]
-	clear(b.keys)
 	if b.progress != nil {
 		b.progress(b.Result)
 	}
+	if len(b.locked) >= MaxLockedRows {
+		return b.awaitLocked(ctx)
+	}
 	return nil
+}
+
+// restore restores changes and counts the results. It sets the changes of locked rows aside.
+func (b *rollback) restore(ctx context.Context, batch []Change) error {
+	found, err := b.to.Restore(ctx, batch, b.dry)
+	if err != nil {
+		return err
+	}
+	for i, c := range batch {
+		if found[i] == StateLocked {
+			b.locked[c.Key] = c
+		} else {
+			b.count(c, found[i])
+		}
+	}
+	return nil
+}
+
+// awaitLocked retries all locked rows together, and gives up on those that are still locked after LockTimeout.
+func (b *rollback) awaitLocked(ctx context.Context) error {
+	for end := time.Now().Add(LockTimeout); len(b.locked) > 0 && time.Now().Before(end); {
+		time.Sleep(LockPause)
+		waiting := slices.Collect(maps.Values(b.locked))
+		clear(b.locked)
+		for batch := range slices.Chunk(waiting, batchSize) {
+			if err := b.restore(ctx, batch); err != nil {
+				return err
+			}
+		}
+	}
+	for _, c := range b.locked {
+		b.count(c, StateLocked)
+	}
+	clear(b.locked)
+	return nil
+}
+
+// count counts a change by the state in which its row was found.
+func (b *rollback) count(c Change, found RowState) {
+	b.Changes++
+	if _, twice := b.left[c.Key]; twice {
+		b.Repeated++
+	}
+	switch found {
+	case StateAfter:
+		b.Restored++
+		delete(b.left, c.Key)
+	case StateBefore:
+		b.AsBefore++
+		delete(b.left, c.Key)
+	default: // a later change of the same key may still match
+		b.left[c.Key] = leftRow{c.Row, found}
+	}
 }
 
 // finish counts and lists the rows that were not restored.
 func (b *rollback) finish() {
 	b.Left += int64(len(b.left))
-	byRow := func(k, l string) int {
-		return cmp.Or(cmp.Compare(b.left[k].number, b.left[l].number), cmp.Compare(k, l))
-	}
-	for _, key := range slices.SortedFunc(maps.Keys(b.left), byRow) {
+	for _, key := range sortedByRow(b.left) {
 		if len(b.Failures) == journal.MaxReported {
 			break
 		}
 		b.Failures = append(b.Failures, b.left[key].failure(key))
 	}
 	b.Omitted = b.Left - int64(len(b.Failures))
+}
+
+// sortedByRow returns the keys in the order in which the run read their rows.
+func sortedByRow(rows map[string]leftRow) []string {
+	return slices.SortedFunc(maps.Keys(rows), func(k, l string) int {
+		return cmp.Or(cmp.Compare(rows[k].number, rows[l].number), cmp.Compare(k, l))
+	})
 }

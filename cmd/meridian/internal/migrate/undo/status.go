@@ -18,9 +18,13 @@ type Status struct {
 // ReadStatus reports whether a rollback of a run has started and how it ended. It returns the zero Status if the undo
 // log is missing, as for a run that does not modify its input, has a corrupt header, or belongs to another run.
 func ReadStatus(journalPath string, run journal.Header, h journal.History) (Status, error) {
-	file := FileOf(journalPath, run, h)
-	file.Covered = 0 // corruption is of no interest here
-	r, err := OpenReader(file)
+	return FileOf(journalPath, run, h).readStatus()
+}
+
+func (f File) readStatus() (Status, error) {
+	covered := f.Covered
+	f.Covered = 0 // corruption is of no interest here
+	r, err := OpenReader(f)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt), errors.Is(err, journal.ErrOtherRun):
 		// No rollback is possible without a log that has this run's header.
@@ -29,11 +33,7 @@ func ReadStatus(journalPath string, run journal.Header, h journal.History) (Stat
 		return Status{}, err
 	}
 	defer r.Close()
-	info, err := r.file.Stat()
-	covered := h.Last().Output
-	if err == nil && covered > r.offset && covered <= info.Size() {
-		err = r.seek(covered) // rollback markers follow all changes
-	}
+	err = r.skipTo(covered) // rollback markers follow all changes
 	for err == nil || errors.Is(err, ErrCorrupt) {
 		_, err = r.Next()
 	}

@@ -1,0 +1,104 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+const forceAdvice = "pass --force to roll back anyway"
+
+// checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It only
+// warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still work.
+func (f *rollbackFlags) checkOldKeys(
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, groups []journal.GroupCount,
+) error {
+	warn := func(reason string) {
+		p.WarnAlways("It was not checked that %s can still decrypt the old ciphertexts: %s", f.regions.from, reason)
+	}
+	if f.force {
+		warn("--force is set")
+		return nil
+	}
+	targets, err := f.regions.targets(ctx, c, f.regions.from)
+	if f.isSourceOutOfReach(err) {
+		warn(fmt.Sprintf("%v. To check it, pass --regions FILE.", err))
+		return nil
+	}
+	if err != nil {
+		return sourceError(err)
+	}
+	keys, err := remote.OldKeys(undoLog, groups)
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	if err := f.askSource(ctx, p, targets[0], keys); err != nil {
+		return sourceError(err)
+	}
+	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return k.Unusable == "" })
+	if len(unusable) > 0 {
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"nothing was restored, because %s cannot decrypt under %d of the %d old key versions, such as %s: %s. Make "+
+				"them usable again (meridian key undelete, meridian key enable), or %s",
+			f.regions.from, len(unusable), len(keys), describeOldKey(unusable[0]), unusable[0].Unusable, forceAdvice,
+		))
+	}
+	if at := slices.IndexFunc(keys, func(k *remote.OldKey) bool { return k.Unchecked != "" }); at >= 0 {
+		warn(describeOldKey(keys[at]) + ": " + keys[at].Unchecked)
+	}
+	return nil
+}
+
+// isSourceOutOfReach reports whether an error from looking up the source means that none is configured, or that the
+// caller may not ask. A regions file that the user has passed must describe the source.
+func (f *rollbackFlags) isSourceOutOfReach(err error) bool {
+	code := clierr.ExitCode(err)
+	isUnknown := errors.Is(err, cli.ErrNoEndpoint) || code == clierr.ExitNotFound
+	return code == clierr.ExitDenied || errors.Is(err, cli.ErrNoAccessKey) || isUnknown && f.regions.regionsFile == ""
+}
+
+// askSource has the source region check the keys.
+func (f *rollbackFlags) askSource(ctx context.Context, p *cliout.Printer, t *cli.Target, keys []*remote.OldKey) error {
+	source, err := f.regions.newRegion(f.regions.from, t)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	source.OnUnresponsive = warnUnresponsive(p)
+	err = source.Identify(ctx)
+	if err == nil {
+		err = source.CheckKeys(ctx, keys)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	case errors.Is(err, remote.ErrAnotherRegion):
+		return clierr.UsageError("%w", err)
+	}
+	return f.regions.callError(err)
+}
+
+// sourceError explains an error that has kept the old keys from being checked.
+func sourceError(err error) error {
+	return clierr.Wrap(err, "nothing was restored, because the old keys could not be checked (%s): ", forceAdvice)
+}
+
+func describeOldKey(k *remote.OldKey) string {
+	if k.Version == "" {
+		return "key " + cmp.Or(k.Key, "unknown")
+	}
+	return fmt.Sprintf("version %s of key %s", k.Version, k.Key)
+}

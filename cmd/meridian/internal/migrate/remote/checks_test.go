@@ -1,0 +1,134 @@
+package remote
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// sealedRow returns a row with a blob of the region under one context, and with another context to open it.
+func (c *fakeRegion) sealedRow(t *testing.T, sealedWith, openedWith string) *rowfile.Row {
+	t.Helper()
+	blob, err := c.seal([]byte("a data key"), mustContext(t, sealedWith))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &rowfile.Row{Blob: blob, Context: mustContext(t, openedWith)}
+}
+
+// listedRows is a [rowfile.Format] for planning, and a [migrate.Pairs] of rows that another writer has replaced.
+type listedRows struct {
+	rowfile.Format
+	rows []*rowfile.Row
+}
+
+func (l *listedRows) Next() (*rowfile.Row, error) {
+	if len(l.rows) == 0 {
+		return nil, io.EOF
+	}
+	row := l.rows[0]
+	l.rows = l.rows[1:]
+	return row, nil
+}
+
+type replacedRows struct{ listedRows }
+
+func (r *replacedRows) Next(context.Context) (before, after *rowfile.Row, err error) {
+	after, err = r.listedRows.Next()
+	return nil, after, err
+}
+
+func TestPlanFindsAMissingContext(t *testing.T) {
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	const bound = `{"a":"b"}`
+	good := []*rowfile.Row{from.sealedRow(t, bound, bound)}
+	missing := []*rowfile.Row{from.sealedRow(t, bound, "{}")}
+	wrong := []*rowfile.Row{from.sealedRow(t, bound, `{"a":"c"}`)}
+	for name, test := range map[string]struct {
+		rows    []*rowfile.Row
+		failing int64
+	}{
+		"all good":             {slices.Repeat(good, 600), 0},
+		"missing in some rows": {slices.Repeat(slices.Concat(good, missing), 300), 300},
+		"a few bad rows first": {slices.Concat(slices.Repeat(wrong, maxSampleFailures-1), good), maxSampleFailures - 1},
+		"too many bad rows":    {slices.Concat(slices.Repeat(wrong, maxSampleFailures), good), maxSampleFailures + 1},
+	} {
+		decrypting := NewPlaintext(from.region(t), to.region(t), Mapping{})
+		decrypting.PlanDecrypts = true
+		for _, method := range []interface {
+			Plan(context.Context, rowfile.Format, func(journal.Failure) error) (*Plan, error)
+		}{newTestNative(t, from, to), newTestStandard(t, from, to), decrypting} {
+			first := from.sealedRow(t, `{"other":"c"}`, `{"other":"c"}`) // for the dry run, which this fake decrypts
+			rows := append([]*rowfile.Row{first}, test.rows...)
+			for _, row := range rows {
+				row.To = "alias/pay"
+			}
+			plan, err := method.Plan(t.Context(), &listedRows{rows: rows}, nil)
+			if err != nil || plan.Failing != test.failing {
+				t.Errorf("%s with %T: %+v, %v; want %d failing rows", name, method, plan, err, test.failing)
+			}
+		}
+	}
+}
+
+func TestReplacedRowsMustOpen(t *testing.T) {
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	native, err := NewNative(t.Context(), from.identified(t), to.identified(t), Mapping{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	standard := foreignMethods["standard"](t, from.identified(t), to.identified(t)).(*Standard)
+	for _, method := range []Verifier{native, standard} {
+		rows := []*rowfile.Row{
+			to.sealedRow(t, "{}", "{}"), from.sealedRow(t, "{}", "{}"), newFakeRegion(t, "cn-c", 1).sealedRow(t, "{}", "{}"),
+			to.sealedRow(t, "{}", `{"a":"b"}`), from.sealedRow(t, "{}", `{"a":"b"}`), {Blob: []byte("no ciphertext")},
+		}
+		v, err := method.Verify(t.Context(), &replacedRows{listedRows{rows: rows}}, func() bool { return true }, 1)
+		if err != nil || v.Skipped != (Skipped{Replaced: 2, ReplacedUnderSource: 1}) || v.Checked != 3 || v.Equal != 0 {
+			t.Errorf("%T: got %+v, %v; want three rows skipped and three failed", method, v, err)
+		}
+	}
+}
+
+func TestOldKeysAreCheckedWithThePermissionsThatTheCallerHas(t *testing.T) {
+	const denied = "Forbidden.NoPermission"
+	for name, test := range map[string]struct {
+		refusals            map[string]string // by action
+		unusable, unchecked string
+	}{
+		"usable":           {nil, "", ""},
+		"disabled":         {map[string]string{"Decrypt": "Rejected.Disabled"}, "Rejected.Disabled", ""},
+		"key is gone":      {map[string]string{"Decrypt": denied, "DescribeKey": "Forbidden.KeyNotFound"}, "Forbidden.KeyNotFound", ""},
+		"version is gone":  {map[string]string{"Decrypt": denied, "DescribeKeyVersion": "Forbidden.KeyVersionNotFound"}, "Forbidden.KeyVersionNotFound", ""},
+		"may not ask":      {map[string]string{"Decrypt": denied, "DescribeKey": denied}, "", denied},
+		"wrong access key": {map[string]string{"Decrypt": "SignatureDoesNotMatch", "DescribeKey": "SignatureDoesNotMatch"}, "", "SignatureDoesNotMatch"},
+	} {
+		from := newFakeNativeRegion(t, "cn-a", 1)
+		from.refuse = func(action string, _ int, form map[string]string) (int, string) {
+			if action == "Decrypt" && form["DryRun"] != "true" {
+				t.Errorf("%s: a data key was decrypted", name)
+			}
+			if code := test.refusals[action]; code != "" {
+				return 403, code
+			}
+			return 0, ""
+		}
+		blob, err := from.seal([]byte("x"), crypto.Context{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		k := &OldKey{Key: from.key.String(), Version: from.version.String(), blob: blob}
+		err = from.identified(t).CheckKeys(t.Context(), []*OldKey{k})
+		unusable, _, _ := strings.Cut(k.Unusable, ":")
+		unchecked, _, _ := strings.Cut(k.Unchecked, ":")
+		if err != nil || unusable != test.unusable || unchecked != test.unchecked {
+			t.Errorf("%s: got %+v, %v; want unusable %q and unchecked %q", name, k, err, test.unusable, test.unchecked)
+		}
+	}
+}

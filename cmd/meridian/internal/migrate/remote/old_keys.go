@@ -1,0 +1,133 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+	"meridian/crypto"
+	"meridian/crypto/blobtext"
+)
+
+// OldKey is a key version that the old blobs of a run are under.
+type OldKey struct {
+	Key, Version string // either is empty if another service has not revealed it
+	// Unusable says why the source would not decrypt under the version. Unchecked says why that is unknown.
+	Unusable, Unchecked string
+
+	blob []byte // a Meridian blob under the version, or nil
+}
+
+// OldKeys returns the key versions of the old blobs in an undo log. Another service's blobs have no header, so their
+// keys are taken from the groups that the journal has counted.
+func OldKeys(log undo.File, groups []journal.GroupCount) ([]*OldKey, error) {
+	found := map[keyRef]*OldKey{}
+	hasForeign := false
+	var last crypto.Header
+	err := undo.EachBatch(log, func(changes []undo.Change) error {
+		for _, c := range changes {
+			raw, _, _ := blobtext.ParseFile(c.Before) // content in no known form is no Meridian blob either
+			blob, err := crypto.ParseBlob(raw)
+			hasForeign = hasForeign || err != nil
+			if err == nil && blob.Header != last {
+				last = blob.Header
+				ref := keyRefOf(blob.Header)
+				found[ref] = &OldKey{Key: ref.key, Version: ref.version, blob: raw}
+			}
+		}
+		return nil
+	}, nil)
+	named := len(found)
+	for _, g := range groups {
+		var ref keyRef
+		ref.region, ref.key, _ = strings.Cut(g.Source, "/")
+		ref.key, ref.version, _ = strings.Cut(ref.key, "/")
+		if hasForeign && g.Moved > 0 && found[ref] == nil {
+			found[ref] = &OldKey{Key: ref.key, Version: ref.version}
+		}
+	}
+	if hasForeign && len(found) == named {
+		found[keyRef{}] = &OldKey{}
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b *OldKey) int {
+		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
+	}), err
+}
+
+// CheckKeys asks the region whether it would decrypt under each key version, and stores the result in Unusable or
+// Unchecked. It decrypts nothing. An error means that the region did not respond.
+func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(migrate.DefaultParallel)
+	for _, k := range keys {
+		calls.Go(func() error { return r.checkKey(ctx, k) })
+	}
+	return calls.Wait()
+}
+
+// checkKey prefers a dry run of Decrypt, which makes all checks of the real call. A caller that may not decrypt gets the
+// descriptions of the key and its version instead. So does another service, which might ignore DryRun.
+func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
+	if k.Key == "" {
+		k.Unchecked = "the source has not revealed the key"
+		return nil
+	}
+	var err error
+	canTry := r.isMeridian && k.blob != nil
+	if canTry {
+		err = r.dryRun(ctx, protocol.ActionDecrypt, decryptParams(&rowfile.Row{Blob: k.blob}))
+	}
+	if !canTry || isDenial(err) {
+		err = r.describeOldKey(ctx, k)
+	}
+	apiErr, isRejection := errors.AsType[*client.Error](err)
+	switch {
+	case isDenial(err):
+		k.Unchecked = apiErr.Code + ": " + apiErr.Message
+	case isRejection && apiErr.Status < http.StatusInternalServerError:
+		k.Unusable = apiErr.Code + ": " + apiErr.Message
+	default:
+		return err
+	}
+	return nil
+}
+
+// describeOldKey sets k.Unusable if the key is not enabled. It returns the region's error if the key or the version does
+// not exist.
+func (r *Region) describeOldKey(ctx context.Context, k *OldKey) error {
+	described, err := r.describeKey(ctx, k.Key)
+	switch {
+	case err != nil:
+		return err
+	case described.State != "Enabled":
+		k.Unusable = "the key's state is " + described.State
+		return nil
+	case k.Version == "" || described.isImported: // imported material decrypts under any version id
+		return nil
+	}
+	return r.Call(
+		ctx, protocol.ActionDescribeKeyVersion, map[string]string{"KeyId": k.Key, "KeyVersionId": k.Version}, nil,
+	)
+}
+
+// isDenial reports whether a region has rejected the caller rather than the key.
+func isDenial(err error) bool {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	if !ok || apiErr.Status >= http.StatusInternalServerError {
+		return false
+	}
+	rowErr, _ := splitRowError(err)
+	return rowErr == nil || rowErr.Code == protocol.CodeForbiddenNoPermission
+}

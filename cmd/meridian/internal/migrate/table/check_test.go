@@ -1,0 +1,342 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// runChecked migrates the fake's rows in batches of two, and also returns the result of the final check.
+func (f *fake) runChecked(t *testing.T, journalFile string) (last journal.Checkpoint, check migrate.Check, err error) {
+	t.Helper()
+	cfg := f.config(t, journalFile, smallBatches{batch: 2})
+	cfg.Checked = func(c migrate.Check) { check = c }
+	last, err = migrate.Run(t.Context(), cfg)
+	return last, check, err
+}
+
+// failOverAt makes the fake go back to its present rows before the given transaction, which then fails with cause.
+func (f *fake) failOverAt(transaction int, cause error) {
+	replica := maps.Clone(f.rows)
+	f.before = func(call int, _ []change) error {
+		if call != transaction {
+			return nil
+		}
+		f.rows = maps.Clone(replica)
+		return cause
+	}
+}
+
+func TestRowsThatAFailoverLosesAreMovedAgain(t *testing.T) {
+	for name, cause := range map[string]error{"with a lost connection": errLost, "behind a pooler": nil} {
+		for _, where := range []string{"", "true"} {
+			t.Run(name+" "+where, func(t *testing.T) {
+				f := newFake("a", "b", "c", "d", "e")
+				f.where = where
+				f.failOverAt(3, cause)
+				journalFile := journalPath(t)
+				last, check, err := f.runChecked(t, journalFile)
+				if err != nil || !last.Done || last.Counts != (journal.Counts{Moved: 5}) || check != (migrate.Check{MovedAgain: 4}) {
+					t.Fatalf("got %+v, %+v, %v; want 5 moved rows, 4 of them twice", last, check, err)
+				}
+				f.wantBlobs(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e")
+				rollBack(t, f, journalFile, undo.Result{Restored: 5}, "a", "b", "c", "d", "e")
+			})
+		}
+	}
+}
+
+// The replica also lacks the application's last writes, so its rows hold neither the old nor the new ciphertext.
+func TestRowsThatFallBackToEarlierValuesAreMovedAgain(t *testing.T) {
+	f := newFake("a0", "b0", "c")
+	f.failOverAt(2, errLost)
+	f.put("01", "a1")
+	f.put("02", "b1")
+	if _, check, err := f.runChecked(t, journalPath(t)); err != nil || check != (migrate.Check{MovedAgain: 2}) {
+		t.Errorf("got %+v, %v; want 2 rows moved again", check, err)
+	}
+	f.wantBlobs(t, "moved:a0", "moved:b0", "moved:c")
+}
+
+func TestFailoverDuringTheCheckIsNoticed(t *testing.T) {
+	f := newFake("a", "b", "c", "moved:d", "moved:e", "moved:f", "moved:g")
+	replica := maps.Clone(f.rows)
+	scans := 0
+	f.beforeRead = func(r pageRequest) error {
+		if r.after == nil {
+			scans++
+		}
+		if scans != 2 || r.after == nil || replica == nil {
+			return nil
+		}
+		f.rows = replica // the check has just seen the first three rows as moved
+		replica = nil
+		return errLost
+	}
+	if _, check, err := f.runChecked(t, journalPath(t)); err != nil || check != (migrate.Check{MovedAgain: 3}) {
+		t.Errorf("got %+v, %v; want 3 rows moved again", check, err)
+	}
+}
+
+func TestResumedAndRepeatedRunsMoveLostRowsAgain(t *testing.T) {
+	f := newFake("a", "b", "c", "d", "e")
+	replica := maps.Clone(f.rows)
+	killed := errors.New("killed")
+	f.failOverAt(3, killed)
+	journalFile := journalPath(t)
+	if last, _, err := f.runChecked(t, journalFile); !errors.Is(err, killed) || last.Rows != 4 {
+		t.Fatalf("got %+v, %v; want the run to end after 4 rows", last, err)
+	}
+	for _, want := range []int64{4, 5} { // the second start finds the run done
+		last, check, err := f.runChecked(t, journalFile)
+		if err != nil || !last.Done || last.Counts.Moved != 5 || check.MovedAgain != want {
+			t.Fatalf("got %+v, %+v, %v; want %d rows moved again", last, check, err, want)
+		}
+		f.wantBlobs(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e")
+		f.rows = maps.Clone(replica)
+	}
+	if err := os.Remove(undo.Path(journalFile)); err != nil {
+		t.Fatal(err)
+	}
+	if last, _, err := f.runChecked(t, journalFile); err != nil || !last.Done {
+		t.Errorf("without an undo log: %+v, %v; want the run to be done", last, err)
+	}
+}
+
+func TestLaterWritesOfTheApplicationAreCountedAndLeftAlone(t *testing.T) {
+	f := newFake("a", "b", "bad c", "d", "e")
+	f.after = func(call int) error {
+		if call == 2 {
+			f.put("00", "inserted")
+			f.put("01", "updated")
+			delete(f.rows, "02")
+		}
+		return nil
+	}
+	last, check, err := f.runChecked(t, journalPath(t))
+	if err != nil || !last.Done || check != (migrate.Check{NeedSource: 3}) {
+		t.Errorf("got %+v, %+v, %v; want a finished run and 3 rows that need the source", last, check, err)
+	}
+	f.wantBlobs(t, "inserted", "updated", "bad c", "moved:d", "moved:e")
+}
+
+func TestRunIsNotDoneWhileAMovedRowHoldsItsOldCiphertext(t *testing.T) {
+	for want, disturb := range map[string]func(f *fake){
+		`1 moved rows hold their old ciphertext and cannot be moved again; the first is "01" (RefusedByServer`: func(f *fake) {
+			f.ignored = map[string]bool{"01": true}
+		},
+		"1 moved rows hold their old ciphertext and no longer meet the condition": func(f *fake) { f.outside["01"] = true },
+		"the application keeps saving old ciphertexts": func(f *fake) {
+			f.beforeRead = func(pageRequest) error {
+				f.put("01", "a")
+				return nil
+			}
+		},
+	} {
+		f := newFake("a", "b", "c")
+		f.where = "true"
+		f.after = func(call int) error {
+			if call == 2 {
+				f.put("01", "a")
+				disturb(f)
+			}
+			return nil
+		}
+		journalFile := journalPath(t)
+		last, _, err := f.runChecked(t, journalFile)
+		if !errors.Is(err, undo.ErrNotKept) || !strings.Contains(err.Error(), want) || last.Done {
+			t.Fatalf("got %+v, %v; want an unfinished run and %q", last, err, want)
+		}
+		f.ignored = nil
+		f.beforeRead = nil
+		clear(f.outside)
+		if last, _, err := f.runChecked(t, journalFile); err != nil || !last.Done {
+			t.Errorf("after the cause of %q has gone: %+v, %v; want the run to finish", want, last, err)
+		}
+		f.wantBlobs(t, "moved:a", "moved:b", "moved:c")
+	}
+}
+
+// The journal has only the beginning of a long key. A row that failed must not excuse another with the same beginning.
+func TestFailedRowExcusesOnlyItself(t *testing.T) {
+	f := newFake()
+	long := strings.Repeat("k", 300)
+	for _, end := range []string{"1", "2", "3"} {
+		f.put(long+end, "blob "+end)
+	}
+	f.ignored = map[string]bool{long + "1": true}
+	f.failOverAt(3, nil)
+	last, check, err := f.runChecked(t, journalPath(t))
+	if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 1}) || check != (migrate.Check{MovedAgain: 1, NeedSource: 1}) {
+		t.Errorf("got %+v, %+v, %v; want 1 failed row, and 1 moved again", last, check, err)
+	}
+}
+
+func TestRollbackRestoresWhatAFailoverLoses(t *testing.T) {
+	f := newFake("a", "b", "c")
+	journalFile := journalPath(t)
+	if _, _, err := f.runChecked(t, journalFile); err != nil {
+		t.Fatal(err)
+	}
+	replica := maps.Clone(f.rows)
+	losses := 1
+	f.after = func(int) error {
+		if losses > 0 {
+			losses--
+			f.rows = maps.Clone(replica)
+		}
+		return nil
+	}
+	undoLog := undo.File{Path: undo.Path(journalFile), Input: f.table(t).Name()}
+	result, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil)
+	if err != nil || result.Changes != 3 || result.Restored != 3 {
+		t.Errorf("got %+v, %v; want 3 changes, all restored", result, err)
+	}
+	f.wantBlobs(t, "a", "b", "c")
+	losses = 100
+	f.rows = maps.Clone(replica)
+	if result, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil); !errors.Is(err, undo.ErrNotKept) {
+		t.Errorf("with a database that keeps nothing: %+v, %v; want ErrNotKept", result, err)
+	}
+}
+
+// Rows in many batches are locked for good, and others for a while. The run and the rollback wait once for them all.
+func TestLockedRowsAreRetriedTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var blobs []string
+		for i := range 40 {
+			blobs = append(blobs, fmt.Sprint("blob ", i))
+		}
+		f := newFake(blobs...)
+		started := time.Now()
+		forGood := "0"
+		f.locked = func(key string) bool {
+			return strings.HasSuffix(key, forGood) || strings.HasSuffix(key, "5") && time.Since(started) < undo.LockTimeout/2
+		}
+		checkWait := func(command string) {
+			if took := time.Since(started); took < undo.LockTimeout || took > undo.LockTimeout+time.Second {
+				t.Errorf("the %s took %s; want about %s", command, took, undo.LockTimeout)
+			}
+		}
+		journalFile := journalPath(t)
+		last, _, err := f.runChecked(t, journalFile)
+		if err != nil || last.Counts != (journal.Counts{Moved: 36, Failed: 4}) {
+			t.Fatalf("got %+v, %v; want 36 moved and 4 failed rows", last, err)
+		}
+		checkWait("run")
+		want := []string{"10 10 Locked", "20 20 Locked", "30 30 Locked", "40 40 Locked"}
+		if got := failures(t, journalFile); !slices.Equal(got, want) {
+			t.Errorf("failures %q, want %q", got, want)
+		}
+		started = time.Now()
+		forGood = "1"
+		undoLog := undo.File{Path: undo.Path(journalFile), Input: f.table(t).Name()}
+		result, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil)
+		if err != nil || result.Changes != 40 || result.Restored != 32 || result.AsBefore != 4 || result.Left != 4 {
+			t.Errorf("got %+v, %v; want one change per row: 32 restored, 4 never applied and 4 left", result, err)
+		}
+		checkWait("rollback")
+	})
+}
+
+// A run that is killed resumes after its checkpoint, so that must not pass a row which still waits for its lock.
+func TestNoCheckpointPassesALockedRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake("a", "b", "c", "d", "e", "f")
+		started := time.Now()
+		f.locked = func(key string) bool { return key == "01" && time.Since(started) < 3*time.Second }
+		cfg := f.config(t, journalPath(t), smallBatches{batch: 2})
+		cfg.Progress = func(c journal.Checkpoint) {
+			if c.Counts.Moved != c.Rows {
+				t.Errorf("the checkpoint %+v covers a row that is not moved", c)
+			}
+		}
+		if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 6 {
+			t.Errorf("got %+v, %v; want 6 moved rows", last, err)
+		}
+	})
+}
+
+func TestReadOnlyServerIsAnOutage(t *testing.T) {
+	for lasts, finishes := range map[time.Duration]bool{readOnlyTimeout / 2: true, outageTimeout: false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake("a", "b")
+			started := time.Now()
+			f.before = func(int, []change) error {
+				if time.Since(started) < lasts {
+					return errReadOnly
+				}
+				return nil
+			}
+			last, _, err := f.runChecked(t, journalPath(t))
+			dbErr, _ := errors.AsType[*Error](err)
+			if last.Done != finishes || last.Counts.Failed > 0 || !finishes && (dbErr == nil || !dbErr.Transient) {
+				t.Errorf("read-only for %s: got %+v, %v; want a finished run or a transient error", lasts, last, err)
+			}
+		})
+	}
+}
+
+func TestRunWaitsForAServerThatFlushesLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake("a", "b")
+		f.layout.flushDelay = 2 * time.Second
+		replica := maps.Clone(f.rows)
+		time.AfterFunc(time.Second, func() { // a crash before the flush
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.rows = replica
+		})
+		if _, check, err := f.runChecked(t, journalPath(t)); err != nil || check.MovedAgain != 2 {
+			t.Errorf("got %+v, %v; want 2 rows moved again", check, err)
+		}
+	})
+}
+
+func TestTableIsRecognizedByItsDataAtAnotherAddress(t *testing.T) {
+	f := newFake("a", "b")
+	before := maps.Clone(f.rows)
+	journalFile := journalPath(t)
+	if _, _, err := f.runChecked(t, journalFile); err != nil {
+		t.Fatal(err)
+	}
+	emptyLog := undo.Path(journalPath(t))
+	created, err := undo.Create(emptyLog, f.table(t).Name())
+	if err != nil || created.Close() != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		name, url, log      string
+		rows                map[string]record
+		needsEvidence, same bool
+	}{
+		{"moved", "postgres://new/other", undo.Path(journalFile), f.rows, false, true},
+		{"lagging replica", "postgres://host:6432/db", undo.Path(journalFile), before, false, true},
+		{"other data", "postgres://new/db", undo.Path(journalFile), newFake("x", "y").rows, false, false},
+		{"copy on the same server", "postgres://host/copy", undo.Path(journalFile), f.rows, false, false},
+		{"nothing to lose", "postgres://new/db", emptyLog, f.rows, false, true},
+		{"nothing to show", "postgres://new/db", emptyLog, f.rows, true, false},
+	} {
+		other := newFake()
+		other.rows = test.rows
+		table := other.table(t)
+		table.source, err = ParseSource(test.url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err := table.CheckSameData(t.Context(), undo.File{Path: test.log, Input: f.table(t).Name()}, test.needsEvidence)
+		if test.same && err != nil || !test.same && !errors.Is(err, journal.ErrOtherRun) {
+			t.Errorf("%s: got %v; want the same table = %t", test.name, err, test.same)
+		}
+	}
+}
