@@ -21,7 +21,7 @@ import (
 
 // devProcess is a running `meridian dev`.
 type devProcess struct {
-	t         *testing.T
+	t         testing.TB
 	cmd       *exec.Cmd
 	out       lockedBuffer
 	temp      string // its folder for temporary files
@@ -49,7 +49,7 @@ func (b *lockedBuffer) String() string {
 }
 
 // startDev starts `meridian dev` with a ready file and waits for that.
-func startDev(t *testing.T, args ...string) *devProcess {
+func startDev(t testing.TB, args ...string) *devProcess {
 	t.Helper()
 	d := &devProcess{t: t, temp: t.TempDir(), done: make(chan struct{})}
 	d.readyFile = filepath.Join(t.TempDir(), "ready.json")

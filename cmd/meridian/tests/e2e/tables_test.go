@@ -5,408 +5,288 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"database/sql"
-	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
-	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
-	_ "github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
-	"golang.org/x/sync/errgroup"
-
-	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/tests/harness"
-	"meridian/crypto"
 )
 
 var (
-	movedRows = flag.Int("tables.rows", 1000, "rows of each table that is moved")
-	movedWay  = flag.String("tables.way", "standard", "the way by which they are moved")
+	tableServers  = flag.String("tables.servers", "postgres,mariadb", "the database servers to test, separated by commas")
+	tableRows     = flag.Int("tables.rows", 3000, "rows of each table")
+	tableSeed     = flag.Uint64("tables.seed", 1, "seed for the application's writes and for the kills")
+	tableReleases = flag.String("tables.releases", "", "binaries of earlier releases, separated by commas, the latest first")
 )
 
-// Tables of PostgreSQL and MariaDB are moved between two regions while an application changes, adds and deletes rows and
-// the mover is killed. No write of the application is lost, and every row is moved in the end, by whichever way -tables.way
-// names; and what the runs have replaced can be put back.
-func TestTablesAreMoved(t *testing.T) {
+// tableMigration runs the commands of a migration between the two regions of a dev instance.
+type tableMigration struct {
+	t        testing.TB
+	server   *databaseServer
+	binary   string
+	regions  string // the regions file
+	from, to string
+	columns  []string
+	dir      string // for journals
+}
+
+func newTableMigration(t testing.TB, d *devProcess, s *databaseServer, columns ...string) *tableMigration {
+	regions := d.ready().Regions
+	return &tableMigration{
+		t: t, server: s, binary: harness.Binary, regions: d.readyFile, from: regions[0].ID, to: regions[1].ID,
+		columns: append([]string{"--table", "app_keys", "--column", "wrapped"}, columns...), dir: t.TempDir(),
+	}
+}
+
+// command returns the subcommand of migrate for the journal with the given name.
+func (m *tableMigration) command(subcommand, name string, more ...string) *exec.Cmd {
+	args := []string{"migrate", subcommand, "--db", m.server.url(), "--output", "json", "--no-progress"}
+	if subcommand != "plan" {
+		args = append(args, "--journal", filepath.Join(m.dir, name))
+	}
+	if subcommand != "rollback" {
+		args = append(args, "--from", m.from, "--to", m.to)
+	}
+	if subcommand != "rollback" || m.binary == harness.Binary {
+		args = append(args, "--regions", m.regions)
+	}
+	if subcommand == "run" || subcommand == "plan" {
+		args = append(args, m.columns...)
+	}
+	c := exec.CommandContext(m.t.Context(), m.binary, append(args, more...)...)
+	c.Stdout = &bytes.Buffer{}
+	c.Stderr = &bytes.Buffer{}
+	return c
+}
+
+// tableResult holds the fields of the subcommands' JSON that the tests look at.
+type tableResult struct {
+	Rows, Moved, Failing, Equal, Restored int
+	NeedSource                            int `json:"need_source"`
+	Failures                              []journal.Failure
+}
+
+// finish waits for a command, starting it if need be, and fails the test unless it exits with one of the codes.
+func (m *tableMigration) finish(c *exec.Cmd, codes ...int) (result tableResult) {
+	m.t.Helper()
+	if c.Process == nil {
+		m.server.must(c.Start())
+	}
+	err := c.Wait()
+	if !slices.Contains(codes, c.ProcessState.ExitCode()) {
+		m.t.Fatalf("%s: %v; want an exit code in %v\n%.2000s%s", c, err, codes, c.Stdout, c.Stderr)
+	}
+	if out := c.Stdout.(*bytes.Buffer); out.Len() > 0 && c.ProcessState.Exited() {
+		m.server.must(json.Unmarshal(out.Bytes(), &result))
+	}
+	return result
+}
+
+// killed is the exit code of a process that a signal has ended.
+const killed = -1
+
+// await polls a condition until it holds.
+func (m *tableMigration) await(what string, holds func() bool) {
+	m.t.Helper()
+	for end := time.Now().Add(5 * time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			m.t.Fatalf("%s did not happen", what)
+		}
+	}
+}
+
+// lockRow keeps a run from finishing for some seconds, until the returned function is called.
+func (m *tableMigration) lockRow(id int) (unlock func()) {
+	m.t.Helper()
+	tx, err := m.server.db.BeginTx(context.WithoutCancel(m.t.Context()), nil)
+	m.server.must(err)
+	_, err = tx.Exec(m.server.sql("UPDATE TABLE_NAME SET ctx = ctx WHERE tenant = ? AND id = ?"), id%tenants, id)
+	m.server.must(err)
+	return func() { _ = tx.Rollback() } // the server may have been killed
+}
+
+// The ids of two rows that the application leaves alone. They come first and last in a partitioned table.
+const (
+	firstID = 0
+	lastID  = tenants*1e8 - 1
+)
+
+// hasMoved reports whether the row with firstID is written.
+func (a *application) hasMoved() bool {
+	var blob string
+	a.server.must(a.server.db.QueryRow(a.server.sql("SELECT wrapped FROM TABLE_NAME WHERE tenant = 0 AND id = 0")).Scan(&blob))
+	return blob != a.keys[0][0].CiphertextBlob
+}
+
+// A partitioned table is migrated while the application writes it. The database fails over to a replica that has none of
+// the run's writes, the run is killed several times, and the database moves to another address.
+func TestTableSurvivesABadDay(t *testing.T) {
 	d := startDev(t, "--regions", "2")
-	ready := d.ready()
-	pool := newBlobPool(t, d.client(ready.Regions[0]))
-	args := append([]string{"--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID}, wayArgs(t, d.client(ready.Regions[1]))...)
-	for _, test := range []struct{ name, variable, driver string }{{"postgres", "TEST_POSTGRES_URL", "pgx"}, {"mysql", "TEST_MYSQL_URL", "mysql"}} {
-		t.Run(test.name, func(t *testing.T) {
-			text := os.Getenv(test.variable)
-			if text == "" {
-				t.Fatalf("%s is empty: bash .ci/databases go test -tags databases ./cmd/meridian", test.variable)
+	keys := generateDataKeys(t, d.client(d.ready().Regions[0]))
+	eachDatabase(t, func(t *testing.T, s *databaseServer) {
+		m := newTableMigration(t, d, s, "--key", "tenant,id", "--context-from", "tenant=tenant")
+		app := newApplication(t, s, keys, *tableRows, true)
+		for _, id := range []int{firstID, lastID} {
+			app.holds[id] = &keys[id%tenants][0]
+			s.exec("INSERT INTO TABLE_NAME VALUES (?, ?, ?, NULL)", id%tenants, id, app.holds[id].CiphertextBlob)
+		}
+		m.finish(m.command("plan", ""), clierr.ExitOK)
+
+		failed := m.runThroughFailover(app)
+		left := 0
+		for _, id := range app.idsUnder(m.from) {
+			if !app.written[id] && !app.deleted[id] && !failed[fmt.Sprintf(`["%d","%d"]`, id%tenants, id)] {
+				left++
 			}
-			app := &application{t: t, name: test.name, pool: pool, holds: map[int]int{}}
-			app.open(text, test.driver)
-			app.fill(*movedRows)
-			folder, db := t.TempDir(), []string{"--db", "env://" + test.variable}
-			columns := append(db, "--table", "app_keys", "--key", "id", "--column", "wrapped", "--context-column", "sealed_in")
-			moveTable(t, app, folder, slices.Concat(args, columns))
-			app.check(d.client(ready.Regions[1]), ready.Regions[1].ID)
-			if out := says(t, clierr.ExitOK, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
-				t.Errorf("the census: %s; want it to contain %q and not to contain %q",
-					out, ready.Regions[1].ID, ready.Regions[0].ID)
-			}
-			verify := slices.Concat([]string{"migrate", "verify", "--journal", filepath.Join(folder, "first"), "--sample", "200"}, args, db)
-			if *movedWay == "standard" {
-				verify = append(verify, "--open")
-			}
-			if said := says(t, clierr.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run used --column "wrapped"`) {
-				t.Errorf("verify of another column: %s; want it to contain %q", said, `the run used --column "wrapped"`)
-			}
-			t.Logf("verify: %s", strings.TrimSpace(says(t, clierr.ExitOK, verify...)))
-			app.rollBack(folder, db)
-		})
-	}
+		}
+		if left > 0 {
+			t.Fatalf("the run is done, but %d rows that neither failed nor were written since are under the old key", left)
+		}
+
+		s.move()
+		again := m.finish(m.command("run", "first"), clierr.ExitOK, clierr.ExitFailedRows)
+		if want := len(app.idsUnder(m.from)); again.NeedSource != want {
+			t.Errorf("the run reports that %d rows need the source; want %d", again.NeedSource, want)
+		}
+		m.finish(m.command("verify", "first"), clierr.ExitOK)
+		if second := m.finish(m.command("run", "second"), clierr.ExitOK); second.Moved != again.NeedSource || second.NeedSource != 0 {
+			t.Errorf("a second run: %+v; want the other %d rows moved", second, again.NeedSource)
+		}
+		app.checkPlaintexts(d.client(d.ready().Regions[1]))
+
+		m.finish(m.command("rollback", "second"), clierr.ExitOK)
+		m.finish(m.command("rollback", "first"), clierr.ExitOK, clierr.ExitFailedRows) // some rows have changed since
+		app.checkCiphertexts()
+	})
 }
 
-// wayArgs are the flags of the way.
-func wayArgs(t *testing.T, to *client.Client) []string {
-	t.Helper()
-	if *movedWay != "standard" {
-		return []string{"--way", *movedWay}
-	}
-	var created struct{ KeyMetadata struct{ KeyId string } }
-	if _, err := to.Call(t.Context(), "CreateKey", map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT/DECRYPT"}, &created); err != nil {
-		t.Fatal(err)
-	}
-	return []string{"--transport-key", created.KeyMetadata.KeyId}
-}
+// runThroughFailover completes the run "first" despite a failover and kills, and returns the keys of its failed rows.
+// Afterwards, app.written holds the rows that the application has written since the failover.
+func (m *tableMigration) runThroughFailover(app *application) (failed map[string]bool) {
+	m.t.Helper()
+	random := rand.New(rand.NewPCG(*tableSeed, 1))
+	m.server.saveReplica()
+	replica := maps.Clone(app.holds)
 
-// moveTable runs the mover until it is done, kills it meanwhile, and then once more without disturbance.
-func moveTable(t *testing.T, app *application, folder string, args []string) {
-	t.Helper()
+	// The first start is stopped cleanly once it has written rows, so that its journal counts them as moved.
 	stop := app.start()
-	began, kills := time.Now(), 0
-	for start := 0; ; start++ {
-		journal := filepath.Join(folder, "first")
-		var killNow func() bool
-		switch {
-		case start == 0: // as soon as the run has begun, so that no machine is too fast to see a kill
-			killNow = func() bool { _, err := os.Stat(journal); return err == nil }
-		case start < 5:
-			at := time.Now().Add(time.Duration(300+rand.IntN(700)) * time.Millisecond)
-			killNow = func() bool { return time.Now().After(at) }
-		}
-		code, said := runMover(t, journal, args, killNow)
-		if code == -1 {
-			kills++
-			continue
-		}
-		if code != clierr.ExitOK && code != clierr.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
-			t.Fatalf("start %d: runMover() returned %d: %s; want code clierr.ExitOK or code clierr.ExitFailedRows",
-				start, code, said)
-		}
-		first, _, _ := strings.Cut(said, `"failures"`)
-		t.Logf("killed %d times, done after %s: %s", kills, time.Since(began).Round(time.Second), strings.Join(strings.Fields(first), " "))
-		break
-	}
-	if kills == 0 {
-		t.Error("it was too fast to be killed")
-	}
+	run := m.command("run", "first", "--parallel", "1")
+	m.server.must(run.Start())
+	m.await("the first write", app.hasMoved)
+	m.server.must(run.Process.Signal(syscall.SIGINT))
+	m.finish(run, clierr.ExitInterrupted, clierr.ExitOK, clierr.ExitFailedRows)
+
+	// The second start is running when the database fails over.
+	defer m.lockRow(lastID)()
+	run = m.command("run", "first")
+	m.server.must(run.Start())
+	time.Sleep(time.Duration(random.IntN(500)) * time.Millisecond)
 	stop()
-	code, said := runMover(t, filepath.Join(folder, "second"), args, nil)
-	if code != clierr.ExitOK {
-		t.Fatalf("the second run: %d: %s; want clierr.ExitOK", code, said)
+	m.server.failOver()
+	app.holds = replica
+	clear(app.written)
+	stop = app.start()
+	for range 4 {
+		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
+		_ = run.Process.Kill() // an error means that it has exited
+		m.finish(run, killed, clierr.ExitOK, clierr.ExitFailedRows, clierr.ExitUnavailable)
+		run = m.command("run", "first")
+		m.server.must(run.Start())
 	}
-	var v struct {
-		Rows int64
-		Done bool
+	result := m.finish(run, clierr.ExitOK, clierr.ExitFailedRows) // rows may have been deleted or changed twice
+	stop()
+	failed = map[string]bool{}
+	for _, f := range result.Failures {
+		failed[f.ID] = true
 	}
-	if err := json.Unmarshal([]byte(said), &v); err != nil || int(v.Rows) != len(app.holds) || !v.Done {
-		t.Errorf("the second run: %+v, %v; %d rows are there; want Rows = %v, Done = true and no error",
-			v, err, len(app.holds), len(app.holds))
-	}
+	return failed
 }
 
-// says runs a verb, wants an exit code, and returns what it said.
-func says(t *testing.T, code int, args ...string) string {
-	t.Helper()
-	c := exec.Command(harness.Binary, args...)
-	out, err := c.CombinedOutput()
-	if c.ProcessState == nil || c.ProcessState.ExitCode() != code {
-		t.Fatalf("meridian %s: %v, want exit code %d: %s", strings.Join(args, " "), err, code, out)
-	}
-	return string(out)
-}
-
-// runMover runs `meridian migrate run`, and kills it once killNow, if given, returns true. It returns the exit code,
-// -1 after a kill, and the output.
-func runMover(t *testing.T, journal string, args []string, killNow func() bool) (int, string) {
-	t.Helper()
-	c := exec.Command(harness.Binary, append([]string{"migrate", "run", "--journal", journal, "--output", "json", "--quiet"}, args...)...)
-	var out, errs bytes.Buffer
-	c.Stdout, c.Stderr = &out, &errs
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	exited := make(chan error, 1)
-	go func() { exited <- c.Wait() }()
-	if killNow != nil {
-		for len(exited) == 0 && !killNow() {
-			time.Sleep(time.Millisecond)
+// plan, verify and the census say what a run would meet, and what has happened to its rows since.
+func TestTableChecks(t *testing.T) {
+	d := startDev(t, "--regions", "2")
+	keys := generateDataKeys(t, d.client(d.ready().Regions[0]))
+	eachDatabase(t, func(t *testing.T, s *databaseServer) {
+		const rows = 70
+		newApplication(t, s, keys, rows, false)
+		m := newTableMigration(t, d, s, "--key", "id")
+		wantFailures := func(what string, r tableResult, code string, want int) {
+			t.Helper()
+			if len(r.Failures) != want || r.Failures[0].Code != code {
+				t.Errorf("%s: got %.3v of %d failures; want %d with the code %s", what, r.Failures, len(r.Failures), want, code)
+			}
 		}
-		_ = c.Process.Kill() // An error means that it has exited.
-	}
-	err := <-exited
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return clierr.ExitOK, out.String()
-	case !errors.As(err, &exit):
-		t.Fatalf("the error is %v; want an error of type %T", err, exit)
-	}
-	return exit.ExitCode(), out.String() + errs.String()
-}
+		wantFailures("no context", m.finish(m.command("plan", ""), clierr.ExitFailedRows), "InvalidParameter", rows)
 
-// blobPool are data keys of the source region, and what they are.
-type blobPool struct {
-	blobs, plaintexts, contexts []string
-}
+		constant := []string{"--context", "tenant=3", "--where", "tenant = 3"}
+		m.finish(m.command("run", "constant", constant...), clierr.ExitOK)
+		m.finish(m.command("verify", "constant"), clierr.ExitUsage)
+		m.finish(m.command("verify", "constant", constant[:2]...), clierr.ExitOK)
+		m.finish(m.command("rollback", "constant"), clierr.ExitOK)
 
-const poolSize = 2000
+		m.columns = append(m.columns, "--context-column", "ctx")
+		unlock := m.lockRow(rows)
+		run := m.command("run", "all")
+		s.must(run.Start())
+		m.await("the first write", func() bool { return len((&application{t: t, server: s}).idsUnder(m.to)) > 0 })
+		s.must(run.Process.Kill())
+		m.finish(run, killed)
+		unlock()
+		m.finish(m.command("verify", "all"), clierr.ExitVerification) // the run is not done
+		m.finish(m.command("run", "all"), clierr.ExitOK)
+		m.finish(m.command("verify", "all"), clierr.ExitOK)
 
-func newBlobPool(t *testing.T, from *client.Client) *blobPool {
-	t.Helper()
-	p := &blobPool{make([]string, poolSize), make([]string, poolSize), make([]string, poolSize)}
-	group, ctx := errgroup.WithContext(t.Context())
-	group.SetLimit(16)
-	for i := range poolSize {
-		group.Go(func() error {
-			var made struct{ CiphertextBlob, Plaintext string }
-			p.contexts[i] = fmt.Sprintf(`{"tenant": "%d"}`, i%7)
-			_, err := from.Call(ctx, "GenerateDataKey", map[string]string{"KeyId": "alias/demo", "EncryptionContext": p.contexts[i]}, &made)
-			p.blobs[i], p.plaintexts[i] = made.CiphertextBlob, made.Plaintext
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	return p
-}
-
-// application is who else writes the table. It knows what every row holds.
-type application struct {
-	t      *testing.T
-	name   string
-	db     *sql.DB
-	pool   *blobPool
-	holds  map[int]int // id -> place in the pool
-	writes atomic.Int64
-}
-
-// open connects, and makes the table. PostgreSQL has binary blobs and jsonb here, MariaDB text.
-func (a *application) open(text, driver string) {
-	a.t.Helper()
-	create := "CREATE TABLE app_keys (id bigint PRIMARY KEY, wrapped bytea NOT NULL, sealed_in jsonb, note text)"
-	if driver == "mysql" {
-		u, err := url.Parse(text)
-		if err != nil {
-			a.t.Fatal(err)
-		}
-		text = u.User.Username() + "@unix(" + u.Query().Get("socket") + ")" + u.Path
-		create = "CREATE TABLE app_keys (id varchar(20) PRIMARY KEY, wrapped varchar(400) NOT NULL, sealed_in json, note text)"
-	}
-	var err error
-	if a.db, err = sql.Open(driver, text); err != nil {
-		a.t.Fatal(err)
-	}
-	a.t.Cleanup(func() {
-		if _, err := a.db.Exec("DROP TABLE app_keys"); err != nil {
-			a.t.Error(err)
-		}
-		if err := a.db.Close(); err != nil {
-			a.t.Error(err)
+		s.exec("UPDATE TABLE_NAME SET wrapped = LEFT(wrapped, 100) WHERE id = 1") // shorter than any ciphertext
+		s.exec("UPDATE TABLE_NAME SET wrapped = LEFT(wrapped, 140) WHERE id = 2") // only decryption can tell
+		if r := m.finish(m.command("verify", "all"), clierr.ExitVerification); len(r.Failures) != 2 || r.Equal != rows-2 {
+			t.Errorf("after two rows were cut: %+v; want these two to fail", r)
 		}
 	})
-	a.exec("DROP TABLE IF EXISTS app_keys")
-	a.exec(create)
 }
 
-func (a *application) exec(query string, args ...any) {
-	a.t.Helper()
-	if _, err := a.db.Exec(query, args...); err != nil {
-		a.t.Fatalf("%.100s: %v", query, err)
+// A run that an earlier release has started is resumed, verified and rolled back by this build.
+func TestTableRunsOfReleases(t *testing.T) {
+	if *tableReleases == "" {
+		t.Skip("needs -tables.releases")
 	}
-}
+	d := startDev(t, "--regions", "2")
+	keys := generateDataKeys(t, d.client(d.ready().Regions[0]))
+	eachDatabase(t, func(t *testing.T, s *databaseServer) {
+		for binary := range strings.SplitSeq(*tableReleases, ",") {
+			app := newApplication(t, s, keys, *tableRows, false)
+			m := newTableMigration(t, d, s, "--key", "id", "--context-column", "ctx")
+			m.binary = binary
+			unlock := m.lockRow(*tableRows)
+			run := m.command("run", "old")
+			s.must(run.Start())
+			m.await("a checkpoint of "+binary, func() bool {
+				_, history, err := journal.Read(filepath.Join(m.dir, "old"))
+				return err == nil && history.Last().Rows > 0
+			})
+			s.must(run.Process.Kill())
+			m.finish(run, killed, clierr.ExitFailedRows)
+			unlock()
 
-// values are the columns of a row as its table takes them.
-func (a *application) values(id, place int) []any {
-	if a.name == "mysql" {
-		return []any{fmt.Sprint(id), a.pool.blobs[place], a.pool.contexts[place]}
-	}
-	blob, err := base64.StdEncoding.DecodeString(a.pool.blobs[place])
-	if err != nil {
-		panic(err)
-	}
-	return []any{id, blob, a.pool.contexts[place]}
-}
-
-// sql writes parameters as the database takes them.
-func (a *application) sql(query string) string {
-	if a.name == "mysql" {
-		return query
-	}
-	for n := 1; strings.Contains(query, "?"); n++ {
-		query = strings.Replace(query, "?", fmt.Sprintf("$%d", n), 1)
-	}
-	return query
-}
-
-// fill adds rows, five hundred at a time.
-func (a *application) fill(rows int) {
-	a.t.Helper()
-	for id := 1; id <= rows; {
-		var values []string
-		var args []any
-		for ; id <= rows && len(values) < 500; id++ {
-			a.holds[id] = rand.IntN(poolSize)
-			values, args = append(values, "(?, ?, ?)"), append(args, a.values(id, a.holds[id])...)
-		}
-		a.exec(a.sql("INSERT INTO app_keys (id, wrapped, sealed_in) VALUES "+strings.Join(values, ", ")), args...)
-	}
-}
-
-// start writes until the returned function is called.
-func (a *application) start() (stop func()) {
-	ctx, cancel := context.WithCancel(a.t.Context())
-	var group sync.WaitGroup
-	rows := len(a.holds)
-	group.Go(func() {
-		for ctx.Err() == nil {
-			a.write(1+rand.IntN(rows*11/10), rand.IntN(poolSize))
+			m.binary = harness.Binary
+			s.move()
+			resumed := m.finish(m.command("run", "old"), clierr.ExitOK, clierr.ExitFailedRows) // the locked row may have failed
+			verified := m.finish(m.command("verify", "old"), clierr.ExitOK)
+			restored := m.finish(m.command("rollback", "old"), clierr.ExitOK)
+			if want := *tableRows - len(resumed.Failures); want < *tableRows-1 || verified.Equal != want || restored.Restored != want {
+				t.Errorf("%s: resumed %+v, verified %+v, restored %+v; want %d rows", binary, resumed, verified, restored, want)
+			}
+			app.checkCiphertexts()
 		}
 	})
-	return func() {
-		cancel()
-		group.Wait()
-		a.t.Logf("the application wrote %d times", a.writes.Load())
-	}
-}
-
-// write adds, changes or deletes a row.
-func (a *application) write(id, place int) {
-	values := a.values(id, place)
-	_, there := a.holds[id]
-	var err error
-	switch {
-	case !there:
-		_, err = a.db.Exec(a.sql("INSERT INTO app_keys (id, wrapped, sealed_in) VALUES (?, ?, ?)"), values...)
-	case place%10 == 0:
-		_, err = a.db.Exec(a.sql("DELETE FROM app_keys WHERE id = ?"), values[0])
-	default:
-		_, err = a.db.Exec(a.sql("UPDATE app_keys SET wrapped = ?, sealed_in = ? WHERE id = ?"), values[1], values[2], values[0])
-	}
-	if err != nil {
-		a.t.Errorf("row %d: %v", id, err)
-		return
-	}
-	if a.holds[id] = place; there && place%10 == 0 {
-		delete(a.holds, id)
-	}
-	a.writes.Add(1)
-	time.Sleep(time.Millisecond) // an application that does something else as well
-}
-
-// check compares every row with what the application wrote: the region of its blob by the header, and the data key itself.
-func (a *application) check(to *client.Client, region string) {
-	a.t.Helper()
-	rows, err := a.db.Query("SELECT id, wrapped, sealed_in FROM app_keys")
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	defer rows.Close()
-	group, ctx := errgroup.WithContext(a.t.Context())
-	group.SetLimit(16)
-	found := 0
-	for ; rows.Next(); found++ {
-		var id int
-		var blob []byte
-		var sealing string
-		if err := rows.Scan(&id, &blob, &sealing); err != nil {
-			a.t.Fatal(err)
-		}
-		group.Go(func() error { return a.checkRow(ctx, to, region, id, blob, sealing) })
-	}
-	if err := errors.Join(rows.Err(), group.Wait()); err != nil {
-		a.t.Error(err)
-	}
-	if found != len(a.holds) {
-		a.t.Errorf("%d rows, want %d", found, len(a.holds))
-	}
-}
-
-// rollBack takes the second run back and then the first: every row holds what the application wrote, as it wrote it. The
-// first finds rows that others have changed since.
-func (a *application) rollBack(folder string, db []string) {
-	a.t.Helper()
-	verb := []string{"migrate", "rollback", "--journal"}
-	says(a.t, clierr.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second"), "--dry-run"}, db)...)
-	says(a.t, clierr.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second")}, db)...)
-	first := says(a.t, clierr.ExitFailedRows, slices.Concat(verb, []string{filepath.Join(folder, "first")}, db)...)
-	a.t.Logf("the first run taken back: %s", strings.SplitN(first, "\n", 2)[0])
-	rows, err := a.db.Query("SELECT id, wrapped FROM app_keys")
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	defer rows.Close()
-	found, wrong := 0, 0
-	for ; rows.Next(); found++ {
-		var id int
-		var blob []byte
-		if err := rows.Scan(&id, &blob); err != nil {
-			a.t.Fatal(err)
-		}
-		text := string(blob)
-		if a.name == "postgres" {
-			text = base64.StdEncoding.EncodeToString(blob)
-		}
-		if place, there := a.holds[id]; !there || text != a.pool.blobs[place] {
-			wrong++
-		}
-	}
-	if err := rows.Err(); err != nil || wrong > 0 || found != len(a.holds) {
-		a.t.Errorf("%d of %d rows are not what the application wrote, %d should be there; %v", wrong, found, len(a.holds), err)
-	}
-}
-
-func (a *application) checkRow(ctx context.Context, to *client.Client, region string, id int, blob []byte, sealing string) error {
-	text := string(blob)
-	if a.name == "postgres" {
-		text = base64.StdEncoding.EncodeToString(blob)
-	}
-	raw, err := base64.StdEncoding.DecodeString(text)
-	if err != nil {
-		return fmt.Errorf("row %d: %w", id, err)
-	}
-	parsed, err := crypto.ParseBlob(raw)
-	if err != nil || parsed.Region != region {
-		return fmt.Errorf("row %d is not of region %s: %v", id, region, err)
-	}
-	var opened struct{ Plaintext string }
-	if _, err := to.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": text, "EncryptionContext": sealing}, &opened); err != nil {
-		return fmt.Errorf("row %d: %w", id, err)
-	}
-	place, there := a.holds[id]
-	if !there || opened.Plaintext != a.pool.plaintexts[place] {
-		return fmt.Errorf("row %d is another data key than the application wrote", id)
-	}
-	return nil
 }
