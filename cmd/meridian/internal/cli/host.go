@@ -127,7 +127,7 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 	case err == nil && dir != "" && !dev.isKeptIn(dir):
 		return nil, nil, clierr.UsageError("%s is set to %s, which contains no node: set it to the --dir of meridian "+
 			"init or join, or unset it to use the dev instance", DirVariable, dir)
-	case err == nil, errors.Is(err, errDevDied):
+	case err == nil, errors.Is(err, ErrDevDied):
 		return nil, dev, err
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, nil, fmt.Errorf("the dev instance's ready file: %w", err)

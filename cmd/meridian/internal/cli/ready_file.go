@@ -33,8 +33,8 @@ func (f *ReadyFile) Alive() bool {
 	return f.PID == 0 || syscall.Kill(f.PID, 0) != syscall.ESRCH
 }
 
-// errDevDied means that the dev file exists but its process does not.
-var errDevDied = clierr.Fail(clierr.ExitUnavailable, errors.New(
+// ErrDevDied means that the dev file exists but its process does not.
+var ErrDevDied = clierr.Fail(clierr.ExitUnavailable, errors.New(
 	"the dev instance exited without removing its ready file; start it again with: meridian dev"))
 
 // ReadyRegion is one region of a ReadyFile. Endpoints (https://host:port) and HTTPEndpoints (http://host:port) are in
@@ -102,7 +102,7 @@ func SharedDevFile() string {
 func StartingDevFile() string { return SharedDevFile() + ".starting" }
 
 // ReadDevFile reads the dev file of the running dev instance. The error matches fs.ErrNotExist if there is no file, and
-// is errDevDied if the file's process has exited. A file or directory that another user could have written is rejected,
+// is ErrDevDied if the file's process has exited. A file or directory that another user could have written is rejected,
 // because it could direct signed requests to an attacker.
 func ReadDevFile() (*ReadyFile, error) {
 	f, err := ReadPrivateFile(devFile())
@@ -110,7 +110,7 @@ func ReadDevFile() (*ReadyFile, error) {
 		return nil, err
 	}
 	if !f.Alive() {
-		return nil, errDevDied
+		return nil, ErrDevDied
 	}
 	f.isDev = true
 	return f, nil

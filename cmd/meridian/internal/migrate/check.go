@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -37,6 +38,35 @@ type Check struct {
 	// NeedSource counts the rows of the run's selection that are under a key of the source at the end. They have failed,
 	// were skipped, or were written by the application after the run had passed them.
 	NeedSource int64
+}
+
+// SourceCounter counts the rows whose blobs are under a key of the source.
+type SourceCounter func(ctx context.Context, rows []*rowfile.Row) (int64, error)
+
+// CountAll calls next until [io.EOF], and counts the rows of a shard that need the source.
+func (count SourceCounter) CountAll(
+	ctx context.Context, next func() (*rowfile.Row, error), shard Shard,
+) (total int64, err error) {
+	const batchRows = 500
+	for ended := false; !ended; {
+		var rows []*rowfile.Row
+		for !ended && len(rows) < batchRows {
+			row, err := next()
+			ended = err == io.EOF
+			if err != nil && !ended {
+				return total, err
+			}
+			if !ended && shard.Has(row) {
+				rows = append(rows, row)
+			}
+		}
+		n, err := count(ctx, rows)
+		if err != nil {
+			return total, err
+		}
+		total += n
+	}
+	return total, nil
 }
 
 // finishInPlace checks a run whose rows have all been processed, and then records it as done.
@@ -74,7 +104,7 @@ func (r *runner) check(ctx context.Context) (result Check, err error) {
 		mayHaveLost = false
 		result.MovedAgain += pass.moved
 		result.NeedSource = pass.needSource
-		if pass.moved == 0 && pass.reverted == 0 && r.inPlace.Outages() == outages {
+		if pass.moved == 0 && pass.reverted == 0 && !pass.locked && r.inPlace.Outages() == outages {
 			if r.cfg.Checked != nil {
 				r.cfg.Checked(result)
 			}
@@ -101,6 +131,7 @@ type checkPass struct {
 	needSource int64
 	reverted   int64            // moved rows that held their old blob
 	moved      int64            // rows that were moved again
+	locked     bool             // a row stayed locked, so the next pass finds its change unapplied
 	failure    *journal.Failure // the first row that could not be moved again
 }
 
@@ -112,9 +143,10 @@ func (r *runner) checkOnce(ctx context.Context, mayHaveLost bool) (pass checkPas
 			return pass, err
 		}
 	}
-	if r.cfg.NeedsSource != nil {
-		complete := r.inPlace.Rewind()
-		pass.needSource, err = r.countNeedSource(ctx)
+	complete := r.inPlace.Rewind()
+	if r.cfg.CountNeedSource != nil {
+		next := func() (*rowfile.Row, error) { return r.inPlace.Next(ctx) }
+		pass.needSource, err = r.cfg.CountNeedSource.CountAll(ctx, next, r.cfg.Shard)
 		if err != nil || complete && pass.needSource == 0 {
 			return pass, err
 		}
@@ -126,50 +158,20 @@ func (r *runner) checkOnce(ctx context.Context, mayHaveLost bool) (pass checkPas
 		return pass, err
 	}
 	last, err := Run(ctx, Config{
-		Store:  &fallenRows{inPlaceStore: r.inPlace, pairs: pairs, mayHaveLost: mayHaveLost},
+		Store:  &fallenRows{inPlaceStore: r.inPlace, pairs: pairs, mayHaveLost: mayHaveLost, wait: r.cfg.BeforeBatch},
 		Method: r.cfg.Method, Rules: r.cfg.Rules, Parallel: r.cfg.Parallel, Regions: r.cfg.Regions,
-		BeforeBatch: r.cfg.BeforeBatch,
 		Failed: func(failures []journal.Failure) {
 			if pass.failure == nil {
 				pass.failure = new(failures[0])
 			}
+			pass.locked = pass.locked || slices.ContainsFunc(failures, func(f journal.Failure) bool {
+				return f.Code == rowfile.CodeLocked
+			})
 		},
 	})
-	if err != nil {
-		return pass, err
-	}
 	pass.moved = last.Counts.Moved
 	pass.reverted = pairs.Reverted
-	if missing := r.last.Counts.Moved - pairs.Total(); missing > 0 {
-		return pass, fmt.Errorf(
-			"%w: %d moved rows hold their old ciphertext and no longer meet the condition, so only a new run can move them",
-			undo.ErrNotKept, missing,
-		)
-	}
-	return pass, nil
-}
-
-// countNeedSource reads the store to its end, and counts the rows of the run's shard that need the source.
-func (r *runner) countNeedSource(ctx context.Context) (rows int64, err error) {
-	for {
-		row, err := r.inPlace.Next(ctx)
-		if err == io.EOF {
-			return rows, nil
-		}
-		if err != nil {
-			return rows, err
-		}
-		if !r.cfg.Shard.Has(row) {
-			continue
-		}
-		needs, err := r.cfg.NeedsSource(ctx, row)
-		if err != nil {
-			return rows, err
-		}
-		if needs {
-			rows++
-		}
-	}
+	return pass, err
 }
 
 // fallenRows is the RowStore for moving rows again. It reads the moved rows that hold their old blob, and writes to the
@@ -181,6 +183,7 @@ type fallenRows struct {
 	inPlaceStore
 	pairs       *undo.Pairs
 	mayHaveLost bool
+	wait        func(context.Context) error // if not nil, blocks while the run must not write
 }
 
 func (f *fallenRows) Begin(context.Context, journal.History) error { return nil }
@@ -188,6 +191,14 @@ func (f *fallenRows) Position() journal.Position                   { return jour
 func (f *fallenRows) Close() error                                 { return f.pairs.Close() }
 
 func (f *fallenRows) Next(ctx context.Context) (*rowfile.Row, error) {
+	row, err := f.nextFallen(ctx)
+	if err == nil && f.wait != nil {
+		err = f.wait(ctx)
+	}
+	return row, err
+}
+
+func (f *fallenRows) nextFallen(ctx context.Context) (*rowfile.Row, error) {
 	for {
 		before, after, err := f.pairs.Next(ctx)
 		switch {

@@ -65,9 +65,8 @@ type Config struct {
 	Failed func([]journal.Failure)
 	// AlreadyDone, if not nil, is called if an earlier start has finished the run and no row had to be moved again.
 	AlreadyDone func(journal.History)
-	// NeedsSource, if not nil, reports whether a row's blob is under a key of the source. The final check of a run in
-	// place counts such rows.
-	NeedsSource func(ctx context.Context, row *rowfile.Row) (bool, error)
+	// CountNeedSource, if not nil, is used by the final check of a run in place.
+	CountNeedSource SourceCounter
 	// Checked, if not nil, receives the result of that check.
 	Checked func(Check)
 }

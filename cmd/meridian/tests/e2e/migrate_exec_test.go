@@ -83,6 +83,19 @@ func TestProgramOfTheDocs(t *testing.T) {
 	if out, err := exec.Command(harness.Binary, "migrate", "verify", lists["before"], "--out", lists["after"], "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID).CombinedOutput(); err != nil || string(out) != "rows 5: moved 5, compared 5, equal 5\n" {
 		t.Errorf("verify: %v: %s; want %q and no error", err, out, "rows 5: moved 5, compared 5, equal 5\n")
 	}
+	verifyOld := exec.Command(harness.Binary, "migrate", "verify", lists["before"], "--out", lists["before"], "--journal", journal,
+		"--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID)
+	if out, _ := verifyOld.CombinedOutput(); !strings.Contains(string(out), "5 moved rows, but only 0 of them were found") {
+		t.Errorf("verify of rows that have kept their old ciphertexts: %s; want it to fail", out)
+	}
+	listed, err := os.ReadFile(lists["before"])
+	must(err)
+	added := strings.Replace(strings.SplitAfter(string(listed), "\n")[0], "row-0", "added", 1)
+	must(os.WriteFile(filepath.Join(rows, "added.json"), []byte(added), 0o600))
+	if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, "is still needed by 1 row.") {
+		t.Errorf("a run after a row was added: %v: %s; want a warning about that row", err, out)
+	}
+	must(os.Remove(filepath.Join(rows, "added.json")))
 	for id, want := range wants {
 		text, err := os.ReadFile(filepath.Join(rows, id+".json"))
 		must(err)

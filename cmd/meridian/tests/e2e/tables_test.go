@@ -252,6 +252,8 @@ func TestTableChecks(t *testing.T) {
 		if r := m.finish(m.command("verify", "all"), clierr.ExitVerification); len(r.Failures) != 2 || r.Equal != rows-2 {
 			t.Errorf("after two rows were cut: %+v; want these two to fail", r)
 		}
+		s.exec("DELETE FROM TABLE_NAME")
+		m.finish(m.command("verify", "all"), clierr.ExitVerification)
 	})
 }
 

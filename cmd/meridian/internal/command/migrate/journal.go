@@ -2,9 +2,11 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
@@ -58,4 +60,23 @@ func journalError(path string, err error) error {
 		return clierr.UsageError("%w", err)
 	}
 	return clierr.Wrap(err, "%s: ", path)
+}
+
+// warnOfEarlierRuns names the runs in place that --restart has set aside and that are not rolled back. The journal of the
+// latest run does not cover the rows that they have moved.
+func warnOfEarlierRuns(p *cliout.Printer, journalPath string) {
+	for n := 1; ; n++ {
+		earlier := fmt.Sprintf("%s.%d", journalPath, n)
+		header, history, err := journal.Read(earlier)
+		if err != nil { // usually the end of the list; a command that is given a corrupt journal reports it
+			return
+		}
+		status, err := undo.ReadStatus(earlier, header, history)
+		if moved := history.Last().Counts.Moved; moved > 0 && (err != nil || !status.Ended) {
+			p.WarnAlways(
+				"Before --restart, another run moved %s. To cover these too, repeat the command with --journal %s.",
+				formatRows(moved), cliout.ShellQuote(earlier),
+			)
+		}
+	}
 }

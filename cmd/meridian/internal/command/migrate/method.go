@@ -23,7 +23,7 @@ import (
 type plannableMethod interface {
 	migrate.Method
 	Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*remote.Plan, error)
-	NeedsSource(ctx context.Context, row *rowfile.Row) (bool, error)
+	CountNeedSource(ctx context.Context, rows []*rowfile.Row) (int64, error)
 }
 
 // transfer is an open transfer method with its two regions and the rules for the rows.

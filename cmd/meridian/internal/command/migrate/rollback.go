@@ -82,6 +82,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	process.TuneMemory(runMemory())
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	p := f.output.Printer(c)
@@ -99,6 +100,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return rollbackError(r, tableError(err))
 	}
+	warnOfEarlierRuns(p, f.journal)
 	return f.report(p, r)
 }
 
@@ -115,7 +117,15 @@ func (f *rollbackFlags) openRestorer(
 		}
 		// The undo log says which rows to restore, and nothing is decrypted.
 		f.table.spec = table.Spec{Table: f.table.spec.Table, Key: f.table.spec.Key, Blob: f.table.spec.Blob}
-		t, err := f.table.openOfRun(ctx, p, undoLog, false)
+		status, err := undoLog.Status()
+		if err != nil {
+			return nil, nil, err
+		}
+		want := table.EvidenceOfMove
+		if status.Begun || f.force {
+			want = table.EvidenceIfLogged
+		}
+		t, err := f.table.openOfRun(ctx, p, undoLog, want)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -21,6 +21,7 @@ const forceAdvice = "pass --force to roll back anyway"
 
 // checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It only
 // warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still work.
+// A regions file that the user has passed must work.
 func (f *rollbackFlags) checkOldKeys(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, groups []journal.GroupCount,
 ) error {
@@ -32,18 +33,22 @@ func (f *rollbackFlags) checkOldKeys(
 		return nil
 	}
 	targets, err := f.regions.targets(ctx, c, f.regions.from)
-	if f.isSourceOutOfReach(err) {
+	switch {
+	case f.regions.regionsFile == "" && isNotConfigured(err):
 		warn(fmt.Sprintf("%v. To check it, pass --regions FILE.", err))
 		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return sourceError(err)
 	}
 	keys, err := remote.OldKeys(undoLog, groups)
 	if err != nil || len(keys) == 0 {
 		return err
 	}
-	if err := f.askSource(ctx, p, targets[0], keys); err != nil {
+	switch err := f.askSource(ctx, p, targets[0], keys); {
+	case f.regions.regionsFile == "" && clierr.ExitCode(err) == clierr.ExitDenied:
+		warn(err.Error())
+		return nil
+	case err != nil:
 		return sourceError(err)
 	}
 	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return k.Unusable == "" })
@@ -60,12 +65,11 @@ func (f *rollbackFlags) checkOldKeys(
 	return nil
 }
 
-// isSourceOutOfReach reports whether an error from looking up the source means that none is configured, or that the
-// caller may not ask. A regions file that the user has passed must describe the source.
-func (f *rollbackFlags) isSourceOutOfReach(err error) bool {
-	code := clierr.ExitCode(err)
-	isUnknown := errors.Is(err, cli.ErrNoEndpoint) || code == clierr.ExitNotFound
-	return code == clierr.ExitDenied || errors.Is(err, cli.ErrNoAccessKey) || isUnknown && f.regions.regionsFile == ""
+// isNotConfigured reports whether an error from looking up a region comes from this machine's setup, and not from an
+// outage or an interruption.
+func isNotConfigured(err error) bool {
+	isOutage := clierr.ExitCode(err) == clierr.ExitUnavailable && !errors.Is(err, cli.ErrDevDied)
+	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
 // askSource has the source region check the keys.

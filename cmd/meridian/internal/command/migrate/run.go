@@ -185,7 +185,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		Parallel: f.parallel,
 		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
 		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
-		NeedsSource: transfer.NeedsSource, Checked: func(check migrate.Check) { f.checked = &check },
+		CountNeedSource: transfer.CountNeedSource, Checked: func(check migrate.Check) { f.checked = &check },
 	}
 	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.maxFailures)
 	if err != nil {
@@ -247,6 +247,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	bar.Stop()
 	metrics.finish(last)
 	warnUntrackedIDs(p, f.read)
+	if err == nil && f.program.given() {
+		f.countRestOfProgram(ctx, p, cfg)
+	}
 	return f.report(p, transfer.name, last, tableError(err))
 }
 
@@ -449,26 +452,6 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
 	}
 	return nil
-}
-
-// warnOfRest says what the final check of a run in place has found, beyond the run's own counts.
-func (f *runFlags) warnOfRest(p *cliout.Printer) {
-	if f.checked == nil {
-		return
-	}
-	if rows := f.checked.MovedAgain; rows > 0 {
-		p.Warn("%s had fallen back to the source key, and had to be moved again.", cliout.FormatCount(uint64(rows), "row", "rows"))
-	}
-	scope := ""
-	if f.table.spec.Where != "" || f.shard != "" {
-		scope = " Rows outside --where and --shard were not counted."
-	}
-	if rows := f.checked.NeedSource; rows > 0 {
-		p.WarnAlways(
-			"A key of %s is still needed by %s. Keep the old keys, and move these rows with another run.%s",
-			f.method.regions.from, cliout.FormatCount(uint64(rows), "row", "rows"), scope,
-		)
-	}
 }
 
 // isResumable reports whether the rows that the last checkpoint covers are intact. They may not be if the journal or

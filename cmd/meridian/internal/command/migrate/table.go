@@ -291,9 +291,9 @@ func (r plannedRows) Next() (*rowfile.Row, error) {
 		return row, nil
 	}
 	if tooLong := r.table.CheckRoom(row, r.transfer.to.NewBlobBytes(row)); tooLong != nil {
-		var needsMove bool
-		needsMove, err = r.transfer.NeedsSource(r.ctx, row)
-		if needsMove {
+		var toMove int64
+		toMove, err = r.transfer.CountNeedSource(r.ctx, []*rowfile.Row{row})
+		if toMove > 0 {
 			row.Err = tooLong
 		}
 	}

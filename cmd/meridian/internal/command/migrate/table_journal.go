@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -83,13 +82,13 @@ func (f *tableFlags) applyHeader(h journal.Header) error {
 
 // openOfRun opens the table, and checks that it is the table of an earlier run. See [table.Table.CheckSameData].
 func (f *tableFlags) openOfRun(
-	ctx context.Context, p *cliout.Printer, undoLog undo.File, needsEvidence bool,
+	ctx context.Context, p *cliout.Printer, undoLog undo.File, want table.Evidence,
 ) (*table.Table, error) {
 	t, err := f.open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.CheckSameData(ctx, undoLog, needsEvidence); err != nil {
+	if err := t.CheckSameData(ctx, undoLog, want); err != nil {
 		t.Close()
 		return nil, tableError(err)
 	}
@@ -107,8 +106,11 @@ func (f *runFlags) openTable(ctx context.Context, p *cliout.Printer) (t *table.T
 	}
 	header, history, err := journal.Read(f.journal)
 	if err == nil && !f.restart && header.Options["table"] == f.table.spec.Table {
-		// Without evidence, a run that has passed some rows might skip those of another table.
-		t, err = f.table.openOfRun(ctx, p, undo.FileOf(f.journal, header, history), len(history.Checkpoints) > 0)
+		want := table.EvidenceIfLogged
+		if len(history.Checkpoints) > 0 { // the run might otherwise skip the first rows of another table
+			want = table.EvidenceAlways
+		}
+		t, err = f.table.openOfRun(ctx, p, undo.FileOf(f.journal, header, history), want)
 		name = header.Input
 	} else { // the run itself reports a journal that is corrupt or belongs to another run
 		t, err = f.table.open(ctx, p)
@@ -138,11 +140,8 @@ func (f *verifyFlags) tablePairs(ctx context.Context, p *cliout.Printer) (migrat
 		return nil, nil, clierr.UsageError("pass the same --context as for the run, which used %q", recorded)
 	}
 	undoLog := undo.FileOf(f.journal, header, history)
-	t, err := f.table.openOfRun(ctx, p, undoLog, false)
-	if errors.Is(err, table.ErrCondition) { // the condition only excuses rows that the run has skipped
-		f.table.spec.Where = ""
-		t, err = f.table.openOfRun(ctx, p, undoLog, false)
-	}
+	f.table.spec.Where = "" // the undo log says which rows the run has changed
+	t, err := f.table.openOfRun(ctx, p, undoLog, table.EvidenceIfLogged)
 	if err != nil {
 		return nil, nil, err
 	}

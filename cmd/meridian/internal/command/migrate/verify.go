@@ -32,6 +32,8 @@ type verifyFlags struct {
 	open     bool
 
 	recorded *journal.Checkpoint // the last checkpoint in the run's journal; nil if there is no journal
+	// hasAllShards is true for a run with --exec. Its program prints the rows of all shards, also after the run.
+	hasAllShards bool
 }
 
 func newVerifyCommand() *cobra.Command {
@@ -195,6 +197,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string) error {
 	if f.shard == "" {
 		f.shard = header.Options[journal.OptionShard]
 	}
+	f.hasAllShards = header.Output == ""
 	f.rowFlags.applyHeader(c, args[0], header)
 	f.compression = header.Options["compression"]
 	if header.Options["unordered"] != "" {
@@ -279,6 +282,9 @@ func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string
 		return nil, nil, openError(ctx, "output", err)
 	}
 	old = shard.Rows(old)
+	if f.hasAllShards {
+		moved = shard.Rows(moved)
+	}
 	if f.unordered {
 		return migrate.PairNumbered(old, moved), end, nil
 	}

@@ -23,6 +23,7 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs mi
 	found := v.Moved
 	if inPlace, ok := pairs.(*undo.Pairs); ok {
 		found = inPlace.Total()
+		warnOfEarlierRuns(p, f.journal)
 		v.Skipped.Deleted = inPlace.Deleted
 		v.Skipped.RolledBack = inPlace.RolledBack
 		v.Skipped.NotMoved = max(run.Counts.InShard()-found, 0)
@@ -47,6 +48,8 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs mi
 			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
 			formatNumber(run.Counts.Moved), formatNumber(found),
 		)
+	case found > 0 && found == v.Skipped.Deleted:
+		err = fmt.Errorf("all %s moved rows are gone, so nothing could be verified", formatNumber(found))
 	default:
 		return nil
 	}
@@ -66,13 +69,13 @@ func warnOfSkipped(p *cliout.Printer, s remote.Skipped, failed int64) {
 	if s.ReplacedUnderSource > 0 {
 		p.WarnAlways(
 			"Other writers have put %s under a key of the source region again.",
-			cliout.FormatCount(uint64(s.ReplacedUnderSource), "row", "rows"),
+			formatRows(s.ReplacedUnderSource),
 		)
 	}
 	if failed > 0 {
 		p.WarnAlways(
 			"%s failed in the run. Only moved rows are verified; failed rows still need the source region.",
-			cliout.FormatCount(uint64(failed), "row", "rows"),
+			formatRows(failed),
 		)
 	}
 }

@@ -28,7 +28,8 @@ type runView struct {
 	// Checkpoint is the time of the last checkpoint. All rows written before it are durable.
 	Checkpoint string `json:"checkpoint,omitempty"`
 	Others     int64  `json:"others,omitempty"` // rows of other shards
-	// MovedAgain and NeedSource are the result of the final check. Only run sets them, and only for rows in place.
+	// MovedAgain and NeedSource are the result of the final check. Only run sets them, and only for rows that it
+	// replaces in place or through a program.
 	MovedAgain *int64 `json:"moved_again,omitempty"`
 	NeedSource *int64 `json:"need_source,omitempty"`
 	journal.RunStatus

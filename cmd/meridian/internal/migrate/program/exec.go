@@ -70,6 +70,11 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	}
 }
 
+// Again returns a new store for the same program.
+func (e *Exec) Again() *Exec {
+	return New(e.launcher.command, e.launcher.env, e.columns, e.launcher.stderr)
+}
+
 // Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer. When ctx is done,
 // the writer is stopped after a grace period.
 func (e *Exec) Begin(ctx context.Context, h journal.History) (err error) {

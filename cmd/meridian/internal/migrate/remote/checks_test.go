@@ -89,7 +89,7 @@ func TestReplacedRowsMustOpen(t *testing.T) {
 			to.sealedRow(t, "{}", "{}"), from.sealedRow(t, "{}", "{}"), newFakeRegion(t, "cn-c", 1).sealedRow(t, "{}", "{}"),
 			to.sealedRow(t, "{}", `{"a":"b"}`), from.sealedRow(t, "{}", `{"a":"b"}`), {Blob: []byte("no ciphertext")},
 		}
-		v, err := method.Verify(t.Context(), &replacedRows{listedRows{rows: rows}}, func() bool { return true }, 1)
+		v, err := method.Verify(t.Context(), &replacedRows{listedRows{rows: rows}}, func() bool { return false }, 1)
 		if err != nil || v.Skipped != (Skipped{Replaced: 2, ReplacedUnderSource: 1}) || v.Checked != 3 || v.Equal != 0 {
 			t.Errorf("%T: got %+v, %v; want three rows skipped and three failed", method, v, err)
 		}
@@ -102,12 +102,11 @@ func TestOldKeysAreCheckedWithThePermissionsThatTheCallerHas(t *testing.T) {
 		refusals            map[string]string // by action
 		unusable, unchecked string
 	}{
-		"usable":           {nil, "", ""},
-		"disabled":         {map[string]string{"Decrypt": "Rejected.Disabled"}, "Rejected.Disabled", ""},
-		"key is gone":      {map[string]string{"Decrypt": denied, "DescribeKey": "Forbidden.KeyNotFound"}, "Forbidden.KeyNotFound", ""},
-		"version is gone":  {map[string]string{"Decrypt": denied, "DescribeKeyVersion": "Forbidden.KeyVersionNotFound"}, "Forbidden.KeyVersionNotFound", ""},
-		"may not ask":      {map[string]string{"Decrypt": denied, "DescribeKey": denied}, "", denied},
-		"wrong access key": {map[string]string{"Decrypt": "SignatureDoesNotMatch", "DescribeKey": "SignatureDoesNotMatch"}, "", "SignatureDoesNotMatch"},
+		"usable":          {nil, "", ""},
+		"disabled":        {map[string]string{"Decrypt": "Rejected.Disabled"}, "Rejected.Disabled", ""},
+		"key is gone":     {map[string]string{"Decrypt": denied, "DescribeKey": "Forbidden.KeyNotFound"}, "Forbidden.KeyNotFound", ""},
+		"version is gone": {map[string]string{"Decrypt": "AccessDeniedError", "DescribeKeyVersion": "Forbidden.KeyVersionNotFound"}, "Forbidden.KeyVersionNotFound", ""},
+		"may not ask":     {map[string]string{"Decrypt": denied, "DescribeKey": denied}, "", denied},
 	} {
 		from := newFakeNativeRegion(t, "cn-a", 1)
 		from.refuse = func(action string, _ int, form map[string]string) (int, string) {

@@ -3,16 +3,14 @@ package remote
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
-	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -67,7 +65,7 @@ func OldKeys(log undo.File, groups []journal.GroupCount) ([]*OldKey, error) {
 }
 
 // CheckKeys asks the region whether it would decrypt under each key version, and stores the result in Unusable or
-// Unchecked. It decrypts nothing. An error means that the region did not respond.
+// Unchecked. It decrypts nothing. An error means that the region did not respond, or does not accept the access key.
 func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(migrate.DefaultParallel)
@@ -89,19 +87,18 @@ func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
 	if canTry {
 		err = r.dryRun(ctx, protocol.ActionDecrypt, decryptParams(&rowfile.Row{Blob: k.blob}))
 	}
-	if !canTry || isDenial(err) {
+	if !canTry || isForbidden(err) {
 		err = r.describeOldKey(ctx, k)
 	}
-	apiErr, isRejection := errors.AsType[*client.Error](err)
+	rowErr, err := splitRowError(err)
 	switch {
-	case isDenial(err):
-		k.Unchecked = apiErr.Code + ": " + apiErr.Message
-	case isRejection && apiErr.Status < http.StatusInternalServerError:
-		k.Unusable = apiErr.Code + ": " + apiErr.Message
+	case rowErr == nil:
+	case kms.IsPermissionCode(rowErr.Code):
+		k.Unchecked = rowErr.Error()
 	default:
-		return err
+		k.Unusable = rowErr.Error()
 	}
-	return nil
+	return err
 }
 
 // describeOldKey sets k.Unusable if the key is not enabled. It returns the region's error if the key or the version does
@@ -122,12 +119,8 @@ func (r *Region) describeOldKey(ctx context.Context, k *OldKey) error {
 	)
 }
 
-// isDenial reports whether a region has rejected the caller rather than the key.
-func isDenial(err error) bool {
-	apiErr, ok := errors.AsType[*client.Error](err)
-	if !ok || apiErr.Status >= http.StatusInternalServerError {
-		return false
-	}
+// isForbidden reports whether the caller lacks a permission.
+func isForbidden(err error) bool {
 	rowErr, _ := splitRowError(err)
-	return rowErr == nil || rowErr.Code == protocol.CodeForbiddenNoPermission
+	return rowErr != nil && kms.IsPermissionCode(rowErr.Code)
 }

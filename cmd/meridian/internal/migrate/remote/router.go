@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -71,14 +72,40 @@ func (r *router) route(ctx context.Context, row *rowfile.Row) (route, *rowfile.R
 	return a.value, routeError(row, a), nil
 }
 
-// NeedsSource reports whether a row's blob depends on a key of the source, whether or not a run could move the row.
-func (r *router) NeedsSource(ctx context.Context, row *rowfile.Row) (bool, error) {
-	if len(row.Blob) == 0 {
-		return false, nil
+// CountNeedSource counts the rows whose blobs depend on a key of the source, whether or not a run could move them. The
+// lookups for different keys run concurrently.
+func (r *router) CountNeedSource(ctx context.Context, rows []*rowfile.Row) (int64, error) {
+	byHeader := map[crypto.Header][]*rowfile.Row{}
+	for _, row := range rows {
+		if len(row.Blob) > 0 {
+			blob, _ := crypto.ParseBlob(row.Blob) // foreign blobs share the zero header
+			byHeader[blob.Header] = append(byHeader[blob.Header], row)
+		}
 	}
-	rt, rowErr, err := r.route(ctx, row)
-	isElsewhere := rowErr != nil && (rowErr.Code == rowfile.CodeRegion || rowErr.Code == rowfile.CodeNoBlob)
-	return err == nil && !rt.kept && !isElsewhere, err
+	var count atomic.Int64
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(migrate.DefaultParallel)
+	for header, rows := range byHeader {
+		lookups.Go(func() error {
+			if header.Region != "" {
+				if held, err := r.sourceHolds(ctx, keyRefOf(header)); err != nil || !held {
+					return err
+				}
+			}
+			for _, row := range rows {
+				rt, rowErr, err := r.route(ctx, row)
+				if err != nil {
+					return err
+				}
+				if !rt.kept && (rowErr == nil || rowErr.Code != rowfile.CodeRegion && rowErr.Code != rowfile.CodeNoBlob) {
+					count.Add(1)
+				}
+			}
+			return nil
+		})
+	}
+	err := lookups.Wait()
+	return count.Load(), err
 }
 
 // routeAll returns the routes of many valid rows. Lookups that miss the cache run concurrently.

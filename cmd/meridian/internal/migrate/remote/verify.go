@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -75,7 +76,7 @@ func (v *verifyCollector) forEachMoved(
 			return err
 		}
 		if before == nil {
-			if err := v.addReplaced(ctx, after, choose); err != nil {
+			if err := v.addReplaced(ctx, after); err != nil {
 				return err
 			}
 			continue
@@ -105,13 +106,13 @@ func isReverted(row *rowfile.Row) bool { return row.Err != nil && row.Err.Code =
 
 // addReplaced checks a moved row that holds another writer's value. There is no data key to compare it with, but it must
 // be a ciphertext that opens. A ciphertext of a third region is only counted.
-func (v *verifyCollector) addReplaced(ctx context.Context, row *rowfile.Row, choose func() bool) error {
+func (v *verifyCollector) addReplaced(ctx context.Context, row *rowfile.Row) error {
 	region, rowErr := v.router.regionOf(row)
 	switch {
 	case rowErr != nil:
 		v.recordUnreadable(row, rowErr)
 		return nil
-	case region == nil || !choose():
+	case region == nil:
 		v.countReplaced(region)
 		return nil
 	case v.replaced[region] != nil && !v.replaced[region].fits(row, row):
@@ -149,8 +150,7 @@ func (v *verifyCollector) decryptReplaced(ctx context.Context, region *Region) e
 	delete(v.replaced, region)
 	found, err := v.decrypt(ctx, region, c.after)
 	for i, rowErr := range found {
-		if rowErr == nil || rowErr.Code == protocol.CodeForbiddenNoPermission ||
-			rowErr.Code == protocol.CodeUnsupportedOperation {
+		if rowErr == nil || kms.IsPermissionCode(rowErr.Code) || rowErr.Code == protocol.CodeUnsupportedOperation {
 			v.countReplaced(region)
 		} else {
 			v.recordUnreadable(c.after[i], rowErr)

@@ -75,12 +75,16 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 // decryptEach has a region decrypt rows, by asking it to export their data keys. It returns an error or nil for each.
 func (v *standardVerifier) decryptEach(ctx context.Context, r *Region, rows []*rowfile.Row) ([]*rowfile.RowError, error) {
 	rejected := make([]*rowfile.RowError, len(rows))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(migrate.DefaultParallel)
 	for i, row := range rows {
-		var err error
-		rejected[i], err = splitRowError(r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil))
-		if err != nil {
-			return nil, err
-		}
+		calls.Go(func() (err error) {
+			rejected[i], err = splitRowError(r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil))
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		return nil, err
 	}
 	return rejected, nil
 }

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -135,7 +136,6 @@ func TestRunIsNotDoneWhileAMovedRowHoldsItsOldCiphertext(t *testing.T) {
 		`1 moved rows hold their old ciphertext and cannot be moved again; the first is "01" (RefusedByServer`: func(f *fake) {
 			f.ignored = map[string]bool{"01": true}
 		},
-		"1 moved rows hold their old ciphertext and no longer meet the condition": func(f *fake) { f.outside["01"] = true },
 		"the application keeps saving old ciphertexts": func(f *fake) {
 			f.beforeRead = func(pageRequest) error {
 				f.put("01", "a")
@@ -159,11 +159,54 @@ func TestRunIsNotDoneWhileAMovedRowHoldsItsOldCiphertext(t *testing.T) {
 		}
 		f.ignored = nil
 		f.beforeRead = nil
-		clear(f.outside)
 		if last, _, err := f.runChecked(t, journalFile); err != nil || !last.Done {
 			t.Errorf("after the cause of %q has gone: %+v, %v; want the run to finish", want, last, err)
 		}
 		f.wantBlobs(t, "moved:a", "moved:b", "moved:c")
+	}
+}
+
+// Three rows hold their old ciphertext and do not meet the condition. Only the one that was counted as moved is moved.
+func TestCheckTellsMovedRowsFromRowsThatLeftTheCondition(t *testing.T) {
+	f := newFake("a", "b", "c", "d")
+	f.where = "true"
+	killed := errors.New("killed")
+	f.before = func(call int, _ []change) error {
+		f.outside["02"] = true // between the read and the write
+		if call == 2 {
+			return killed
+		}
+		return nil
+	}
+	journalFile := journalPath(t)
+	if last, _, err := f.runChecked(t, journalFile); !errors.Is(err, killed) || last.Rows != 2 {
+		t.Fatalf("got %+v, %v; want the run to end after 2 rows", last, err)
+	}
+	f.outside["03"] = true // logged, but never written
+	f.outside["01"] = true
+	f.put("01", "a")
+	last, check, err := f.runChecked(t, journalFile)
+	if err != nil || last.Counts != (journal.Counts{Moved: 2, Skipped: 1}) || check != (migrate.Check{MovedAgain: 1}) {
+		t.Errorf("got %+v, %+v, %v; want 2 moved rows, 1 of them twice, and 1 skipped", last, check, err)
+	}
+	f.wantBlobs(t, "moved:a", "b", "c", "moved:d")
+	rollBack(t, f, journalFile, undo.Result{Restored: 2}, "a", "b", "c", "d")
+}
+
+func TestCheckWaitsForTheWindowOnlyToWrite(t *testing.T) {
+	f := newFake("a", "bad b")
+	journalFile := journalPath(t)
+	if _, _, err := f.runChecked(t, journalFile); err != nil {
+		t.Fatal(err)
+	}
+	closed := errors.New("the window is closed")
+	for blob, want := range map[string]error{"moved:a": nil, "a": closed} {
+		f.put("01", blob)
+		cfg := f.config(t, journalFile, smallBatches{batch: 2})
+		cfg.BeforeBatch = func(context.Context) error { return closed }
+		if _, err := migrate.Run(t.Context(), cfg); !errors.Is(err, want) {
+			t.Errorf("the row holds %q: got %v; want %v", blob, err, want)
+		}
 	}
 }
 
@@ -249,6 +292,21 @@ func TestLockedRowsAreRetriedTogether(t *testing.T) {
 	})
 }
 
+func TestLockThatEveryRowNeedsIsNotAwaitedRowByRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(slices.Repeat([]string{"blob"}, 99)...)
+		f.before = func(int, []change) error {
+			time.Sleep(time.Second)
+			return errBusy
+		}
+		started := time.Now()
+		last, err := f.run(t, journalPath(t), smallBatches{batch: 100})
+		if took := time.Since(started); err != nil || last.Counts.Failed != 99 || took > time.Minute {
+			t.Errorf("got %+v, %v after %s; want 99 failed rows within a minute", last, err, took)
+		}
+	})
+}
+
 // A run that is killed resumes after its checkpoint, so that must not pass a row which still waits for its lock.
 func TestNoCheckpointPassesALockedRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -316,16 +374,18 @@ func TestTableIsRecognizedByItsDataAtAnotherAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
-		name, url, log      string
-		rows                map[string]record
-		needsEvidence, same bool
+		name, url, log string
+		rows           map[string]record
+		want           Evidence
+		same           bool
 	}{
-		{"moved", "postgres://new/other", undo.Path(journalFile), f.rows, false, true},
-		{"lagging replica", "postgres://host:6432/db", undo.Path(journalFile), before, false, true},
-		{"other data", "postgres://new/db", undo.Path(journalFile), newFake("x", "y").rows, false, false},
-		{"copy on the same server", "postgres://host/copy", undo.Path(journalFile), f.rows, false, false},
-		{"nothing to lose", "postgres://new/db", emptyLog, f.rows, false, true},
-		{"nothing to show", "postgres://new/db", emptyLog, f.rows, true, false},
+		{"moved", "postgres://new/other", undo.Path(journalFile), f.rows, EvidenceOfMove, true},
+		{"lagging replica", "postgres://host:6432/db", undo.Path(journalFile), before, EvidenceAlways, true},
+		{"earlier copy", "postgres://new/db", undo.Path(journalFile), before, EvidenceOfMove, false},
+		{"other data", "postgres://new/db", undo.Path(journalFile), newFake("x", "y").rows, EvidenceIfLogged, false},
+		{"copy on the same server", "postgres://host/copy", undo.Path(journalFile), f.rows, EvidenceIfLogged, false},
+		{"nothing to lose", "postgres://new/db", emptyLog, f.rows, EvidenceOfMove, true},
+		{"nothing to show", "postgres://new/db", emptyLog, f.rows, EvidenceAlways, false},
 	} {
 		other := newFake()
 		other.rows = test.rows
@@ -334,7 +394,7 @@ func TestTableIsRecognizedByItsDataAtAnotherAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err := table.CheckSameData(t.Context(), undo.File{Path: test.log, Input: f.table(t).Name()}, test.needsEvidence)
+		err := table.CheckSameData(t.Context(), undo.File{Path: test.log, Input: f.table(t).Name()}, test.want)
 		if test.same && err != nil || !test.same && !errors.Is(err, journal.ErrOtherRun) {
 			t.Errorf("%s: got %v; want the same table = %t", test.name, err, test.same)
 		}

@@ -39,12 +39,6 @@ func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 	return t.row(r, t.number), nil
 }
 
-// Rewind makes Next start again with the first row. It reports whether Next returns all rows of the table.
-func (t *Table) Rewind() (complete bool) {
-	t.cursor = cursor{window: t.window}
-	return t.spec.Where == ""
-}
-
 // readPage reads the page after the last key.
 //
 // It first lets the database find the rows, which may use an index for the condition. If few rows meet the condition,

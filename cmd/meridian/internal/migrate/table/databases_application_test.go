@@ -54,6 +54,22 @@ func TestBatchPassesOverALockedRow(t *testing.T) {
 	}
 }
 
+// A foreign key's lock blocks an update only if the ciphertext column is unique.
+func TestBatchPassesOverAReferencedRowOnlyIfItMust(t *testing.T) {
+	for unique, want := range map[string]swapStatus{"": swapApplied, "UNIQUE": swapPassed} {
+		t.Run(unique, func(t *testing.T) {
+			s := servers(t)["postgres"]
+			s.create(t, "parents", "id int PRIMARY KEY, b text "+unique)
+			s.exec(t, "INSERT INTO parents VALUES (1, 'YWJj')")
+			s.begin(t, "SELECT FROM parents FOR KEY SHARE")
+			table := s.open(t, Spec{Table: "parents", Key: "id", Blob: "b"})
+			if got, err := table.db.swap(t.Context(), threeChanges()[:1], true); err != nil || got[0] != want {
+				t.Errorf("got %v, %v; want %v", got, err, want)
+			}
+		})
+	}
+}
+
 func TestLockThatATriggerNeedsHoldsUpOnlyItsRow(t *testing.T) {
 	for name, s := range servers(t) {
 		t.Run(name, func(t *testing.T) {

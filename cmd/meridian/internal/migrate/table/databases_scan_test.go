@@ -110,6 +110,14 @@ func TestKeyColumnWithACommaInItsName(t *testing.T) {
 	}
 }
 
+func TestKeyWithAnInvisibleIndex(t *testing.T) {
+	s := servers(t)["mysql"]
+	hidden := map[bool]string{true: "IGNORED", false: "INVISIBLE"}[s.isMariaDB(t)]
+	s.create(t, "hidden", "n int PRIMARY KEY, id int NOT NULL, b text, UNIQUE KEY (id) "+hidden)
+	s.exec(t, "INSERT INTO hidden VALUES (1, 7, 'YWJj')")
+	swapEach(t, s.open(t, Spec{Table: "hidden", Key: "id", Blob: "b"}), []string{"7"})
+}
+
 func TestTimestampKeyNeedsUTCInMySQL(t *testing.T) {
 	s := servers(t)["mysql"]
 	s.create(t, "fit", "id timestamp NOT NULL PRIMARY KEY, b text")

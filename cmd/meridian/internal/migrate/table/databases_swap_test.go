@@ -3,6 +3,7 @@
 package table
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -184,6 +185,19 @@ func TestTriggersThatAlter(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestTriggerOfAPartitionIsNoticed(t *testing.T) {
+	s := servers(t)["postgres"]
+	s.exec(t, "CREATE TABLE parted (id int PRIMARY KEY, b text) PARTITION BY RANGE (id)")
+	t.Cleanup(func() { s.exec(t, "DROP TABLE parted") })
+	s.exec(t, "CREATE TABLE part PARTITION OF parted DEFAULT")
+	s.exec(t, "INSERT INTO parted VALUES (1, 'YWJj'), (2, 'YWJj'), (3, 'YWJj')")
+	table := s.open(t, Spec{Table: "parted", Key: "id", Blob: "b"})
+	s.trigger(t, "part", "BEFORE", "NEW.b = 'eHh4'; RETURN NEW;")
+	if _, err := table.db.swap(t.Context(), threeChanges(), true); !errors.Is(err, errAltered) {
+		t.Errorf("got %v; want errAltered", err)
 	}
 }
 

@@ -202,7 +202,7 @@ func (f *fake) config(t testing.TB, journalFile string, method migrate.Method) m
 	store.batchRows = method.BatchSize() // so that a test knows what is written when
 	return migrate.Config{
 		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method,
-		CheckpointInterval: 1, Parallel: 1, Store: store, NeedsSource: isUnmarked,
+		CheckpointInterval: 1, Parallel: 1, Store: store, CountNeedSource: countUnmarked,
 	}
 }
 

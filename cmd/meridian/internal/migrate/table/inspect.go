@@ -94,6 +94,7 @@ func (d *sqlDatabase) inspectKey(ctx context.Context, columns map[string]column)
 	if err != nil {
 		return err
 	}
+	d.blobIsUnique = slices.ContainsFunc(indexes, func(x index) bool { return slices.Contains(x.columns, d.spec.Blob) })
 	sorted := func(names []string) []string { return slices.Sorted(slices.Values(names)) }
 	at := slices.IndexFunc(indexes, func(x index) bool { return slices.Equal(sorted(x.columns), sorted(names)) })
 	if at < 0 {
@@ -165,9 +166,6 @@ func (d *sqlDatabase) inspectTexts(columns map[string]column) error {
 	return nil
 }
 
-// ErrCondition is [ErrUnsupported] for a condition that the database rejects.
-var ErrCondition = fmt.Errorf("%w: invalid condition", ErrUnsupported)
-
 // checkReadable uses EXPLAIN to check that the condition is valid and that the user may run the query for the first
 // page. It reads no rows. With a condition, even a missing privilege may be reported as an invalid condition.
 func (d *sqlDatabase) checkReadable(ctx context.Context) error {
@@ -175,7 +173,7 @@ func (d *sqlDatabase) checkReadable(ctx context.Context) error {
 		if d.spec.Where != "" {
 			err := explain(ctx, tx, "SELECT 1 FROM "+d.from+" WHERE CASE WHEN\n"+d.spec.Where+"\nTHEN 1 ELSE 0 END = 1")
 			if err != nil && !d.classify(err).isTransient() && !errors.Is(err, context.Canceled) {
-				return fmt.Errorf("%w: %w", ErrCondition, err)
+				return fmt.Errorf("%w: invalid condition: %w", ErrUnsupported, err)
 			}
 			if err != nil {
 				return err

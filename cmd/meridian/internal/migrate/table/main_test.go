@@ -75,7 +75,7 @@ func runMover(text []byte) error {
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header: journal.Header{Method: "marker", Input: t.Name()}, Journal: spec.Journal, Method: markingMethod{},
 		Store: t.NewStore(markingMethod{}, migrate.Rules{}, t.Name(), undo.Path(spec.Journal)), CheckpointInterval: 100 * time.Millisecond,
-		NeedsSource: isUnmarked,
+		CountNeedSource: countUnmarked,
 	})
 	memory, memoryErr := peakMemory()
 	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))
@@ -103,7 +103,12 @@ func (markingMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Out
 	return outcomes, nil
 }
 
-// isUnmarked is the [migrate.Config.NeedsSource] of markingMethod.
-func isUnmarked(_ context.Context, row *rowfile.Row) (bool, error) {
-	return len(row.Blob) > 0 && !bytes.HasPrefix(row.Blob, []byte(mark)), nil
+// countUnmarked is the [migrate.SourceCounter] of markingMethod.
+func countUnmarked(_ context.Context, rows []*rowfile.Row) (count int64, err error) {
+	for _, row := range rows {
+		if len(row.Blob) > 0 && !bytes.HasPrefix(row.Blob, []byte(mark)) {
+			count++
+		}
+	}
+	return count, nil
 }

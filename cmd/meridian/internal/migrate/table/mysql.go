@@ -40,6 +40,9 @@ func (m *mySQL) beforeCommit(ctx context.Context, tx *sql.Tx, mode txMode) error
 	return m.checkNotReadOnly(ctx, tx)
 }
 
+// mayAlter returns true, because a user cannot see triggers without the privilege to create them.
+func (m *mySQL) mayAlter(context.Context, *sql.Tx) (bool, error) { return true, nil }
+
 func (m *mySQL) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
 	var readOnly string
 	if err := tx.QueryRowContext(ctx, "SELECT @@global.read_only").Scan(&readOnly); err != nil {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 )
 
 const mySQLIntegers = "tinyint smallint mediumint int bigint"
@@ -153,15 +155,22 @@ ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, m.schema, m.table)
 	return slices.DeleteFunc(found, func(x index) bool { return partial[x.name] }), err
 }
 
+const errorNoSuchIndex = 1176
+
 func (m *mySQL) setKey(ctx context.Context, x index, columns map[string]column) error {
 	m.byKey = m.from + " FORCE INDEX (" + quoteName(x.name, mySQLQuote) + ")"
+	err := explain(ctx, m.pool, "SELECT 1 FROM "+m.byKey+" WHERE FALSE")
+	if serverErr, ok := errors.AsType[*mysql.MySQLError](err); ok && serverErr.Number == errorNoSuchIndex {
+		m.byKey = m.from // the index is invisible, but still enforces uniqueness
+	} else if err != nil {
+		return err
+	}
 	names := x.columns
 	if m.versioned && m.spec.History {
 		names = append(slices.Clone(names), m.rowEnd)
 	}
 	m.key = make(keyColumns, len(names))
 	for i, name := range names {
-		var err error
 		m.key[i], err = m.keyColumn(ctx, columns[name])
 		if err != nil {
 			return err

@@ -47,12 +47,22 @@ func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.
 	return found, nil
 }
 
-// CheckSameData returns [journal.ErrOtherRun] unless this is the table of the run that wrote an undo log.
-//
-// The database may have moved to another server since. No server identifier survives all ways to move it, so the data
-// is the evidence: ciphertexts are unique, and some row must hold one that the log has for its key. If the log has no
-// changes, there is no evidence, and needsEvidence decides.
-func (t *Table) CheckSameData(ctx context.Context, undoLog undo.File, needsEvidence bool) error {
+// Evidence says what shows that a table at another address is that of a run. No identifier of a server survives all ways
+// to move a database, but ciphertexts are unique.
+type Evidence int
+
+const (
+	// EvidenceIfLogged is a row with its old or new ciphertext. None is needed if the run has logged no change.
+	EvidenceIfLogged Evidence = iota
+	// EvidenceAlways is such a row, whether or not the run has logged a change.
+	EvidenceAlways
+	// EvidenceOfMove is like EvidenceIfLogged, but only a new ciphertext counts. It rules out a copy from before the run.
+	EvidenceOfMove
+)
+
+// CheckSameData returns [journal.ErrOtherRun] unless this is the table of the run that wrote an undo log. The database
+// may have moved to another server since.
+func (t *Table) CheckSameData(ctx context.Context, undoLog undo.File, want Evidence) error {
 	if undoLog.Input == t.Name() {
 		return nil
 	}
@@ -63,10 +73,13 @@ func (t *Table) CheckSameData(ctx context.Context, undoLog undo.File, needsEvide
 		return other
 	}
 	errFound := errors.New("found")
+	needsEvidence := want == EvidenceAlways
+	holdsOld := false
 	err := undo.EachBatch(undoLog, func(changes []undo.Change) error {
 		needsEvidence = true
 		found, err := t.Restore(ctx, changes, true)
-		if slices.Contains(found, undo.StateAfter) || slices.Contains(found, undo.StateBefore) {
+		holdsOld = holdsOld || slices.Contains(found, undo.StateBefore)
+		if slices.Contains(found, undo.StateAfter) || holdsOld && want != EvidenceOfMove {
 			return errFound
 		}
 		return err
@@ -76,6 +89,8 @@ func (t *Table) CheckSameData(ctx context.Context, undoLog undo.File, needsEvide
 		return nil
 	case err != nil || !needsEvidence:
 		return err
+	case holdsOld:
+		return fmt.Errorf("%w, which holds only old ciphertexts and may be a copy from before the run", other)
 	}
 	return fmt.Errorf("%w, which holds none of the ciphertexts that the run has replaced or written", other)
 }

@@ -119,7 +119,10 @@ func (p *postgres) findQuery(keys []string, lock bool) (query string, args []any
 		`SELECT %s FROM unnest(%s) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s ON %s`,
 		p.list(p.meets(), `"meridian place" - 1`), given.arrays, given.names, p.from, given.matches,
 	)
-	if lock {
+	switch { // take the lock that the update will need
+	case lock && p.blobIsUnique:
+		query += " FOR UPDATE OF t SKIP LOCKED"
+	case lock:
 		query += " FOR NO KEY UPDATE OF t SKIP LOCKED"
 	}
 	return query, given.args, err
@@ -151,6 +154,16 @@ func (p *postgres) updateQuery(changes []change) (query string, args []any, err 
 		`UPDATE %s SET %s = "meridian new" FROM unnest(%s, $%d::%s) AS "meridian v"(%s, "meridian new") WHERE %s`,
 		p.from, p.blob, given.arrays, len(given.args)+1, array, given.names, given.matches,
 	), append(given.args, values), err
+}
+
+// mayAlter looks for triggers and rules, also on partitions, except the triggers of foreign keys. The
+// update's lock keeps new ones from being added.
+func (p *postgres) mayAlter(ctx context.Context, tx *sql.Tx) (found bool, err error) {
+	err = tx.QueryRowContext(ctx, `
+SELECT EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::text::regclass) OR EXISTS (
+	SELECT FROM pg_trigger WHERE (NOT tgisinternal OR tgconstraint = 0) AND tgrelid IN (
+		SELECT $1::text::regclass UNION ALL SELECT relid FROM pg_partition_tree($1::text::regclass)))`, p.name).Scan(&found)
+	return found, err
 }
 
 func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {

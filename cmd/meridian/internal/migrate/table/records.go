@@ -40,10 +40,12 @@ func explain(ctx context.Context, in querier, query string, args ...any) error {
 // selection holds the results of inspecting a table, and the parts of SQL that all statements share.
 type selection struct {
 	layout
-	spec    Spec
-	from    string   // the table with the alias t
-	blob    string   // the ciphertext column, quoted
-	columns []string // the expressions for the blob, the context, the target key and the entries that the spec has
+	spec Spec
+	from string // the table with the alias t
+	blob string // the ciphertext column, quoted
+	// blobIsUnique is true if the ciphertext column is part of a unique index.
+	blobIsUnique bool
+	columns      []string // the expressions for the blob, the context, the target key and the entries that the spec has
 }
 
 // list returns the select list for [selection.eachRecord], given the expressions for its last two columns.

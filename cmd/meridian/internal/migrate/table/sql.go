@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -25,6 +26,8 @@ type dialect interface {
 	// update writes the new blobs to rows that the transaction has locked. If dry is true, it only has the statement
 	// explained.
 	update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error
+	// mayAlter reports whether the server may have stored something else than the transaction's update has written.
+	mayAlter(ctx context.Context, tx *sql.Tx) (bool, error)
 	// checkNotReadOnly returns [errReadOnly] with the cause if the server does not accept writes.
 	checkNotReadOnly(ctx context.Context, tx *sql.Tx) error
 	classify(err error) errorClass
@@ -248,6 +251,9 @@ func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, changes
 	}
 	if err := d.update(ctx, tx, changes, false); err != nil {
 		return nil, err
+	}
+	if mayAlter, err := d.mayAlter(ctx, tx); err != nil || !mayAlter {
+		return slices.Repeat([]bool{err == nil}, len(changes)), err
 	}
 	stored, err := d.findRows(ctx, tx, keysOfChanges(changes), false)
 	if err != nil {

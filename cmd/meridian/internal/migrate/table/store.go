@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"meridian/cmd/meridian/internal/migrate"
@@ -18,6 +19,9 @@ type Store struct {
 	path      string // of the undo log
 	batchRows int    // rows per transaction
 	undo      *undo.Log
+	// isChecking is true once the run's final check has begun. The rows that are then written were already counted as
+	// moved, so they need not meet the condition any more.
+	isChecking bool
 }
 
 // NewStore returns the row store for a run. method and rules must be those of the run: they are used to move a row
@@ -57,7 +61,36 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 		s.last = last.Key
 		s.after = &last.Key
 	}
-	return nil
+	if s.spec.Where == "" {
+		return nil
+	}
+	return s.withdrawUnapplied(ctx, last)
+}
+
+// withdrawUnapplied withdraws the changes that an interrupted start logged for rows after its last checkpoint, and never
+// applied. The run reads these rows again, but only if they still meet the condition.
+func (s *Store) withdrawUnapplied(ctx context.Context, last journal.Checkpoint) error {
+	file := undo.File{Path: s.path, Input: s.input, Covered: last.Output}
+	return undo.EachUncoveredBatch(file, func(changes []undo.Change) error {
+		found, err := s.Restore(ctx, changes, true)
+		if err != nil {
+			return err
+		}
+		for i, c := range changes {
+			if c.Row > last.Rows && found[i] == undo.StateBefore {
+				err = errors.Join(err, s.undo.Withdraw(c.Row, c.Key))
+			}
+		}
+		return err
+	})
+}
+
+// Rewind starts the run's final check. It makes Next start again with the first row, and reports whether Next returns all
+// rows of the table.
+func (s *Store) Rewind() (complete bool) {
+	s.isChecking = true
+	s.cursor = cursor{window: s.window}
+	return s.spec.Where == ""
 }
 
 // defaultWriteBatch is the number of rows per transaction: enough to amortize the commit, and few enough that no row
@@ -73,9 +106,12 @@ func (s *Store) Position() journal.Position { return journal.Position{Key: s.las
 // IsInPlace returns true.
 func (s *Store) IsInPlace() bool { return true }
 
-// Sync returns the size of the undo log. The database has already committed the written rows. If it loses them, the
+// Sync syncs the undo log and returns its size. The database has already committed the written rows. If it loses them, the
 // run's final check moves them again.
-func (s *Store) Sync() (int64, error) { return s.undo.Size(), nil }
+func (s *Store) Sync() (int64, error) {
+	err := s.undo.Sync()
+	return s.undo.Size(), err
+}
 
 // Close closes the connections and the undo log.
 func (s *Store) Close() error {

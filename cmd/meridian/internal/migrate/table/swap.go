@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -21,6 +22,23 @@ type swapResult struct {
 // the database rejects, so that these do not stop the others. If the whole table is unwritable, swapAll waits or
 // returns an error. After an error it is unknown which changes were applied.
 func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
+	return t.swapPart(ctx, changes, guarded, &conflicts{since: time.Now()})
+}
+
+// conflicts counts the transactions of one batch that have ended while waiting for a lock, as in a trigger.
+type conflicts struct {
+	count int
+	since time.Time
+}
+
+// isTooMany reports whether so many rows need a lock that isolating them one by one takes too long. The count suffices to
+// isolate one row of a batch.
+func (c *conflicts) isTooMany() bool { return c.count > 12 && time.Since(c.since) > 2*time.Second }
+
+func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, seen *conflicts) ([]swapResult, error) {
+	if seen.isTooMany() {
+		return slices.Repeat([]swapResult{{locked: true}}, len(changes)), nil
+	}
 	tries := 1
 	if len(changes) == 1 {
 		tries = rowTries
@@ -42,16 +60,19 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 			return nil, err
 		}
 		if waited {
-			return t.swapAll(ctx, changes, guarded)
+			return t.swapPart(ctx, changes, guarded, seen)
 		}
+	}
+	if class == classConflict {
+		seen.count++
 	}
 	switch {
 	case len(changes) > 1:
-		first, err := t.swapAll(ctx, changes[:len(changes)/2], guarded)
+		first, err := t.swapPart(ctx, changes[:len(changes)/2], guarded, seen)
 		if err != nil {
 			return nil, err
 		}
-		second, err := t.swapAll(ctx, changes[len(changes)/2:], guarded)
+		second, err := t.swapPart(ctx, changes[len(changes)/2:], guarded, seen)
 		return append(first, second...), err
 	case class == classConflict:
 		return []swapResult{{locked: true}}, nil

@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -14,6 +15,21 @@ import (
 // or was deleted. A row that no longer meets the condition is skipped. Write stores each row's result in outcomes,
 // which is [rowfile.Locked] if the caller should pass the row again later.
 func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	given := slices.Clone(outcomes)
+	if err := s.write(ctx, rows, outcomes); err != nil || s.isChecking {
+		return err
+	}
+	for i, row := range rows {
+		if status := outcomes[i].Status; status != given[i].Status && (status == rowfile.Skipped || status == rowfile.Kept) {
+			if err := s.undo.Withdraw(row.Number, row.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Store) write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	unwritten, err := s.replace(ctx, rows, outcomes)
 	if err != nil || len(unwritten) == 0 {
 		return err
@@ -108,7 +124,7 @@ func (s *Store) replace(
 	if err := s.undo.Sync(); err != nil {
 		return nil, err
 	}
-	results, err := s.swapAll(ctx, changes, true)
+	results, err := s.swapAll(ctx, changes, !s.isChecking)
 	if err != nil {
 		return nil, wrapError(s.db, "writing the table", err)
 	}

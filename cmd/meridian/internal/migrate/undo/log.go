@@ -51,6 +51,9 @@ type Change struct {
 	After  []byte `json:"after"`
 	// Text is true if Before and After are the literal text of a column that was not a blob in standard Base64.
 	Text bool `json:"text,omitempty"`
+	// Withdrawn marks an entry without blobs. It says that the run did not apply the earlier changes of this key, and
+	// does not count the row as moved, although the journal lists no failure for it.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
 // logLine is one line of the log: a header, a change, or a rollback marker.
@@ -243,6 +246,11 @@ func (u *Log) Append(changes ...Change) error {
 		}
 	}
 	return nil
+}
+
+// Withdraw buffers an entry that withdraws the changes of a row. See [Change.Withdrawn].
+func (u *Log) Withdraw(row int64, key string) error {
+	return u.Append(Change{Row: row, Key: key, Withdrawn: true})
 }
 
 // MarkRollbackStarted durably records that a rollback has started.

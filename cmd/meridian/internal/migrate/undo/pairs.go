@@ -34,7 +34,7 @@ type Pairs struct {
 type Counts struct {
 	Intact     int64 // hold the new blob
 	Reverted   int64 // hold the old blob, although the run was not rolled back
-	RolledBack int64 // hold the old blob after a rollback
+	RolledBack int64 // hold the old blob after a rollback; a row that was written twice counts twice
 	Replaced   int64 // hold another value
 	Deleted    int64 // are deleted or NULL
 }
@@ -57,7 +57,7 @@ type Lookup func(context.Context, []Change) ([]CurrentRow, error)
 
 // OpenPairs opens an undo log for comparison.
 func OpenPairs(file File, lookup Lookup) (*Pairs, error) {
-	status, err := file.readStatus()
+	status, err := file.Status()
 	if err != nil {
 		return nil, err
 	}
@@ -73,9 +73,8 @@ func OpenPairs(file File, lookup Lookup) (*Pairs, error) {
 // Next returns the next row before its change and as it is now, or [io.EOF] after the last. If the row holds its old
 // blob again, after has the error [rowfile.CodeReverted]. If another writer has replaced the blob, before is nil.
 //
-// Next passes over deleted rows, rows that were rolled back, and rows that the journal lists as failed. It also passes
-// over a row that holds its old blob and no longer meets the condition, because the run may have skipped that row. The
-// caller must therefore compare Total with the journal. Any error ends the iteration, even a single corrupt line.
+// Next passes over deleted rows, rows that were rolled back or withdrawn, and rows that the journal lists as failed. Any
+// error ends the iteration, even a single corrupt line.
 func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
@@ -105,6 +104,8 @@ func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error
 // pairLogged returns the pair for a change of the log if the row holds the new blob. It sets any other row aside.
 func (p *Pairs) pairLogged(c Change, r CurrentRow) (before, after *rowfile.Row) {
 	switch {
+	case c.Withdrawn:
+		delete(p.differing, c.Key)
 	case r.State == StateAfter:
 		delete(p.differing, c.Key)
 		p.Intact++
@@ -112,8 +113,6 @@ func (p *Pairs) pairLogged(c Change, r CurrentRow) (before, after *rowfile.Row) 
 	case r.State == StateBefore && p.rolledBack:
 		delete(p.differing, c.Key)
 		p.RolledBack++
-	case r.State == StateBefore && r.Now.Skip:
-		delete(p.differing, c.Key)
 	case r.State == StateBefore || p.differing[c.Key].found != StateBefore:
 		p.differing[c.Key] = leftRow{c.Row, r.State}
 	}
@@ -160,6 +159,7 @@ func (p *Pairs) pairDiffering(c Change, r CurrentRow) (before, after *rowfile.Ro
 		p.Replaced++
 		return nil, r.Now
 	}
+	r.Now.Skip = false // the row met the condition when it was moved
 	reverted := *r.Now
 	reverted.Err = rowfile.RowErrorf(rowfile.CodeReverted, "the row holds its old ciphertext, not the new one")
 	return r.Now, &reverted

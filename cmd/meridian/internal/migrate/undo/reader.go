@@ -3,7 +3,6 @@ package undo
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -120,6 +119,23 @@ func EachBatch(f File, do func([]Change) error, corrupt func(error)) error {
 		return err
 	}
 	defer r.Close()
+	return r.eachBatch(do, corrupt)
+}
+
+// EachUncoveredBatch is like [EachBatch] for the changes after the journal's last checkpoint.
+func EachUncoveredBatch(f File, do func([]Change) error) error {
+	r, err := OpenReader(f)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	if err := r.skipTo(f.Covered); err != nil {
+		return err
+	}
+	return r.eachBatch(do, nil)
+}
+
+func (r *Reader) eachBatch(do func([]Change) error, corrupt func(error)) error {
 	var batch []Change
 	keys := map[string]bool{}
 	for {
@@ -136,6 +152,8 @@ func EachBatch(f File, do func([]Change) error, corrupt func(error)) error {
 			continue
 		case err != nil:
 			return err
+		case c.Withdrawn:
+			continue
 		}
 		if keys[c.Key] || len(batch) == batchSize {
 			if err := do(batch); err != nil {
@@ -200,7 +218,10 @@ func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
 		return l, 0, io.EOF
 	}
 	text, ok := runfile.VerifyLine(line)
-	if !ok || json.Unmarshal(text, &l) != nil {
+	if ok {
+		l, ok = decodeLine(text)
+	}
+	if !ok {
 		if hole {
 			return l, n, errHole
 		}

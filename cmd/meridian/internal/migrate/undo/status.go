@@ -18,10 +18,11 @@ type Status struct {
 // ReadStatus reports whether a rollback of a run has started and how it ended. It returns the zero Status if the undo
 // log is missing, as for a run that does not modify its input, has a corrupt header, or belongs to another run.
 func ReadStatus(journalPath string, run journal.Header, h journal.History) (Status, error) {
-	return FileOf(journalPath, run, h).readStatus()
+	return FileOf(journalPath, run, h).Status()
 }
 
-func (f File) readStatus() (Status, error) {
+// Status is [ReadStatus] for a located log.
+func (f File) Status() (Status, error) {
 	covered := f.Covered
 	f.Covered = 0 // corruption is of no interest here
 	r, err := OpenReader(f)
