@@ -210,13 +210,14 @@ func TestStatementsUseTheIndex(t *testing.T) {
 	for name, s := range servers(t) {
 		for _, key := range []string{"bigint", "varchar(40)", "uuid"} {
 			t.Run(name+" "+key, func(t *testing.T) {
+				s.skipWithoutType(t, key)
 				s.create(t, "many", "id "+key+" PRIMARY KEY, b text, x text")
 				value := map[string]string{"bigint": "%s", "varchar(40)": "concat('k', %s)", "uuid": "cast(concat('00000000-0000-4000-8000-', lpad(cast(%s as char(12)), 12, '0')) as uuid)"}[key]
 				if name == "postgres" {
 					s.exec(t, "INSERT INTO many SELECT "+fmt.Sprintf(value, "n")+", 'YWJj', repeat('x', 200) FROM generate_series(1, 50000) AS n")
 					s.exec(t, "ANALYZE many")
 				} else {
-					s.exec(t, "INSERT INTO many SELECT "+fmt.Sprintf(value, "seq")+", 'YWJj', repeat('x', 200) FROM seq_1_to_50000")
+					s.exec(t, "INSERT INTO many SELECT "+fmt.Sprintf(value, "seq")+", 'YWJj', repeat('x', 200) FROM "+s.series(50000))
 					s.exec(t, "ANALYZE TABLE many")
 				}
 				table := s.open(t, Spec{Table: "many", Key: "id", Blob: "b", Page: 100})

@@ -67,6 +67,7 @@ func TestKeyTypes(t *testing.T) {
 	for _, c := range keyCases() {
 		t.Run(c.server+" "+c.key+" "+c.blob, func(t *testing.T) {
 			s := all[c.server]
+			s.skipWithoutType(t, c.key)
 			s.create(t, "keys", "id "+c.key+" NOT NULL PRIMARY KEY, blobs "+c.blob)
 			for i, v := range c.values {
 				s.exec(t, "INSERT INTO "+quoteName("keys", s.quote)+" VALUES ("+v+", "+s.blobValue(fmt.Appendf(nil, "blob %d", i), c.blob)+")")

@@ -40,7 +40,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 		s.exec(t, "ANALYZE data_keys")
 	} else {
 		s.create(t, "data_keys", "id bigint PRIMARY KEY, wrapped_key text NOT NULL")
-		s.exec(t, fmt.Sprintf("INSERT INTO data_keys SELECT seq, REPLACE(TO_BASE64(CONCAT('v:', seq, ':0:', REPEAT('x', 100))), '\\n', '') FROM seq_1_to_%d", killedRows))
+		s.exec(t, fmt.Sprintf("INSERT INTO data_keys SELECT seq, REPLACE(TO_BASE64(CONCAT('v:', seq, ':0:', REPEAT('x', 100))), '\\n', '') FROM %s", s.series(killedRows)))
 	}
 	writers := startWriters(t, name, s)
 	spec := childRunSpec{URL: s.url, Journal: filepath.Join(t.TempDir(), "journal"), Spec: Spec{Table: "data_keys", Key: "id", Blob: "wrapped_key"}}

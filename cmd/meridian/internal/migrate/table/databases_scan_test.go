@@ -142,6 +142,9 @@ func TestPagingIgnoresTheSettingsOfMySQL(t *testing.T) {
 
 func TestCountCatchesAWrongOrder(t *testing.T) {
 	s := servers(t)["mysql"]
+	if !s.isMariaDB(t) {
+		t.Skip("MySQL returns these rows in the right order")
+	}
 	spec := s.createLongKeys(t, 300)
 	source, err := ParseSource(s.url)
 	if err != nil {

@@ -136,3 +136,11 @@ func (s *server) series(n int) string {
 			"HAVING seq <= %[2]d ORDER BY seq LIMIT %[2]d) AS series", digits, n,
 	)
 }
+
+// skipWithoutType skips a test that needs a column type which the server lacks.
+func (s *server) skipWithoutType(t *testing.T, columnType string) {
+	t.Helper()
+	if columnType == "uuid" && s.quote == mySQLQuote && !s.isMariaDB(t) {
+		t.Skip("MySQL has no type uuid")
+	}
+}
