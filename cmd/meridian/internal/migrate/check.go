@@ -35,8 +35,8 @@ type inPlaceStore interface {
 type Check struct {
 	// MovedAgain counts the moved rows that had fallen back to the source key, and that this start has moved again.
 	MovedAgain int64
-	// NeedSource counts the rows of the run's selection that are under a key of the source at the end. They have failed,
-	// were skipped, or were written by the application after the run had passed them.
+	// NeedSource counts the rows of the run's selection that are under a key of the source at the end. They have
+	// failed, were skipped, or were written by the application after the run had passed them.
 	NeedSource int64
 }
 

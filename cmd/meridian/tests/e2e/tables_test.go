@@ -129,8 +129,8 @@ func (a *application) hasMoved() bool {
 	return blob != a.keys[0][0].CiphertextBlob
 }
 
-// A partitioned table is migrated while the application writes it. The database fails over to a replica that has none of
-// the run's writes, the run is killed several times, and the database moves to another address.
+// A partitioned table is migrated while the application writes it. The database fails over to a replica that has none
+// of the run's writes, the run is killed several times, and the database moves to another address.
 func TestTableSurvivesABadDay(t *testing.T) {
 	d := startDev(t, "--regions", "2")
 	keys := generateDataKeys(t, d.client(d.ready().Regions[0]))

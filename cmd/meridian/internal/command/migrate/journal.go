@@ -62,8 +62,8 @@ func journalError(path string, err error) error {
 	return clierr.Wrap(err, "%s: ", path)
 }
 
-// warnOfEarlierRuns names the runs in place that --restart has set aside and that are not rolled back. The journal of the
-// latest run does not cover the rows that they have moved.
+// warnOfEarlierRuns names the runs in place that --restart has set aside and that are not rolled back. The journal of
+// the latest run does not cover the rows that they have moved.
 func warnOfEarlierRuns(p *cliout.Printer, journalPath string) {
 	for n := 1; ; n++ {
 		earlier := fmt.Sprintf("%s.%d", journalPath, n)

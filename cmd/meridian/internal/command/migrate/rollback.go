@@ -37,7 +37,7 @@ writer has changed since are left unchanged and counted.
 
 The command first asks the source region whether each old key version is still
 usable, and refuses otherwise. If no source region is configured, or the caller
-may not ask, it warns and goes on.
+may not ask, it warns and continues.
 
 You can roll back a finished or an unfinished run, but you cannot resume the run
 afterwards. To resume an interrupted rollback, run it again. --dry-run changes

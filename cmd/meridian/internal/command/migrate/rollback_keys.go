@@ -19,9 +19,9 @@ import (
 
 const forceAdvice = "pass --force to roll back anyway"
 
-// checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It only
-// warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still work.
-// A regions file that the user has passed must work.
+// checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It
+// only warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still
+// work. A regions file that the user has passed must work.
 func (f *rollbackFlags) checkOldKeys(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, groups []journal.GroupCount,
 ) error {

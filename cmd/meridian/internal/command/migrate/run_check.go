@@ -24,7 +24,7 @@ func (f *runFlags) countRestOfProgram(ctx context.Context, p *cliout.Printer, cf
 	f.checked = &check
 }
 
-// warnOfRest says what the final check of a run has found, beyond the run's own counts.
+// warnOfRest reports the findings of the final check of a run.
 func (f *runFlags) warnOfRest(p *cliout.Printer) {
 	if f.checked == nil {
 		return

@@ -206,8 +206,8 @@ func tableError(err error) error {
 	return err
 }
 
-// openForPlan opens the table for reading, and checks that a run could write it. Rows whose new ciphertext would not fit
-// the column are invalid. The caller must call end.
+// openForPlan opens the table for reading, and checks that a run could write it. Rows whose new ciphertext would not
+// fit the column are invalid. The caller must call end.
 func (f *tableFlags) openForPlan(
 	ctx context.Context, p *cliout.Printer, w *transfer,
 ) (rows rowfile.Format, end func() error, err error) {

@@ -98,8 +98,8 @@ func (f *tableFlags) openOfRun(
 	return t, nil
 }
 
-// openTable opens the table of a run, or returns nil without --db. name is the table's name for the journal, which stays
-// the same when the database moves.
+// openTable opens the table of a run, or returns nil without --db. name is the table's name for the journal, which
+// stays the same when the database moves.
 func (f *runFlags) openTable(ctx context.Context, p *cliout.Printer) (t *table.Table, name string, err error) {
 	if !f.table.given() {
 		return nil, "", nil

@@ -207,8 +207,8 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// applyDirJournal takes the counts of a run from one directory to another from its journal, and its shard unless --shard
-// is set.
+// applyDirJournal takes the counts of a run from one directory to another from its journal, and its shard unless
+// --shard is set.
 func (f *verifyFlags) applyDirJournal(c *cobra.Command) error {
 	header, history, err := journal.Read(f.journalPath())
 	switch {

@@ -32,8 +32,8 @@ func (r *Region) Identify(ctx context.Context) error {
 	return err
 }
 
-// NewBlobBytes predicts the size of the blob that the region would give a row. Another service's blob does not reveal the
-// size of its data key, so the result is then a lower bound. It is 0 if the region is another service.
+// NewBlobBytes predicts the size of the blob that the region would give a row. Another service's blob does not reveal
+// the size of its data key, so the result is then a lower bound. It is 0 if the region is another service.
 func (r *Region) NewBlobBytes(row *rowfile.Row) int {
 	const minDataKeyBytes = 16
 	if !r.isMeridian {

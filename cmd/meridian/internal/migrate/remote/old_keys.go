@@ -75,8 +75,8 @@ func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
 	return calls.Wait()
 }
 
-// checkKey prefers a dry run of Decrypt, which makes all checks of the real call. A caller that may not decrypt gets the
-// descriptions of the key and its version instead. So does another service, which might ignore DryRun.
+// checkKey prefers a dry run of Decrypt, which makes all checks of the real call. A caller that may not decrypt gets
+// the descriptions of the key and its version instead. So does another service, which might ignore DryRun.
 func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
 	if k.Key == "" {
 		k.Unchecked = "the source has not revealed the key"
@@ -101,8 +101,8 @@ func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
 	return err
 }
 
-// describeOldKey sets k.Unusable if the key is not enabled. It returns the region's error if the key or the version does
-// not exist.
+// describeOldKey sets k.Unusable if the key is not enabled. It returns the region's error if the key or the version
+// does not exist.
 func (r *Region) describeOldKey(ctx context.Context, k *OldKey) error {
 	described, err := r.describeKey(ctx, k.Key)
 	switch {

@@ -85,7 +85,9 @@ func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(jour
 func planRows(
 	ctx context.Context, method planner, router *router, rows rowfile.Format, each func(journal.Failure) error,
 ) (*Plan, error) {
-	p := &Plan{method: method, routes: router, groups: map[string]*Group{}, samples: map[sampleKey]*sample{}, each: each}
+	p := &Plan{
+		method: method, routes: router, groups: map[string]*Group{}, samples: map[sampleKey]*sample{}, each: each,
+	}
 	for more := true; more; {
 		next, err := readPlanBatch(rows)
 		if err := p.addAll(ctx, next); err != nil {

@@ -97,7 +97,8 @@ func (r *router) CountNeedSource(ctx context.Context, rows []*rowfile.Row) (int6
 				if err != nil {
 					return err
 				}
-				if !rt.kept && (rowErr == nil || rowErr.Code != rowfile.CodeRegion && rowErr.Code != rowfile.CodeNoBlob) {
+				isElsewhere := rowErr != nil && (rowErr.Code == rowfile.CodeRegion || rowErr.Code == rowfile.CodeNoBlob)
+				if !rt.kept && !isElsewhere {
 					count.Add(1)
 				}
 			}

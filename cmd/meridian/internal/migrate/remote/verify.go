@@ -46,7 +46,8 @@ const CodeDiffers = "Differs"
 type Verifier interface {
 	// Verify compares the data keys of each moved row for which choose returns true, with up to workers concurrent
 	// calls. A data key that differs is a failure in the result, not an error. A row that has become unreadable is a
-	// failure regardless of choose. A row that another writer has replaced is a failure if its region cannot decrypt it.
+	// failure regardless of choose. A row that another writer has replaced is a failure if its region cannot decrypt
+	// it.
 	Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error)
 }
 
@@ -104,8 +105,8 @@ func (v *verifyCollector) forEachMoved(
 
 func isReverted(row *rowfile.Row) bool { return row.Err != nil && row.Err.Code == rowfile.CodeReverted }
 
-// addReplaced checks a moved row that holds another writer's value. There is no data key to compare it with, but it must
-// be a ciphertext that opens. A ciphertext of a third region is only counted.
+// addReplaced checks a moved row that holds another writer's value. There is no data key to compare it with, but it
+// must be a ciphertext that opens. A ciphertext of a third region is only counted.
 func (v *verifyCollector) addReplaced(ctx context.Context, row *rowfile.Row) error {
 	region, rowErr := v.router.regionOf(row)
 	switch {

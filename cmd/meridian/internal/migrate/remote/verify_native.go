@@ -164,7 +164,9 @@ func (n *Native) destinationTags(
 }
 
 // decrypt has one of the two regions decrypt rows, by asking for their tags. It returns an error or nil for each row.
-func (n *Native) decrypt(ctx context.Context, r *Region, rows []*rowfile.Row) (rejected []*rowfile.RowError, err error) {
+func (n *Native) decrypt(
+	ctx context.Context, r *Region, rows []*rowfile.Row,
+) (rejected []*rowfile.RowError, err error) {
 	err = n.withTransportKey(ctx, func(t nativeTransport) error {
 		if r == n.from {
 			_, _, rejected, err = n.sourceTags(ctx, t, rows)

@@ -73,13 +73,16 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 }
 
 // decryptEach has a region decrypt rows, by asking it to export their data keys. It returns an error or nil for each.
-func (v *standardVerifier) decryptEach(ctx context.Context, r *Region, rows []*rowfile.Row) ([]*rowfile.RowError, error) {
+func (v *standardVerifier) decryptEach(
+	ctx context.Context, r *Region, rows []*rowfile.Row,
+) ([]*rowfile.RowError, error) {
 	rejected := make([]*rowfile.RowError, len(rows))
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(migrate.DefaultParallel)
 	for i, row := range rows {
 		calls.Go(func() (err error) {
-			rejected[i], err = splitRowError(r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil))
+			err = r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil)
+			rejected[i], err = splitRowError(err)
 			return err
 		})
 	}

@@ -43,7 +43,7 @@ type page struct {
 	cut     bool    // maxPageBytes ended the page early
 }
 
-// swapStatus says what a transaction did with a change.
+// swapStatus is the result of a change within its transaction.
 type swapStatus int
 
 const (

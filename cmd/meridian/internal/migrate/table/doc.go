@@ -1,8 +1,8 @@
 // Package table migrates the data keys in a PostgreSQL, MySQL or MariaDB table in place.
 //
 // A [Table] reads rows in pages, in the order of a unique key, and checks each page against a count. Its [Store] writes
-// each new blob by compare-and-swap: only if the row still holds exactly the old blob. If another writer came first, its
-// value is kept and then migrated. The old blobs are synced to the undo log ([undo.Log]) first.
+// each new blob by compare-and-swap: only if the row still holds exactly the old blob. If another writer came first,
+// its value is kept and then migrated. The old blobs are synced to the undo log ([undo.Log]) first.
 //
 // The application comes first. A transaction locks only the rows of its batch, and passes over those that are locked
 // already. Every attempt has a deadline, and the server ends a transaction whose client has stalled.

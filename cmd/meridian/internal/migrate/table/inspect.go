@@ -12,7 +12,8 @@ import (
 // inspector queries a database's catalog about one table.
 type inspector interface {
 	syntax() syntax
-	// findTable checks that the table exists and is supported, and records it in the selection. It must be called first.
+	// findTable checks that the table exists and is supported, and records it in the selection. It must be called
+	// first.
 	findTable(ctx context.Context, schema, name string) error
 	readColumns(ctx context.Context) (map[string]column, error)
 	// uniqueIndexes returns the unique indexes that cover whole values and are always valid, the primary key first.

@@ -47,7 +47,7 @@ func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.
 	return found, nil
 }
 
-// Evidence says what shows that a table at another address is that of a run. No identifier of a server survives all ways
+// Evidence is the proof that a table at another address belongs to a run. No identifier of a server survives all ways
 // to move a database, but ciphertexts are unique.
 type Evidence int
 
@@ -56,7 +56,8 @@ const (
 	EvidenceIfLogged Evidence = iota
 	// EvidenceAlways is such a row, whether or not the run has logged a change.
 	EvidenceAlways
-	// EvidenceOfMove is like EvidenceIfLogged, but only a new ciphertext counts. It rules out a copy from before the run.
+	// EvidenceOfMove is like EvidenceIfLogged, but only a new ciphertext counts. It rules out a copy from before the
+	// run.
 	EvidenceOfMove
 )
 

@@ -21,8 +21,8 @@ type postgres struct {
 const postgresQuote = '"'
 
 const (
-	// postgresLockTimeout is how long a write waits for a lock that it cannot pass over, such as in a trigger. It is far
-	// below the default deadlock_timeout, so the server never ends the application's transaction instead of ours.
+	// postgresLockTimeout is how long a write waits for a lock that it cannot pass over, such as in a trigger. It is
+	// far below the default deadlock_timeout, so the server never ends the application's transaction instead of ours.
 	postgresLockTimeout = 50 * time.Millisecond
 	// postgresStatementTimeout applies if the server sets no limit. It expires before the client's own deadline, so
 	// that a slow statement is not mistaken for an outage.

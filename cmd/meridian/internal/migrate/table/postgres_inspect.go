@@ -133,7 +133,9 @@ func (p *postgres) keyColumn(ctx context.Context, c column, collation uint32) (k
 		return k, err
 	default:
 		if c.fullType == "" {
-			return k, keyTypeError(c, "an integer, numeric, uuid, text, varchar, char, bytea, boolean, enum, date or timestamp")
+			return k, keyTypeError(
+				c, "an integer, numeric, uuid, text, varchar, char, bytea, boolean, enum, date or timestamp",
+			)
 		}
 		k.cast = "%s::" + strings.ReplaceAll(c.fullType, "%", "%%")
 	}

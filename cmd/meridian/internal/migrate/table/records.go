@@ -67,7 +67,9 @@ func (s *selection) meets() string {
 }
 
 // eachRecord runs a query with the select list of [selection.list], and calls do for each row.
-func (s *selection) eachRecord(ctx context.Context, tx *sql.Tx, do func(record) error, query string, args ...any) error {
+func (s *selection) eachRecord(
+	ctx context.Context, tx *sql.Tx, do func(record) error, query string, args ...any,
+) error {
 	var r record
 	texts := make([]string, len(s.key))
 	entries := make([]textValue, len(s.spec.Entries))

@@ -49,7 +49,7 @@ func (t *Table) policyWithTries(n int) retryPolicy {
 	}
 }
 
-// noteOutage counts and reports an outage, and makes the next attempt connect anew.
+// noteOutage counts and reports an outage, and makes the next attempt open a new connection.
 func (t *Table) noteOutage(err error, isFirst bool) {
 	t.outages.Add(1)
 	t.db.dropConnections()

@@ -67,8 +67,8 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 	return s.withdrawUnapplied(ctx, last)
 }
 
-// withdrawUnapplied withdraws the changes that an interrupted start logged for rows after its last checkpoint, and never
-// applied. The run reads these rows again, but only if they still meet the condition.
+// withdrawUnapplied withdraws the changes that an interrupted start logged for rows after its last checkpoint, and
+// never applied. The run reads these rows again, but only if they still meet the condition.
 func (s *Store) withdrawUnapplied(ctx context.Context, last journal.Checkpoint) error {
 	file := undo.File{Path: s.path, Input: s.input, Covered: last.Output}
 	return undo.EachUncoveredBatch(file, func(changes []undo.Change) error {
@@ -85,8 +85,8 @@ func (s *Store) withdrawUnapplied(ctx context.Context, last journal.Checkpoint) 
 	})
 }
 
-// Rewind starts the run's final check. It makes Next start again with the first row, and reports whether Next returns all
-// rows of the table.
+// Rewind starts the run's final check. It makes Next start again with the first row, and reports whether Next returns
+// all rows of the table.
 func (s *Store) Rewind() (complete bool) {
 	s.isChecking = true
 	s.cursor = cursor{window: s.window}
@@ -106,8 +106,8 @@ func (s *Store) Position() journal.Position { return journal.Position{Key: s.las
 // IsInPlace returns true.
 func (s *Store) IsInPlace() bool { return true }
 
-// Sync syncs the undo log and returns its size. The database has already committed the written rows. If it loses them, the
-// run's final check moves them again.
+// Sync syncs the undo log and returns its size. The database has already committed the written rows. If it loses them,
+// the run's final check moves them again.
 func (s *Store) Sync() (int64, error) {
 	err := s.undo.Sync()
 	return s.undo.Size(), err

@@ -18,8 +18,8 @@ type swapResult struct {
 	rowErr  *rowfile.RowError // the database rejected the change; found is then meaningless
 }
 
-// swapAll applies the changes in one transaction if it can. Otherwise it halves them until it has isolated the rows that
-// the database rejects, so that these do not stop the others. If the whole table is unwritable, swapAll waits or
+// swapAll applies the changes in one transaction if it can. Otherwise it halves them until it has isolated the rows
+// that the database rejects, so that these do not stop the others. If the whole table is unwritable, swapAll waits or
 // returns an error. After an error it is unknown which changes were applied.
 func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
 	return t.swapPart(ctx, changes, guarded, &conflicts{since: time.Now()})
@@ -31,8 +31,8 @@ type conflicts struct {
 	since time.Time
 }
 
-// isTooMany reports whether so many rows need a lock that isolating them one by one takes too long. The count suffices to
-// isolate one row of a batch.
+// isTooMany reports whether so many rows need a lock that isolating them one by one takes too long. The count suffices
+// to isolate one row of a batch.
 func (c *conflicts) isTooMany() bool { return c.count > 12 && time.Since(c.since) > 2*time.Second }
 
 func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, seen *conflicts) ([]swapResult, error) {

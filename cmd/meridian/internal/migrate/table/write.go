@@ -20,7 +20,8 @@ func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfi
 		return err
 	}
 	for i, row := range rows {
-		if status := outcomes[i].Status; status != given[i].Status && (status == rowfile.Skipped || status == rowfile.Kept) {
+		status := outcomes[i].Status
+		if status != given[i].Status && (status == rowfile.Skipped || status == rowfile.Kept) {
 			if err := s.undo.Withdraw(row.Number, row.ID); err != nil {
 				return err
 			}

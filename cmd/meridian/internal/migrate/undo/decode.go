@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// decodeLine decodes the JSON of a line. A rollback reads the log three times, and encoding/json would take more CPU than
-// the database does. So the usual line, a change, is decoded by hand.
+// decodeLine decodes the JSON of a line. A rollback reads the log three times, and encoding/json would take more CPU
+// than the database does. So the usual line, a change, is decoded by hand.
 func decodeLine(text []byte) (l logLine, ok bool) {
 	if l, ok := decodeChange(text); ok {
 		return l, true

@@ -73,8 +73,8 @@ func OpenPairs(file File, lookup Lookup) (*Pairs, error) {
 // Next returns the next row before its change and as it is now, or [io.EOF] after the last. If the row holds its old
 // blob again, after has the error [rowfile.CodeReverted]. If another writer has replaced the blob, before is nil.
 //
-// Next passes over deleted rows, rows that were rolled back or withdrawn, and rows that the journal lists as failed. Any
-// error ends the iteration, even a single corrupt line.
+// Next passes over deleted rows, rows that were rolled back or withdrawn, and rows that the journal lists as failed.
+// Any error ends the iteration, even a single corrupt line.
 func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {

@@ -194,8 +194,9 @@ func (b *rollback) countCorrupt(err error) {
 	}
 }
 
-// restoreLost restores the rows that have the new blob although they were counted as restored, and returns their number.
-// A store loses its latest writes first, and these are checked last, so a failover during the check is noticed too.
+// restoreLost restores the rows that have the new blob although they were counted as restored, and returns their
+// number. A store loses its latest writes first, and these are checked last, so a failover during the check is noticed
+// too.
 func (b *rollback) restoreLost(ctx context.Context, file File) (lost int, err error) {
 	if delayed, ok := b.to.(DelayedStore); ok {
 		if err := delayed.AwaitDurable(ctx); err != nil {
