@@ -31,7 +31,7 @@ import (
 //	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
 //	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions; issuers
 //	   and trusts; nonces in order of time
-//	9  no change to the state
+//	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -75,6 +75,8 @@ const (
 	AliasRenewalLevel = 8
 	// orderedNonceLevel is the first level at which the nonces of writes are stored in order of time.
 	orderedNonceLevel = 8
+	// KeptKeysLevel is the first level at which a rejoin keeps what the returning region has done to keep a key safe.
+	KeptKeysLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9
 )

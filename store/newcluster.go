@@ -117,6 +117,9 @@ func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
 	}
 	// The revocation that came with the deletion keeps a paired key disabled, until the partner's state lifts it.
 	k := a.findPairedKey(id[:])
+	if k != nil { // the partner may not know of the cancellation
+		a.enqueue(KeyItem(id), outboxChange{permissions: true})
+	}
 	isPairWide := k != nil && replica.IsBlockedByPair(k)
 	a.applyKeyRevocation(KeyRevocation{Key: id, State: Disabled.String(), PairWide: isPairWide})
 }

@@ -24,6 +24,7 @@ type pairContext struct {
 	// The remaining fields belong to the current command.
 	isQuiet   bool // the changes are the partner's, or a conversion, so they do not enter the outbox by themselves
 	mayRevoke bool // the command counts as a revocation of each object that it changes
+	keepsKey  bool // the command cancels or prevents the deletion of a key
 	changed   []*storepb.PairItem
 	revokes   bool
 }

@@ -24,6 +24,9 @@ type pairSync struct {
 	next    *storepb.Pair // the region's record after the command
 	shares  map[crypto.KeyID]*storepb.KeyShare
 	result  *storepb.SyncResult // of the current change
+	// awaitsUse is set if a merge needs the command with UseVersions. The request then counts as received only after
+	// that.
+	awaitsUse bool
 }
 
 // CheckPairSync returns an error unless a command is well formed.
@@ -86,7 +89,9 @@ func (a *applier) syncPair(c *storepb.SyncPair) (*storepb.Result, error) {
 			}
 		}
 	}
-	s.finish()
+	if !s.awaitsUse {
+		s.finish()
+	}
 	return result, nil
 }
 

@@ -65,6 +65,7 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 	if !p.Exists() {
 		return nil
 	}
+	a.pairing.keepsKey = keepsKey(c) && a.featureLevel() >= KeptKeysLevel
 	isPaired := func(id []byte) bool { return a.findKeyRecord(record.Keys, id).GetPairing().IsPaired() }
 	switch b := c.Body.(type) {
 	case *storepb.Command_CreateKey:
@@ -126,6 +127,12 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 		}
 	}
 	return nil
+}
+
+// keepsKey reports whether a command cancels or prevents the deletion of a key.
+func keepsKey(c *storepb.Command) bool {
+	return c.GetCancelKeyDeletion() != nil || c.GetGiveOrder().GetCancelDeletion() || c.GetUndeleteKey() != nil ||
+		c.GetSetDeletionProtection().GetEnabled()
 }
 
 // findPairedKey returns a key's record if the key is paired, and nil otherwise.
@@ -262,7 +269,7 @@ func (a *applier) trackKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	isRevocation := addsRevocation(old.GetPairing().GetRevocations(), k.Pairing.Revocations)
 	if !a.pairing.isQuiet && (isRevocation || replica.IsPrimary(k.Replication, a.regionID())) {
 		a.enqueue(item, outboxChange{
-			permissions: k.TermsChanged == a.index && old != nil,
+			permissions: k.TermsChanged == a.index && old != nil || a.pairing.keepsKey,
 			revocation:  isRevocation || a.pairing.mayRevoke,
 		})
 	}

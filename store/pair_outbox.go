@@ -83,7 +83,7 @@ func (v *View) Position() []byte { return newPosition(v.state.LastStampMs, v.sta
 
 // outboxChange classifies a change that enters the outbox.
 type outboxChange struct {
-	permissions bool // it changes a policy, attachments or tags
+	permissions bool // it changes a policy, attachments or tags, or keeps a key from being deleted
 	revocation  bool
 	userName    string
 }

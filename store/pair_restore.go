@@ -23,6 +23,8 @@ type PairNote struct {
 	// These are the deletions that the partner has not acknowledged. A user is named by its original id.
 	DeletedUsers      []string `json:"deleted_users,omitempty"`
 	DeletedAccessKeys []string `json:"deleted_access_keys,omitempty"`
+	// Revoked has the revocations of paired users and access keys, by id, with their regions and times.
+	Revoked map[string]string `json:"revoked,omitempty"`
 	// These are the objects that stay in the region. A user is named by its id.
 	LocalKeys     []crypto.KeyID `json:"local_keys,omitempty"`
 	LocalUsers    []string       `json:"local_users,omitempty"`
@@ -38,7 +40,7 @@ func (v *View) PairNote() (*PairNote, error) {
 	note := &PairNote{
 		Partner: p.Partner, Account: p.PartnerAccount, Generation: p.Generation, Takeover: timeFromMs(p.TakeoverMs),
 	}
-	if err := v.noteLocal(note); err != nil {
+	if err := cmp.Or(v.noteLocal(note), v.noteRevoked(note)); err != nil {
 		return nil, err
 	}
 	positions, err := v.readQueue(storepb.PairItem_USER, nil, math.MaxInt)
@@ -70,6 +72,49 @@ func (v *View) noteLocal(note *PairNote) error {
 		}
 	}
 	return err
+}
+
+func (v *View) noteRevoked(note *PairNote) error {
+	note.Revoked = map[string]string{}
+	add := func(id string, revocations pair.Revocations) {
+		if storepb.IsRevoked(revocations) {
+			note.Revoked[id] = pair.Format(revocations)
+		}
+	}
+	users, err := v.Users("", math.MaxInt)
+	for _, u := range users {
+		add(u.Id, u.Pairing.GetRevocations())
+		for _, k := range u.AccessKeys {
+			add(k.Id, k.Revocations)
+		}
+	}
+	return err
+}
+
+// restoreRevoked gives the paired users and their access keys the revocations that they had in a newer state, with
+// their original times. The partner then knows whether it has lifted them.
+func (a *applier) restoreRevoked(note *PairNote) {
+	merge := func(id string, revocations pair.Revocations) pair.Revocations {
+		later, err := pair.Parse(note.Revoked[id])
+		a.fail(err)
+		return pair.Merge(revocations, later)
+	}
+	for _, key := range a.recordKeysWithPrefix(record.Region, record.UserKey("")) {
+		old := a.findUser(string(key[len(record.UserKey("")):]))
+		if !old.GetPairing().IsPaired() {
+			continue
+		}
+		u := proto.CloneOf(old)
+		u.Pairing.Revocations = merge(u.Id, u.Pairing.Revocations)
+		u.Disabled = u.Disabled || storepb.IsRevoked(u.Pairing.Revocations)
+		for _, k := range u.AccessKeys {
+			k.Revocations = merge(k.Id, k.Revocations)
+			k.Inactive = k.Inactive || storepb.IsRevoked(k.Revocations)
+		}
+		if !proto.Equal(old, u) {
+			a.putUser(old, u)
+		}
+	}
 }
 
 // restoreLocal leaves out the objects that a pairing after the backup has left out.
@@ -120,6 +165,7 @@ func (a *applier) suspendPair(note *PairNote, resetsTime bool) {
 		return
 	}
 	a.restoreLocal(note)
+	a.restoreRevoked(note)
 	for _, id := range note.DeletedUsers {
 		a.enqueue(&storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(id)}, outboxChange{revocation: true})
 	}

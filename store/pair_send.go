@@ -123,8 +123,10 @@ func (d *describer) describe(item *storepb.PairItem) (c *storepb.PairChange, sha
 		err = d.describePolicy(c)
 	case storepb.PairItem_ISSUER:
 		err = d.describeIssuer(c)
-	default:
+	case storepb.PairItem_ACCESS_KEY: // any other change of an access key is a change of its user
 		c.Deleted = true
+	default:
+		err = corruptf("the outbox has an object of the kind %s", item.Kind)
 	}
 	return c, share, cmp.Or(err, d.dateChange(c))
 }

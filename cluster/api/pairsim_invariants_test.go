@@ -20,11 +20,13 @@ import (
 type violation string
 
 const (
-	ciphertextLost  violation = "a ciphertext is lost"
-	revokedServes   violation = "something revoked serves"
-	neverAllowed    violation = "a call is allowed that its home never allowed"
-	regionsDisagree violation = "ready regions disagree"
-	isStuck         violation = "no command leaves the state"
+	ciphertextLost   violation = "a ciphertext is lost"
+	revokedServes    violation = "something revoked serves"
+	neverAllowed     violation = "a call is allowed that its home never allowed"
+	regionsDisagree  violation = "ready regions disagree"
+	keptKeyDeleted   violation = "a key is deleted although its deletion was cancelled"
+	replacedEncrypts violation = "a replaced version encrypts again"
+	isStuck          violation = "no command leaves the state"
 )
 
 func (w *pairWorld) violate(v violation, format string, args ...any) {
@@ -41,6 +43,10 @@ type simKey struct {
 	isDeleted   bool // a region that was its home has deleted it
 	isRegional  bool // a region may have disabled its copy alone
 	ciphertexts []simCiphertext
+	deletions   int                   // how often a deletion was requested
+	keptBy      *simRegion            // the home that has cancelled the last deletion, and still has that state
+	primary     map[*simRegion]string // the last version with which each region has encrypted
+	replaced    map[string]bool       // the versions that a region has replaced, and no region has forgotten that
 }
 
 type simCiphertext struct{ blob, version string }
@@ -235,6 +241,7 @@ func (w *pairWorld) checkReady() {
 		for _, c := range k.ciphertexts {
 			w.checkHeld(k, c)
 		}
+		w.checkKept(k)
 	}
 	for v := range w.revocations {
 		if len(v.binds) > 0 {
@@ -242,6 +249,30 @@ func (w *pairWorld) checkReady() {
 		}
 	}
 	w.checkInvariants()
+}
+
+// checkKept checks that a ready pair has undone neither a cancellation nor a rotation.
+func (w *pairWorld) checkKept(k *simKey) {
+	found := w.a.findKey(k)
+	if k.keptBy != nil && (found == nil || found.State == store.PendingDeletion) {
+		w.violate(keptKeyDeleted, "%s has kept %s", k.keptBy.id, k.id)
+	}
+	if found != nil && k.replaced[found.PrimaryVersion.String()] {
+		w.violate(replacedEncrypts, "the version %s of %s", found.PrimaryVersion, k.id)
+	}
+}
+
+// notePrimary notes the version with which the region has encrypted. Only a home replaces a version.
+func (r *simRegion) notePrimary(k *simKey, version string) {
+	if k.primary == nil {
+		k.primary = map[*simRegion]string{}
+		k.replaced = map[string]bool{}
+	}
+	last := k.primary[r]
+	k.primary[r] = version
+	if last != "" && last != version && r.isHomeOfKey(k) && !k.isImported {
+		k.replaced[last] = true
+	}
 }
 
 // describe returns the properties of a key that must be the same in both regions.
@@ -287,6 +318,9 @@ func (r *simRegion) noteLoss(keepsRevocations bool) {
 	for _, k := range w.keys {
 		isLost := func(c simCiphertext) bool { return !w.a.holds(k, c) && !w.b.holds(k, c) }
 		k.ciphertexts = slices.DeleteFunc(k.ciphertexts, isLost)
+		k.keptBy = nil
+		k.primary = nil
+		k.replaced = nil
 	}
 	w.checkInvariants()
 }

@@ -20,6 +20,14 @@ var pairMutants = []struct {
 		mutant.Edit{Path: "store", Old: "k.Origin != originExternal && !s.takeVersions(k, share) ||", New: ""},
 	},
 	{
+		"a rejoin ignores a cancellation", "TestRejoinCancelsDeletionThatTheReturningRegionHasCancelled", keptKeyDeleted,
+		mutant.Edit{Path: "store/pair", Old: "isCancelled := !theirs", New: "isCancelled := false && !theirs"},
+	},
+	{
+		"a rejoin keeps a replaced version", "TestRejoinDoesNotEncryptWithAReplacedVersion", replacedEncrypts,
+		mutant.Edit{Path: "store/pair", Old: "return isNew || theirs.CreatedMs > ours.CreatedMs", New: "return false"},
+	},
+	{
 		"the follower deletes a key on its own", "TestFollowerDeletesKeyOnlyWhenItsHomeHas", ciphertextLost,
 		mutant.Edit{Path: "store/pair", Old: "return k.Pairing.IsPaired() && !replica", New: "return false && !replica"},
 	},

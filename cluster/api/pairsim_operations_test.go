@@ -92,6 +92,7 @@ func (r *simRegion) encrypt(k *simKey) {
 	c := simCiphertext{reply.text("CiphertextBlob"), reply.text("KeyVersionId")}
 	r.w.logf("%s encrypts with the version %s of %s", r.id, c.version, k.id)
 	k.ciphertexts = append(k.ciphertexts, c)
+	r.notePrimary(k, c.version)
 	if k.isProtected && !k.isImported {
 		r.w.checkHeld(k, c)
 	}
@@ -106,6 +107,8 @@ func (r *simRegion) revokeKey(k *simKey, action string, more ...string) reply {
 func (r *simRegion) disableKey(k *simKey) reply { return r.revokeKey(k, "DisableKey") }
 
 func (r *simRegion) deleteKey(k *simKey) reply {
+	k.keptBy = nil
+	k.deletions++
 	return r.revokeKey(k, "ScheduleKeyDeletion", "PendingWindowInDays", "7")
 }
 
@@ -116,6 +119,37 @@ func (r *simRegion) reviveKey(k *simKey, action string, p params) reply {
 		e.lifts = append(e.lifts, denySubject(k, u))
 	}
 	return r.writeWith(e, action, with(p, "KeyId", k.id))
+}
+
+// cancelDeletion and undeleteKey keep a key. Only a later deletion may then delete it.
+func (r *simRegion) cancelDeletion(k *simKey) reply {
+	return r.keep(k, func() reply { return r.reviveKey(k, "CancelKeyDeletion", nil) })
+}
+
+func (r *simRegion) undeleteKey(k *simKey) reply {
+	return r.keep(k, func() reply { return r.write(protocol.ActionUndeleteKey, params{"KeyId": k.id}) })
+}
+
+// keep makes a write that keeps a key, and notes that unless another deletion was scheduled meanwhile.
+func (r *simRegion) keep(k *simKey, write func() reply) reply {
+	deletions := k.deletions
+	reply := write()
+	if reply.code == "" && k.deletions == deletions && r.isHomeOfKey(k) {
+		k.keptBy = r
+	}
+	return reply
+}
+
+func (r *simRegion) protectKey(k *simKey, isProtected bool) reply {
+	arn := "acs:kms:" + r.id + ":" + r.account + ":key/" + k.id
+	return r.write("SetDeletionProtection",
+		params{"ProtectedResourceArn": arn, "EnableDeletionProtection": fmt.Sprint(isProtected)})
+}
+
+// rotate adds a version to a key, and encrypts with the key.
+func (r *simRegion) rotate(k *simKey) reply {
+	defer r.encrypt(k)
+	return r.write("CreateKeyVersion", params{"KeyId": k.id})
 }
 
 func (r *simRegion) enableKey(k *simKey) reply { return r.reviveKey(k, "EnableKey", nil) }

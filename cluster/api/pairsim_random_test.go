@@ -238,15 +238,13 @@ func (run *pairRun) operate() {
 	w.doOneOf([]choice{
 		{weightIf(len(w.keys) < 5, 6), func() { r.createKey(w.rng.IntN(4) == 0) }},
 		{12, func() { r.encrypt(k) }},
-		{weightIf(!k.isImported, 8), func() {
-			keyHome.write("CreateKeyVersion", key)
-			keyHome.encrypt(k)
-		}},
+		{weightIf(!k.isImported, 8), func() { keyHome.rotate(k) }},
 		{5, func() { r.disableKey(k) }},
 		{12, func() { keyHome.enableKey(k) }},
 		{2, func() { keyHome.deleteKey(k) }},
-		{6, func() { keyHome.reviveKey(k, "CancelKeyDeletion", nil) }},
-		{weightIf(k.isDeleted, 6), func() { r.write(protocol.ActionUndeleteKey, key) }},
+		{6, func() { keyHome.cancelDeletion(k) }},
+		{2, func() { keyHome.protectKey(k, w.rng.IntN(3) == 0) }},
+		{weightIf(k.isDeleted, 6), func() { r.undeleteKey(k) }},
 		{weightIf(k.isImported, 6), func() { keyHome.revokeKey(k, "DeleteKeyMaterial") }},
 		{weightIf(k.isImported, 12), func() { keyHome.importMaterial(k) }},
 		{1, func() { r.disableCopy(k) }},
@@ -320,6 +318,7 @@ func (r *simRegion) followAdvice() {
 			r.write(protocol.ActionUndeleteKey, params{"KeyId": problem.Name})
 			r.enableCopy(w.keys[i])
 		case advises("delete this one"):
+			r.other().protectKey(w.keys[i], false)
 			r.other().deleteKey(w.keys[i])
 			w.settle()
 			w.skipDays()

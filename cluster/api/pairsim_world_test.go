@@ -13,6 +13,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -262,6 +263,11 @@ func (r *simRegion) deleteDueKeys() {
 	}
 	if ids := due((*store.View).DuePurges); len(ids) > 0 {
 		r.w.logf("%s purges %x", r.id, ids)
+		for _, k := range r.w.keys { // the command rejoin then refuses, until an operator accepts the loss
+			if slices.ContainsFunc(ids, func(id []byte) bool { return bytes.Equal(id, k.item().Name) }) {
+				k.keptBy = nil
+			}
+		}
 		r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}}})
 	}
 	if ids := due((*store.View).DueDeletions); len(ids) > 0 {

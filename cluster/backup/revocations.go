@@ -87,7 +87,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		s.addKeyHolder(h)
 	}
 	s.inventory = l.Inventory
-	s.Pair = cmp.Or(l.Pair, s.Pair)
+	s.Pair = mergePairNotes(s.Pair, l.Pair)
 	if l.Trust != nil {
 		s.Trusts = append(s.Trusts, l.Trust)
 	}
@@ -111,6 +111,20 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		}
 	}
 	s.listCount++
+}
+
+// mergePairNotes returns the later of two notes, with the revocations of both. Either may be nil.
+func mergePairNotes(earlier, later *store.PairNote) *store.PairNote {
+	if earlier == nil || later == nil {
+		return cmp.Or(later, earlier)
+	}
+	merged := *later
+	merged.Revoked = map[string]string{}
+	maps.Copy(merged.Revoked, later.Revoked)
+	for id, revoked := range earlier.Revoked { // a restore takes the latest time of each region
+		merged.Revoked[id] = strings.TrimSuffix(revoked+","+later.Revoked[id], ",")
+	}
+	return &merged
 }
 
 // addKeyHolder merges a list's entry for a holder. A later list cannot undo a removal, or the holder's access to a KEK.

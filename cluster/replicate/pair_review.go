@@ -173,15 +173,23 @@ func (r *review) checkReplica(c *storepb.PairChange) error {
 	theirs := r.shares[id]
 	ours, errShare := r.view.KeyShare(id)
 	ownPolicy, errPolicy := r.view.Policy(id)
-	comparison, errCompare := r.view.ComparePermissions(c, theirs, nil)
+	compared := c
+	if ownPolicy == nil { // the replica loses no key policy, but a Deny may test its tags
+		compared = &storepb.PairChange{Key: new(storepb.PairedKey)}
+	}
+	comparison, errCompare := r.view.ComparePermissions(compared, theirs, nil)
 	if err := cmp.Or(errShare, errPolicy, errCompare); err != nil {
 		return err
 	}
 	r.add(c, protocol.FindingChange, "its replica in %s takes the description, tags and policy that it has in %s",
 		r.self, r.other)
-	if ownPolicy != nil && comparison != storepb.PairChange_SAME {
+	if comparison != storepb.PairChange_SAME {
 		r.add(c, protocol.FindingConflict, "its replica in %s has another key policy or other tags: make them the same in "+
 			"%s, or leave the key out", r.self, r.other)
+	}
+	if ours.Initial.DeletionProtection && !theirs.Initial.DeletionProtection {
+		r.add(c, protocol.FindingConflict, "only its replica in %s has deletion protection: run meridian key protect in %s, "+
+			"or remove the protection", r.self, r.other)
 	}
 	for _, alias := range aliasNames(ours) {
 		if !slices.Contains(aliasNames(theirs), alias) {
@@ -221,7 +229,9 @@ func (r *review) checkUser(c *storepb.PairChange) error {
 				"region rejoin in the region whose state should win")
 			return nil
 		case pair.Theirs:
-			r.checkAdoption(c, ours)
+			if err := r.checkAdoption(c, ours); err != nil {
+				return err
+			}
 		}
 	}
 	holder, err := r.view.User(c.User.Name)
@@ -239,7 +249,7 @@ func (r *review) checkUser(c *storepb.PairChange) error {
 }
 
 // checkAdoption finds what an imported copy of a user would lose by following the original.
-func (r *review) checkAdoption(c *storepb.PairChange, ours *storepb.User) {
+func (r *review) checkAdoption(c *storepb.PairChange, ours *storepb.User) error {
 	r.add(c, protocol.FindingChange, "the copy that was imported into %s is adopted, and gets the policies that the user "+
 		"has in %s", r.self, r.other)
 	for _, k := range ours.AccessKeys {
@@ -254,6 +264,18 @@ func (r *review) checkAdoption(c *storepb.PairChange, ours *storepb.User) {
 	if ours.Disabled && !storepb.IsRevoked(c.Revocations) {
 		r.add(c, protocol.FindingChange, "is disabled in %s too, because its copy in %s is", r.other, r.self)
 	}
+	attachments, err := r.view.PairedAttachments(ours)
+	for _, a := range pair.Without(attachments, c.Attachments) {
+		switch name := a.Attachment.Name; {
+		case !a.Denies:
+		case ours.Attachment(name, false).ImportedFrom == r.other:
+			r.addChange(c, "loses in %s the policy %s, which has a Deny, because %s has detached it", r.self, name, r.other)
+		default:
+			r.add(c, protocol.FindingConflict, "only its copy in %s has the policy %s, which has a Deny: detach the policy, "+
+				"or leave the user out", r.self, name)
+		}
+	}
+	return err
 }
 
 func (r *review) checkPolicy(c *storepb.PairChange) error {

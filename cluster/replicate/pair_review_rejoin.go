@@ -38,7 +38,7 @@ func (r *review) checkReturning(c *storepb.PairChange, p *storepb.Pair) error {
 	}
 	switch c.Item.Kind {
 	case storepb.PairItem_KEY:
-		return r.checkReturningKey(c, verdict)
+		return r.checkReturningKey(c, store.IsUnseen(c, split), verdict)
 	case storepb.PairItem_USER:
 		return r.checkReturningUser(c, entry != nil, verdict)
 	case storepb.PairItem_POLICY:
@@ -87,7 +87,7 @@ func (r *review) addVerdict(c *storepb.PairChange, verdict pair.Verdict, affecte
 	}
 }
 
-func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) error {
+func (r *review) checkReturningKey(c *storepb.PairChange, isUnseen bool, verdict verdictFunc) error {
 	id := crypto.KeyID(c.Item.Name)
 	k, errKey := findKey(r.view, id)
 	isDeleted, errDeleted := r.view.IsKeyDeleted(id)
@@ -95,8 +95,7 @@ func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) e
 	case err != nil, k == nil && c.Key == nil:
 		return err
 	case isDeleted:
-		r.addChange(c, "is deleted in %s, as it is in %s", r.other, r.self)
-		return nil
+		return r.checkDeletedKey(c, isUnseen)
 	case k == nil:
 		r.count(c)
 		r.addChange(c, "only %s has it, so it is kept and copied", r.other)
@@ -104,7 +103,9 @@ func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) e
 	case c.Deleted && len(c.Revocations) == 0 && k.State == store.Enabled:
 		r.addChange(c, "is disabled, because %s has destroyed it", r.other)
 	}
-	r.checkRevocations(c, "", c.Revocations, k.Pairing.GetRevocations())
+	if !r.checkDeletion(c, k, isUnseen) {
+		r.checkRevocations(c, "", c.Revocations, k.Pairing.GetRevocations())
+	}
 	if c.Key == nil {
 		return nil
 	}
@@ -122,6 +123,11 @@ func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) e
 	case !bytes.Equal(missing[0], k.ImportVersion[:]):
 		r.addChange(c, "was imported separately in both regions; if the material differs, each keeps its own")
 	}
+	isNew := len(missing) > 0 && bytes.Equal(missing[0], theirs.PrimaryVersion)
+	if r.keepsKeys() && pair.HasReplaced(theirs, ours.PrimaryVersion, isNew) {
+		r.addChange(c, "encrypts with the version %s, because %s has replaced the version %s",
+			crypto.VersionID(theirs.PrimaryVersion), r.other, k.PrimaryVersion)
+	}
 	if differ {
 		r.addVerdict(c, decision, "is", cmp.Or(c.Key.Policy.GetPolicy(), "no key policy"))
 	}
@@ -129,6 +135,63 @@ func (r *review) checkReturningKey(c *storepb.PairChange, verdict verdictFunc) e
 		r.addChange(c, "gets in %s the versions, aliases, tags and settings that it has in %s", r.other, r.self)
 	}
 	return nil
+}
+
+// keepsKeys reports whether this region's feature level lets a rejoin cancel a deletion.
+func (r *review) keepsKeys() bool {
+	region, _ := r.view.Region()
+	return region.FeatureLevel >= store.KeptKeysLevel
+}
+
+// checkDeletedKey reports what happens to a key that the returning region has, and this one has deleted.
+func (r *review) checkDeletedKey(c *storepb.PairChange, isUnseen bool) error {
+	id := crypto.KeyID(c.Item.Name)
+	deleted, err := r.view.DeletedKeys(id, 1)
+	switch {
+	case err != nil:
+	case len(deleted) > 0 && deleted[0].ID == id:
+		r.checkDeletion(c, deleted[0], isUnseen)
+	case pair.MayHaveKept(c.Key, r.shares[id], isUnseen):
+		r.add(c, protocol.FindingConflict, "is lost: %s has destroyed it, but %s may have cancelled the deletion, and has "+
+			"the only copy; to move its data to another key, run meridian region takeover and key enable there",
+			r.self, r.other)
+	default:
+		r.addChange(c, "is deleted in %s, as it is in %s", r.other, r.self)
+	}
+	return err
+}
+
+// checkDeletion reports what happens to a key's deletion and to its deletion protection. It returns whether this region
+// has scheduled or made a deletion.
+func (r *review) checkDeletion(c *storepb.PairChange, k *store.Key, isUnseen bool) (isDeleting bool) {
+	var m pair.KeyMerge
+	if c.Key != nil {
+		m = pair.MergeKey(c.Key, r.shares[k.ID], k.Replication.GetOrder(), isUnseen)
+	}
+	last := k.Replication.GetOrder()
+	// A takeover turns the deletion of this region's copy alone into a disable.
+	isOfCopy := k.Replication.GetPrimaryRegion() == r.other && k.Replication.StateBeforeOrder == 0
+	isDeleting = k.State == store.Deleted || k.State == store.PendingDeletion && !isOfCopy
+	switch {
+	case m.CancelsDeletion && !r.keepsKeys() && (isDeleting || last.GetKind() == storepb.Order_DELETE):
+		r.add(c, protocol.FindingConflict, "would be deleted, although %s has cancelled that: first raise the feature level "+
+			"of %s to %d", r.other, r.self, store.KeptKeysLevel)
+	case !isDeleting:
+		if m.Protects && !k.DeletionProtection && r.keepsKeys() {
+			r.addChange(c, "gets the deletion protection that it has in %s", r.other)
+		}
+	case m.CancelsDeletion:
+		r.addChange(c, "is disabled instead of deleted, because %s has cancelled or prevented its deletion", r.other)
+		if k.State == store.Deleted {
+			r.addChange(c, "has no aliases, and the key policy and tags of %s: correct them before you enable it; %s has %s",
+				r.self, r.other, cmp.Or(c.Key.Policy.GetPolicy(), "no key policy"))
+		}
+	case k.State == store.Deleted:
+		r.addChange(c, "is deleted in %s, as it is in %s", r.other, r.self)
+	default:
+		r.addChange(c, "is pending deletion in %s, and is going to be deleted in both regions", r.self)
+	}
+	return isDeleting
 }
 
 func haveSameProperties(a, b *storepb.KeyShare) bool {
@@ -194,7 +257,18 @@ func (r *review) checkReturningPolicy(c *storepb.PairChange, isInOutbox bool, ve
 	}
 	decision, differ, err := verdict(nil, nil)
 	if differ {
-		r.addVerdict(c, decision, "its users are", c.Policy.Default().Document)
+		r.addVerdict(c, decision, "its users ["+strings.Join(r.usersWith(ours.Name), ", ")+"] are", c.Policy.Default().Document)
 	}
 	return err
+}
+
+// usersWith returns the sorted names of this region's users that have a custom policy.
+func (r *review) usersWith(policy string) (names []string) {
+	for _, u := range r.users {
+		if u.Attachment(policy, false) != nil {
+			names = append(names, u.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

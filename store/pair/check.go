@@ -153,7 +153,7 @@ func checkAttachments(attachments []*storepb.PairedAttachment) error {
 		return errors.New("a user has too many policies")
 	}
 	for i, a := range attachments {
-		if !policyName.MatchString(a.Attachment.GetName()) || len(without(attachments[i:i+1], attachments[:i])) == 0 {
+		if !policyName.MatchString(a.Attachment.GetName()) || len(Without(attachments[i:i+1], attachments[:i])) == 0 {
 			return errors.New("an attachment is malformed, or is listed twice")
 		}
 	}

@@ -12,6 +12,10 @@
 //  3. A user is never allowed a call on a key of its own home that every state of that home denied.
 //  4. While neither region reports anything missing, both decide each request of a paired user on a paired key alike.
 //  5. A takeover and a rejoin lead from every state to an active pair.
+//  6. While neither region reports anything missing, a key whose last deletion its home has cancelled is not deleted,
+//     unless a region has destroyed it or has lost data.
+//  7. While neither region reports anything missing, no version that a home has replaced is the primary one, unless a
+//     region has lost data.
 //
 // # Homes and revocations
 //
@@ -63,7 +67,13 @@
 //   - If it changed permissions in a way that the survivor never received, the two versions are compared. A change that
 //     only grants is dropped. A change that only restricts is taken over, unless the survivor has changed the same
 //     object. In any other case the affected users or the key are disabled.
+//   - A deletion that it has cancelled or undone leaves the key disabled, and deletion protection that it has set stays.
+//     Only a change that the survivor never received counts, so an older backup cancels nothing. See [MergeKey].
+//     The outbox dates such a change like one of permissions, so the previous rule may disable a key because of it.
+//   - Its primary version replaces the survivor's if it had replaced that one. See [HasReplaced].
 //   - A key that cannot be transferred blocks the merge, because the returning region may have its only copy.
+//
+// The test TestEveryFieldHasAMergeRule in package store lists the rule for each stored field.
 //
 // The survivor then sends its whole state, and is the home of everything. The returning region serves again when that
 // transfer is complete.

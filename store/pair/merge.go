@@ -1,9 +1,11 @@
 package pair
 
 import (
+	"bytes"
 	"slices"
 
 	"meridian/store/policy"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -31,6 +33,47 @@ func Settle(returningChanged, survivorChanged bool, returning storepb.PairChange
 	return Keep
 }
 
+// KeyMerge is what a survivor takes over from a returning region's copy of a key, apart from versions and permissions.
+type KeyMerge struct {
+	// CancelsDeletion is set if the survivor must not delete the key. The key stays disabled.
+	CancelsDeletion bool
+	Protects        bool
+}
+
+// MergeKey decides about the deletion of a key. last is the survivor's last global change of the key. isUnseen says
+// that the returning region may have made a change that the survivor never received.
+//
+// A copy that is not pending deletion proves no cancellation, because it may be older than the deletion.
+func MergeKey(theirs *storepb.PairedKey, share *storepb.KeyShare, last *storepb.Order, isUnseen bool) KeyMerge {
+	protects := isUnseen && share.Initial.DeletionProtection
+	isUndeleted := isUnseen && last.GetKind() == storepb.Order_DELETE && !replica.IsLater(last, share.Order)
+	isCancelled := !theirs.PendingDeletion && (replica.IsLater(share.Order, last) || isUndeleted || protects)
+	return KeyMerge{CancelsDeletion: isCancelled, Protects: protects}
+}
+
+// MayHaveKept is like [MergeKey] for a key that the survivor has destroyed, together with its last global change.
+func MayHaveKept(theirs *storepb.PairedKey, share *storepb.KeyShare, isUnseen bool) bool {
+	return isUnseen && !theirs.PendingDeletion && (share.Order != nil || share.Initial.DeletionProtection)
+}
+
+// HasReplaced reports whether a returning region had replaced the survivor's primary version by a newer one. isNew says
+// that the survivor has never held that region's primary version, which proves the order without the regions' clocks.
+func HasReplaced(share *storepb.KeyShare, primary []byte, isNew bool) bool {
+	find := func(id []byte) *storepb.SharedVersion {
+		i := slices.IndexFunc(share.Versions, func(v *storepb.SharedVersion) bool { return bytes.Equal(v.Id, id) })
+		if i < 0 {
+			return nil
+		}
+		return share.Versions[i]
+	}
+	ours := find(primary)
+	theirs := find(share.PrimaryVersion)
+	if ours == nil || theirs == nil || ours == theirs || bytes.Equal(share.PendingVersion, primary) {
+		return false
+	}
+	return isNew || theirs.CreatedMs > ours.CreatedMs
+}
+
 func comparisonOf(isAsStrict, isAsLoose bool) storepb.PairChange_Comparison {
 	switch {
 	case isAsStrict && isAsLoose:
@@ -50,8 +93,8 @@ func ComparePolicies(theirs, ours *policy.Policy) storepb.PairChange_Comparison 
 
 // CompareAttachments relates the policies that a user has in the partner to those that it has here.
 func CompareAttachments(theirs, ours []*storepb.PairedAttachment) storepb.PairChange_Comparison {
-	added := without(theirs, ours)
-	removed := without(ours, theirs)
+	added := Without(theirs, ours)
+	removed := Without(ours, theirs)
 	allows := func(all []*storepb.PairedAttachment) bool {
 		return slices.ContainsFunc(all, (*storepb.PairedAttachment).GetAllows)
 	}
@@ -61,7 +104,8 @@ func CompareAttachments(theirs, ours []*storepb.PairedAttachment) storepb.PairCh
 	return comparisonOf(!allows(added) && !denies(removed), !denies(added) && !allows(removed))
 }
 
-func without(all, others []*storepb.PairedAttachment) []*storepb.PairedAttachment {
+// Without returns the attachments whose policies are not among the others.
+func Without(all, others []*storepb.PairedAttachment) []*storepb.PairedAttachment {
 	return slices.DeleteFunc(slices.Clone(all), func(a *storepb.PairedAttachment) bool {
 		return slices.ContainsFunc(others, func(b *storepb.PairedAttachment) bool {
 			return a.Attachment.SamePolicy(b.Attachment)

@@ -90,10 +90,10 @@ var explained = []struct{ line, actions string }{
 	},
 	{
 		"region rejoin https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN",
-		pairChecks + "ListUsers ListPairContents CheckPairContents " + pairLink + takeover +
+		pairChecks + "ListUsers ListPairContents CheckPairContents ListReplicatedKeys " + pairLink + takeover +
 			" RejoinRegion RejoinRegion DescribePair DescribePair",
 	},
-	{"region takeover --lost other", "DescribePair " + takeover},
+	{"region takeover --lost other", "DescribePair ListReplicatedKeys " + takeover},
 	{"region unpair", "DescribePair UnpairRegion DescribePair"},
 	{"region list", "ListTrustedRegions"},
 	{"region untrust other", "ListTrustedRegions UntrustRegion"},

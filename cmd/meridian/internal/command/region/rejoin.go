@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,14 +21,17 @@ type rejoinView struct {
 	Returning string          `json:"returning"`
 	TakesOver bool            `json:"takes_over"`       // the survivor had not taken over yet
 	Review    *pairing.Review `json:"review,omitempty"` // missing if an earlier command had started the rejoin
+	// InheritedDeletions are those of the takeover, apart from the keys that the review names.
+	InheritedDeletions []string `json:"inherited_deletions,omitempty"`
 	pairOutcome
 	DryRun bool `json:"dry_run"`
 }
 
 type rejoinFlags struct {
 	cli.ConfirmFlags
-	other   otherRegionFlags
-	leftOut kms.LeftOut
+	other          otherRegionFlags
+	leftOut        kms.LeftOut
+	acceptLostKeys bool
 }
 
 func newRegionRejoinCommand(v *cli.APICommand) *cobra.Command {
@@ -43,7 +47,9 @@ taken over, it does so first.
 The survivor's state wins, and overwrites the returning region's policy versions.
 Keys and key versions that only the returning region has are kept. Users that only
 it has are kept, but disabled. Its revocations apply, but its deletions only
-disable. The command lists these changes before it asks for confirmation.
+disable. A key whose deletion it has cancelled stays, but disabled; if this region
+has destroyed that key, the command refuses. The command lists these changes before
+it asks for confirmation.
 
 The command waits until either region could be lost, and can be repeated. The
 --leave-out flags name objects of a returning region that is not paired, such as
@@ -55,6 +61,8 @@ one that was restored from a backup older than the pair.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, v, s, args[0]) })
 	f.other.addTo(c)
 	addLeaveOutFlags(c, &f.leftOut)
+	c.Flags().BoolVar(&f.acceptLostKeys, "accept-lost-keys", false,
+		"delete the keys that this region has destroyed, even if the returning region has kept them")
 	f.AddTo(c)
 	return c
 }
@@ -77,6 +85,12 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		return err
 	}
 	t := takeover{v, s, view.Returning, f.Reason, false}
+	if view.TakesOver {
+		view.InheritedDeletions = view.withoutReviewed(t.findInheritedDeletions(ctx))
+	}
+	if err := f.checkLostKeys(view); err != nil {
+		return printThenFail(s, view, view.writeChanges, err)
+	}
 	if f.DryRun && !s.Explain {
 		if view.Review != nil { // the caller is root in both regions, but may be denied in a key's third region
 			_, err = t.promoteRemainingKeys(ctx, true)
@@ -121,6 +135,24 @@ func (f *rejoinFlags) review(ctx context.Context, p *pairSession, view *rejoinVi
 	return err
 }
 
+// checkLostKeys refuses a rejoin that would delete a key which the returning region has kept.
+func (f *rejoinFlags) checkLostKeys(view rejoinView) error {
+	if f.acceptLostKeys || view.Review == nil || len(view.Review.Filter(protocol.FindingConflict)) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the rejoin would delete keys that %s has kept, so nothing was changed: resolve the conflicts, or "+
+		"pass --accept-lost-keys", view.Returning)
+}
+
+// withoutReviewed removes the keys that the review names.
+func (view rejoinView) withoutReviewed(keys []string) []string {
+	isNamed := map[string]bool{}
+	for _, f := range view.Review.Findings {
+		isNamed[f.Name] = true
+	}
+	return slices.DeleteFunc(keys, func(id string) bool { return isNamed[id] })
+}
+
 func (view rejoinView) write(w io.Writer) {
 	switch {
 	case !view.DryRun:
@@ -136,6 +168,7 @@ func (view rejoinView) write(w io.Writer) {
 func (view rejoinView) writeChanges(w io.Writer) {
 	if view.TakesOver {
 		fmt.Fprintf(w, "%s first takes over from %s\n", view.Survivor, view.Returning)
+		writeInheritedDeletions(w, view.Returning, view.InheritedDeletions)
 	}
 	fmt.Fprintf(w, "%s has %s; %s lacks %s\n", view.Returning, pairing.FormatCounts(view.Review.Objects),
 		view.Survivor, pairing.FormatCounts(view.Review.New))

@@ -25,6 +25,8 @@ type takeoverView struct {
 	LostResponds  bool                 `json:"lost_responds"`
 	Missing       protocol.PairBacklog `json:"missing"`                  // as of the lost region's last response
 	DisabledUsers []string             `json:"disabled_users,omitempty"` // their transfer was incomplete
+	// InheritedDeletions are the keys whose deletion the lost region has scheduled, and this region is going to finish.
+	InheritedDeletions []string `json:"inherited_deletions,omitempty"`
 	remainingKeys
 	DryRun bool `json:"dry_run"`
 }
@@ -102,6 +104,7 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 			"until you run meridian region rejoin.", f.lost, status.PartnerState)
 	}
 	t := takeover{v, s, f.lost, f.Reason, f.keepDifferences}
+	view.InheritedDeletions = t.findInheritedDeletions(ctx)
 	if f.DryRun && !s.Explain {
 		if _, err := s.CheckOnlyIf(true).TakeOverRegion(ctx, f.lost); err != nil {
 			return err
@@ -135,6 +138,29 @@ func (t takeover) run(ctx context.Context) (remainingKeys, error) {
 		return remainingKeys{}, clierr.Wrap(err, "the takeover has started (run the command again to finish it): ")
 	}
 	return t.promoteRemainingKeys(ctx, false)
+}
+
+// findInheritedDeletions returns the ids of the lost region's keys that are pending deletion. It only warns if it
+// cannot list them, because that must not hold up a takeover.
+func (t takeover) findInheritedDeletions(ctx context.Context) (ids []string) {
+	keys, err := replicas.List(ctx, t.session, func(k kms.Key) bool {
+		isInherited := k.Pairing.IsPaired() && (k.MultiRegion.Primary == t.lost || k.MultiRegion.Primary == "")
+		return isInherited && k.State == "PendingDeletion" && k.MultiRegion.LastOrder == "delete"
+	})
+	if err != nil {
+		t.session.WarnAlways("cannot list the keys that are pending deletion: %v", err)
+	}
+	for _, k := range keys {
+		ids = append(ids, k.ID)
+	}
+	return ids
+}
+
+func writeInheritedDeletions(w io.Writer, lost string, keys []string) {
+	for _, id := range keys {
+		fmt.Fprintf(w, "! key %s is pending deletion, and is held for at least seven more days; if %s may have "+
+			"cancelled that: meridian key undelete %[1]s --disabled\n", id, lost)
+	}
 }
 
 // promoteRemainingKeys promotes the paired keys that have a third region.
@@ -192,7 +218,8 @@ func (t takeover) findRemainingKeys(ctx context.Context) (keys []kms.Key, unpair
 	return keys, unpaired, nil
 }
 
-// writeLosses prints what this region may lack, and the users that the takeover disables.
+// writeLosses prints what this region may lack, the users that the takeover disables, and the deletions that it
+// inherits.
 func (view takeoverView) writeLosses(w io.Writer) {
 	if pending := view.Missing.Pending; pending.Total() > 0 {
 		fmt.Fprintf(w, "! %s had not delivered changes of %s, including %s\n", view.Lost, pairing.FormatCounts(pending),
@@ -206,6 +233,7 @@ func (view takeoverView) writeLosses(w io.Writer) {
 			cliout.Printable(strings.Join(view.DisabledUsers, ", ")))
 		fmt.Fprintln(w, "  review each with meridian user describe, then run meridian user enable")
 	}
+	writeInheritedDeletions(w, view.Lost, view.InheritedDeletions)
 	fmt.Fprintf(w, "%s lacks the local objects of %s, and any change made there since their last contact\n",
 		view.Region, view.Lost)
 }

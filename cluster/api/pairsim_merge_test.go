@@ -1,0 +1,299 @@
+package api
+
+// These schedules check that a rejoin loses no key and no protection, and that an older backup undoes nothing.
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
+	"meridian/store"
+	"meridian/store/policy"
+)
+
+// reviewRejoin returns what the command rejoin in this region would say about a key.
+func (r *simRegion) reviewRejoin(k *simKey) (texts string) {
+	request := replicate.ContentsRequest{Partner: policy.Naming{Region: r.id, Account: r.account}, Rejoin: true}
+	for {
+		contents := read(r.other(), func(v *store.View) (replicate.Contents, error) {
+			return r.other().server.replication.service.ListContents(v, request)
+		})
+		review := read(r, func(v *store.View) (protocol.PairReview, error) {
+			return r.server.replication.service.ReviewContents(v, contents.Page)
+		})
+		for _, f := range review.Findings {
+			if f.Name == k.id {
+				texts += string(f.Finding) + ": " + f.Text + "\n"
+			}
+		}
+		if contents.Next == nil {
+			break
+		}
+		request.From = contents.Next
+	}
+	return texts
+}
+
+// rejoinSaying lets a return to the survivor b, and requires that the review has a text about the key.
+func (s *pairScene) rejoinSaying(want string) {
+	s.t.Helper()
+	s.setCut(false)
+	if got := s.b.reviewRejoin(s.key); !strings.Contains(got, want) {
+		s.t.Errorf("the review says %q, want %q", got, want)
+	}
+	s.b.rejoin()
+	s.requireReady()
+}
+
+func (s *pairScene) wantProtection(want bool) {
+	s.t.Helper()
+	for _, r := range s.regions() {
+		if got := r.findKey(s.key).DeletionProtection; got != want {
+			s.t.Errorf("the deletion protection in %s is %t, want %t", r.id, got, want)
+		}
+	}
+}
+
+func (s *pairScene) scheduleDeletionAndCut() {
+	s.succeeds(s.a.deleteKey(s.key))
+	s.requireReady()
+	s.setCut(true)
+}
+
+// wantKeptButDisabled requires that the key outlasts every waiting period, and serves again once it is enabled.
+func (s *pairScene) wantKeptButDisabled() {
+	s.t.Helper()
+	s.skipDays()
+	s.skipDays()
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+	s.key.isDeleted = false
+	s.requireDecrypts(s.key)
+}
+
+// waysToKeepAKey are what the home can do, after the link is cut, about a deletion that its partner has received.
+var waysToKeepAKey = map[string]func(*pairScene){
+	"cancel": func(s *pairScene) { s.succeeds(s.a.cancelDeletion(s.key)) },
+	"restore": func(s *pairScene) { // only the revocation list has the cancellation
+		backup := s.a.backUp()
+		s.succeeds(s.a.cancelDeletion(s.key))
+		s.a.restore(backup, true)
+	},
+	"undelete": func(s *pairScene) {
+		s.skipDays()
+		s.succeeds(s.a.undeleteKey(s.key))
+	},
+}
+
+func TestRejoinCancelsDeletionThatTheReturningRegionHasCancelled(t *testing.T) {
+	for _, way := range slices.Sorted(maps.Keys(waysToKeepAKey)) {
+		for _, state := range []string{"before the takeover", "pending", "soft-deleted"} {
+			t.Run(way+"/"+state, func(t *testing.T) {
+				s := newPairScene(t, 0)
+				s.scheduleDeletionAndCut()
+				waysToKeepAKey[way](s)
+				if way == "cancel" {
+					s.succeeds(s.a.protectKey(s.key, true))
+				}
+				if state != "before the takeover" {
+					s.b.takeOver()
+				}
+				if state == "soft-deleted" {
+					s.skipDays()
+					s.wantCode(protocol.CodeForbiddenKeyNotFound, s.b)
+				}
+				s.rejoinSaying("change: is disabled instead of deleted")
+				s.wantProtection(way == "cancel")
+				s.wantKeptButDisabled()
+			})
+		}
+	}
+}
+
+func TestRejoinDoesNotRepeatDeletionThatTheSurvivorHasUndone(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.scheduleDeletionAndCut()
+	s.b.takeOver()
+	s.succeeds(s.a.cancelDeletion(s.key))
+	s.skipDays()
+	s.succeeds(s.b.undeleteKey(s.key))
+	s.rejoinSaying("")
+	s.wantKeptButDisabled()
+}
+
+func TestKeyThatARejoinDisablesCanBeEnabled(t *testing.T) {
+	s := newPairScene(t, 0)
+	backup := s.b.backUp()
+	s.scheduleDeletionAndCut()
+	s.b.takeOver()
+	s.succeeds(s.b.cancelDeletion(s.key))
+	s.setCut(false)
+	s.settle() // the lost region learns that the revocation is lifted, but keeps the global change
+	s.b.restore(backup, true)
+	s.rejoinSaying("")
+	s.succeeds(s.b.enableKey(s.key))
+	s.wantCode("", s.a, s.b)
+}
+
+func TestRejoinReportsKeptKeyThatTheSurvivorHasDestroyed(t *testing.T) {
+	for way, keep := range waysToKeepAKey {
+		t.Run(way, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.scheduleDeletionAndCut()
+			keep(s)
+			s.b.takeOver()
+			s.skipDays()
+			s.skipDays()
+			s.rejoinSaying("conflict: is lost")
+			s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)
+		})
+	}
+}
+
+func TestRejoinKeepsDeletionProtectionThatTheSurvivorNeverReceived(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.succeeds(s.a.protectKey(s.key, true))
+	s.b.takeOver()
+	s.rejoinSaying("gets the deletion protection")
+	s.wantProtection(true)
+	s.wantCode("", s.a, s.b)
+
+	s = newPairScene(t, 0)
+	s.setCut(true)
+	s.succeeds(s.a.protectKey(s.key, true))
+	s.b.takeOver()
+	s.succeeds(s.b.deleteKey(s.key))
+	s.rejoinSaying("is disabled instead of deleted")
+	s.wantProtection(true)
+	s.wantKeptButDisabled()
+}
+
+func TestOlderBackupCancelsNoDeletion(t *testing.T) {
+	for _, when := range []string{"protected", "pending"} {
+		for _, weeks := range []int{0, 1, 2} {
+			s := newPairScene(t, 0)
+			s.succeeds(s.a.protectKey(s.key, true))
+			s.requireReady()
+			backups := map[string]simBackup{"protected": s.a.backUp()}
+			s.succeeds(s.a.protectKey(s.key, false))
+			s.scheduleDeletionAndCut()
+			backups["pending"] = s.a.backUp()
+			s.b.takeOver()
+			for range weeks {
+				s.skipDays()
+			}
+			s.a.restore(backups[when], weeks == 0) // a later list would have the deletion
+			s.rejoinSaying([]string{"change: is pending deletion", "change: is deleted", "change: is deleted"}[weeks])
+			s.skipDays()
+			s.requireReady()
+			s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)
+		}
+	}
+}
+
+func TestOlderBackupBringsBackNoRevocationThatTheSurvivorHasLifted(t *testing.T) {
+	for _, when := range []string{"enabled before the pairing", "disabled before the pairing", "enabled", "disabled"} {
+		for _, list := range []string{"list", "no list"} {
+			t.Run(when+"/"+list, func(t *testing.T) {
+				s := &pairScene{pairWorld: newPairWorld(t, 1, 0)}
+				s.key = s.a.createKey(false)
+				s.user = s.a.createUser(s.key)
+				s.accessKey = s.accessKeys[0]
+				backups := map[string]simBackup{}
+				disableAndEnable := func(suffix string, enabler *simRegion) {
+					backups["enabled"+suffix] = s.a.backUp()
+					s.succeeds(s.a.disableKey(s.key))
+					s.succeeds(s.a.disableUser(s.user))
+					s.succeeds(s.a.disableAccessKey(s.accessKey))
+					backups["disabled"+suffix] = s.a.backUp()
+					s.advance(time.Minute)
+					if enabler == s.b {
+						s.setCut(true)
+						s.b.takeOver()
+					} else {
+						s.pair()
+						s.requireReady()
+					}
+					s.succeeds(enabler.enableKey(s.key))
+					s.succeeds(enabler.enableUser(s.user))
+					s.succeeds(enabler.enableAccessKey(s.accessKey))
+				}
+				disableAndEnable(" before the pairing", s.a)
+				disableAndEnable("", s.b)
+				s.a.restore(backups[when], list == "list")
+				s.rejoinSaying("")
+				if strings.HasSuffix(when, "pairing") { // such a backup can date only its own revocation of a key
+					if when == "enabled before the pairing" {
+						s.b.enableKey(s.key)
+					}
+					s.b.enableUser(s.user)
+					s.b.enableAccessKey(s.accessKey)
+				}
+				s.wantCode("", s.a, s.b)
+			})
+		}
+	}
+}
+
+func TestRestoreKeepsTheLaterOfTwoRevocationsOfAUser(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.a.disableUser(s.user))
+	backup := s.a.backUp()
+	s.succeeds(s.a.enableUser(s.user))
+	s.requireReady()
+	s.setCut(true)
+	s.succeeds(s.a.disableUser(s.user))
+	s.a.restore(backup, false) // a mistake, after which the newest list has only the first revocation
+	s.a.restore(backup, true)
+	s.rejoinSaying("")
+	s.wantCode(protocol.CodeForbiddenAccessKey, s.a, s.b)
+}
+
+// primaryVersion returns the version with which the region encrypts.
+func (r *simRegion) primaryVersion(k *simKey) string {
+	return r.findKey(k).PrimaryVersion.String()
+}
+
+func TestRejoinDoesNotEncryptWithAReplacedVersion(t *testing.T) {
+	for name, test := range map[string]struct{ returningRotates, survivorRotates, isRestored bool }{
+		"the returning region has rotated":     {returningRotates: true},
+		"both have rotated":                    {returningRotates: true, survivorRotates: true},
+		"the survivor has rotated":             {survivorRotates: true},
+		"a backup has the version before that": {isRestored: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 1)
+			backup := s.a.backUp()
+			s.succeeds(s.a.rotate(s.key))
+			s.requireReady()
+			s.setCut(true)
+			s.a.takeOver()
+			s.b.takeOver()
+			winner, text := s.b, ""
+			if test.returningRotates {
+				s.succeeds(s.a.rotate(s.key))
+			}
+			if test.survivorRotates {
+				s.succeeds(s.b.rotate(s.key))
+			} else if test.returningRotates {
+				winner, text = s.a, "encrypts with the version "+s.a.primaryVersion(s.key)
+			}
+			if test.isRestored {
+				s.a.restore(backup, true)
+			}
+			want := winner.primaryVersion(s.key)
+			s.rejoinSaying(text)
+			for _, r := range s.regions() {
+				if got := r.primaryVersion(s.key); got != want {
+					t.Errorf("%s encrypts with %s, want %s", r.id, got, want)
+				}
+			}
+			s.requireDecrypts(s.key)
+		})
+	}
+}
