@@ -75,7 +75,7 @@ const (
 	AliasRenewalLevel = 8
 	// orderedNonceLevel is the first level at which the nonces of writes are stored in order of time.
 	orderedNonceLevel = 8
-	// KeptKeysLevel is the first level at which a rejoin keeps what the returning region has done to keep a key safe.
+	// KeptKeysLevel is the first level at which a rejoin keeps cancelled deletions, protection and rotations.
 	KeptKeysLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9

@@ -121,9 +121,11 @@ func TestEveryFieldHasAMergeRule(t *testing.T) {
 
 func TestEveryKindHasAMergeRule(t *testing.T) {
 	buckets := map[mergeRule][]record.Bucket{
-		regional: {record.Meta, record.Nodes, record.Tombstones, record.Nonces, record.Results, record.Expiry, record.ImportTokens},
-		derived:  {record.Created, record.AliasNames, record.KeyAliases, record.Due},
-		byField:  {record.Region, record.Keys, record.Versions, record.Aliases, record.Tags, record.Policies},
+		regional: {
+			record.Meta, record.Nodes, record.Tombstones, record.Nonces, record.Results, record.Expiry, record.ImportTokens,
+		},
+		derived: {record.Created, record.AliasNames, record.KeyAliases, record.Due},
+		byField: {record.Region, record.Keys, record.Versions, record.Aliases, record.Tags, record.Policies},
 	}
 	for b := range record.NumBuckets {
 		if !slices.Contains(slices.Concat(buckets[regional], buckets[derived], buckets[byField]), b) {

@@ -143,7 +143,7 @@ func (r *review) keepsKeys() bool {
 	return region.FeatureLevel >= store.KeptKeysLevel
 }
 
-// checkDeletedKey reports what happens to a key that the returning region has, and this one has deleted.
+// checkDeletedKey reviews a key that the returning region has, and this one has deleted.
 func (r *review) checkDeletedKey(c *storepb.PairChange, isUnseen bool) error {
 	id := crypto.KeyID(c.Item.Name)
 	deleted, err := r.view.DeletedKeys(id, 1)
@@ -161,7 +161,7 @@ func (r *review) checkDeletedKey(c *storepb.PairChange, isUnseen bool) error {
 	return err
 }
 
-// checkDeletion reports what happens to a key's deletion and to its deletion protection. It returns whether this region
+// checkDeletion reviews a key's deletion and its deletion protection. It returns whether this region
 // has scheduled or made a deletion.
 func (r *review) checkDeletion(c *storepb.PairChange, k *store.Key, isUnseen bool) (isDeleting bool) {
 	var m pair.KeyMerge

@@ -67,9 +67,9 @@
 //   - If it changed permissions in a way that the survivor never received, the two versions are compared. A change that
 //     only grants is dropped. A change that only restricts is taken over, unless the survivor has changed the same
 //     object. In any other case the affected users or the key are disabled.
-//   - A deletion that it has cancelled or undone leaves the key disabled, and deletion protection that it has set stays.
-//     Only a change that the survivor never received counts, so an older backup cancels nothing. See [MergeKey].
-//     The outbox dates such a change like one of permissions, so the previous rule may disable a key because of it.
+//   - A deletion that it has cancelled or undone leaves the key disabled, and deletion protection that it has set
+//     stays. Only a change that the survivor never received counts, so an older backup cancels nothing. The outbox
+//     dates such a change like one of permissions, so the previous rule may disable a key because of it.
 //   - Its primary version replaces the survivor's if it had replaced that one. See [HasReplaced].
 //   - A key that cannot be transferred blocks the merge, because the returning region may have its only copy.
 //

@@ -33,7 +33,7 @@ func Settle(returningChanged, survivorChanged bool, returning storepb.PairChange
 	return Keep
 }
 
-// KeyMerge is what a survivor takes over from a returning region's copy of a key, apart from versions and permissions.
+// KeyMerge is the effect of a returning region's copy of a key on the key's deletion in the survivor.
 type KeyMerge struct {
 	// CancelsDeletion is set if the survivor must not delete the key. The key stays disabled.
 	CancelsDeletion bool

@@ -218,8 +218,7 @@ func (t takeover) findRemainingKeys(ctx context.Context) (keys []kms.Key, unpair
 	return keys, unpaired, nil
 }
 
-// writeLosses prints what this region may lack, the users that the takeover disables, and the deletions that it
-// inherits.
+// writeLosses prints the changes that may be missing, the users that are disabled, and the inherited deletions.
 func (view takeoverView) writeLosses(w io.Writer) {
 	if pending := view.Missing.Pending; pending.Total() > 0 {
 		fmt.Fprintf(w, "! %s had not delivered changes of %s, including %s\n", view.Lost, pairing.FormatCounts(pending),

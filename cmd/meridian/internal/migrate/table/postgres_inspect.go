@@ -71,7 +71,8 @@ func (p *postgres) readColumns(ctx context.Context) (map[string]column, error) {
 	}, `
 SELECT a.attname, CASE WHEN n.nspname = 'pg_catalog' THEN t.typname ELSE quote_ident(n.nspname) || '.' || t.typname END,
 	NOT a.attnotnull, CASE WHEN t.typname = 'varchar' AND a.atttypmod > 4 THEN a.atttypmod - 4 ELSE 0 END,
-	a.attgenerated <> '', CASE WHEN t.typtype = 'e' THEN quote_ident(n.nspname) || '.' || quote_ident(t.typname) ELSE '' END
+	a.attgenerated <> '',
+	CASE WHEN t.typtype = 'e' THEN quote_ident(n.nspname) || '.' || quote_ident(t.typname) ELSE '' END
 FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid JOIN pg_namespace AS n ON n.oid = t.typnamespace
 WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`, p.table)
 }
