@@ -9,6 +9,7 @@ type ErrorDetails struct {
 	KeyOrigin   string `json:",omitempty"`      // with CodeUnsupportedOrigin
 	Region      string `json:",omitempty"`      // with CodeInvalidParameterWrongRegion: the region that responds
 	OwnerRegion string `json:",omitempty"`      // with the same code: the region that owns the key or ciphertext
+	HomeRegion  string `json:",omitempty"`      // the region of the pair that accepts the rejected change
 	ServerTime  string `json:",omitempty"`      // with CodeInvalidTimeStampExpired: the node's clock, in RFC 3339
 }
 
