@@ -135,6 +135,8 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return len(b.SyncPair.GetReplicas().GetVersions()) == 0
 	case *storepb.Command_ChangePair, *storepb.Command_ConvertPair, *storepb.Command_RecordPairContact:
 		return true // a takeover must work, so that access can be revoked
+	case *storepb.Command_RecordPartner: // revocations need the partner's endpoints
+		return true
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
 	// adding a node with a larger disk may be the remedy

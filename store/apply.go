@@ -355,6 +355,8 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.convertPair()
 	case *storepb.Command_RecordPairContact:
 		return a.recordPairContact(b.RecordPairContact)
+	case *storepb.Command_RecordPartner:
+		return a.recordPartner(b.RecordPartner)
 	case *storepb.Command_SyncPair:
 		return a.syncPair(b.SyncPair)
 	}

@@ -31,7 +31,8 @@ import (
 //	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
 //	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions; issuers
 //	   and trusts; nonces in order of time
-//	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version
+//	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
+//	   partner's name; a region stores facts about its partner
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -77,6 +78,9 @@ const (
 	orderedNonceLevel = 8
 	// KeptKeysLevel is the first level at which a rejoin keeps cancelled deletions, protection and rotations.
 	KeptKeysLevel = 9
+	// OneNameLevel is the first level at which a survivor keeps its partner's name beyond the rejoin, and a region stores
+	// facts about its partner.
+	OneNameLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9
 )
@@ -382,6 +386,14 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.SetIssuer":          8,
 
 	"meridian.store.StateRecord.ordered_nonces": 8,
+
+	"meridian.store.Command.record_partner":  9,
+	"meridian.store.ChangePair.default_key":  9,
+	"meridian.store.Pair.keeps_name":         9,
+	"meridian.store.Pair.former_default_key": 9,
+	"meridian.store.Pair.partner_facts":      9,
+	"meridian.store.PartnerFacts":            9,
+	"meridian.store.RecordPartner":           9,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

@@ -25,8 +25,11 @@ type pairContext struct {
 	isQuiet   bool // the changes are the partner's, or a conversion, so they do not enter the outbox by themselves
 	mayRevoke bool // the command counts as a revocation of each object that it changes
 	keepsKey  bool // the command cancels or prevents the deletion of a key
-	changed   []*storepb.PairItem
-	revokes   bool
+	// isTakeover is set if the command converts objects after a takeover. A user's write that was authorized before must
+	// then be checked again, because it may be a replay.
+	isTakeover bool
+	changed    []*storepb.PairItem
+	revokes    bool
 }
 
 // Pair returns the region's record of its pair, or nil if the region has never been paired. The result is shared between
@@ -71,7 +74,8 @@ func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 	startsGeneration := c.State == storepb.Pair_ACTIVE || c.State == storepb.Pair_MERGING ||
 		c.State == storepb.Pair_RETURNING
 	if c.Partner == a.regionID() || c.Generation > a.timestamp+maxGenerationLeadMs ||
-		startsGeneration && c.PartnerAccount == "" || len(c.LeaveOut) > maxKeysPerBatch {
+		startsGeneration && c.PartnerAccount == "" || len(c.LeaveOut) > maxKeysPerBatch ||
+		len(c.DefaultKey) != 0 && len(c.DefaultKey) != record.IDBytes {
 		return nil, rejectInvalid("a malformed change of the pair")
 	}
 	if startsGeneration {
@@ -90,6 +94,9 @@ func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 	}
 	for _, item := range c.LeaveOut {
 		a.leaveOut(item)
+	}
+	if next != a.pair() && a.featureLevel() >= OneNameLevel {
+		pair.CarryNames(a.pair(), next, c)
 	}
 	a.putPair(next)
 	return okResult(), nil
@@ -155,6 +162,7 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 	}
 	a.pairing.isQuiet = true
 	p := proto.CloneOf(a.pair())
+	a.pairing.isTakeover = p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= OneNameLevel
 	from := p.ConvertFrom
 	p.ConvertFrom = nil
 	for _, step := range conversionSteps {
@@ -259,6 +267,23 @@ func (a *applier) recordPairContact(c *storepb.RecordPairContact) (*storepb.Resu
 		p.Acknowledged = pair.Later(p.Acknowledged, c.Acknowledged)
 		a.pruneOutbox(p.Acknowledged)
 	}
+	a.putPair(p)
+	return okResult(), nil
+}
+
+// recordPartner stores facts about the partner, and updates its endpoints.
+func (a *applier) recordPartner(c *storepb.RecordPartner) (*storepb.Result, error) {
+	if !a.pair().Exists() || a.pair().Generation != c.Generation {
+		return okResult(), nil
+	}
+	p := proto.CloneOf(a.pair())
+	trusted := new(storepb.TrustRecord)
+	a.load(record.Region, record.Trust, trusted)
+	if partner := FindTrustedRegion(trusted.Regions, p.Partner); partner != nil {
+		partner.Endpoints = pair.UpdateEndpoints(partner.Endpoints, p.PartnerFacts.GetEndpoints(), c.Facts.GetEndpoints())
+		a.putTrustedRegions(trusted.Regions)
+	}
+	p.PartnerFacts = c.Facts
 	a.putPair(p)
 	return okResult(), nil
 }

@@ -104,7 +104,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 	}
 	u.Revision = a.index
 	u.RightsChanged = a.index
-	if old != nil && proto.Equal(permissionFields(old), permissionFields(u)) {
+	if old != nil && proto.Equal(permissionFields(old), permissionFields(u)) && !a.pairing.isTakeover {
 		u.RightsChanged = old.RightsChanged
 	}
 	a.put(record.Region, record.UserKey(u.Name), u)

@@ -54,9 +54,11 @@ type Principal struct {
 	UserID, UserName string
 	Policies         []*policy.Policy
 	Rates            *storepb.Rates
-	IsForeign        bool   // the user was created in the partner, so its wildcards reach no local key
-	Unavailable      string // why the region cannot serve the user now, or empty
-	accessIndex      uint64 // the state's access index at which these fields were read
+	IsForeign        bool // the user was created in the partner, so its wildcards reach no local key
+	Pairing          *storepb.Pairing
+	Takeover         time.Time // when the region last took over from its partner; zero for a local user
+	Unavailable      string    // why the region cannot serve the user now, or empty
+	accessIndex      uint64    // the state's access index at which these fields were read
 }
 
 // IsRoot reports whether the principal may do everything.

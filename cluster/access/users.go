@@ -192,8 +192,13 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 
 func principalOf(v *store.View, user *storepb.User) (Principal, error) {
 	region, _ := v.Region()
-	unavailable, errPair := whyUnavailable(v, user)
+	pair, errPair := v.Pair()
+	unavailable, errHeld := whyUnavailable(v, pair, user)
 	policies, errPolicies := Policies(v, user)
+	var takeover time.Time
+	if pair.GetTakeoverMs() > 0 && !user.Pairing.GetLocal() {
+		takeover = time.UnixMilli(pair.TakeoverMs)
+	}
 	return Principal{
 		Kind:        KindUser,
 		ARN:         policy.UserARN(region.Account, user.Name),
@@ -204,9 +209,11 @@ func principalOf(v *store.View, user *storepb.User) (Principal, error) {
 		Policies:    policies,
 		Rates:       user.Rates,
 		IsForeign:   IsForeign(user, region.Region),
+		Pairing:     user.Pairing,
+		Takeover:    takeover,
 		Unavailable: unavailable,
 		accessIndex: v.AccessIndex(),
-	}, cmp.Or(errPair, errPolicies)
+	}, cmp.Or(errPair, errHeld, errPolicies)
 }
 
 // IsForeign reports whether a user was created in a region's partner.
@@ -216,10 +223,9 @@ func IsForeign(user *storepb.User, region string) bool {
 }
 
 // whyUnavailable says why a paired region cannot decide a user's requests now, or returns "".
-func whyUnavailable(v *store.View, user *storepb.User) (string, error) {
-	p, err := v.Pair()
+func whyUnavailable(v *store.View, p *storepb.Pair, user *storepb.User) (string, error) {
 	if !p.Exists() || user.Pairing.GetLocal() {
-		return "", err
+		return "", nil
 	}
 	if p.IsSuspended() {
 		return "the region may lack revocations of its partner " + p.Partner + ", and serves no paired user until it has " +

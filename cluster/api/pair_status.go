@@ -2,12 +2,15 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // PairStatus returns this node's report on the region's pair. It contacts no other node. It returns nil if the region has
@@ -21,6 +24,18 @@ func (s *Server) PairStatus() (status *protocol.PairStatus) {
 		return nil
 	}
 	return status
+}
+
+// CheckServesPair returns an error unless a load balancer in front of a pair may send requests to this region. That needs
+// an active pair, or a survivor.
+func (s *Server) CheckServesPair(ctx context.Context) error {
+	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
+		p, err := v.Pair()
+		if err != nil || p.GetState() == storepb.Pair_ACTIVE || p.KeepsPartnerName() {
+			return err
+		}
+		return fmt.Errorf("the region does not serve a pair, because its state is %s", replicate.StateName(p.GetState()))
+	})
 }
 
 var (

@@ -18,8 +18,8 @@ import (
 	"meridian/store"
 )
 
-// replication is a node's part in keeping multi-region keys in step. While the node leads, it runs a replicate.Syncer and
-// a replicate.PairSyncer.
+// replication is a node's part in keeping multi-region keys in step. While the node leads, it runs the Syncer, the
+// PairSyncer and the PairInspector of package replicate.
 type replication struct {
 	service   *replicate.Service
 	transport *linkTransport
@@ -57,7 +57,8 @@ func newReplication(s *Server) *replication {
 			}
 			return cfg.Audit.RecordTransfer(peer, uses)
 		},
-		Now: cfg.Now,
+		QueryNodes: s.queryProfiles,
+		Now:        cfg.Now,
 	}
 	if cfg.adjustReplication != nil {
 		cfg.adjustReplication(&service)
@@ -108,6 +109,7 @@ func (r *replication) lead(ctx, term context.Context, cfg *Config) {
 	var steps sync.WaitGroup
 	defer steps.Wait()
 	steps.Go(func() { repeat(ctx, cfg, r.service.NewPairSyncer().Step) })
+	steps.Go(func() { repeat(ctx, cfg, r.service.NewPairInspector().Step) })
 	repeat(ctx, cfg, func(ctx context.Context) (time.Duration, error) {
 		more, err := syncer.Step(ctx)
 		if more {

@@ -78,6 +78,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Backend:          cfg.Backend,
 		RegionID:         cfg.RegionID,
 		Account:          cfg.Account,
+		HostNames:        cfg.HostNames,
 		Users:            users,
 		Replicas:         s.replication.service,
 		UnknownIssuerKey: s.issuers.noteUnknownKey,
@@ -108,6 +109,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Logger:  cfg.Logger,
 	})
 	cfg.Backend.HandlePeerQuery(usage.Topic, s.uses.HandleQuery)
+	cfg.Backend.HandlePeerQuery(profileTopic, s.handleProfileQuery)
 	s.replication.start(&s.cfg)
 	s.issuers.start()
 	s.exchanges.New = func() any { return newExchange(s) }

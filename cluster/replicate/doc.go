@@ -42,4 +42,11 @@
 // An object that the receiver cannot accept, such as a user whose name is taken, does not stop the transfer. The
 // receiver stores a problem for it, both regions report the problem, and the sender offers the object again until it is
 // accepted.
+//
+// # Profiles
+//
+// A [PairInspector] asks the partner for its profile every [CheckInterval]: its feature level, and its nodes' endpoints
+// and settings. The question is a request of its own, because a partner at feature level 8 rejects it, and would reject
+// any revocation that came with it. A field that a later level adds to the other requests must likewise be sent only if
+// Pair.partner_facts has that level, and a change of a paired object that needs the field must be rejected until then.
 package replicate

@@ -36,6 +36,8 @@ type partnerMemory struct {
 	hasGap     bool                   // the partner lacks changes that it had acknowledged
 	err        error                  // why the last request failed
 	hungAt     time.Time              // when a request last ran out of time, unless one has succeeded since
+	comparison comparison             // of the last profiles
+	voidDenies []*storepb.PairItem
 }
 
 // partnerLink holds a node's memory of the partner, and lets its writes share requests.
@@ -56,14 +58,18 @@ func (l *partnerLink) recall(p *storepb.Pair) partnerMemory {
 	return l.memory
 }
 
-// remember records the outcome of a request, which was built from p.
-func (l *partnerLink) remember(p *storepb.Pair, x *pairExchange, err error, now time.Time) {
+// update lets f change what the node knows in the generation of p.
+func (l *partnerLink) update(p *storepb.Pair, f func(*partnerMemory)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.memory.generation != p.Generation {
-		l.memory = partnerMemory{generation: p.Generation}
+	if l.memory.generation != p.GetGeneration() {
+		l.memory = partnerMemory{generation: p.GetGeneration()}
 	}
-	m := &l.memory
+	f(&l.memory)
+}
+
+// remember records the outcome of a request, which was built from p.
+func (m *partnerMemory) remember(p *storepb.Pair, x *pairExchange, err error, now time.Time) {
 	m.err = err
 	if errors.Is(err, context.DeadlineExceeded) {
 		m.hungAt = now
@@ -161,7 +167,7 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 	x := &pairExchange{request: request.Pair}
 	err = s.exchangeWithPartner(ctx, p.Partner, request, x)
 	if !errors.Is(err, context.Canceled) {
-		s.partner.remember(p, x, err, s.cfg.Now())
+		s.partner.update(p, func(m *partnerMemory) { m.remember(p, x, err, s.cfg.Now()) })
 	}
 	if err != nil {
 		return nil, err

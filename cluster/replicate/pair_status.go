@@ -33,10 +33,15 @@ func (s *Service) CheckPartner(ctx context.Context) error {
 	if !p.Exists() || p.State == storepb.Pair_RESTORED || p.AwaySinceMs != 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReplyTimeout)
+	asking, cancel := context.WithTimeout(ctx, ReplyTimeout)
 	defer cancel()
-	_, _ = s.callPartner(ctx, pairCall{}) // the Service remembers the error
-	return nil
+	x, errPartner := s.callPartner(asking, pairCall{}) // the Service remembers the error
+	if errPartner != nil || p.State != storepb.Pair_ACTIVE || x.report.State != storepb.Pair_ACTIVE {
+		return nil
+	}
+	comparing, cancel := context.WithTimeout(ctx, pairTimeout)
+	defer cancel()
+	return s.compareProfiles(comparing, p.Partner)
 }
 
 // PairStatus reports on the pair as of a view, and as of this node's last contact with the partner.
@@ -51,17 +56,40 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 	status.Partner = p.Partner
 	status.Generation = p.Generation
 	status.Converting = p.ConvertFrom != nil
+	describeNames(status, v, p)
 	if !p.Exists() {
 		return status, nil
 	}
 	memory := s.partner.recall(p)
 	status.ExportOff = !s.cfg.ExportToPartner()
 	s.describeContact(status, p, memory)
+	if p.State == storepb.Pair_ACTIVE {
+		status.Unready = memory.comparison.unready
+		status.Differences = memory.comparison.differences
+	}
+	for _, item := range memory.voidDenies {
+		status.VoidDenies = append(status.VoidDenies, objectOf(item, ""))
+	}
 	return status, cmp.Or(
 		s.describeMissingHere(status, v, p, memory),
 		s.describeMissingThere(status, v, p, memory),
 		describeLocal(status, v),
 	)
+}
+
+// describeNames adds the names by which applications know the two regions.
+func describeNames(status *protocol.PairStatus, v *store.View, p *storepb.Pair) {
+	status.PartnerAccount = p.PartnerAccount
+	status.PartnerLevel = p.PartnerFacts.GetFeatureLevel()
+	status.SharedName = p.PartnerFacts.GetSharedName()
+	if len(p.PartnerDefaultKey) == len(crypto.KeyID{}) {
+		status.PartnerDefaultKey = crypto.KeyID(p.PartnerDefaultKey).String()
+	}
+	region, _ := v.Region()
+	status.KeepsName = p.KeepsPartnerName() && region.FeatureLevel >= store.OneNameLevel
+	if p.TakeoverMs > 0 {
+		status.Takeover = time.UnixMilli(p.TakeoverMs).UTC()
+	}
 }
 
 func ageOf(unixMs int64, now time.Time) time.Duration { return max(0, now.Sub(time.UnixMilli(unixMs))) }

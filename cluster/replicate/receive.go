@@ -26,9 +26,12 @@ func (s *Service) Receive(
 		return Reply{}, reject("%s rejects the message: %v", s.cfg.RegionID, err)
 	}
 	response := new(storepb.SyncResponse)
-	if request.Pair != nil {
+	switch {
+	case len(request.Profile) > 0:
+		response.Profile, err = s.receiveProfile(ctx, from, request.Profile, propose)
+	case request.Pair != nil:
 		response.Pair, err = s.receivePair(ctx, from, request, propose)
-	} else {
+	default:
 		response.Keys, err = s.receiveKeys(ctx, from, request, propose)
 	}
 	if err != nil {

@@ -56,7 +56,9 @@ type Config struct {
 	ExportKeys, ExportToPartner func() bool
 	// RecordTransfer writes the audit record for key material that is about to be sent. After an error, none is sent.
 	RecordTransfer func(peer string, versions []VersionRef) error
-	Now            func() time.Time
+	// QueryNodes returns the profiles of the region's nodes that respond, and whether those are all.
+	QueryNodes func(context.Context) (nodes []NodeProfile, isComplete bool)
+	Now        func() time.Time
 }
 
 // VersionRef names a key version.

@@ -57,6 +57,11 @@
 // undeletes a key. If a region has destroyed a key that the other still has, it can never hold that key again, and its
 // status reports that.
 //
+// # Names
+//
+// Both regions serve reads, cryptographic calls and disables of paired objects under either region's name. Only a survivor
+// applies other changes under its partner's name: see [CarryNames]. Package actions has the rules for requests.
+//
 // # Rejoining
 //
 // The returning region first sends its whole state, which the survivor merges:

@@ -129,6 +129,7 @@ func Enter(p *storepb.Pair, state storepb.Pair_State, now int64) {
 	p.State = state
 	p.SinceMs = now
 	p.ConvertFrom = nil
+	p.KeepsName = p.KeepsName && !p.IsSuspended()
 	if state != storepb.Pair_LOST && state != storepb.Pair_RESTORED {
 		p.ConvertFrom = new(storepb.PairItem)
 	}

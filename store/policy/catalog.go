@@ -17,6 +17,7 @@ type Catalog struct {
 
 	// The rest is optional. The linter makes no finding that depends on a missing value.
 	Region, Account string
+	Partner         Naming // the region whose ARNs this one accepts in requests
 	Now             time.Time
 	KeyExists       func(id string) bool
 	UserExists      func(name string) bool

@@ -99,6 +99,9 @@ func (l *linter) resourceCorrection(resource string, targets []target) string {
 	if correction := textCorrection(resource); correction != "" {
 		return correction
 	}
+	if adopted := adoptNames(resource, l.Partner, Naming{l.Region, l.Account}); l.Partner.Region != "" && adopted != resource {
+		return "it names the partner, " + l.Partner.Region + "; write " + adopted + ", or put a paired policy again"
+	}
 	parts := strings.SplitN(resource, ":", 5)
 	if len(parts) == 5 && parts[1] == "kms" && l.Region != "" && !Matches(parts[2], l.Region) {
 		return "this region is " + l.Region

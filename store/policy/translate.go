@@ -20,7 +20,7 @@ type Naming struct{ Region, Account string }
 func Translate(document string, from, to Naming) (string, error) {
 	var errs []error
 	translated, err := mapStrings(document, func(field, value, escaped string) string {
-		if field != "Resource" && field != "NotResource" && field != "Principal" {
+		if !holdsARNs(field) {
 			return escaped
 		}
 		exchanged := exchangeNames(value, from, to)
@@ -33,6 +33,56 @@ func Translate(document string, from, to Naming) (string, error) {
 		return "", err
 	}
 	return translated, nil
+}
+
+func holdsARNs(field string) bool {
+	return field == "Resource" || field == "NotResource" || field == "Principal"
+}
+
+// Adopt replaces the partner's region and account by those of own in each resource and principal, and keeps the rest of
+// the text. Requests are authorized on the ARNs of the region that serves them, so the partner's would never match. A
+// document that is not JSON is returned as it is, for the parser to reject.
+func Adopt(document string, partner, own Naming) string {
+	adopted, err := mapStrings(document, func(field, value, escaped string) string {
+		if !holdsARNs(field) {
+			return escaped
+		}
+		return escapeLike(adoptNames(escaped, partner, own), adoptNames(value, partner, own))
+	})
+	if err != nil {
+		return document
+	}
+	return adopted
+}
+
+func adoptNames(arn string, partner, own Naming) string {
+	parts := strings.Split(arn, ":")
+	for i, part := range parts {
+		switch part {
+		case partner.Region:
+			parts[i] = own.Region
+		case partner.Account:
+			parts[i] = own.Account
+		}
+	}
+	return strings.Join(parts, ":")
+}
+
+// RestrictsOnlyIn reports whether a Deny, or the NotResource of an Allow, names a resource by the partner's ARN but not by
+// that of own. It then has no effect on that resource.
+func (p *Policy) RestrictsOnlyIn(partner, own Naming) bool {
+	for _, s := range p.Statements {
+		if s.Deny == s.resources.not {
+			continue
+		}
+		for _, entry := range s.resources.entries {
+			adopted := adoptNames(entry.String(), partner, own)
+			if !slices.ContainsFunc(s.resources.entries, func(other pattern) bool { return other.match(adopted) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // escapeLike returns the content of a JSON string for value. It prefers escaped, which has the user's escapes.

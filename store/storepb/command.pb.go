@@ -203,6 +203,7 @@ type Command struct {
 	//	*Command_RecordPairContact
 	//	*Command_SyncPair
 	//	*Command_SetIssuer
+	//	*Command_RecordPartner
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -728,6 +729,15 @@ func (x *Command) GetSetIssuer() *SetIssuer {
 	return nil
 }
 
+func (x *Command) GetRecordPartner() *RecordPartner {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RecordPartner); ok {
+			return x.RecordPartner
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -928,6 +938,10 @@ type Command_SetIssuer struct {
 	SetIssuer *SetIssuer `protobuf:"bytes,66,opt,name=set_issuer,json=setIssuer,proto3,oneof"`
 }
 
+type Command_RecordPartner struct {
+	RecordPartner *RecordPartner `protobuf:"bytes,67,opt,name=record_partner,json=recordPartner,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -1025,6 +1039,8 @@ func (*Command_RecordPairContact) isCommand_Body() {}
 func (*Command_SyncPair) isCommand_Body() {}
 
 func (*Command_SetIssuer) isCommand_Body() {}
+
+func (*Command_RecordPartner) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -4418,7 +4434,8 @@ type ChangePair struct {
 	// With ACTIVE, MERGING and RETURNING: the new generation. With LOST, and with ENDED if the partner has ended the pair:
 	// the partner's generation. Otherwise 0.
 	Generation    int64       `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
-	LeaveOut      []*PairItem `protobuf:"bytes,5,rep,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"` // with ACTIVE and RETURNING: the objects that become local; users by name
+	LeaveOut      []*PairItem `protobuf:"bytes,5,rep,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`       // with ACTIVE and RETURNING: the objects that become local; users by name
+	DefaultKey    []byte      `protobuf:"bytes,6,opt,name=default_key,json=defaultKey,proto3" json:"default_key,omitempty"` // with RETURNING: as in Pair.former_default_key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4484,6 +4501,13 @@ func (x *ChangePair) GetGeneration() int64 {
 func (x *ChangePair) GetLeaveOut() []*PairItem {
 	if x != nil {
 		return x.LeaveOut
+	}
+	return nil
+}
+
+func (x *ChangePair) GetDefaultKey() []byte {
+	if x != nil {
+		return x.DefaultKey
 	}
 	return nil
 }
@@ -4586,6 +4610,60 @@ func (x *RecordPairContact) GetAway() bool {
 	return false
 }
 
+// RecordPartner stores facts about the partner, and updates its endpoints among the trusted regions. It does nothing in
+// another generation.
+type RecordPartner struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    int64                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Facts         *PartnerFacts          `protobuf:"bytes,2,opt,name=facts,proto3" json:"facts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPartner) Reset() {
+	*x = RecordPartner{}
+	mi := &file_store_storepb_command_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPartner) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPartner) ProtoMessage() {}
+
+func (x *RecordPartner) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPartner.ProtoReflect.Descriptor instead.
+func (*RecordPartner) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *RecordPartner) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *RecordPartner) GetFacts() *PartnerFacts {
+	if x != nil {
+		return x.Facts
+	}
+	return nil
+}
+
 // SyncPair applies the changes that the partner has sent.
 type SyncPair struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4599,7 +4677,7 @@ type SyncPair struct {
 
 func (x *SyncPair) Reset() {
 	*x = SyncPair{}
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4689,7 @@ func (x *SyncPair) String() string {
 func (*SyncPair) ProtoMessage() {}
 
 func (x *SyncPair) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4702,7 @@ func (x *SyncPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncPair.ProtoReflect.Descriptor instead.
 func (*SyncPair) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SyncPair) GetRequest() *PairRequest {
@@ -4659,7 +4737,7 @@ var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\x89\x1d\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xd1\x1d\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -4729,7 +4807,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x13record_pair_contact\x18@ \x01(\v2!.meridian.store.RecordPairContactH\x00R\x11recordPairContact\x127\n" +
 	"\tsync_pair\x18A \x01(\v2\x18.meridian.store.SyncPairH\x00R\bsyncPair\x12:\n" +
 	"\n" +
-	"set_issuer\x18B \x01(\v2\x19.meridian.store.SetIssuerH\x00R\tsetIssuerB\x06\n" +
+	"set_issuer\x18B \x01(\v2\x19.meridian.store.SetIssuerH\x00R\tsetIssuer\x12F\n" +
+	"\x0erecord_partner\x18C \x01(\v2\x1d.meridian.store.RecordPartnerH\x00R\rrecordPartnerB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -5003,7 +5082,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"record_key\x18\x02 \x01(\fR\trecordKey\x12\x19\n" +
 	"\bold_hash\x18\x03 \x01(\fR\aoldHash\x12\x18\n" +
-	"\awrapped\x18\x04 \x01(\fR\awrapped\"\xd8\x01\n" +
+	"\awrapped\x18\x04 \x01(\fR\awrapped\"\xf9\x01\n" +
 	"\n" +
 	"ChangePair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x18\n" +
@@ -5012,14 +5091,21 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x04 \x01(\x03R\n" +
 	"generation\x125\n" +
-	"\tleave_out\x18\x05 \x03(\v2\x18.meridian.store.PairItemR\bleaveOut\"\r\n" +
+	"\tleave_out\x18\x05 \x03(\v2\x18.meridian.store.PairItemR\bleaveOut\x12\x1f\n" +
+	"\vdefault_key\x18\x06 \x01(\fR\n" +
+	"defaultKey\"\r\n" +
 	"\vConvertPair\"\x87\x01\n" +
 	"\x11RecordPairContact\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +
 	"generation\x12>\n" +
 	"\facknowledged\x18\x02 \x01(\v2\x1a.meridian.store.PairCursorR\facknowledged\x12\x12\n" +
-	"\x04away\x18\x03 \x01(\bR\x04away\"\xbd\x01\n" +
+	"\x04away\x18\x03 \x01(\bR\x04away\"c\n" +
+	"\rRecordPartner\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x03R\n" +
+	"generation\x122\n" +
+	"\x05facts\x18\x02 \x01(\v2\x1c.meridian.store.PartnerFactsR\x05facts\"\xbd\x01\n" +
 	"\bSyncPair\x125\n" +
 	"\arequest\x18\x01 \x01(\v2\x1b.meridian.store.PairRequestR\arequest\x128\n" +
 	"\breplicas\x18\x02 \x01(\v2\x1c.meridian.store.SyncReplicasR\breplicas\x12\x1d\n" +
@@ -5070,7 +5156,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -5128,28 +5214,30 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*ChangePair)(nil),            // 53: meridian.store.ChangePair
 	(*ConvertPair)(nil),           // 54: meridian.store.ConvertPair
 	(*RecordPairContact)(nil),     // 55: meridian.store.RecordPairContact
-	(*SyncPair)(nil),              // 56: meridian.store.SyncPair
-	(*WrappedKeyring)(nil),        // 57: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 58: meridian.store.Tag
-	(*Principals)(nil),            // 59: meridian.store.Principals
-	(RotationType)(0),             // 60: meridian.store.RotationType
-	(*Roster)(nil),                // 61: meridian.store.Roster
-	(*KeyRecord)(nil),             // 62: meridian.store.KeyRecord
-	(KeyState)(0),                 // 63: meridian.store.KeyState
-	(Rejection)(0),                // 64: meridian.store.Rejection
-	(*PairItem)(nil),              // 65: meridian.store.PairItem
-	(*TrustedRegion)(nil),         // 66: meridian.store.TrustedRegion
-	(*User)(nil),                  // 67: meridian.store.User
-	(*NamedPolicy)(nil),           // 68: meridian.store.NamedPolicy
-	(*Issuer)(nil),                // 69: meridian.store.Issuer
-	(*Link)(nil),                  // 70: meridian.store.Link
-	(Order_Kind)(0),               // 71: meridian.store.Order.Kind
-	(*KeyShare)(nil),              // 72: meridian.store.KeyShare
-	(*VersionMaterial)(nil),       // 73: meridian.store.VersionMaterial
-	(*KeyringRecord)(nil),         // 74: meridian.store.KeyringRecord
-	(Pair_State)(0),               // 75: meridian.store.Pair.State
-	(*PairCursor)(nil),            // 76: meridian.store.PairCursor
-	(*PairRequest)(nil),           // 77: meridian.store.PairRequest
+	(*RecordPartner)(nil),         // 56: meridian.store.RecordPartner
+	(*SyncPair)(nil),              // 57: meridian.store.SyncPair
+	(*WrappedKeyring)(nil),        // 58: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 59: meridian.store.Tag
+	(*Principals)(nil),            // 60: meridian.store.Principals
+	(RotationType)(0),             // 61: meridian.store.RotationType
+	(*Roster)(nil),                // 62: meridian.store.Roster
+	(*KeyRecord)(nil),             // 63: meridian.store.KeyRecord
+	(KeyState)(0),                 // 64: meridian.store.KeyState
+	(Rejection)(0),                // 65: meridian.store.Rejection
+	(*PairItem)(nil),              // 66: meridian.store.PairItem
+	(*TrustedRegion)(nil),         // 67: meridian.store.TrustedRegion
+	(*User)(nil),                  // 68: meridian.store.User
+	(*NamedPolicy)(nil),           // 69: meridian.store.NamedPolicy
+	(*Issuer)(nil),                // 70: meridian.store.Issuer
+	(*Link)(nil),                  // 71: meridian.store.Link
+	(Order_Kind)(0),               // 72: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 73: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 74: meridian.store.VersionMaterial
+	(*KeyringRecord)(nil),         // 75: meridian.store.KeyringRecord
+	(Pair_State)(0),               // 76: meridian.store.Pair.State
+	(*PairCursor)(nil),            // 77: meridian.store.PairCursor
+	(*PartnerFacts)(nil),          // 78: meridian.store.PartnerFacts
+	(*PairRequest)(nil),           // 79: meridian.store.PairRequest
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -5202,43 +5290,45 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	53, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
 	54, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
 	55, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
-	56, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
+	57, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
 	41, // 51: meridian.store.Command.set_issuer:type_name -> meridian.store.SetIssuer
-	57, // 52: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	58, // 53: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	59, // 54: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	60, // 55: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
-	59, // 56: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	58, // 57: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	61, // 58: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 59: meridian.store.Result.code:type_name -> meridian.store.Code
-	62, // 60: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	63, // 61: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	64, // 62: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
-	49, // 63: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
-	65, // 64: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
-	66, // 65: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	67, // 66: meridian.store.SetUser.user:type_name -> meridian.store.User
-	68, // 67: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	69, // 68: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
-	70, // 69: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
-	71, // 70: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
-	72, // 71: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
-	73, // 72: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	64, // 73: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
-	74, // 74: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
-	57, // 75: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
-	52, // 76: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
-	75, // 77: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
-	65, // 78: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
-	76, // 79: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
-	77, // 80: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
-	48, // 81: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
-	82, // [82:82] is the sub-list for method output_type
-	82, // [82:82] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	56, // 52: meridian.store.Command.record_partner:type_name -> meridian.store.RecordPartner
+	58, // 53: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	59, // 54: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	60, // 55: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	61, // 56: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
+	60, // 57: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	59, // 58: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	62, // 59: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 60: meridian.store.Result.code:type_name -> meridian.store.Code
+	63, // 61: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	64, // 62: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	65, // 63: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
+	49, // 64: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	66, // 65: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
+	67, // 66: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	68, // 67: meridian.store.SetUser.user:type_name -> meridian.store.User
+	69, // 68: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	70, // 69: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
+	71, // 70: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	72, // 71: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	73, // 72: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	74, // 73: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	65, // 74: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
+	75, // 75: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
+	58, // 76: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
+	52, // 77: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
+	76, // 78: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
+	66, // 79: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
+	77, // 80: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
+	78, // 81: meridian.store.RecordPartner.facts:type_name -> meridian.store.PartnerFacts
+	79, // 82: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
+	48, // 83: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -5299,6 +5389,7 @@ func file_store_storepb_command_proto_init() {
 		(*Command_RecordPairContact)(nil),
 		(*Command_SyncPair)(nil),
 		(*Command_SetIssuer)(nil),
+		(*Command_RecordPartner)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5306,7 +5397,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

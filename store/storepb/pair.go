@@ -26,3 +26,15 @@ func (p *Pair) IsSuspended() bool {
 	state := p.GetState()
 	return state == Pair_LOST || state == Pair_RESTORED || state == Pair_RETURNING
 }
+
+// KeepsPartnerName reports whether the region applies changes that name its partner. p may be nil.
+func (p *Pair) KeepsPartnerName() bool { return p.HasTakenOver() || p.GetKeepsName() }
+
+// ServesPartnerName reports whether the region serves requests that name its present or former partner. p may be nil.
+func (p *Pair) ServesPartnerName() bool { return p.Exists() || p.GetKeepsName() }
+
+// Covers reports whether a request that names the partner can reach an object. After a survivor has ended the pair, that
+// is every object but the local ones. Either argument may be nil.
+func (p *Pair) Covers(object *Pairing) bool {
+	return object.IsPaired() || p.GetKeepsName() && p.State == Pair_ENDED && !object.GetLocal()
+}

@@ -148,7 +148,7 @@ func (x PairItem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairItem_Kind.Descriptor instead.
 func (PairItem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3, 0}
 }
 
 type PairProblem_Kind int32
@@ -233,7 +233,7 @@ func (x PairProblem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairProblem_Kind.Descriptor instead.
 func (PairProblem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // Comparison relates the sender's permissions to the receiver's.
@@ -286,7 +286,7 @@ func (x PairChange_Comparison) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairChange_Comparison.Descriptor instead.
 func (PairChange_Comparison) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Pair is a region's record of its pair.
@@ -310,8 +310,12 @@ type Pair struct {
 	CatchingUp        bool   `protobuf:"varint,13,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	AwaySinceMs       int64  `protobuf:"varint,14,opt,name=away_since_ms,json=awaySinceMs,proto3" json:"away_since_ms,omitempty"`                  // when the leader found the partner unreachable; 0: it responds
 	PartnerDefaultKey []byte `protobuf:"bytes,15,opt,name=partner_default_key,json=partnerDefaultKey,proto3" json:"partner_default_key,omitempty"` // the id of the key that alias/default names in the partner
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The region has taken over since its partner last did, so it applies changes that name the partner.
+	KeepsName        bool          `protobuf:"varint,17,opt,name=keeps_name,json=keepsName,proto3" json:"keeps_name,omitempty"`
+	FormerDefaultKey []byte        `protobuf:"bytes,18,opt,name=former_default_key,json=formerDefaultKey,proto3" json:"former_default_key,omitempty"` // the id of the key that alias/default is going to name when this region has rejoined
+	PartnerFacts     *PartnerFacts `protobuf:"bytes,19,opt,name=partner_facts,json=partnerFacts,proto3" json:"partner_facts,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Pair) Reset() {
@@ -456,6 +460,88 @@ func (x *Pair) GetPartnerDefaultKey() []byte {
 	return nil
 }
 
+func (x *Pair) GetKeepsName() bool {
+	if x != nil {
+		return x.KeepsName
+	}
+	return false
+}
+
+func (x *Pair) GetFormerDefaultKey() []byte {
+	if x != nil {
+		return x.FormerDefaultKey
+	}
+	return nil
+}
+
+func (x *Pair) GetPartnerFacts() *PartnerFacts {
+	if x != nil {
+		return x.PartnerFacts
+	}
+	return nil
+}
+
+// PartnerFacts is what a region has learned about its partner, and must still know when that is unreachable.
+type PartnerFacts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FeatureLevel  uint32                 `protobuf:"varint,1,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"` // 0: unknown in this generation
+	Endpoints     []string               `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                            // those that the partner has reported in this generation
+	SharedName    string                 `protobuf:"bytes,3,opt,name=shared_name,json=sharedName,proto3" json:"shared_name,omitempty"`        // the host name in front of both regions, or empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartnerFacts) Reset() {
+	*x = PartnerFacts{}
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartnerFacts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartnerFacts) ProtoMessage() {}
+
+func (x *PartnerFacts) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartnerFacts.ProtoReflect.Descriptor instead.
+func (*PartnerFacts) Descriptor() ([]byte, []int) {
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PartnerFacts) GetFeatureLevel() uint32 {
+	if x != nil {
+		return x.FeatureLevel
+	}
+	return 0
+}
+
+func (x *PartnerFacts) GetEndpoints() []string {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *PartnerFacts) GetSharedName() string {
+	if x != nil {
+		return x.SharedName
+	}
+	return ""
+}
+
 // PairCursor is a position in each of the two queues of a region's outbox.
 type PairCursor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -467,7 +553,7 @@ type PairCursor struct {
 
 func (x *PairCursor) Reset() {
 	*x = PairCursor{}
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +565,7 @@ func (x *PairCursor) String() string {
 func (*PairCursor) ProtoMessage() {}
 
 func (x *PairCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +578,7 @@ func (x *PairCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairCursor.ProtoReflect.Descriptor instead.
 func (*PairCursor) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PairCursor) GetAccess() []byte {
@@ -520,7 +606,7 @@ type PairItem struct {
 
 func (x *PairItem) Reset() {
 	*x = PairItem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +618,7 @@ func (x *PairItem) String() string {
 func (*PairItem) ProtoMessage() {}
 
 func (x *PairItem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +631,7 @@ func (x *PairItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairItem.ProtoReflect.Descriptor instead.
 func (*PairItem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PairItem) GetKind() PairItem_Kind {
@@ -575,7 +661,7 @@ type OutboxEntry struct {
 
 func (x *OutboxEntry) Reset() {
 	*x = OutboxEntry{}
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +673,7 @@ func (x *OutboxEntry) String() string {
 func (*OutboxEntry) ProtoMessage() {}
 
 func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +686,7 @@ func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxEntry.ProtoReflect.Descriptor instead.
 func (*OutboxEntry) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *OutboxEntry) GetPosition() []byte {
@@ -645,7 +731,7 @@ type PairProblem struct {
 
 func (x *PairProblem) Reset() {
 	*x = PairProblem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +743,7 @@ func (x *PairProblem) String() string {
 func (*PairProblem) ProtoMessage() {}
 
 func (x *PairProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +756,7 @@ func (x *PairProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairProblem.ProtoReflect.Descriptor instead.
 func (*PairProblem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PairProblem) GetItem() *PairItem {
@@ -730,7 +816,7 @@ type PairRequest struct {
 
 func (x *PairRequest) Reset() {
 	*x = PairRequest{}
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +828,7 @@ func (x *PairRequest) String() string {
 func (*PairRequest) ProtoMessage() {}
 
 func (x *PairRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +841,7 @@ func (x *PairRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairRequest.ProtoReflect.Descriptor instead.
 func (*PairRequest) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PairRequest) GetState() Pair_State {
@@ -857,7 +943,7 @@ type PairPending struct {
 
 func (x *PairPending) Reset() {
 	*x = PairPending{}
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +955,7 @@ func (x *PairPending) String() string {
 func (*PairPending) ProtoMessage() {}
 
 func (x *PairPending) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +968,7 @@ func (x *PairPending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairPending.ProtoReflect.Descriptor instead.
 func (*PairPending) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PairPending) GetKeys() uint64 {
@@ -951,7 +1037,7 @@ type PairChange struct {
 
 func (x *PairChange) Reset() {
 	*x = PairChange{}
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1049,7 @@ func (x *PairChange) String() string {
 func (*PairChange) ProtoMessage() {}
 
 func (x *PairChange) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1062,7 @@ func (x *PairChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairChange.ProtoReflect.Descriptor instead.
 func (*PairChange) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PairChange) GetItem() *PairItem {
@@ -1084,7 +1170,7 @@ type PairedKey struct {
 
 func (x *PairedKey) Reset() {
 	*x = PairedKey{}
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1182,7 @@ func (x *PairedKey) String() string {
 func (*PairedKey) ProtoMessage() {}
 
 func (x *PairedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1195,7 @@ func (x *PairedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedKey.ProtoReflect.Descriptor instead.
 func (*PairedKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PairedKey) GetPolicy() *PolicyRecord {
@@ -1146,7 +1232,7 @@ type PairedAttachment struct {
 
 func (x *PairedAttachment) Reset() {
 	*x = PairedAttachment{}
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1244,7 @@ func (x *PairedAttachment) String() string {
 func (*PairedAttachment) ProtoMessage() {}
 
 func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1257,7 @@ func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedAttachment.ProtoReflect.Descriptor instead.
 func (*PairedAttachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PairedAttachment) GetAttachment() *Attachment {
@@ -1226,7 +1312,7 @@ type PairReport struct {
 
 func (x *PairReport) Reset() {
 	*x = PairReport{}
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1324,7 @@ func (x *PairReport) String() string {
 func (*PairReport) ProtoMessage() {}
 
 func (x *PairReport) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1337,7 @@ func (x *PairReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairReport.ProtoReflect.Descriptor instead.
 func (*PairReport) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PairReport) GetState() Pair_State {
@@ -1363,7 +1449,7 @@ type MissingVersions struct {
 
 func (x *MissingVersions) Reset() {
 	*x = MissingVersions{}
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1461,7 @@ func (x *MissingVersions) String() string {
 func (*MissingVersions) ProtoMessage() {}
 
 func (x *MissingVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1474,7 @@ func (x *MissingVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingVersions.ProtoReflect.Descriptor instead.
 func (*MissingVersions) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MissingVersions) GetKeyId() []byte {
@@ -1409,7 +1495,7 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x96\x06\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xa6\a\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1431,7 +1517,11 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\vcatching_up\x18\r \x01(\bR\n" +
 	"catchingUp\x12\"\n" +
 	"\raway_since_ms\x18\x0e \x01(\x03R\vawaySinceMs\x12.\n" +
-	"\x13partner_default_key\x18\x0f \x01(\fR\x11partnerDefaultKey\"j\n" +
+	"\x13partner_default_key\x18\x0f \x01(\fR\x11partnerDefaultKey\x12\x1d\n" +
+	"\n" +
+	"keeps_name\x18\x11 \x01(\bR\tkeepsName\x12,\n" +
+	"\x12former_default_key\x18\x12 \x01(\fR\x10formerDefaultKey\x12A\n" +
+	"\rpartner_facts\x18\x13 \x01(\v2\x1c.meridian.store.PartnerFactsR\fpartnerFacts\"j\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +
@@ -1441,7 +1531,12 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x04LOST\x10\x04\x12\f\n" +
 	"\bRESTORED\x10\x05\x12\r\n" +
 	"\tRETURNING\x10\x06\x12\t\n" +
-	"\x05ENDED\x10\a\"8\n" +
+	"\x05ENDED\x10\a\"r\n" +
+	"\fPartnerFacts\x12#\n" +
+	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12\x1c\n" +
+	"\tendpoints\x18\x02 \x03(\tR\tendpoints\x12\x1f\n" +
+	"\vshared_name\x18\x03 \x01(\tR\n" +
+	"sharedName\"8\n" +
 	"\n" +
 	"PairCursor\x12\x16\n" +
 	"\x06access\x18\x01 \x01(\fR\x06access\x12\x12\n" +
@@ -1593,73 +1688,75 @@ func file_store_storepb_pair_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_pair_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_store_storepb_pair_proto_goTypes = []any{
 	(Pair_State)(0),            // 0: meridian.store.Pair.State
 	(PairItem_Kind)(0),         // 1: meridian.store.PairItem.Kind
 	(PairProblem_Kind)(0),      // 2: meridian.store.PairProblem.Kind
 	(PairChange_Comparison)(0), // 3: meridian.store.PairChange.Comparison
 	(*Pair)(nil),               // 4: meridian.store.Pair
-	(*PairCursor)(nil),         // 5: meridian.store.PairCursor
-	(*PairItem)(nil),           // 6: meridian.store.PairItem
-	(*OutboxEntry)(nil),        // 7: meridian.store.OutboxEntry
-	(*PairProblem)(nil),        // 8: meridian.store.PairProblem
-	(*PairRequest)(nil),        // 9: meridian.store.PairRequest
-	(*PairPending)(nil),        // 10: meridian.store.PairPending
-	(*PairChange)(nil),         // 11: meridian.store.PairChange
-	(*PairedKey)(nil),          // 12: meridian.store.PairedKey
-	(*PairedAttachment)(nil),   // 13: meridian.store.PairedAttachment
-	(*PairReport)(nil),         // 14: meridian.store.PairReport
-	(*MissingVersions)(nil),    // 15: meridian.store.MissingVersions
-	(*Revocation)(nil),         // 16: meridian.store.Revocation
-	(*AccessKey)(nil),          // 17: meridian.store.AccessKey
-	(*User)(nil),               // 18: meridian.store.User
-	(*NamedPolicy)(nil),        // 19: meridian.store.NamedPolicy
-	(*Issuer)(nil),             // 20: meridian.store.Issuer
-	(*PolicyRecord)(nil),       // 21: meridian.store.PolicyRecord
-	(*Attachment)(nil),         // 22: meridian.store.Attachment
+	(*PartnerFacts)(nil),       // 5: meridian.store.PartnerFacts
+	(*PairCursor)(nil),         // 6: meridian.store.PairCursor
+	(*PairItem)(nil),           // 7: meridian.store.PairItem
+	(*OutboxEntry)(nil),        // 8: meridian.store.OutboxEntry
+	(*PairProblem)(nil),        // 9: meridian.store.PairProblem
+	(*PairRequest)(nil),        // 10: meridian.store.PairRequest
+	(*PairPending)(nil),        // 11: meridian.store.PairPending
+	(*PairChange)(nil),         // 12: meridian.store.PairChange
+	(*PairedKey)(nil),          // 13: meridian.store.PairedKey
+	(*PairedAttachment)(nil),   // 14: meridian.store.PairedAttachment
+	(*PairReport)(nil),         // 15: meridian.store.PairReport
+	(*MissingVersions)(nil),    // 16: meridian.store.MissingVersions
+	(*Revocation)(nil),         // 17: meridian.store.Revocation
+	(*AccessKey)(nil),          // 18: meridian.store.AccessKey
+	(*User)(nil),               // 19: meridian.store.User
+	(*NamedPolicy)(nil),        // 20: meridian.store.NamedPolicy
+	(*Issuer)(nil),             // 21: meridian.store.Issuer
+	(*PolicyRecord)(nil),       // 22: meridian.store.PolicyRecord
+	(*Attachment)(nil),         // 23: meridian.store.Attachment
 }
 var file_store_storepb_pair_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.Pair.state:type_name -> meridian.store.Pair.State
-	6,  // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
-	5,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
-	5,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
-	5,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
-	5,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
-	1,  // 6: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
-	6,  // 7: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
-	2,  // 8: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
-	0,  // 9: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
-	5,  // 10: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
-	5,  // 11: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
-	5,  // 12: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
-	11, // 13: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
-	6,  // 14: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
-	6,  // 15: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
-	6,  // 16: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
-	16, // 17: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
-	17, // 18: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
-	12, // 19: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
-	18, // 20: meridian.store.PairChange.user:type_name -> meridian.store.User
-	13, // 21: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
-	19, // 22: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
-	2,  // 23: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
-	3,  // 24: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
-	20, // 25: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
-	21, // 26: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
-	22, // 27: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
-	0,  // 28: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
-	5,  // 29: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	5,  // 30: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
-	10, // 31: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	15, // 32: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	8,  // 33: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	8,  // 34: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	7,  // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
+	6,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
+	6,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
+	6,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
+	6,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
+	5,  // 6: meridian.store.Pair.partner_facts:type_name -> meridian.store.PartnerFacts
+	1,  // 7: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
+	7,  // 8: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
+	2,  // 9: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
+	0,  // 10: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
+	6,  // 11: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
+	6,  // 12: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
+	6,  // 13: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
+	12, // 14: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
+	7,  // 15: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
+	7,  // 16: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
+	7,  // 17: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
+	17, // 18: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
+	18, // 19: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
+	13, // 20: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
+	19, // 21: meridian.store.PairChange.user:type_name -> meridian.store.User
+	14, // 22: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
+	20, // 23: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
+	2,  // 24: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
+	3,  // 25: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
+	21, // 26: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
+	22, // 27: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
+	23, // 28: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
+	0,  // 29: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
+	6,  // 30: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
+	6,  // 31: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
+	11, // 32: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	16, // 33: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	9,  // 34: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	9,  // 35: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }
@@ -1674,7 +1771,7 @@ func file_store_storepb_pair_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_pair_proto_rawDesc), len(file_store_storepb_pair_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -583,8 +583,11 @@ type SyncRequest struct {
 	Confirm          bool                   `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`                                           // the reports must be final on all nodes of the receiver
 	DryRun           bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                               // report what would happen if all key material were sent
 	Pair             *PairRequest           `protobuf:"bytes,7,opt,name=pair,proto3" json:"pair,omitempty"`                                                  // set between the regions of a pair; keys then belong to its changes
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If set, the request only asks for the receiver's profile, and this is the sender's. A profile is JSON, so that it can
+	// gain fields. Builds before feature level 9 reject the request.
+	Profile       []byte `protobuf:"bytes,8,opt,name=profile,proto3" json:"profile,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncRequest) Reset() {
@@ -662,6 +665,13 @@ func (x *SyncRequest) GetDryRun() bool {
 func (x *SyncRequest) GetPair() *PairRequest {
 	if x != nil {
 		return x.Pair
+	}
+	return nil
+}
+
+func (x *SyncRequest) GetProfile() []byte {
+	if x != nil {
+		return x.Profile
 	}
 	return nil
 }
@@ -775,7 +785,8 @@ func (x *AccessSecret) GetSecret() []byte {
 type SyncResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*KeyReport           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	Pair          *PairReport            `protobuf:"bytes,2,opt,name=pair,proto3" json:"pair,omitempty"` // the response to SyncRequest.pair; keys is then empty
+	Pair          *PairReport            `protobuf:"bytes,2,opt,name=pair,proto3" json:"pair,omitempty"`       // the response to SyncRequest.pair; keys is then empty
+	Profile       []byte                 `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"` // the response to SyncRequest.profile
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -820,6 +831,13 @@ func (x *SyncResponse) GetKeys() []*KeyReport {
 func (x *SyncResponse) GetPair() *PairReport {
 	if x != nil {
 		return x.Pair
+	}
+	return nil
+}
+
+func (x *SyncResponse) GetProfile() []byte {
+	if x != nil {
+		return x.Profile
 	}
 	return nil
 }
@@ -1158,7 +1176,7 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"version_id\x18\x02 \x01(\fR\tversionId\x12\x1a\n" +
 	"\bmaterial\x18\x03 \x01(\fR\bmaterial\x12 \n" +
 	"\vfingerprint\x18\x04 \x01(\fR\vfingerprint\x12\x17\n" +
-	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\x93\x02\n" +
+	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\xad\x02\n" +
 	"\vSyncRequest\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12,\n" +
 	"\x04keys\x18\x02 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x12'\n" +
@@ -1166,16 +1184,18 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\x11transport_version\x18\x04 \x01(\rR\x10transportVersion\x12\x18\n" +
 	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12/\n" +
-	"\x04pair\x18\a \x01(\v2\x1b.meridian.store.PairRequestR\x04pair\"\x83\x01\n" +
+	"\x04pair\x18\a \x01(\v2\x1b.meridian.store.PairRequestR\x04pair\x12\x18\n" +
+	"\aprofile\x18\b \x01(\fR\aprofile\"\x83\x01\n" +
 	"\fSyncMaterial\x12;\n" +
 	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\x126\n" +
 	"\asecrets\x18\x02 \x03(\v2\x1c.meridian.store.AccessSecretR\asecrets\"6\n" +
 	"\fAccessSecret\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\fR\x06secret\"m\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\"\x87\x01\n" +
 	"\fSyncResponse\x12-\n" +
 	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\x12.\n" +
-	"\x04pair\x18\x02 \x01(\v2\x1a.meridian.store.PairReportR\x04pair\"\xce\x03\n" +
+	"\x04pair\x18\x02 \x01(\v2\x1a.meridian.store.PairReportR\x04pair\x12\x18\n" +
+	"\aprofile\x18\x03 \x01(\fR\aprofile\"\xce\x03\n" +
 	"\tKeyReport\x127\n" +
 	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12%\n" +

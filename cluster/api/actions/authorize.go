@@ -36,8 +36,9 @@ func (c *Call) WithAuthView(ctx context.Context, f func(*store.View) error) erro
 	})
 }
 
-// RefreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write, the
-// first call also records the preconditions that Propose requires. It does nothing unless the caller is a user.
+// RefreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable, or if a write is
+// dated before a takeover. For a write, the first call also records the preconditions that Propose requires. It does
+// nothing unless the caller is a user.
 func (c *Call) RefreshCaller(v *store.View) error {
 	if !c.Identity.IsUser() {
 		return nil
@@ -53,7 +54,7 @@ func (c *Call) RefreshCaller(v *store.View) error {
 	if c.Action.Kind == protocol.KindWrite && c.preconditions == nil { // only the first view counts
 		c.preconditions = &storepb.Grounds{AccessKeyId: id.StoredKeyID(), User: id.UserName, Index: v.Index()}
 	}
-	return nil
+	return c.checkNotReplayed()
 }
 
 // RequireRoot denies a permission that no policy can grant, unless the caller is the root user.

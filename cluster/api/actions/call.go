@@ -47,6 +47,7 @@ type Call struct {
 	lastKey       *store.Key
 	lastResult    *storepb.Result
 	signedFor     string              // the region for which the request is signed, unless that is this one
+	namedPartner  *storepb.Pair       // set if the request names the partner, by its key's ARN or else by its signature
 	forPartner    []*storepb.PairItem // what the call's commands have changed of paired objects
 	revokes       bool                // one of those changes may revoke access
 	hasProposed   bool                // Proposer has used the request's nonce

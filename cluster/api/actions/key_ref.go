@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/policy"
 )
 
 // The prefixes of KMS ARNs, and of the resources in them.
@@ -131,6 +132,9 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 
 func (c *Call) resolveAndFindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	name := c.KeyRefParam(param)
+	if name.isARN() {
+		c.namedPartner = nil // the ARN wins over the signature
+	}
 	if c.mayMeanPartner(name) {
 		resolved, partner, err := c.resolveInPair(v, name)
 		if err != nil {
@@ -295,15 +299,16 @@ func (c *Call) ARN(kind, name string) string {
 	return ARNPrefix + c.Config().RegionID + ":" + c.Config().Account + ":" + kind + name
 }
 
-// KeyARN returns a key's ARN. The string is in the call's scratch space, so it is valid only until the action returns.
-func (c *Call) KeyARN(id crypto.KeyID) string {
-	region := c.Config().RegionID
-	account := c.Config().Account
-	b := c.Scratch(len(ARNPrefix) + len(region) + len(account) + len("::") + len(KeyPrefix) + KeyIDChars)
+// KeyARN returns a key's ARN in this region. The string is in the call's scratch space, so it is valid only until the action
+// returns.
+func (c *Call) KeyARN(id crypto.KeyID) string { return c.keyARNIn(c.ownNaming(), id) }
+
+func (c *Call) keyARNIn(naming policy.Naming, id crypto.KeyID) string {
+	b := c.Scratch(len(ARNPrefix) + len(naming.Region) + len(naming.Account) + len("::") + len(KeyPrefix) + KeyIDChars)
 	b = append(b, ARNPrefix...)
-	b = append(b, region...)
+	b = append(b, naming.Region...)
 	b = append(b, ':')
-	b = append(b, account...)
+	b = append(b, naming.Account...)
 	b = append(b, ':')
 	b = append(b, KeyPrefix...)
 	return wire.UnsafeString(id.AppendTo(b))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
@@ -27,16 +26,17 @@ func (c *Call) ReadPair(ctx context.Context) (pair *storepb.Pair, err error) {
 	return pair, err
 }
 
-func currentPair(v *store.View) (*storepb.Pair, error) {
+// pairWithName returns the record of the region's pair if the region serves requests that name the partner, or else nil.
+func pairWithName(v *store.View) (*storepb.Pair, error) {
 	pair, err := v.Pair()
-	if err != nil || !pair.Exists() {
+	if err != nil || !pair.ServesPartnerName() {
 		return nil, err
 	}
 	return pair, nil
 }
 
-// checkSignedRegion sets c.signedFor. It rejects a failover from another region than the partner, and a write for the
-// partner that this region must not apply.
+// checkSignedRegion sets c.signedFor and c.namedPartner. It rejects a failover from another region than the partner, and
+// a write for the partner that this region must not apply.
 func (c *Call) checkSignedRegion(ctx context.Context) error {
 	failoverFrom := c.Params.Value(protocol.ParamFailoverFrom)
 	region := cmp.Or(failoverFrom, c.Conventions.SignedFor, c.Params.Value(protocol.ParamRegionID))
@@ -45,12 +45,17 @@ func (c *Call) checkSignedRegion(ctx context.Context) error {
 	}
 	c.signedFor = region
 	isWrite := c.Action.Kind == protocol.KindWrite
-	if failoverFrom == "" && !isWrite {
+	options := c.ReadOptions
+	switch {
+	case failoverFrom != "" || isWrite:
+	case c.Action.Kind == protocol.KindCrypto: // it reads the pair's record together with its key
 		return nil
+	default: // the record only decides how the response writes ARNs, and some reads work without a leader
+		options = cluster.ReadOptions{Stale: true}
 	}
-	return c.Config().Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
+	return c.Config().Backend.ReadWith(ctx, options, func(v *store.View) error {
 		c.Denial = nil
-		pair, err := currentPair(v)
+		pair, err := pairWithName(v)
 		isPartner := pair.GetPartner() == region
 		switch {
 		case err != nil:
@@ -58,66 +63,18 @@ func (c *Call) checkSignedRegion(ctx context.Context) error {
 		case !isPartner && failoverFrom != "":
 			return wire.Invalid(protocol.ParamFailoverFrom,
 				"this region, "+c.Config().RegionID+", is not paired with "+Quoted(wire.Truncate(region)))
-		case !isPartner || !isWrite:
+		case !isPartner:
 			return nil
 		}
-		if err := c.checkWriteForPartner(pair); err != nil {
+		c.namedPartner = pair
+		if !isWrite {
+			return nil
+		}
+		if err := c.checkWriteForPartner(v, pair); err != nil {
 			return err
 		}
 		return c.checkAliasWriteForPartner(v, pair)
 	})
-}
-
-// checkWriteForPartner accepts a write for the partner only if it was signed after this region took over. Both regions
-// have the access key, but each has its own nonces, so an earlier write could be a replay of one that the partner has
-// applied.
-func (c *Call) checkWriteForPartner(pair *storepb.Pair) error {
-	takeover := time.UnixMilli(pair.TakeoverMs)
-	own := c.Config().RegionID
-	switch {
-	case !pair.HasTakenOver():
-		return errWriteForPartner(pair, "this is its partner "+own+", which has not taken over",
-			"Send the write to "+pair.Partner+", or sign it for "+own+" and use that region's ARNs. If "+
-				pair.Partner+" is lost: meridian region takeover --lost "+pair.Partner+". See "+protocol.LostRegionPage)
-	case !c.Time.After(takeover):
-		return errWriteForPartner(pair,
-			"it is not dated after "+takeover.UTC().Format(wire.TimeLayout)+", when "+own+" took over",
-			"Check the client's clock, and sign the request again.")
-	}
-	return nil
-}
-
-func errWriteForPartner(pair *storepb.Pair, reason, advice string) *wire.Error {
-	e := wire.NewError(protocol.CodeInvalidParameter, "", "")
-	e.Message = "The write is meant for region " + pair.Partner + ", but " + reason + "."
-	e.Recommend = advice
-	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonWriteForPartner})
-}
-
-// checkAliasWriteForPartner keeps a write for the partner from changing an alias that belongs to this region alone.
-func (c *Call) checkAliasWriteForPartner(v *store.View, pair *storepb.Pair) error {
-	alias := c.Params.Value("AliasName")
-	if !IsAliasName(alias) || len(c.Action.Permissions) == 0 {
-		return nil
-	}
-	if alias != protocol.FirstAlias {
-		id, err := v.Alias(alias)
-		if errors.Is(err, store.ErrAliasNotFound) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		k, err := v.Key(id)
-		if err != nil || k.Pairing.IsPaired() {
-			return err
-		}
-	}
-	if err := c.Authorize(v, c.Action.Permissions[0].Action, c.ARN("", alias)); err != nil {
-		return err
-	}
-	own := c.Config().RegionID
-	return errWriteForPartner(pair, alias+" belongs to "+own+" alone", "To change that alias, sign for "+own+".")
 }
 
 // mayMeanPartner reports whether the pair's record is needed to resolve a reference.
@@ -130,7 +87,8 @@ func (c *Call) mayMeanPartner(name KeyRef) bool {
 
 // IsARNOfPartner reports whether a reference is an ARN with the partner's region and account. pair may be nil.
 func (r KeyRef) IsARNOfPartner(pair *storepb.Pair) bool {
-	return pair.Exists() && r.Kind == RefOtherRegion && r.Region == pair.Partner && r.hasAccount(pair.PartnerAccount)
+	return pair.ServesPartnerName() && r.Kind == RefOtherRegion && r.Region == pair.Partner &&
+		r.hasAccount(pair.PartnerAccount)
 }
 
 // hasAccount reports whether an ARN has the account, in full or as the AWS API writes it.
@@ -141,7 +99,7 @@ func (r KeyRef) hasAccount(account string) bool {
 // resolveInPair converts a reference for which mayMeanPartner holds. If the reference means the partner, the result is
 // an id or an alias, and partner is the pair's record. Otherwise partner is nil.
 func (c *Call) resolveInPair(v *store.View, name KeyRef) (_ KeyRef, partner *storepb.Pair, _ error) {
-	pair, err := currentPair(v)
+	pair, err := pairWithName(v)
 	if pair == nil {
 		return name, nil, err
 	}
@@ -168,10 +126,11 @@ func (c *Call) findPartnerKey(
 	v *store.View, pair *storepb.Pair, name KeyRef, param string, permission protocol.Permission,
 ) (k *store.Key, err error) {
 	if c.Action.Kind == protocol.KindWrite {
-		if err := c.checkWriteForPartner(pair); err != nil {
+		if err := c.checkWriteForPartner(v, pair); err != nil {
 			return nil, err
 		}
 	}
+	c.namedPartner = pair
 	if name.Alias == protocol.FirstAlias {
 		k, err = c.findPartnerDefaultKey(v, pair, param, permission.Action)
 	} else {
@@ -180,17 +139,18 @@ func (c *Call) findPartnerKey(
 	if err != nil {
 		return nil, err
 	}
-	if !k.Pairing.IsPaired() && !c.isSharedReplica(k, name, pair) {
+	if !pair.Covers(k.Pairing) && !c.isSharedReplica(k, name, pair) {
 		return nil, c.errNotPaired(param, pair)
 	}
 	return k, nil
 }
 
 // isSharedReplica reports whether a single replica serves a reference that means the partner, as it would if the regions
-// were not paired.
+// were not paired. A write changes only this region's replica, so it needs a takeover.
 func (c *Call) isSharedReplica(k *store.Key, name KeyRef, pair *storepb.Pair) bool {
-	acceptsARN := c.Conventions.ReplicaARNs && c.Action.Kind != protocol.KindWrite
-	if k.Replication == nil || name.isARN() && !acceptsARN {
+	isWrite := c.Action.Kind == protocol.KindWrite
+	acceptsARN := c.Conventions.ReplicaARNs && !isWrite
+	if k.Replication == nil || name.isARN() && !acceptsARN || isWrite && !pair.KeepsPartnerName() {
 		return false
 	}
 	return name.Kind == RefID || slices.Contains(k.Replication.Regions, pair.Partner)
@@ -228,14 +188,14 @@ func (c *Call) authorizeWriteInPair(ctx context.Context, ref KeyRef, param, acti
 		if err := c.AuthorizeKey(v, action, name.ID, ""); err != nil || partner == nil {
 			return err
 		}
-		if err := c.checkWriteForPartner(partner); err != nil {
+		if err := c.checkWriteForPartner(v, partner); err != nil {
 			return err
 		}
 		k, err := v.Key(name.ID)
 		switch {
 		case errors.Is(err, store.ErrKeyNotFound): // reported when the command is applied; it may undelete the key
 			return nil
-		case err == nil && !k.Pairing.IsPaired() && !c.isSharedReplica(k, name, partner):
+		case err == nil && !partner.Covers(k.Pairing) && !c.isSharedReplica(k, name, partner):
 			return c.errNotPaired(param, partner)
 		}
 		return err

@@ -43,6 +43,7 @@ type Config struct {
 	Actions           *Table
 	Backend           Backend
 	RegionID, Account string
+	HostNames         []string // see api.Config; may be empty
 	Users             *access.Users
 	Replicas          *replicate.Service
 	Audit             *audit.Recorder // nil if the node keeps no audit log

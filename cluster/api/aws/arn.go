@@ -4,9 +4,11 @@ import (
 	"strings"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/crypto"
 	"meridian/crypto/strictjson"
+	"meridian/store"
+	"meridian/store/policy"
 )
 
 // arnPrefix is the part of an AWS ARN before its resource. It is zero if a request names a key in another way.
@@ -55,19 +57,26 @@ func (x *Exchange) setKey(param, text string) arnPrefix {
 	return arnPrefix{text: strings.TrimSuffix(text, resource), region: region}
 }
 
-// prefixOf returns the prefix of the ARNs in a region.
-func (x *Exchange) prefixOf(region string) arnPrefix {
-	return arnPrefix{text: "arn:aws:kms:" + region + ":" + x.account + ":", region: region}
+// namingOf returns the region and the account with which the response names a key. A request may name no key, or its key
+// only by a ciphertext, so the region for which it is signed decides unless it has an ARN.
+func (x *Exchange) namingOf(k *store.Key) policy.Naming {
+	if x.partner != nil && x.partner.Covers(k.Pairing) {
+		return actions.PartnerNaming(x.partner)
+	}
+	return x.call.NamingOf(k.Pairing)
 }
 
 // keyARN returns a key's ARN, in scratch space. It repeats the prefix with which the request named the key, if any,
 // because clients compare the ARN with the one that they sent.
-func (x *Exchange) keyARN(prefix arnPrefix, id crypto.KeyID) string {
+func (x *Exchange) keyARN(prefix arnPrefix, k *store.Key) string {
 	if prefix.text == "" {
 		prefix = x.local
+		if naming := x.namingOf(k); naming.Region != x.cfg.Region {
+			return protocol.AWSKeyARN(naming.Region, naming.Account, k.ID.String())
+		}
 	}
 	b := x.call.Scratch(len(prefix.text) + len(actions.KeyPrefix) + actions.KeyIDChars)
 	b = append(b, prefix.text...)
 	b = append(b, actions.KeyPrefix...)
-	return wire.UnsafeString(id.AppendTo(b))
+	return wire.UnsafeString(k.ID.AppendTo(b))
 }

@@ -100,7 +100,8 @@ func (x *Exchange) checkScopeRegion() {
 		x.reject(x.call.Failure(err))
 		return
 	}
-	if pair.Exists() && region == pair.Partner {
+	if pair.ServesPartnerName() && region == pair.Partner {
+		x.partner = pair
 		return
 	}
 	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)
@@ -112,6 +113,6 @@ func (x *Exchange) checkScopeRegion() {
 		x.reject(failure)
 		return
 	}
-	x.setKey(actions.ParamKeyID, x.keyARN(x.prefixOf(region), blob.KeyID))
+	x.setKey(actions.ParamKeyID, protocol.AWSKeyARN(region, x.cfg.Account, blob.KeyID.String()))
 	x.wrongScope = failure
 }

@@ -127,7 +127,7 @@ func translateReEncrypt(x *Exchange) {
 
 func respondReEncrypt(x *Exchange, native object, out *wire.Response) {
 	respondKeyID(x, native, out)
-	out.Text("SourceKeyId", x.keyARN(x.sourcePrefix, x.call.FirstKey().ID))
+	out.Text("SourceKeyId", x.keyARN(x.sourcePrefix, x.call.FirstKey()))
 	out.Text(fieldCiphertext, native.text(fieldCiphertext))
 	out.Text(actions.ParamSourceAlgorithm, x.sourceAlgorithm)
 	out.Text(fieldDestinationAlgorithm, symmetricDefault)

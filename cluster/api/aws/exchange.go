@@ -69,7 +69,8 @@ type state struct {
 	offset          int       // of the first entry that a list operation returns
 	limit           int       // the maximum number of entries
 
-	pair *storepb.Pair // read only for DescribeKey; nil if the region has never been paired
+	partner *storepb.Pair // set if the request is signed for the partner, and names it in no ARN
+	pair    *storepb.Pair // read only for DescribeKey; nil if the region has never been paired
 
 	errorType string // set if the response is an error
 }
@@ -77,7 +78,7 @@ type state struct {
 // NewExchange returns an Exchange that works on request and call, which its owner wipes after each use.
 func NewExchange(cfg Config, request *wire.Request, call *actions.Call) *Exchange {
 	x := &Exchange{cfg: cfg, account: protocol.AWSAccount(cfg.Account), request: request, call: call}
-	x.local = x.prefixOf(cfg.Region)
+	x.local = arnPrefix{text: "arn:aws:kms:" + cfg.Region + ":" + x.account + ":", region: cfg.Region}
 	return x
 }
 

@@ -3,6 +3,7 @@ package aws
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"meridian/cluster/api/actions"
@@ -28,7 +29,7 @@ func translateKeyOnly(x *Exchange) {
 
 // respondKeyID writes the ARN of the key that the action used. The Encryption SDK cannot decrypt if this is a bare id.
 func respondKeyID(x *Exchange, _ object, out *wire.Response) {
-	out.Text(fieldKeyID, x.keyARN(x.keyPrefix, x.call.LastKey().ID))
+	out.Text(fieldKeyID, x.keyARN(x.keyPrefix, x.call.LastKey()))
 }
 
 func translateDescribeKey(x *Exchange) {
@@ -76,9 +77,11 @@ func respondKeyMetadata(x *Exchange, _ object, out *wire.Response) {
 	k := x.call.LastKey()
 	state := x.call.KeyState(k)
 	out.Object("KeyMetadata")
-	out.Text("AWSAccountId", x.account)
+	arn := x.keyARN(x.keyPrefix, k)
+	account := strings.Split(arn, ":")[4] // arn:aws:kms:REGION:ACCOUNT:key/ID
+	out.Text("AWSAccountId", account)
 	out.Text(fieldKeyID, k.ID.String())
-	out.Text("Arn", x.keyARN(x.keyPrefix, k.ID))
+	out.Text("Arn", arn)
 	out.Text("Description", k.Description)
 	out.Text("KeyState", state.String())
 	out.Bool("Enabled", state == store.Enabled)
@@ -88,7 +91,7 @@ func respondKeyMetadata(x *Exchange, _ object, out *wire.Response) {
 	writeTime(out, "DeletionDate", k.DeleteAt)
 	x.writeMaterial(out, k)
 	writeKeyType(k, out)
-	x.writeReplicas(k, out)
+	x.writeReplicas(k, account, out)
 	out.End()
 }
 
@@ -128,14 +131,14 @@ func (x *Exchange) isMultiRegion(k *store.Key) bool {
 }
 
 // writeReplicas writes whether a key has replicas, and where.
-func (x *Exchange) writeReplicas(k *store.Key, out *wire.Response) {
+func (x *Exchange) writeReplicas(k *store.Key, account string, out *wire.Response) {
 	isMultiRegion := x.isMultiRegion(k)
 	out.Bool("MultiRegion", isMultiRegion)
 	if !isMultiRegion {
 		return
 	}
 	writeRegion := func(region string) {
-		out.Text("Arn", x.keyARN(x.prefixOf(region), k.ID))
+		out.Text("Arn", protocol.AWSKeyARN(region, account, k.ID.String()))
 		out.Text("Region", region)
 	}
 	primary := k.Replication.PrimaryRegion

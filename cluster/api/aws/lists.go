@@ -98,7 +98,7 @@ func translateListKeys(x *Exchange) {
 func respondListKeys(x *Exchange, native object, out *wire.Response) {
 	x.writePage(out, "Keys", native, "Keys", "Key", func(key object) {
 		out.Text(fieldKeyID, key.text(fieldKeyID))
-		out.Text("KeyArn", x.local.text+actions.KeyPrefix+key.text(fieldKeyID))
+		out.Text("KeyArn", protocol.ToAWSARN(key.text("KeyArn")))
 	})
 }
 
@@ -123,7 +123,7 @@ func respondListAliases(x *Exchange, native object, out *wire.Response) {
 	aliases := x.nativeList(native, "Aliases", "Alias")
 	written := x.writeList(out, "Aliases", aliases, 0, func(alias object) {
 		out.Text("AliasName", alias.text("AliasName"))
-		out.Text("AliasArn", x.local.text+alias.text("AliasName"))
+		out.Text("AliasArn", protocol.ToAWSARN(alias.text("AliasArn")))
 		out.Text("TargetKeyId", alias.text(fieldKeyID))
 		out.Number("CreationDate", x.nativeNumber(alias, "CreationDate"))
 		out.Number("LastUpdatedDate", x.nativeNumber(alias, "LastUpdatedDate"))

@@ -75,8 +75,8 @@ func (x *Exchange) policyKey() awspolicy.Key {
 	pair, err := x.call.ReadPair(x.request.HTTP.Context())
 	if err != nil {
 		x.reject(x.call.Failure(err))
-	} else if pair.Exists() {
-		key.Regions = append(key.Regions, policy.Naming{Region: pair.Partner, Account: pair.PartnerAccount})
+	} else if pair.ServesPartnerName() {
+		key.Regions = append(key.Regions, actions.PartnerNaming(pair))
 	}
 	return key
 }

@@ -28,13 +28,14 @@ func stsOperation(body []byte) *operation {
 	return getCallerIdentity
 }
 
-func respondCallerIdentity(x *Exchange, native object, out *wire.Response) {
+func respondCallerIdentity(_ *Exchange, native object, out *wire.Response) {
 	principal := native.text("Arn")
 	resource := principal[strings.LastIndexByte(principal, ':')+1:] // root or user/NAME
+	account := protocol.AWSAccount(native.text("AccountId"))
 	out.Object("GetCallerIdentityResult")
-	out.Text("Arn", "arn:aws:iam::"+x.account+":"+resource)
+	out.Text("Arn", "arn:aws:iam::"+account+":"+resource)
 	out.Text("UserId", native.text("UserId"))
-	out.Text("Account", x.account)
+	out.Text("Account", account)
 	out.End()
 }
 

@@ -40,6 +40,8 @@ const (
 	ReasonNoTransportKey Reason = "NoTransportKey"
 	// ReasonWriteForPartner means that a write is meant for the region's partner, and this region must not apply it.
 	ReasonWriteForPartner Reason = "WriteForPartner"
+	// ReasonDatedBeforeTakeover means that a paired user's write may be a replay of one that the partner has applied.
+	ReasonDatedBeforeTakeover Reason = "DatedBeforeTakeover"
 	// ReasonUnknownIssuerKey means that a token names a key which the region has yet to fetch from the issuer.
 	ReasonUnknownIssuerKey Reason = "UnknownIssuerKey"
 )

@@ -41,6 +41,18 @@ type PairStatus struct {
 	State    PairState     `json:"state"`
 	StateAge time.Duration `json:"state_age_ns,omitempty"`
 	Partner  string        `json:"partner,omitempty"`
+	// PartnerAccount and PartnerDefaultKey are the partner's account, and the id of the key that alias/default names
+	// there. A rebuilt partner needs both again.
+	PartnerAccount    string `json:"partner_account,omitempty"`
+	PartnerDefaultKey string `json:"partner_default_key,omitempty"`
+	// PartnerLevel is the partner's feature level, or 0 if that is unknown.
+	PartnerLevel uint32 `json:"partner_feature_level,omitempty"`
+	// SharedName is the host name in front of both regions.
+	SharedName string `json:"shared_name,omitempty"`
+	// KeepsName is set if the region applies changes that name its partner, and still does after a rejoin or an unpair.
+	KeepsName bool `json:"keeps_partner_name,omitempty"`
+	// Takeover is when the region last took over. It rejects the changes of paired users that are not dated later.
+	Takeover time.Time `json:"takeover,omitzero"`
 	// Generation is equal in two regions that are paired with each other. Pairing and rejoining raise it.
 	Generation int64 `json:"generation,omitempty"`
 	// Converting is set while the region applies a new State to its existing keys, users and policies.
@@ -56,6 +68,13 @@ type PairStatus struct {
 	PartnerState PairState `json:"partner_state,omitempty"`
 	// Mismatch is set if the partner responds, but the regions cannot exchange changes. It says why, and what to do.
 	Mismatch string `json:"mismatch,omitempty"`
+	// Unready lists the differences in the regions' settings because of which one cannot replace the other, and
+	// Differences lists the others. Each entry says what to do.
+	Unready     []string `json:"unready,omitempty"`
+	Differences []string `json:"differences,omitempty"`
+	// VoidDenies names up to 20 policies and keys with a Deny that has no effect, because it names the partner. Only the
+	// leader reports them.
+	VoidDenies []PairObject `json:"void_denies,omitempty"`
 
 	// MissingHere is what this region would lack if the partner were lost now. Its pending changes are those that the
 	// partner reported in its last response.
@@ -78,8 +97,11 @@ func (s *PairStatus) IsConnected() bool {
 
 // IsReady reports whether either region could be lost now, and the other would lack nothing but what is local.
 func (s *PairStatus) IsReady() bool {
-	return s.IsConnected() && s.MissingHere.IsEmpty() && s.MissingThere.IsEmpty()
+	return s.IsConnected() && s.LacksNothing() && len(s.Unready) == 0
 }
+
+// LacksNothing reports whether neither region is known to lack a change of the other.
+func (s *PairStatus) LacksNothing() bool { return s.MissingHere.IsEmpty() && s.MissingThere.IsEmpty() }
 
 // PairCounts counts keys, users and policies.
 type PairCounts struct {

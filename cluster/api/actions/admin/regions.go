@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -28,16 +27,28 @@ var describeRegionsAction = actions.Action{
 	Name:    protocol.ActionDescribeRegions,
 	Summary: "Lists the regions that this deployment knows, starting with its own. A node without a leader omits the " +
 		"regions added with TrustRegion.",
-	ResponseFields: []actions.ResponseField{{Path: "Regions.Region[].RegionId", Type: "string"}},
-	Handle:         handleDescribeRegions,
+	ResponseFields: []actions.ResponseField{
+		{Path: "Regions.Region[].RegionId", Type: "string"},
+		{
+			Path: "HostNames.HostName[]", Type: "string",
+			Note: "Meridian's own, and only if there are any: the names in listen.names that can stand for the region",
+		},
+		{Path: "Partner.RegionId", Type: "string", Note: "Meridian's own, and only if the region accepts its partner's ARNs"},
+		{Path: "Partner.AccountId", Type: "string", Note: "only then"},
+		{Path: "Partner.SharedName", Type: "string", Note: "only in a pair: the host name in front of both regions, or empty"},
+	},
+	Handle: handleDescribeRegions,
 }
 
 // handleDescribeRegions works without a leader only for the root user, and only if the request has no consistency
 // header. It then omits the trusted regions.
 func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
 	var trusted []*storepb.TrustedRegion
+	var pair *storepb.Pair
 	err := c.Read(ctx, func(v *store.View) (err error) {
-		trusted, err = v.TrustedRegions()
+		if trusted, err = v.TrustedRegions(); err == nil {
+			pair, err = v.Pair()
+		}
 		return err
 	})
 	wantsFreshRead := c.ReadOptions != (cluster.ReadOptions{})
@@ -59,6 +70,18 @@ func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
 		}
 	}
 	c.Response.EndList()
+	if names := c.Config().HostNames; len(names) > 0 {
+		c.WriteStrings("HostNames", "HostName", names)
+	}
+	if pair.ServesPartnerName() {
+		c.Response.Object("Partner")
+		c.Response.Text("RegionId", pair.Partner)
+		c.Response.Text("AccountId", pair.PartnerAccount)
+		if pair.Exists() {
+			c.Response.Text("SharedName", pair.PartnerFacts.GetSharedName())
+		}
+		c.Response.End()
+	}
 	return nil
 }
 
@@ -151,7 +174,7 @@ func parseTrustedRegion(c *actions.Call) (*storepb.TrustedRegion, error) {
 		return nil, wire.Invalid("Fingerprint", "it must be sha256: followed by 64 hex digits")
 	}
 	for _, e := range r.Endpoints {
-		if u, err := url.Parse(e); err != nil || u.Hostname() == "" || strings.TrimSuffix(e, "/") != "https://"+u.Host {
+		if !replicate.IsEndpoint(e) {
 			return nil, wire.Invalid("Endpoints", "each endpoint must be https://HOST:PORT")
 		}
 	}

@@ -194,9 +194,13 @@ func writeAliasPage(c *actions.Call, v *store.View, list aliasList) (err error) 
 	}
 	c.Response.List("Aliases", "Alias")
 	for _, alias := range aliases {
+		arn, err := c.ShownAliasARN(v, alias)
+		if err != nil {
+			return err
+		}
 		c.Response.Item()
 		c.Response.Text("AliasName", alias.Name)
-		c.Response.Text("AliasArn", c.ARN("", alias.Name))
+		c.Response.Text("AliasArn", arn)
 		c.Response.Text("KeyId", alias.KeyID.String())
 		if c.Conventions.AliasDates {
 			created, updated, err := v.AliasDates(alias.Name)

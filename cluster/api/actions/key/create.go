@@ -60,6 +60,11 @@ var createKeyAction = actions.Action{
 }
 
 func handleCreateKey(ctx context.Context, c *actions.Call) error {
+	if c.Param(actions.ParamPolicy) != "" {
+		if err := c.AdoptKeyPolicy(ctx, true); err != nil {
+			return err
+		}
+	}
 	body, err := buildCreateKey(c)
 	if err != nil {
 		return err

@@ -81,19 +81,27 @@ const (
 	statusSuspended = "Suspended"
 )
 
+// shownCreator returns the account that created a key. Each region of a pair stores its own.
+func shownCreator(c *actions.Call, k *store.Key) string {
+	if k.Creator != c.Config().Account {
+		return k.Creator
+	}
+	return c.NamingOf(k.Pairing).Account
+}
+
 // writeKeyMetadata writes the object KeyMetadata, as in the responses of CreateKey and DescribeKey.
 func writeKeyMetadata(c *actions.Call, k *store.Key) {
 	resp := c.Response
 	resp.Object("KeyMetadata")
 	resp.Text("KeyId", k.ID.String())
-	resp.Text("Arn", c.KeyARN(k.ID))
+	resp.Text("Arn", c.ShownKeyARN(k))
 	resp.Text("KeyState", c.KeyState(k).String())
 	resp.Text("KeySpec", k.Spec)
 	resp.Text("KeyUsage", k.Usage)
 	resp.Text("Origin", k.Origin)
 	resp.Text("ProtectionLevel", k.ProtectionLevel)
 	resp.Text("Description", k.Description)
-	resp.Text("Creator", k.Creator)
+	resp.Text("Creator", shownCreator(c, k))
 	resp.Time("CreationDate", k.Created)
 	resp.Time("DeleteDate", k.DeleteAt)
 	resp.Time("MaterialExpireTime", k.MaterialExpires)

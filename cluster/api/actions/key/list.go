@@ -33,7 +33,7 @@ var listKeysAction = actions.Action{
 func handleListKeys(ctx context.Context, c *actions.Call) error {
 	return listKeys(ctx, c, func(_ *store.View, k *store.Key) error {
 		c.Response.Text("KeyId", k.ID.String())
-		c.Response.Text("KeyArn", c.KeyARN(k.ID))
+		c.Response.Text("KeyArn", c.ShownKeyARN(k))
 		return nil
 	})
 }
@@ -78,7 +78,7 @@ func handleDescribeKeys(ctx context.Context, c *actions.Call) error {
 func writeKeyIdentity(c *actions.Call, k *store.Key) {
 	c.Response.Object("KeyMetadata")
 	c.Response.Text("KeyId", k.ID.String())
-	c.Response.Text("Arn", c.KeyARN(k.ID))
+	c.Response.Text("Arn", c.ShownKeyARN(k))
 	c.Response.End()
 }
 

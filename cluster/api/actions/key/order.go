@@ -15,7 +15,7 @@ import (
 // A global change sets a key's state in all its regions. The API and the stored records call it Order.
 
 var scopeParam = actions.ParamSpec{
-	Name: "Scope", Enum: []string{"region", "all"},
+	Name: actions.ParamScope, Enum: []string{actions.ScopeRegion, "all"},
 	Note: "Meridian's own. In the primary region of a multi-region key, all changes the key in every region, and " +
 		"also needs the permission " + protocol.PermissionReplicateKey + ". region changes only this region's copy. " +
 		"That is the default, except that a paired key changes in both regions of the pair",
@@ -39,7 +39,7 @@ func isOrder(c *actions.Call) bool { return c.Param(scopeParam.Name) == "all" }
 // changeState is changeKey for the actions that take scopeParam. here is set if the request is expressly for this region's
 // copy alone, and the region's feature level lets a command say so. Below that level no key is paired.
 func changeState(ctx context.Context, c *actions.Call, command func(id []byte, here bool) *storepb.Command) error {
-	here := c.Param(scopeParam.Name) == "region"
+	here := c.Param(scopeParam.Name) == actions.ScopeRegion
 	if here {
 		err := c.Read(ctx, func(v *store.View) error {
 			here = actions.HasFeatureLevel(v, store.PairLevel)

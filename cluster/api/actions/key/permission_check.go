@@ -52,6 +52,9 @@ func newKeyAttributes(ctx context.Context, c *actions.Call) (store.KeyAttributes
 	if err != nil || c.Param(actions.ParamPolicy) == "" {
 		return attributes, err
 	}
+	if err := c.AdoptKeyPolicy(ctx, true); err != nil {
+		return attributes, err
+	}
 	principals, err := c.ReadKeyPolicy(ctx, protocol.CodeInvalidParameter)
 	if err != nil || principals == nil {
 		return attributes, err

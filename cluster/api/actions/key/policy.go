@@ -35,7 +35,7 @@ func handleGetKeyPolicy(ctx context.Context, c *actions.Call) error {
 		if err != nil {
 			return err
 		}
-		document := cmp.Or(stored.GetPolicy(), defaultPolicy(c))
+		document := c.ShownPolicy(cmp.Or(stored.GetPolicy(), defaultPolicy(c)), k.Pairing)
 		if c.Conventions.ShowsAWSPolicy {
 			document, err = awsDocument(c, v, k, stored)
 		}
@@ -67,6 +67,9 @@ var setKeyPolicyAction = actions.Action{
 func handleSetKeyPolicy(ctx context.Context, c *actions.Call) error {
 	id, err := c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0])
 	if err != nil {
+		return err
+	}
+	if err := c.AdoptKeyPolicy(ctx, false); err != nil {
 		return err
 	}
 	body := &storepb.SetKeyPolicy{KeyId: actions.IDBytes(id), Policy: c.Param(actions.ParamPolicy)}

@@ -25,9 +25,9 @@ import (
 func awsDocument(c *actions.Call, v *store.View, k *store.Key, stored *storepb.PolicyRecord) (string, error) {
 	switch {
 	case stored == nil:
-		return awspolicy.Default(c.Config().Account), nil
+		return awspolicy.Default(c.NamingOf(k.Pairing).Account), nil
 	case stored.AwsPolicy == "":
-		return stored.Policy, nil
+		return c.ShownPolicy(stored.Policy, k.Pairing), nil
 	}
 	isInPartner := k.Pairing.IsPaired() && !replica.IsPrimary(k.Replication, c.Config().RegionID)
 	changes, err := findUserChanges(v, stored.Principals, isInPartner)
@@ -109,7 +109,7 @@ func errMalformedPolicy(reason string) error {
 	return wire.NewError(protocol.CodeMalformedPolicyDocument, reason)
 }
 
-// checkPartnerStatement rejects a policy that names the partner's region or account, unless the key is paired.
+// checkPartnerStatement rejects a policy that names the partner's region or account, if the key is local.
 func checkPartnerStatement(v *store.View, id crypto.KeyID, translation *awspolicy.Translation) error {
 	if translation.PartnerStatement == "" {
 		return nil
@@ -118,7 +118,7 @@ func checkPartnerStatement(v *store.View, id crypto.KeyID, translation *awspolic
 	switch {
 	case errors.Is(err, store.ErrKeyNotFound): // it is being created, and the AWS API creates no local keys
 		return nil
-	case err == nil && !k.Pairing.IsPaired():
+	case err == nil && k.Pairing.GetLocal():
 		return errMalformedPolicy(translation.PartnerStatement +
 			": it names the region or the account of the partner, but the key is local")
 	}
@@ -133,7 +133,7 @@ func checkUsers(v *store.View, users []awspolicy.User) error {
 			return err
 		case u == nil:
 			return errMalformedPolicy(fmt.Sprintf("%s: there is no user %.64q; create it first", user.Statement, user.Name))
-		case user.InPartner && !u.Pairing.IsPaired():
+		case user.InPartner && u.Pairing.GetLocal():
 			return errMalformedPolicy(fmt.Sprintf(
 				"%s: the user %.64q is local, but its ARN has the partner's account", user.Statement, user.Name))
 		}

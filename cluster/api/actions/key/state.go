@@ -47,6 +47,7 @@ var disableKeyAction = actions.Action{
 	States:         enableDisableStates,
 	Errors:         stateChangeErrors,
 	Handle:         handleDisableKey,
+	OnlyDisables:   func(*actions.Call) bool { return true },
 	Authorize:      withoutKey(authorizeStateChange),
 }
 

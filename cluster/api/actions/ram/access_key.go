@@ -124,7 +124,8 @@ var updateAccessKeyAction = actions.Action{
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter,
 	},
-	Handle: userWriteHandler(updateAccessKey),
+	Handle:       userWriteHandler(updateAccessKey),
+	OnlyDisables: setsInactive,
 }
 
 func updateAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
@@ -132,7 +133,7 @@ func updateAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error
 	if err != nil {
 		return err
 	}
-	k.Inactive = c.Param(actions.ParamStatus) == statusInactive
+	k.Inactive = setsInactive(c)
 	set.Withdraws = k.Inactive
 	if k.Inactive && set.User.Pairing.IsPaired() {
 		set.Disables = k.Id

@@ -82,6 +82,9 @@ func policyWriteHandler(
 			if err != nil {
 				return nil, err
 			}
+			if err := c.CheckNamedObject("the policy "+p.Name, p.Pairing); err != nil {
+				return nil, err
+			}
 			p.UpdatedMs = c.Arrived.UnixMilli()
 			set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p}
 			return &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}}, edit(c, v, set)
@@ -120,7 +123,7 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 			UpdatedMs:      now,
 			DefaultVersion: 1,
 		}
-		if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), false); err != nil {
+		if err := addRequestedVersion(c, v, p, false); err != nil {
 			return nil, err
 		}
 		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || policycatalog.IsReservedPolicyName(p.Name) {
@@ -135,6 +138,14 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 			},
 		}, nil
 	})
+}
+
+// addRequestedVersion is addPolicyVersion for the request's document.
+func addRequestedVersion(c *actions.Call, v *store.View, p *storepb.NamedPolicy, rotate bool) error {
+	if err := c.AdoptPolicy(v, actions.ParamPolicyDocument, p.Pairing.GetLocal()); err != nil {
+		return err
+	}
+	return addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), rotate)
 }
 
 // addPolicyVersion validates document and appends it to p as a new version, without making it the default. At the limit
@@ -185,7 +196,7 @@ var createPolicyVersionAction = actions.Action{
 func createPolicyVersion(c *actions.Call, v *store.View, set *storepb.SetNamedPolicy) error {
 	p := set.Policy
 	rotate := c.Param("RotateStrategy") != "None"
-	if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), rotate); err != nil {
+	if err := addRequestedVersion(c, v, p, rotate); err != nil {
 		return err
 	}
 	if actions.IsTrue(c.Param("SetAsDefault")) {
@@ -434,5 +445,5 @@ func writePolicyVersionFields(c *actions.Call, p *storepb.NamedPolicy, version *
 	c.Response.Text("VersionId", policyVersionID(version.Number))
 	c.Response.Bool("IsDefaultVersion", version == p.Default())
 	c.Response.Time("CreateDate", time.UnixMilli(version.CreatedMs))
-	c.Response.Text(actions.ParamPolicyDocument, version.Document)
+	c.Response.Text(actions.ParamPolicyDocument, c.ShownPolicy(version.Document, p.Pairing))
 }

@@ -238,6 +238,9 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	if pc.change != changeKeyPolicy {
 		return nil
 	}
+	if err := pc.AdoptKeyPolicy(ctx, false); err != nil {
+		return err
+	}
 	principals, err := pc.ReadKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err == nil {
 		pc.keyPolicy, err = policycatalog.ParseKeyPolicy(pc.Param(actions.ParamPolicy))
@@ -321,6 +324,9 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	}
 	document := named.Default().Document
 	if pc.change == changeDocument {
+		if err := pc.AdoptPolicy(v, actions.ParamPolicyDocument, named.Pairing.GetLocal()); err != nil {
+			return nil, nil, err
+		}
 		document = pc.Param(actions.ParamPolicyDocument)
 	}
 	next, err := policycatalog.ParsePolicy(named.Name, document)

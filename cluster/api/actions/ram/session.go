@@ -138,7 +138,7 @@ func writeSession(c *actions.Call, id *access.Identity, token *oidc.Token) {
 	resp.End()
 	id.Secret.Wipe()
 	resp.Object("AssumedRoleUser")
-	resp.Text("Arn", protocol.RoleARN(id.Account, id.UserName)+"/"+id.Session.Name)
+	resp.Text("Arn", protocol.RoleARN(c.NamingOf(id.Pairing).Account, id.UserName)+"/"+id.Session.Name)
 	resp.Text("AssumedRoleId", id.UserID+":"+id.Session.Name)
 	resp.End()
 	resp.Object("OIDCTokenInfo")

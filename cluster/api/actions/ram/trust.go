@@ -176,7 +176,8 @@ var removeUserTrustAction = actions.Action{
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserTrust, protocol.CodeRejectedLimitExceeded,
 	},
-	Handle: userWriteHandler(removeUserTrust),
+	Handle:       userWriteHandler(removeUserTrust),
+	OnlyDisables: func(*actions.Call) bool { return true },
 }
 
 var otherRegionsField = actions.ResponseField{
@@ -293,6 +294,7 @@ var endUserSessionsAction = actions.Action{
 	ResponseFields: []actions.ResponseField{{Path: "SessionsEndedDate", Type: "timestamp"}, otherRegionsField},
 	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserTrust},
 	Handle:         userWriteHandler(endUserSessions),
+	OnlyDisables:   func(c *actions.Call) bool { return !actions.IsTrue(c.Param("NewSecrets")) },
 }
 
 func endUserSessions(c *actions.Call, _ *store.View, set *storepb.SetUser) error {

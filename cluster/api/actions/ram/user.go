@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -64,6 +65,9 @@ func userWriteHandler(
 		return readModifyWrite(ctx, c, nil, func(v *store.View) (*storepb.Command, error) {
 			u, err := findUser(c, v)
 			if err != nil {
+				return nil, err
+			}
+			if err := c.CheckNamedObject("the user "+u.Name, u.Pairing); err != nil {
 				return nil, err
 			}
 			set := &storepb.SetUser{Name: u.Name, Revision: u.Revision, User: u}
@@ -179,7 +183,13 @@ var restrictUserAction = actions.Action{
 	ResponseFields: nestFields("User", userFields),
 	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
 	Handle:         userWriteHandler(restrictUser),
+	OnlyDisables: func(c *actions.Call) bool {
+		setsRate := func(p actions.ParamSpec) bool { return strings.HasSuffix(p.Name, "Rate") && c.Param(p.Name) != "" }
+		return setsInactive(c) && !slices.ContainsFunc(c.Action.Params, setsRate)
+	},
 }
+
+func setsInactive(c *actions.Call) bool { return c.Param(actions.ParamStatus) == statusInactive }
 
 func restrictUser(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
 	u := set.User
@@ -373,8 +383,14 @@ func handleGetCallerIdentity(_ context.Context, c *actions.Call) error {
 	if id.IsRoot() {
 		kind = "Account"
 	}
-	c.Response.Text("AccountId", id.Account)
-	c.Response.Text("Arn", id.ARN)
+	account := id.Account
+	arn := id.ARN
+	if id.IsUser() && c.NamesPartner() {
+		account = c.NamingOf(id.Pairing).Account
+		arn = policy.UserARN(account, id.UserName)
+	}
+	c.Response.Text("AccountId", account)
+	c.Response.Text("Arn", arn)
 	c.Response.Text("IdentityType", kind)
 	c.Response.Text("PrincipalId", cmp.Or(id.UserID, id.Account))
 	c.Response.Text("UserId", cmp.Or(id.UserID, id.Account))

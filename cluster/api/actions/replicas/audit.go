@@ -111,6 +111,9 @@ func proposeForPair(
 	if change := command.GetChangePair(); change != nil {
 		c.Record.AddParam("State", string(replicate.StateName(change.State)))
 	}
+	if record := command.GetRecordPartner(); record != nil {
+		c.Record.AddParam("Endpoints", strings.Join(record.Facts.GetEndpoints(), ","))
+	}
 	sync := command.GetSyncPair()
 	for _, v := range sync.GetReplicas().GetVersions() {
 		c.Record.AddKeyVersion(crypto.KeyID(v.KeyId), crypto.VersionID(v.VersionId))

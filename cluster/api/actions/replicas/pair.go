@@ -24,6 +24,10 @@ var (
 		Name: "Generation", Type: actions.TypeLong, Required: true, Min: 1, Max: 253402300799999,
 		Note: "the same in both regions, and higher than their last; the current time in Unix milliseconds will do",
 	}
+	defaultKeyParam = actions.ParamSpec{
+		Name: "DefaultKeyId",
+		Note: "in a returning region that was rebuilt: the key that alias/default names afterwards; needs feature level 9",
+	}
 	leaveOutParams = []actions.ParamSpec{
 		{Name: "LeaveOutKeys", Note: "comma-separated ids of this region's keys that become local"},
 		{Name: "LeaveOutUsers", Note: "likewise, names; the policies that only these users have become local too"},
@@ -76,6 +80,7 @@ var rejoinRegionAction = actions.Action{
 	Params: slices.Concat([]actions.ParamSpec{
 		regionParam, accountParam, generationParam,
 		{Name: "Role", Required: true, Enum: []string{protocol.RoleSurvivor, protocol.RoleReturning}, Note: "this region's"},
+		defaultKeyParam,
 	}, leaveOutParams),
 	Errors: pairErrors,
 	Handle: func(ctx context.Context, c *actions.Call) error {
@@ -97,6 +102,13 @@ func startGeneration(ctx context.Context, c *actions.Call, state storepb.Pair_St
 	leaveOut, err := readLeaveOut(c)
 	if err != nil {
 		return err
+	}
+	if text := c.Params.Value(defaultKeyParam.Name); text != "" {
+		id, ok := crypto.ParseKeyID(text)
+		if !ok || state != storepb.Pair_RETURNING {
+			return wire.Invalid(defaultKeyParam.Name, "it must be a key id, and only the returning region takes it")
+		}
+		change.DefaultKey = id[:]
 	}
 	if c.Peers().ExportOff {
 		return &replicate.RejectedError{Text: "export.keys is off in " + c.Config().RegionID + ", which forbids a pair: " +

@@ -8,32 +8,30 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // awsProbeTimeout limits the request that finds out whether a node serves the AWS API.
 const awsProbeTimeout = 5 * time.Second
 
-// AWSEnviron returns the environment variables with which clients of the AWS API reach a region's first endpoint. They
+// AWSEnviron returns the environment variables with which clients of the AWS API reach a region. They
 // include the access key's secret. AWS_ENDPOINT_URL is left out, because it would also redirect S3 and other services.
 func AWSEnviron(r *ReadyRegion) []string {
 	return append([]string{
 		"AWS_ACCESS_KEY_ID=" + r.AccessKeyID,
 		"AWS_SECRET_ACCESS_KEY=" + r.AccessKeySecret,
-	}, awsRegionEnviron(r)...)
+	}, AWSEnvironWithoutKey(r)...)
 }
 
-// awsRegionEnviron returns the variables of AWSEnviron that do not depend on the kind of credentials.
-func awsRegionEnviron(r *ReadyRegion) []string {
+// AWSEnvironWithoutKey returns the variables of AWSEnviron that do not depend on the kind of credentials.
+func AWSEnvironWithoutKey(r *ReadyRegion) []string {
 	environ := []string{
 		"AWS_REGION=" + r.ID,
 		"AWS_DEFAULT_REGION=" + r.ID, // boto3 reads only this name
-		"AWS_ENDPOINT_URL_KMS=" + r.Endpoints[0],
-		"AWS_ENDPOINT_URL_STS=" + r.Endpoints[0],
+		"AWS_ENDPOINT_URL_KMS=" + r.SDKEndpoint(),
+		"AWS_ENDPOINT_URL_STS=" + r.SDKEndpoint(),
 		"AWS_EC2_METADATA_DISABLED=true",
 	}
 	if !r.hasCompleteCAFile() {
@@ -45,17 +43,6 @@ func awsRegionEnviron(r *ReadyRegion) []string {
 		bundle = r.CAFile
 	}
 	return append(environ, "AWS_CA_BUNDLE="+bundle)
-}
-
-// AWSKeyARN converts a key's ARN, acs:kms:REGION:ACCOUNT:key/ID, to that of the AWS API. It returns "" for other text.
-func AWSKeyARN(arn string) string {
-	rest, isARN := strings.CutPrefix(arn, "acs:kms:")
-	region, rest, _ := strings.Cut(rest, ":")
-	account, id, isKey := strings.Cut(rest, ":key/")
-	if !isARN || !isKey {
-		return ""
-	}
-	return protocol.AWSKeyARN(region, account, id)
 }
 
 // WarnWithoutAWS writes a warning to w unless the node at endpoint serves the AWS API. ca holds PEM certificates to

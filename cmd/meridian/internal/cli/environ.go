@@ -3,12 +3,16 @@ package cli
 import (
 	"context"
 	"encoding/base64"
+	"net"
+	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 const (
@@ -22,26 +26,58 @@ const (
 // Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C and Node.js. They include the access key's
 // secret. r.Endpoints must not be empty.
 func Environ(r *ReadyRegion) []string {
-	return append([]string{
-		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + r.AccessKeyID,
-		"ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + r.AccessKeySecret,
-		"ALICLOUD_REGION=" + r.ID,
-		"ALICLOUD_DOMAIN=" + r.firstHost(),
-		"ALICLOUD_ACCESS_KEY=" + r.AccessKeyID,
-		"ALICLOUD_SECRET_KEY=" + r.AccessKeySecret,
-	}, regionEnviron(r)...)
+	return slices.Concat(
+		[]string{"ALIBABA_CLOUD_ACCESS_KEY_ID=" + r.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + r.AccessKeySecret},
+		unsealEnviron(r),
+		[]string{"ALICLOUD_ACCESS_KEY=" + r.AccessKeyID, "ALICLOUD_SECRET_KEY=" + r.AccessKeySecret},
+		regionEnviron(r),
+	)
 }
 
-// firstHost returns the region's first endpoint without its scheme.
-func (r *ReadyRegion) firstHost() string {
-	return strings.TrimPrefix(strings.TrimPrefix(r.Endpoints[0], "https://"), "http://")
+// EnvironWithoutKey is like Environ without the access key.
+func EnvironWithoutKey(r *ReadyRegion) []string { return append(unsealEnviron(r), regionEnviron(r)...) }
+
+// unsealEnviron returns the variables with which the auto-unseal of OpenBao and Vault finds a region.
+func unsealEnviron(r *ReadyRegion) []string {
+	return []string{"ALICLOUD_REGION=" + r.ID, "ALICLOUD_DOMAIN=" + r.sdkHost()}
+}
+
+// SDKEndpoint returns the region's first endpoint, with r.HostName as its host if that is set.
+func (r *ReadyRegion) SDKEndpoint() string {
+	u, err := url.Parse(r.Endpoints[0])
+	if err != nil || r.HostName == "" {
+		return r.Endpoints[0]
+	}
+	u.Host = strings.TrimSuffix(net.JoinHostPort(r.HostName, u.Port()), ":")
+	return u.String()
+}
+
+// sdkHost returns SDKEndpoint without its scheme.
+func (r *ReadyRegion) sdkHost() string {
+	return strings.TrimPrefix(strings.TrimPrefix(r.SDKEndpoint(), "https://"), "http://")
+}
+
+// UseHostName sets r.HostName for a user. A local user must not get the shared name, which may lead to the partner. An
+// endpoint that already has one of the region's names stays, unless the user can have the shared name.
+func (r *ReadyRegion) UseHostName(names kms.RegionNames, isLocalUser bool) {
+	shared := names.Partner.SharedName
+	if shared != "" && !isLocalUser {
+		r.HostName = shared
+		r.IsHostNameShared = true
+		return
+	}
+	own := slices.DeleteFunc(slices.Clone(names.HostNames), func(name string) bool { return name == shared })
+	u, err := url.Parse(r.Endpoints[0])
+	if err == nil && len(own) > 0 && !slices.Contains(own, u.Hostname()) {
+		r.HostName = own[0]
+	}
 }
 
 // regionEnviron returns the variables of Environ that do not depend on the kind of credentials.
 func regionEnviron(r *ReadyRegion) []string {
 	environ := []string{
 		"ALIBABA_CLOUD_REGION_ID=" + r.ID,
-		"ALIBABA_CLOUD_ENDPOINT=" + r.firstHost(),
+		"ALIBABA_CLOUD_ENDPOINT=" + r.sdkHost(),
 		"ALIBABA_CLOUD_IGNORE_PROFILE=TRUE",
 		"ALIBABA_CLOUD_REGION=" + r.ID,
 		"ALIBABA_CLOUD_ACCOUNT_ID=" + r.Account,

@@ -50,6 +50,16 @@ func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...kms.Poli
 	return f.ApplyStrict(s, len(findings), incomplete)
 }
 
+// CheckNew is like Check for a document that is going to be stored. It returns and checks the text of
+// [Session.AdoptPolicy].
+func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool) (_ string, err error) {
+	d.Text, err = s.AdoptPolicy(ctx, d, isLocal)
+	if err != nil {
+		return "", err
+	}
+	return d.Text, f.Check(ctx, s, d)
+}
+
 // ApplyStrict applies --strict to the results of [Session.Lint]. With --strict, findings and an incomplete check are
 // errors. Without it, an incomplete check is a warning.
 func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) error {
@@ -107,6 +117,9 @@ func (s *Session) LintWithin(
 	catalog.Account = caller.AccountID
 	catalog.Region = info.Region
 	if incomplete == nil {
+		var names kms.RegionNames
+		names, incomplete = s.RegionNames(ctx)
+		catalog.Partner = policy.Naming{Region: names.Partner.RegionID, Account: names.Partner.AccountID}
 		catalog.KeyExists = exists(func(id string) error {
 			_, err := s.Probe().Describe(ctx, id)
 			return err

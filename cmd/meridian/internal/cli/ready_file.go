@@ -52,6 +52,11 @@ type ReadyRegion struct {
 	// Partner is set if the region is paired, and its access key works in the partner too.
 	Partner *PartnerRegion `json:"partner,omitempty"`
 
+	// HostName, unless empty, stands for all nodes, and for the partner's too if it is shared. SDKs take one endpoint, so
+	// they get this name in place of the first node's.
+	HostName         string `json:"-" yaml:"-"`
+	IsHostNameShared bool   `json:"-" yaml:"-"`
+
 	// These fields are present if the entry is a RegionDescriptor.
 	CA           string `json:"ca,omitempty"`
 	TransportKey string `json:"transport_key,omitempty" yaml:"transport_key"`

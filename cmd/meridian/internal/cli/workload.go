@@ -48,5 +48,5 @@ func (w Workload) AWSEnviron(r *ReadyRegion) []string {
 	return append([]string{
 		"AWS_ROLE_ARN=" + protocol.AWSRoleARN(r.Account, w.User),
 		"AWS_WEB_IDENTITY_TOKEN_FILE=" + w.TokenFile,
-	}, awsRegionEnviron(r)...)
+	}, AWSEnvironWithoutKey(r)...)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net"
 	"slices"
+	"strings"
 )
 
 // Advertised returns the host:port at which the other nodes reach this node: listen.cluster.advertise, else the node's
@@ -64,6 +65,21 @@ func (c *Config) Hosts() []string {
 		hosts = append(hosts, outside)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(hosts)))
+}
+
+// RegionNames returns the names of listen.names that can stand for the whole region, in their order. It omits the node's own
+// addresses, and the names that only nearby clients resolve: loopback names, short forms, and those of Kubernetes Services.
+func (c *Config) RegionNames() (names []string) {
+	advertised, _, _ := net.SplitHostPort(c.Advertised())
+	host, _ := c.reachableAddress(c.Listen.API.Address)
+	for _, name := range c.Listen.Names {
+		isShortForm := slices.ContainsFunc(c.Listen.Names, func(n string) bool { return strings.HasPrefix(n, name+".") })
+		isNearby := name == "localhost" || net.ParseIP(name).IsLoopback() || isShortForm || strings.Contains(name+".", ".svc.")
+		if !isNearby && name != advertised && name != host && !strings.Contains(name, "*") {
+			names = append(names, strings.ToLower(name))
+		}
+	}
+	return names
 }
 
 // listenerURL returns the URL at which a listener can be reached, or "" if the listener's address is empty.

@@ -76,7 +76,7 @@ type Listen struct {
 	Cluster ClusterListener `key:"cluster"`
 	Ops     OpsListener     `key:"ops"`
 	Pprof   PprofListener   `key:"pprof"`
-	Names   []string        `key:"names" help:"additional host names that clients use for this node, such as a load balancer's"`
+	Names   []string        `key:"names" help:"additional host names that clients use for this node, such as a load balancer's; settings for SDKs get the first"`
 }
 
 // APIListener configures the API over TLS.

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"os"
 	"path/filepath"
@@ -84,6 +85,8 @@ func (s *server) openAPI() (err error) {
 			VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1),
 		},
 		Hosts:        localHostNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
+		HostNames:    cfg.RegionNames(),
+		Endpoint:     cfg.AdvertisedEndpoint(),
 		NonceFile:    filepath.Join(cfg.Node.Data, "seen-nonces"),
 		LastUsedFile: filepath.Join(cfg.Node.Data, "last-used"),
 		UsageFile:    filepath.Join(cfg.Node.Data, "usage.db"),
@@ -128,6 +131,14 @@ func (s *server) checkAPIReady() error {
 		}
 	}
 	return s.api.Ready()
+}
+
+// checkServesPair returns the reason why a load balancer in front of a pair must not use this region, or nil.
+func (s *server) checkServesPair(ctx context.Context) error {
+	if !s.serving.Load() {
+		return errStarting
+	}
+	return s.api.CheckServesPair(ctx)
 }
 
 // pairStatus returns the API server's report on the region's pair, or nil until that server has started.

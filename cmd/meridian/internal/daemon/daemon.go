@@ -163,6 +163,7 @@ func (s *server) run(ctx context.Context) (err error) {
 	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootKeyUsage {
 		return queryRootUse(ctx, s.node.QueryPeers, s.identities.IDs())
 	}))
+	s.ops.checkPair.Store(new(s.checkServesPair))
 	s.ops.setOpenNode(s.node)
 
 	if err := s.openAPI(); err != nil {

@@ -33,13 +33,14 @@ type opsNode interface {
 	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 }
 
-// opsServer serves /healthz, /readyz, /metrics and /status. It starts before the node opens and stops after the node
-// has closed.
+// opsServer serves /healthz, /readyz, /readyz/pair, /metrics and /status. It starts before the node opens and stops
+// after the node has closed.
 type opsServer struct {
 	node          atomic.Pointer[opsNode]                                 // nil until the node is open
 	statusNode    atomic.Pointer[opsNode]                                 // set earlier, once the node has a status
 	startupStatus atomic.Pointer[protocol.NodeStatus]                     // reported until statusNode is set
 	rootUse       atomic.Pointer[func(context.Context) *cli.RootKeyUsage] // nil until the node is open
+	checkPair     atomic.Pointer[func(context.Context) error]             // nil until the node is open
 	stopping      atomic.Bool
 	servers       []*http.Server
 }
@@ -175,10 +176,25 @@ func (o *opsServer) checkReady(ctx context.Context) error {
 	return (*n).Ready(ctx)
 }
 
+// checkReadyForPair is checkReady for a load balancer in front of both regions of a pair.
+func (o *opsServer) checkReadyForPair(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	if err := o.checkReady(ctx); err != nil {
+		return err
+	}
+	check := o.checkPair.Load()
+	if check == nil {
+		return errStarting
+	}
+	return (*check)(ctx)
+}
+
 func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", o.handleHealth)
-	mux.HandleFunc("GET /readyz", o.handleReady)
+	mux.HandleFunc("GET /readyz", readinessProbe(o.checkReady))
+	mux.HandleFunc("GET /readyz/pair", readinessProbe(o.checkReadyForPair))
 	mux.HandleFunc("GET /status", o.handleStatus)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
@@ -199,13 +215,15 @@ func (o *opsServer) handleHealth(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, "healthy\n")
 }
 
-// handleReady is the readiness probe. It succeeds only while the node can decrypt.
-func (o *opsServer) handleReady(w http.ResponseWriter, r *http.Request) {
-	if err := o.checkReady(r.Context()); err != nil {
-		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
-		return
+// readinessProbe returns a handler that succeeds only while check does.
+func readinessProbe(check func(context.Context) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := check(r.Context()); err != nil {
+			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		writeText(w, "ready\n")
 	}
-	writeText(w, "ready\n")
 }
 
 func writeText(w http.ResponseWriter, text string) {

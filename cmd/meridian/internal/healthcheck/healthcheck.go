@@ -15,7 +15,7 @@ func Adapt(server *http.Server) {
 			switch r.URL.Path {
 			case "/", "*":
 				r = asGet(r, "/readyz")
-			case "/healthz", "/readyz":
+			case "/healthz", "/readyz", "/readyz/pair":
 				r = asGet(r, r.URL.Path)
 			}
 		}

@@ -66,10 +66,12 @@ type LeftOut struct {
 type PairRequest struct {
 	Region, Account string  // of the other region
 	LeftOut         LeftOut // in the client's region
+	DefaultKeyID    string  // the key that alias/default names in a rebuilt region once it has rejoined
 }
 
 func (r PairRequest) params() params {
 	return params{"Region": r.Region, "Account": r.Account}.
+		with("DefaultKeyId", r.DefaultKeyID).
 		with("LeaveOutKeys", strings.Join(r.LeftOut.Keys, ",")).
 		with("LeaveOutUsers", strings.Join(r.LeftOut.Users, ",")).
 		with("LeaveOutPolicies", strings.Join(r.LeftOut.Policies, ","))

@@ -95,6 +95,18 @@ func (c *Client) RegionIDs(ctx context.Context) (ids []string, _ ResponseInfo, _
 	return ids, info, err
 }
 
+// RegionNames holds the names by which clients know a region. Earlier releases report none.
+type RegionNames struct {
+	HostNames []string
+	// Partner is zero unless the region accepts the ARNs of its present or former partner.
+	Partner struct{ RegionID, AccountID, SharedName string }
+}
+
+// RegionNames fetches the names of the client's region. It needs no permission.
+func (c *Client) RegionNames(ctx context.Context) (RegionNames, error) {
+	return get[RegionNames](ctx, c, protocol.ActionDescribeRegions, nil)
+}
+
 // OtherRegionIDs is like RegionIDs without the client's own region.
 func (c *Client) OtherRegionIDs(ctx context.Context) ([]string, error) {
 	ids, info, err := c.RegionIDs(ctx)

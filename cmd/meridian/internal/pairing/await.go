@@ -3,6 +3,7 @@ package pairing
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,7 +77,7 @@ func (s snapshot) pending() int {
 }
 
 func (s snapshot) hasOnlyProblems() bool {
-	problems := s[0].MissingHere.Problems + s[1].MissingHere.Problems
+	problems := s[0].MissingHere.Problems + s[1].MissingHere.Problems + len(s[0].Unready) + len(s[1].Unready)
 	return s[0].IsConnected() && s[1].IsConnected() && s.pending() == 0 && problems > 0
 }
 
@@ -112,6 +113,11 @@ func (rs Regions) notReady(s snapshot) error {
 			causes = append(causes, fmt.Sprintf("%s has yet to send %s", r.ID, FormatCounts(pending)))
 		}
 		causes = append(causes, FormatProblems(r.ID, status.MissingHere)...)
+		for _, text := range status.Unready {
+			if !slices.Contains(causes, text) { // both regions report it
+				causes = append(causes, text)
+			}
+		}
 	}
 	if len(causes) == 0 {
 		causes = []string{"the regions have not confirmed that they exchange changes"}

@@ -18,6 +18,7 @@ type Region struct {
 	Client *kms.Client // signs as root
 
 	account string
+	level   uint32              // the region's feature level
 	status  protocol.PairStatus // as Inspect found it
 	leftOut kms.LeftOut
 	other   *Region
@@ -49,8 +50,9 @@ func (r *Region) wrap(err error) error {
 	return clierr.Wrap(err, "region %s: ", r.ID)
 }
 
-func (r *Region) inspect(ctx context.Context) error {
-	if err := checkLevel(ctx, r.Client); err != nil {
+func (r *Region) inspect(ctx context.Context) (err error) {
+	r.level, err = checkLevel(ctx, r.Client)
+	if err != nil {
 		return err
 	}
 	caller, _, err := r.Client.CallerIdentity(ctx)
@@ -81,17 +83,32 @@ func (r *Region) inspect(ctx context.Context) error {
 	return err
 }
 
-// checkLevel returns an error unless the client's region has the feature level of pairs.
-func checkLevel(ctx context.Context, c *kms.Client) error {
+// checkLevel returns the feature level of the client's region, and an error if that is too low for a pair.
+func checkLevel(ctx context.Context, c *kms.Client) (uint32, error) {
 	levels, err := c.DescribeFeatureLevel(ctx)
 	if cli.IsUnknownAction(err) {
 		levels.FeatureLevel = store.FirstFeatureLevel
 	} else if err != nil {
-		return err
+		return 0, err
 	}
 	if levels.FeatureLevel < store.PairLevel && !c.Explain {
-		return fmt.Errorf("a pair needs feature level %d, but the region is at level %d: update all its nodes, then "+
+		return 0, fmt.Errorf("a pair needs feature level %d, but the region is at level %d: update all its nodes, then "+
 			"run meridian cluster upgrade there", store.PairLevel, levels.FeatureLevel)
+	}
+	return uint32(levels.FeatureLevel), nil
+}
+
+// CheckAccounts returns an error if a region has another account than its partner remembers. The ARNs that applications
+// have stored would then fail in both regions.
+func (rs Regions) CheckAccounts() error {
+	for _, r := range rs.both() {
+		former := r.status.PartnerAccount
+		remembers := r.status.Partner == r.other.ID && (HasPartner(r.status) || r.status.KeepsName)
+		if remembers && former != "" && former != r.other.account {
+			return fmt.Errorf("%s had the account %s, but now has %s, so its old ARNs would fail in both regions. Nothing "+
+				"was changed: create it again with meridian init --account %[2]s, or pass --accept-new-account",
+				r.other.ID, former, r.other.account)
+		}
 	}
 	return nil
 }

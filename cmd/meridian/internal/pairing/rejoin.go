@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/store"
 )
 
 // CheckRejoin returns an error unless Here may be the survivor of a rejoin.
@@ -51,6 +52,15 @@ func (rs Regions) NeedRejoin() bool {
 	return !hereHasStarted || !thereHasStarted || !rs.haveSameGeneration()
 }
 
+// FormerDefaultKey returns the id of the key that alias/default named in There before that region was rebuilt, or "" if it
+// was not.
+func (rs Regions) FormerDefaultKey() string {
+	if rs.There.status.State != protocol.PairNone {
+		return ""
+	}
+	return rs.Here.status.PartnerDefaultKey
+}
+
 // Rejoin starts a rejoin in both regions. They must be linked, and Here must have taken over. The caller calls Await
 // next.
 func (rs Regions) Rejoin(ctx context.Context) error {
@@ -58,7 +68,11 @@ func (rs Regions) Rejoin(ctx context.Context) error {
 	if err := rs.Here.Client.RejoinRegion(ctx, rs.Here.request(), protocol.RoleSurvivor, generation); err != nil {
 		return unfinished(rs.Here.wrap(err))
 	}
-	if err := rs.There.Client.RejoinRegion(ctx, rs.There.request(), protocol.RoleReturning, generation); err != nil {
+	request := rs.There.request()
+	if rs.There.level >= store.OneNameLevel {
+		request.DefaultKeyID = rs.FormerDefaultKey()
+	}
+	if err := rs.There.Client.RejoinRegion(ctx, request, protocol.RoleReturning, generation); err != nil {
 		return unfinished(rs.There.wrap(err))
 	}
 	return nil

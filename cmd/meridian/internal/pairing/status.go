@@ -3,8 +3,10 @@ package pairing
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 )
@@ -15,7 +17,7 @@ func Describe(ctx context.Context, c *kms.Client, partner string) (protocol.Pair
 	status, info, err := c.DescribePair(ctx)
 	switch {
 	case err != nil:
-		if tooLow := checkLevel(ctx, c); tooLow != nil && clierr.ExitCode(err) == clierr.ExitFailed {
+		if _, tooLow := checkLevel(ctx, c); tooLow != nil && clierr.ExitCode(err) == clierr.ExitFailed {
 			err = tooLow
 		}
 	case c.Explain:
@@ -29,6 +31,21 @@ func Describe(ctx context.Context, c *kms.Client, partner string) (protocol.Pair
 			info.Region, status.Partner, partner))
 	}
 	return status, info, err
+}
+
+// AwaitLaterDate waits until a request that this host signs is dated after the takeover of the client's region, because
+// the region rejects the earlier changes of paired users. warn is called if that takes long.
+func AwaitLaterDate(ctx context.Context, c *kms.Client, warn func(format string, args ...any)) error {
+	status, _, err := c.DescribePair(ctx)
+	if err != nil {
+		return err
+	}
+	left := time.Until(status.Takeover.Truncate(time.Second).Add(time.Second)) // dates have whole seconds
+	if left > 3*time.Second {
+		warn("this host's clock is behind that of the region, so the command waits for %v. Until then, the region rejects "+
+			"the changes of paired users from such hosts.", left.Round(time.Second))
+	}
+	return wait.Sleep(ctx, max(left, 0), nil)
 }
 
 // AwaitConversion waits until the client's region has applied a takeover, or the end of its pair, to all its objects.

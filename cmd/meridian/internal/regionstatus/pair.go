@@ -104,7 +104,7 @@ func (p *Pair) condition() string {
 	return "waiting for its response"
 }
 
-// Details returns what each region would lack if the other were lost now, and what is local.
+// Details returns what each region would lack if the other were lost now, what is local, and which settings differ.
 func (p *Pair) Details() []string {
 	var lines []string
 	switch {
@@ -114,13 +114,13 @@ func (p *Pair) Details() []string {
 	case p.RejectsUsers():
 		lines = append(lines, fmt.Sprintf("if %s is lost now, %s may lack that region's recent changes",
 			p.Partner, p.region))
-	case p.Compared && !p.Ready:
+	case p.Compared && !p.Ready && (len(p.Unready) == 0 || !p.IsConnected() || !p.LacksNothing()):
 		lines = append(lines, p.lossOfPartner(), p.lossOfRegion())
 	}
 	if p.Local.Total() > 0 {
 		lines = append(lines, "local, so only in "+p.region+": "+countsText(p.Local))
 	}
-	return lines
+	return append(lines, p.Differences...)
 }
 
 // lossOfPartner says what this region would lack. Only the partner knows its latest changes.

@@ -28,6 +28,9 @@ func (p *Pair) faults() []Problem {
 			"the setting, and reload", strings.Join(p.ExportOffNodes, ", "), p.Partner)
 		faults = append(faults, Problem{text, runbookPairIncomplete})
 	}
+	for _, text := range p.Unready {
+		faults = append(faults, Problem{text, runbookPairIncomplete})
+	}
 	if p.State != protocol.PairActive && p.State != protocol.PairMerging && p.State != protocol.PairReturning {
 		return faults // nothing is exchanged before a rejoin, which compares everything again
 	}
@@ -51,8 +54,8 @@ func (p *Pair) stateFault() string {
 			"it, and %s", p.region, ago(p.StateAge), p.Partner, rejoinAdvice(p.region, p.Partner))
 	case p.State == protocol.PairSurvivor:
 		return fmt.Sprintf("%s took over from %s %s, so no other region has its changes. Once %[2]s runs again, with "+
-			"its data, from a backup or empty, %[4]s. To end the pair instead, run: meridian region unpair %[2]s",
-			p.region, p.Partner, ago(p.StateAge), rejoinAdvice(p.region, p.Partner))
+			"its data, from a backup or empty%[5]s, %[4]s. To end the pair instead, run: meridian region unpair %[2]s",
+			p.region, p.Partner, ago(p.StateAge), rejoinAdvice(p.region, p.Partner), accountHint(p.PartnerAccount))
 	case p.State == protocol.PairLost:
 		return fmt.Sprintf("%s has taken over, as %s learned %s, so %[2]s serves no paired user. To bring it back, %[4]s",
 			p.Partner, p.region, ago(p.StateAge), rejoinAdvice(p.Partner, p.region))
@@ -144,7 +147,24 @@ func (p *Pair) warnings() []Problem {
 			p.Partner, inParentheses(p.Error))
 		warnings = append(warnings, Problem{text + seeLostRegion, runbookPartnerDown})
 	}
+	if len(p.VoidDenies) > 0 {
+		var names []string
+		for _, object := range p.VoidDenies[:min(len(p.VoidDenies), maxPairExamples)] {
+			names = append(names, object.String())
+		}
+		text := fmt.Sprintf("a Deny has no effect in %s, because it names the ARNs of %s. Put each policy again, which "+
+			"rewrites them. To list all, run: meridian policy check", strings.Join(names, ", "), p.Partner)
+		warnings = append(warnings, Problem{text, runbookPairIncomplete})
+	}
 	return warnings
+}
+
+// accountHint names the account that a rebuilt partner needs. Earlier releases do not report it.
+func accountHint(account string) string {
+	if account == "" {
+		return ""
+	}
+	return " (meridian init --account " + account + ")"
 }
 
 // RestoredPairAdvice says how a paired region serves its users again after a restore or recovery.

@@ -46,7 +46,8 @@ Each rotation adds a new key version; older versions can still decrypt.`,
 			return err
 		}
 		if f.policy != "" {
-			if err := f.lint.Check(ctx, s, kms.PolicyDocument{Text: request.Policy}); err != nil {
+			request.Policy, err = f.lint.CheckNew(ctx, s, kms.PolicyDocument{Text: request.Policy}, f.local)
+			if err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -159,7 +160,7 @@ func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		k.AWSARN = cli.AWSKeyARN(k.ARN)
+		k.AWSARN = protocol.ToAWSARN(k.ARN)
 		k.Aliases, err = s.KeyAliases(ctx, k.ID)
 		if err != nil {
 			return err

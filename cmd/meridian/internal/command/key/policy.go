@@ -141,7 +141,8 @@ func putKeyPolicy(
 	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
 		return err
 	}
-	if err := lint.Check(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
+	policy, err = lint.CheckNew(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}, false)
+	if err != nil {
 		return err
 	}
 	if f.NeedsPreview(s) {

@@ -10,7 +10,6 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/pairing"
 )
 
@@ -24,9 +23,8 @@ type pairView struct {
 }
 
 type pairFlags struct {
-	other   otherRegionFlags
-	leftOut kms.LeftOut
-	dryRun  bool
+	pairingFlags
+	dryRun bool
 }
 
 func newRegionPairCommand(v *cli.APICommand) *cobra.Command {
@@ -51,8 +49,7 @@ one of that name.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, s, args[0]) })
-	f.other.addTo(c)
-	addLeaveOutFlags(c, &f.leftOut)
+	f.pairingFlags.addTo(c)
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -60,7 +57,7 @@ one of that name.`,
 const pairPipeline = "ssh HOST meridian region describe --with-access-key | meridian region pair -"
 
 func (f *pairFlags) run(ctx context.Context, s *cli.Session, source string) error {
-	p, err := openPair(ctx, s, &f.other, source, "")
+	p, err := openPair(ctx, s, &f.pairingFlags, source, "")
 	if err != nil {
 		return err
 	}

@@ -24,12 +24,31 @@ type pairSession struct {
 	pins        []trustPin // ready for linking
 }
 
+// pairingFlags are the flags that `region pair` and `region rejoin` share.
+type pairingFlags struct {
+	other            otherRegionFlags
+	leftOut          kms.LeftOut
+	acceptNewAccount bool
+}
+
+func (f *pairingFlags) addTo(c *cobra.Command) {
+	f.other.addTo(c)
+	fl := c.Flags()
+	fl.StringSliceVar(&f.leftOut.Keys, "leave-out-key", nil, "keep this `KEY`, an id or an alias, in its region (repeatable)")
+	fl.StringSliceVar(&f.leftOut.Users, "leave-out-user", nil,
+		"keep the user with this `NAME` in its region, with the policies that only such users have (repeatable)")
+	fl.StringSliceVar(&f.leftOut.Policies, "leave-out-policy", nil,
+		"keep the policy with this `NAME` in its region (repeatable)")
+	fl.BoolVar(&f.acceptNewAccount, "accept-new-account", false,
+		"accept a former partner that has another account now, although its old ARNs stop working")
+}
+
 // openPair finds the other region in source, and checks that both regions can be trusted, linked and paired. It changes
 // nothing. reason goes into the audit logs. The caller closes the result.
 func openPair(
-	ctx context.Context, s *cli.Session, flags *otherRegionFlags, source, reason string,
+	ctx context.Context, s *cli.Session, flags *pairingFlags, source, reason string,
 ) (_ *pairSession, err error) {
-	pins, err := flags.connect(ctx, s, source, true)
+	pins, err := flags.other.connect(ctx, s, source, true)
 	if err != nil {
 		return nil, err
 	}
@@ -45,6 +64,9 @@ func openPair(
 	p.Regions, err = pairing.Inspect(ctx,
 		pairing.Region{ID: pins[0].Region, Client: p.here.WithReason(reason)},
 		pairing.Region{ID: pins[1].Region, Client: p.there.WithReason(reason)})
+	if err == nil && !flags.acceptNewAccount {
+		err = p.CheckAccounts()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +96,7 @@ type pairOutcome struct {
 	Ready         bool                `json:"ready"`
 	Local         protocol.PairCounts `json:"local"`                     // stays in this region
 	PartnerLocal  protocol.PairCounts `json:"partner_local"`             // stays in the partner
+	Differences   []string            `json:"differences,omitempty"`     // of the regions' settings
 	AccessKeyFile cli.AccessKeyFile   `json:"access_key_file,omitempty"` // stores this host's access key for the partner
 	User          string              `json:"user,omitempty"`            // whose access key that is
 }
@@ -85,7 +108,7 @@ func (p *pairSession) finish(ctx context.Context) (pairOutcome, error) {
 	if err != nil || p.here.Explain {
 		return outcome, err
 	}
-	outcome = pairOutcome{Ready: true, Local: here.Local, PartnerLocal: there.Local}
+	outcome = pairOutcome{Ready: true, Local: here.Local, PartnerLocal: there.Local, Differences: here.Differences}
 	file := cli.AccessKeyFileFor(p.Here.ID, p.There.ID)
 	if !p.here.Target.IsHostNode() && !file.Exists() {
 		return outcome, nil
@@ -142,17 +165,12 @@ func (o pairOutcome) write(w io.Writer, region, partner string) {
 	if o.PartnerLocal.Total() > 0 {
 		fmt.Fprintf(w, "  only in %s: %s\n", partner, pairing.FormatCounts(o.PartnerLocal))
 	}
+	for _, text := range o.Differences {
+		fmt.Fprintln(w, " ", cliout.Printable(text))
+	}
 	if o.User != "" {
 		fmt.Fprintf(w, "this host calls %s as the user %s, whose access key is in %s\n", partner, o.User, o.AccessKeyFile)
 	}
-}
-
-func addLeaveOutFlags(c *cobra.Command, names *kms.LeftOut) {
-	fl := c.Flags()
-	fl.StringSliceVar(&names.Keys, "leave-out-key", nil, "keep this `KEY`, an id or an alias, in its region (repeatable)")
-	fl.StringSliceVar(&names.Users, "leave-out-user", nil,
-		"keep the user with this `NAME` in its region, with the policies that only such users have (repeatable)")
-	fl.StringSliceVar(&names.Policies, "leave-out-policy", nil, "keep the policy with this `NAME` in its region (repeatable)")
 }
 
 // writeFindings prints the findings of the given kinds, in that order.

@@ -11,7 +11,6 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/pairing"
 )
 
@@ -23,14 +22,15 @@ type rejoinView struct {
 	Review    *pairing.Review `json:"review,omitempty"` // missing if an earlier command had started the rejoin
 	// InheritedDeletions are those of the takeover, apart from the keys that the review names.
 	InheritedDeletions []string `json:"inherited_deletions,omitempty"`
+	// DefaultKey is the key that alias/default named in a rebuilt region, and names again.
+	DefaultKey string `json:"default_key,omitempty"`
 	pairOutcome
 	DryRun bool `json:"dry_run"`
 }
 
 type rejoinFlags struct {
 	cli.ConfirmFlags
-	other          otherRegionFlags
-	leftOut        kms.LeftOut
+	pairingFlags
 	acceptLostKeys bool
 }
 
@@ -42,7 +42,7 @@ func newRegionRejoinCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Pairs this region, the survivor, with its partner again. The partner may return
 with its data, from a backup, or empty. Name it as for "meridian region pair": the
 command needs its root access key, and does not store it. If this region has not
-taken over, it does so first.
+taken over, it does so first. An empty region needs its former id and account.
 
 The survivor's state wins, and overwrites the returning region's policy versions.
 Keys and key versions that only the returning region has are kept. Users that only
@@ -59,8 +59,7 @@ one that was restored from a backup older than the pair.`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, v, s, args[0]) })
-	f.other.addTo(c)
-	addLeaveOutFlags(c, &f.leftOut)
+	f.pairingFlags.addTo(c)
 	c.Flags().BoolVar(&f.acceptLostKeys, "accept-lost-keys", false,
 		"delete the keys that this region has destroyed, even if the returning region has kept them")
 	f.AddTo(c)
@@ -75,7 +74,7 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		}
 		return err
 	}
-	p, err := openPair(ctx, s, &f.other, source, f.Reason)
+	p, err := openPair(ctx, s, &f.pairingFlags, source, f.Reason)
 	if err != nil {
 		return err
 	}
@@ -118,7 +117,24 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if err != nil || s.Explain {
 		return err
 	}
+	view.checkDefaultKey(ctx, p)
 	return s.Value(view, view.write)
+}
+
+// checkDefaultKey warns unless alias/default names its former key again. A region at feature level 8 does not do that.
+func (view *rejoinView) checkDefaultKey(ctx context.Context, p *pairSession) {
+	if view.DefaultKey == "" {
+		return
+	}
+	id, err := p.there.KeyID(ctx, protocol.FirstAlias)
+	if err == nil && id != view.DefaultKey {
+		err = fmt.Errorf("it names %s", id)
+	}
+	if err != nil {
+		p.here.WarnAlways("%s may not name its former key in %s (%v). Unless that key was deleted, run there: meridian "+
+			"alias retarget %[1]s %[4]s", protocol.FirstAlias, view.Returning, err, view.DefaultKey)
+		view.DefaultKey = ""
+	}
 }
 
 // review checks that the regions can rejoin, and adds the changes to view. It adds none if the rejoin has started.
@@ -132,6 +148,7 @@ func (f *rejoinFlags) review(ctx context.Context, p *pairSession, view *rejoinVi
 	review, err := p.ReviewRejoin(ctx)
 	view.Review = &review
 	view.TakesOver = !p.Here.HasTakenOver()
+	view.DefaultKey = p.FormerDefaultKey()
 	return err
 }
 
@@ -173,6 +190,9 @@ func (view rejoinView) writeChanges(w io.Writer) {
 	fmt.Fprintf(w, "%s has %s; %s lacks %s\n", view.Returning, pairing.FormatCounts(view.Review.Objects),
 		view.Survivor, pairing.FormatCounts(view.Review.New))
 	writeFindings(w, *view.Review, protocol.FindingConflict, protocol.FindingChange, protocol.FindingAccess)
+	if view.DefaultKey != "" {
+		fmt.Fprintf(w, "%s in %s then names its former key %s again\n", protocol.FirstAlias, view.Returning, view.DefaultKey)
+	}
 	fmt.Fprintf(w, "%s then gets the keys, users and policies of %s, which replace its own policy versions\n",
 		view.Returning, view.Survivor)
 }

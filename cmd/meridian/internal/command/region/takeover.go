@@ -51,8 +51,8 @@ func newRegionTakeoverCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Make this region the home of everything after its partner is lost",
 		Long: `Declares the partner lost, and makes this region the home of every paired key,
 user and policy, so that they rotate and change again. Encrypting and decrypting
-never need a takeover. This region accepts nothing from the lost one until you run
-"meridian region rejoin".
+never need a takeover. From then on, this region also accepts changes that name the
+lost one. It accepts nothing from that region until you run "meridian region rejoin".
 
 A key that also has a replica in a third region is promoted as by
 "meridian key promote --lost", which needs an access key for that region. The
@@ -134,7 +134,11 @@ func (t takeover) run(ctx context.Context) (remainingKeys, error) {
 	if _, err := t.session.WithReason(t.reason).TakeOverRegion(ctx, t.lost); err != nil {
 		return remainingKeys{}, err
 	}
-	if err := pairing.AwaitConversion(ctx, &t.session.Client); err != nil {
+	err := pairing.AwaitConversion(ctx, &t.session.Client)
+	if err == nil && !t.session.Explain {
+		err = pairing.AwaitLaterDate(ctx, &t.session.Client, t.session.WarnAlways)
+	}
+	if err != nil {
 		return remainingKeys{}, clierr.Wrap(err, "the takeover has started (run the command again to finish it): ")
 	}
 	return t.promoteRemainingKeys(ctx, false)
@@ -254,6 +258,6 @@ func (view takeoverView) write(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "%s has taken over from %s\n", view.Region, view.Lost)
-	fmt.Fprintf(w, "if %s returns, keep applications away from it until you have run meridian region rejoin here\n",
-		view.Lost)
+	fmt.Fprintf(w, "keep %s disabled in every load balancer, and applications away from it, until you have run meridian "+
+		"region rejoin here\n", view.Lost)
 }

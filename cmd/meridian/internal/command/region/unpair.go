@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/pairing"
+	"meridian/store"
 )
 
 // unpairView is the result of `meridian region unpair`.
@@ -23,7 +24,9 @@ type unpairView struct {
 	PartnerTold bool                 `json:"partner_told"`
 	Undelivered protocol.PairBacklog `json:"undelivered"` // the changes of this region that the partner lacks
 	Missing     protocol.PairBacklog `json:"missing"`     // those of the partner that this region lacks
-	DryRun      bool                 `json:"dry_run"`
+	// KeepsName is set if the region goes on serving the applications that name the partner.
+	KeepsName bool `json:"keeps_partner_name"`
+	DryRun    bool `json:"dry_run"`
 }
 
 func newRegionUnpairCommand(v *cli.APICommand) *cobra.Command {
@@ -35,6 +38,9 @@ func newRegionUnpairCommand(v *cli.APICommand) *cobra.Command {
 keys, users and policies as its own, so the other region can still decrypt under
 every key version that it has, and accepts the same access keys. The regions still
 trust each other and stay linked. REGION, if given, must be the partner.
+
+A region that has taken over goes on serving the applications that name its former
+partner. In any other region, such applications stop working.
 
 The pair ends even if a revocation cannot be delivered. The command then names it,
 and exits with code 5.`,
@@ -67,6 +73,7 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 		Partner:     cmp.Or(status.Partner, partner, kms.Placeholder("partner", protocol.ActionDescribePair)),
 		Undelivered: status.MissingThere,
 		Missing:     status.MissingHere,
+		KeepsName:   status.KeepsName,
 		DryRun:      f.DryRun,
 	}
 	if f.DryRun && !s.Explain {
@@ -83,6 +90,7 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 		return err
 	}
 	view.PartnerTold = ended.PartnerTold
+	view.KeepsName = ended.Status.KeepsName
 	view.Undelivered = ended.Status.MissingThere
 	view.Missing = ended.Status.MissingHere
 	// The result is printed in any case, because the region no longer knows the undelivered revocations.
@@ -111,6 +119,14 @@ func (view unpairView) writeEffects(w io.Writer) {
 		fmt.Fprintf(w, "! not revoked in %s: %d more; see meridian audit search\n", view.Partner, more)
 	}
 	writeBacklog(w, view.Region, view.Missing)
+	if view.KeepsName {
+		fmt.Fprintf(w, "%s has taken over, so it goes on serving the applications that name %s\n", view.Region, view.Partner)
+	} else {
+		fmt.Fprintf(w, "! applications that name %s stop working in %s, including those that have failed over, and "+
+			"/readyz/pair fails there\n", view.Partner, view.Region)
+		fmt.Fprintf(w, "  to keep them working, first run meridian region takeover --lost %s, at feature level %d\n",
+			view.Partner, store.OneNameLevel)
+	}
 	fmt.Fprintf(w, "%s keeps the paired keys, and can decrypt all ciphertexts of their present versions, even new ones\n",
 		view.Partner)
 	fmt.Fprintln(w, "  to protect new ciphertexts, rotate each key: meridian key rotate KEY")

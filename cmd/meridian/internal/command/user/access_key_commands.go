@@ -102,6 +102,9 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 		return err
 	}
 	region.Partner, err = findPartner(ctx, s, user)
+	if err == nil {
+		err = addHostName(ctx, s, region, region.Partner == nil)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package user
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"regexp"
@@ -17,10 +18,13 @@ type clientSettings struct {
 	CA        string   `json:"ca,omitempty"` // PEM
 	// Partner is the paired region, in which the credentials work too.
 	Partner *cli.PartnerRegion `json:"partner,omitempty"`
-	// AWSEnviron holds the variables of --aws by name.
+	// SDKEndpoint has the name in front of the nodes, if there is one. The printed variables of SDKs use it.
+	SDKEndpoint string `json:"sdk_endpoint,omitempty"`
+	// AWSEnviron holds the variables of --aws by name, with the first of Endpoints.
 	AWSEnviron map[string]string `json:"aws_environment,omitempty"`
 
 	regionID string
+	isShared bool     // SDKEndpoint leads to the partner too
 	environ  []string // as NAME=VALUE
 }
 
@@ -29,19 +33,35 @@ type clientSettings struct {
 func newClientSettings(
 	r *cli.ReadyRegion, aws bool, environ, awsEnviron func(*cli.ReadyRegion) []string,
 ) clientSettings {
-	c := clientSettings{Endpoints: r.Endpoints, CA: r.CA, Partner: r.Partner, regionID: r.ID}
+	c := clientSettings{Endpoints: r.Endpoints, CA: r.CA, Partner: r.Partner, regionID: r.ID, isShared: r.IsHostNameShared}
+	if r.HostName != "" {
+		c.SDKEndpoint = r.SDKEndpoint()
+	}
 	if !aws {
 		c.environ = environ(r)
 		return c
 	}
-	c.environ = awsEnviron(r)
+	unnamed := *r
+	unnamed.HostName = ""
 	c.AWSEnviron = map[string]string{}
-	for _, pair := range c.environ {
+	for _, pair := range awsEnviron(&unnamed) {
 		name, value, _ := strings.Cut(pair, "=")
 		c.AWSEnviron[name] = value
 	}
-	c.environ = append(c.environ, cli.CAEnviron(r)...)
+	c.environ = append(awsEnviron(r), cli.CAEnviron(r)...)
 	return c
+}
+
+// addHostName gives region the name with which a user's SDK reaches it.
+func addHostName(ctx context.Context, s *cli.Session, region *cli.ReadyRegion, isLocalUser bool) error {
+	if s.Explain {
+		return nil
+	}
+	names, err := s.RegionNames(ctx)
+	if err == nil {
+		region.UseHostName(names, isLocalUser)
+	}
+	return err
 }
 
 // regionsText names the region and its partner.
@@ -77,7 +97,7 @@ func (c clientSettings) writeVariables(w io.Writer) {
 	if c.CA != "" || c.Partner != nil && c.Partner.CA != "" {
 		fmt.Fprintln(w, caHint, "To create that file: printenv MERIDIAN_CA | base64 -d > ca.crt")
 	}
-	if c.Partner != nil {
+	if c.Partner != nil && !c.isShared {
 		fmt.Fprintln(w, cliout.Printable("# While "+c.regionID+" is down, an SDK needs that file and an endpoint of "+
 			c.Partner.ID+": "+strings.Join(c.Partner.Endpoints, ", ")))
 	}

@@ -154,8 +154,8 @@ func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (c
 		return change, err
 	}
 	change = policyChange("PolicyVersion", p, f.user)
-	change.PolicyDocument = document
-	return change, f.lint.Check(ctx, s, kms.PolicyDocument{Name: name, Text: document})
+	change.PolicyDocument, err = f.lint.CheckNew(ctx, s, kms.PolicyDocument{Name: name, Text: document}, false)
+	return change, err
 }
 
 // keyPolicyChange reads and lints a new policy for the key of --key, and returns that change.
@@ -178,8 +178,9 @@ func (f *checkFlags) keyPolicyChange(ctx context.Context, s *cli.Session) (chang
 	if err != nil && !cli.IsPermissionDenied(err) { // CheckPolicy works without permission to describe the key
 		return change, err
 	}
-	change = kms.PolicyChange{Change: "KeyPolicy", UserName: f.user, KeyID: key, Policy: document.Text}
-	return change, f.lint.Check(ctx, s, document)
+	change = kms.PolicyChange{Change: "KeyPolicy", UserName: f.user, KeyID: key}
+	change.Policy, err = f.lint.CheckNew(ctx, s, document, false)
+	return change, err
 }
 
 // activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A failure leaves

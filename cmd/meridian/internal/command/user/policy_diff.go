@@ -71,6 +71,9 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 	after := kms.PolicyVersion{Version: cmp.Or(in, "stdin")}
 	if fromFile {
 		after.Document, err = readDocument(s, in)
+		if err == nil {
+			after.Document, err = s.AdoptPolicy(ctx, kms.PolicyDocument{Name: name, Text: after.Document}, false)
+		}
 	} else {
 		after, err = s.GetPolicyVersion(ctx, p, to)
 	}

@@ -42,7 +42,8 @@ func newPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Creates or updates a policy from a file or stdin. The document is JSON, up to
 6144 bytes without whitespace. The new version is in effect on every node when
 this command returns, and the last five versions are kept. A document that is
-equivalent to the current version changes nothing.
+equivalent to the current version changes nothing. In a paired policy, the
+partner's region and account are replaced by this region's.
 
 If a user would lose permissions, the command shows those permissions and when
 they were last used, and asks for confirmation.`,
@@ -63,7 +64,8 @@ they were last used, and asks for confirmation.`,
 		if err != nil {
 			return err
 		}
-		if err := lint.Check(ctx, s, kms.PolicyDocument{Name: p.Name, Text: document}); err != nil {
+		document, err = lint.CheckNew(ctx, s, kms.PolicyDocument{Name: p.Name, Text: document}, local)
+		if err != nil {
 			return err
 		}
 		return putPolicy(ctx, s, p.Name, document, local, &f)

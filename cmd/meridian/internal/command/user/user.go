@@ -34,6 +34,7 @@ of workloads ("meridian user trust"). It gets permissions from its policies
 		newUserCreateCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
 		newUserEnableCommand(v), newUserDisableCommand(v), newUserLimitCommand(v), newUserDeleteCommand(v),
 		newUserExportCommand(v), newUserImportCommand(v), newTrustCommand(v), newUserEndSessionsCommand(v),
+		newUserEnvCommand(v),
 	)
 	return c
 }

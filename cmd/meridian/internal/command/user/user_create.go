@@ -272,6 +272,9 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 	} else if created.Pairing.IsPaired() {
 		region.Partner, err = describePartner(ctx, s)
 	}
+	if err == nil {
+		err = addHostName(ctx, s, region, uc.local)
+	}
 	if err != nil {
 		return err
 	}

@@ -50,13 +50,20 @@ func (f *workloadFlags) check(ctx context.Context, s *cli.Session) error {
 	if _, err := f.request(""); err != nil {
 		return err
 	}
-	if !unquotedValuePattern.MatchString(f.tokenFile) {
-		return clierr.UsageError("--token-file %q cannot stand in an environment file: use a path without spaces or ~", f.tokenFile)
+	if err := checkTokenFile(f.tokenFile); err != nil {
+		return err
 	}
 	if !s.Explain && slices.ContainsFunc(s.Target.Endpoints, cli.LacksTLS) {
 		return clierr.UsageError("--issuer needs an https endpoint to print: a token is accepted only over TLS")
 	}
 	return f.checkIssuer(ctx, s)
+}
+
+func checkTokenFile(path string) error {
+	if !unquotedValuePattern.MatchString(path) {
+		return clierr.UsageError("--token-file %q cannot stand in an environment file: use a path without spaces or ~", path)
+	}
+	return nil
 }
 
 // workloadSettings is the result of `meridian user create --issuer`.

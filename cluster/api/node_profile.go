@@ -1,0 +1,41 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+
+	"meridian/cluster"
+	"meridian/cluster/replicate"
+)
+
+// profileTopic is the peer query with which a node collects its region's settings for the partner.
+const profileTopic cluster.Topic = "profile"
+
+// handleProfileQuery responds with this node's settings.
+func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
+	limits := s.cfg.Limits
+	return json.Marshal(replicate.NodeProfile{
+		ID:        s.cfg.NodeID,
+		Endpoint:  s.cfg.Endpoint,
+		HostNames: s.cfg.HostNames,
+		AWS:       s.cfg.AWS,
+		Limits: map[string]int64{
+			"limits.keys":         int64(limits.Keys),
+			"limits.key_versions": int64(limits.KeyVersions),
+			"limits.aliases":      int64(limits.Aliases),
+			"limits.plaintext":    int64(limits.Plaintext),
+		},
+	})
+}
+
+// queryProfiles implements replicate.Config.QueryNodes. A node that is down, or runs an earlier release, has no profile.
+func (s *Server) queryProfiles(ctx context.Context) (nodes []replicate.NodeProfile, isComplete bool) {
+	responses := s.cfg.Backend.QueryPeers(ctx, profileTopic, nil)
+	for _, response := range responses {
+		var node replicate.NodeProfile
+		if response.Err == nil && json.Unmarshal(response.Answer, &node) == nil {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes, len(nodes) == len(responses)
+}

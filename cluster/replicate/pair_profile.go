@@ -1,0 +1,197 @@
+package replicate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/store"
+	"meridian/store/pair"
+	"meridian/store/storepb"
+)
+
+// This file exchanges the profiles of two paired regions, and stores what a region must remember of its partner's.
+
+// Bounds of what a region stores of a profile.
+const (
+	maxPartnerEndpoints = 32
+	maxEndpointBytes    = 280
+)
+
+// NodeProfile holds the settings of one node on which applications and the partner depend.
+type NodeProfile struct {
+	ID        string           `json:"id"`
+	Endpoint  string           `json:"endpoint"`
+	HostNames []string         `json:"host_names"` // those that can stand for the whole region
+	AWS       bool             `json:"aws"`
+	Limits    map[string]int64 `json:"limits"` // by the name of the setting
+}
+
+// profile describes a region to its partner. It is sent as JSON, and unknown fields are ignored. A region that is not in
+// an active pair with the receiver sets only FeatureLevel.
+type profile struct {
+	FeatureLevel uint32        `json:"feature_level"`
+	Generation   int64         `json:"generation,omitempty"`
+	Nodes        []NodeProfile `json:"nodes,omitempty"`       // those that have responded
+	HasAllNodes  bool          `json:"has_all_nodes"`         // each member has
+	SharedName   string        `json:"shared_name,omitempty"` // as the region has stored it
+	// TransportKeys are the hashes of the region's transport keys, the newest last. PinnedKey is the hash of the partner's
+	// key to which the region encrypts.
+	TransportKeys [][]byte `json:"transport_keys,omitempty"`
+	PinnedKey     []byte   `json:"pinned_key,omitempty"`
+}
+
+// IsEndpoint reports whether text has the form https://HOST:PORT, with which one region calls another.
+func IsEndpoint(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && u.Hostname() != "" && strings.TrimSuffix(text, "/") == "https://"+u.Host
+}
+
+// ownProfile returns this region's profile for another region, and the record of the pair, which may be nil.
+func (s *Service) ownProfile(ctx context.Context, receiver string) (own profile, p *storepb.Pair, _ error) {
+	err := s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		region, _ := v.Region()
+		own = profile{FeatureLevel: region.FeatureLevel}
+		p, err = v.Pair()
+		if p.GetState() != storepb.Pair_ACTIVE || p.Partner != receiver {
+			return err
+		}
+		own.Generation = p.Generation
+		own.SharedName = p.PartnerFacts.GetSharedName()
+		keys, errKeys := v.TransportKeys()
+		for _, k := range keys {
+			hash := sha256.Sum256(k.Public)
+			own.TransportKeys = append(own.TransportKeys, hash[:])
+		}
+		trusted, errTrusted := v.TrustedRegions()
+		own.PinnedKey = store.FindTrustedRegion(trusted, receiver).GetTransportKey()
+		return cmp.Or(errKeys, errTrusted)
+	})
+	if err == nil && own.Generation != 0 {
+		own.Nodes, own.HasAllNodes = s.cfg.QueryNodes(ctx)
+	}
+	return own, p, err
+}
+
+// compareProfiles exchanges profiles with the partner, remembers their differences, and stores the facts about the partner.
+// Its error concerns this region. A partner that does not respond changes nothing: the check of the link reports that.
+func (s *Service) compareProfiles(ctx context.Context, partner string) error {
+	own, p, err := s.ownProfile(ctx, partner)
+	if err != nil {
+		return err
+	}
+	theirs, errAsk := s.askForProfile(ctx, partner, own)
+	if isRejected(errAsk) { // a restored or untrusted region rejects the question too, so only another request can tell
+		theirs = profile{FeatureLevel: store.PairLevel}
+		_, errAsk = s.callPartner(ctx, pairCall{})
+	}
+	if errAsk != nil {
+		return nil
+	}
+	s.partner.update(p, func(m *partnerMemory) { m.comparison = compare(s.cfg.RegionID, own, partner, theirs) })
+	return s.storeFacts(ctx, p, own, theirs, s.cfg.Region.Propose)
+}
+
+func (s *Service) askForProfile(ctx context.Context, partner string, own profile) (theirs profile, _ error) {
+	encoded, err := json.Marshal(own)
+	if err != nil {
+		return theirs, err
+	}
+	secret, trusted, err := s.Secret(ctx, partner)
+	if err != nil {
+		return theirs, err
+	}
+	defer secret.Wipe()
+	d := &delivery{Service: s, peer: trusted, secret: secret}
+	response, err := d.roundTrip(ctx, &storepb.SyncRequest{Profile: encoded})
+	if err != nil {
+		return theirs, err
+	}
+	return decodeProfile(response.Profile)
+}
+
+func decodeProfile(encoded []byte) (p profile, _ error) {
+	if json.Unmarshal(encoded, &p) != nil || p.FeatureLevel == 0 {
+		return p, errors.New("the profile is malformed")
+	}
+	return p, nil
+}
+
+// receiveProfile responds to a question for this region's profile. The question has the sender's endpoints, so this region
+// finds its partner again even if all the nodes that it knew have been replaced.
+func (s *Service) receiveProfile(ctx context.Context, from string, encoded []byte, propose ProposeFunc) ([]byte, error) {
+	theirs, err := decodeProfile(encoded)
+	if err != nil {
+		return nil, reject("%s rejects the message: %v", s.cfg.RegionID, err)
+	}
+	own, p, err := s.ownProfile(ctx, from)
+	if err == nil && areComparable(own, theirs) {
+		err = s.storeFacts(ctx, p, own, theirs, propose)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(own)
+}
+
+// areComparable reports whether two profiles are whole, and belong to the same active pair.
+func areComparable(a, b profile) bool {
+	return a.Generation == b.Generation && len(a.Nodes) > 0 && len(b.Nodes) > 0
+}
+
+// storeFacts stores what the partner's profile says, if that is new. It never learns a CA or a transport key, because those
+// decide who gets key material.
+func (s *Service) storeFacts(ctx context.Context, p *storepb.Pair, own, theirs profile, propose ProposeFunc) error {
+	if own.FeatureLevel < store.OneNameLevel {
+		return nil
+	}
+	facts := &storepb.PartnerFacts{
+		FeatureLevel: theirs.FeatureLevel,
+		Endpoints:    p.PartnerFacts.GetEndpoints(),
+		SharedName:   p.PartnerFacts.GetSharedName(),
+	}
+	if areComparable(own, theirs) {
+		facts.Endpoints = partnerEndpoints(facts.Endpoints, own, theirs)
+		facts.SharedName = sharedName(own, theirs)
+	}
+	var isKnown bool
+	err := s.cfg.Region.Read(ctx, func(v *store.View) error {
+		trusted, err := v.TrustedRegions()
+		known := store.FindTrustedRegion(trusted, p.Partner).GetEndpoints()
+		isKnown = proto.Equal(facts, p.PartnerFacts) &&
+			slices.Equal(known, pair.UpdateEndpoints(known, nil, facts.Endpoints)) // an operator may have removed one
+		return err
+	})
+	if err != nil || isKnown {
+		return err
+	}
+	body := &storepb.RecordPartner{Generation: p.GetGeneration(), Facts: facts}
+	_, err = s.propose(ctx, propose, &storepb.Command{Body: &storepb.Command_RecordPartner{RecordPartner: body}})
+	return err
+}
+
+// partnerEndpoints returns the sorted endpoints of the partner's nodes. While one of those is down, it keeps the ones that
+// were reported before. It omits this region's own, at which the link would call itself.
+func partnerEndpoints(before []string, own, theirs profile) []string {
+	var endpoints []string
+	if !theirs.HasAllNodes {
+		endpoints = slices.Clone(before)
+	}
+	for _, n := range theirs.Nodes {
+		isOwn := slices.ContainsFunc(own.Nodes, func(o NodeProfile) bool { return o.Endpoint == n.Endpoint })
+		isPlain := plainText(n.Endpoint) == n.Endpoint && !strings.Contains(n.Endpoint, ",")
+		if IsEndpoint(n.Endpoint) && isPlain && len(n.Endpoint) <= maxEndpointBytes && !isOwn {
+			endpoints = append(endpoints, n.Endpoint)
+		}
+	}
+	slices.Sort(endpoints)
+	endpoints = slices.Compact(endpoints)
+	return endpoints[:min(len(endpoints), maxPartnerEndpoints)]
+}
