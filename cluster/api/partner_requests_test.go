@@ -17,9 +17,13 @@ type failoverFixture struct {
 }
 
 func newFailoverFixture(t *testing.T) *failoverFixture {
-	f := new(failoverFixture)
-	f.lost = newPeer(t, regionA, Limits{})
-	f.partner = asPeer(t, newHarnessOf(t, Limits{}, regionB, "6543210987654321"))
+	return newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, newHarnessOf(t, Limits{}, regionB, otherAccount)))
+}
+
+const otherAccount = "6543210987654321"
+
+func newFailoverFixtureOf(t *testing.T, lost, partner *peer) *failoverFixture {
+	f := &failoverFixture{lost: lost, partner: partner}
 	f.paired = f.lost.newKeyWithAlias(t, "alias/paired", nil)
 	f.lostDefault = f.lost.newKeyWithAlias(t, protocol.FirstAlias, nil)
 	f.ownDefault = f.partner.newKeyWithAlias(t, protocol.FirstAlias, nil)
@@ -139,8 +143,8 @@ func TestOnlyThePartnersRegionAndAccountAreAccepted(t *testing.T) {
 	}
 
 	// The AWS API ignores the account of a replica's ARN, but must still resolve the alias in the ARN's region.
-	otherAccount := "arn:aws:kms:" + regionA + ":000000000001:alias/default"
-	wantTexts(t, f.partner.okAWS(t, "DescribeKey", fields{"KeyId": otherAccount}), "KeyMetadata.KeyId", f.lostDefault)
+	foreign := "arn:aws:kms:" + regionA + ":000000000001:alias/default"
+	wantTexts(t, f.partner.okAWS(t, "DescribeKey", fields{"KeyId": foreign}), "KeyMetadata.KeyId", f.lostDefault)
 	if r := f.partner.callAWSFor(t, regionC, "DescribeKey", fields{"KeyId": f.paired}); r.code != "InvalidSignatureException" {
 		t.Errorf("signed for a third region: got %s, want InvalidSignatureException", r.raw)
 	}
@@ -163,14 +167,15 @@ func TestUnpairedRegionIgnoresRegionIDAndRejectsAFailover(t *testing.T) {
 func TestWriteForThePartnerNeedsAnEarlierTakeover(t *testing.T) {
 	f := newFailoverFixture(t)
 	partner := f.partner
+	f.lost.ok(t, "DisableKey", params{"KeyId": f.paired})
 	signed := params{protocol.ParamRegionID: regionA}
 	writes := []func() reply{
 		func() reply { return partner.call(t, "CreateKey", signed) },
-		func() reply { return partner.call(t, "DisableKey", with(signed, "KeyId", f.paired)) },
-		func() reply { return partner.call(t, "DisableKey", params{"KeyId": f.lost.arn("key/" + f.paired)}) },
+		func() reply { return partner.call(t, "EnableKey", with(signed, "KeyId", f.paired)) },
+		func() reply { return partner.call(t, "EnableKey", params{"KeyId": f.lost.arn("key/" + f.paired)}) },
 		func() reply { return partner.callAWSFor(t, regionA, "CreateKey", fields{}) },
 		func() reply {
-			return partner.callAWS(t, "DisableKey", fields{"KeyId": f.lost.arnInAWS("key/" + f.paired)})
+			return partner.callAWS(t, "EnableKey", fields{"KeyId": f.lost.arnInAWS("key/" + f.paired)})
 		},
 	}
 	wantRejected := func(reason string) {
@@ -180,7 +185,7 @@ func TestWriteForThePartnerNeedsAnEarlierTakeover(t *testing.T) {
 				t.Errorf("write %d: got %s, want it to say %q", i, r.raw, reason)
 			}
 		}
-		wantKeyState(t, f.paired, "Enabled", partner)
+		wantKeyState(t, f.paired, "Disabled", partner)
 	}
 	wantRejected("has not taken over")
 	partner.ok(t, "TakeOverRegion", params{"Region": regionA})
@@ -193,9 +198,9 @@ func TestWriteForThePartnerNeedsAnEarlierTakeover(t *testing.T) {
 			t.Errorf("write %d after the takeover: got %s, want success", i, r.raw)
 		}
 	}
-	wantKeyState(t, f.paired, "Disabled", partner)
+	wantKeyState(t, f.paired, "Enabled", partner)
 
-	partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "DisableKey", with(signed, "KeyId", f.local))
+	partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "EnableKey", with(signed, "KeyId", f.local))
 	for _, alias := range []string{"alias/default", "alias/local"} {
 		partner.failsSaying(t, protocol.CodeInvalidParameter, "alone", "DeleteAlias", with(signed, "AliasName", alias))
 	}

@@ -1,0 +1,62 @@
+package api
+
+import (
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+// oneNameMutants each break one of the rules by which a pair works behind one name. The given test must then fail.
+var oneNameMutants = []struct {
+	name, test string
+	edit       mutant.Edit
+}{
+	{
+		"a survivor loses the name in the rejoin", "TestSurvivorKeepsThePartnersName",
+		mutant.Edit{Path: "store/pair", Old: "|| p.KeepsPartnerName() && !next.IsSuspended()", New: "&& false"},
+	},
+	{
+		"a disable needs a takeover", "TestDisableIsAcceptedUnderEitherName",
+		mutant.Edit{Path: "cluster/api/actions", Old: "case c.onlyDisables() && ", New: "case false && "},
+	},
+	{
+		"a response has the serving region's ARNs", "TestResponsesUseTheARNsThatTheRequestUsed",
+		mutant.Edit{Path: "cluster/api/actions", Old: "return PartnerNaming(c.namedPartner)", New: "return c.ownNaming()"},
+	},
+	{
+		"a write that names no region can be replayed", "TestTakeoverEndsReplays",
+		mutant.Edit{Path: "cluster/api/actions", Old: "return c.checkNotReplayed()", New: "return nil"},
+	},
+	{
+		"a policy keeps the partner's ARNs", "TestPolicyThatNamesThePartnerHoldsInBothRegions",
+		mutant.Edit{Path: "cluster/api/actions", Old: "if pair == nil || isLocal {", New: "if true {"},
+	},
+	{
+		"a lost region passes the load balancer's check", "TestLoadBalancerGetsOnlyRegionsThatServeThePair",
+		mutant.Edit{Path: "cluster/api", Old: "p.GetState() == storepb.Pair_ACTIVE ||", New: "p.GetState() != storepb.Pair_NONE ||"},
+	},
+	{
+		"a rebuilt region keeps its new default key", "TestRebuiltRegionGetsItsDefaultKeyBack",
+		mutant.Edit{Path: "cluster/api/actions/replicas", Old: "change.DefaultKey = id[:]", New: "_ = id"},
+	},
+	{
+		"a pair is ready without the AWS API", "TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther",
+		mutant.Edit{Path: "cluster/replicate", Old: "servesAWS && lacking", New: "!servesAWS && lacking"},
+	},
+	{
+		"an untrusted partner counts as an older one", "TestRegionStoresThePartnersFeatureLevel",
+		mutant.Edit{Path: "cluster/replicate", Old: "_, errAsk = s.callPartner(ctx, pairCall{})", New: "errAsk = nil"},
+	},
+}
+
+// TestOneNameMutants is like TestPairMutants.
+func TestOneNameMutants(t *testing.T) {
+	for _, m := range oneNameMutants {
+		t.Run(m.name, func(t *testing.T) {
+			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			if *tryPairMutants {
+				mutant.RequireCaught(t, overlay, []string{m.test}, "--- FAIL")
+			}
+		})
+	}
+}

@@ -1,0 +1,400 @@
+package api
+
+// These tests check that a client of a pair never has to change its settings. Each names the first region, and is served
+// by the second.
+
+import (
+	"encoding/json"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+// forFirst returns parameters with which a request names the first region.
+func forFirst(more ...string) params { return with(params{protocol.ParamRegionID: regionA}, more...) }
+
+// at returns a harness that sends a user's requests to another region.
+func (h *harness) at(region *peer) *harness {
+	moved := *region.harness
+	moved.user = h.user
+	moved.accessKey = h.accessKey
+	moved.secret = h.secret
+	return &moved
+}
+
+func (p *peer) pairStatus(t *testing.T) (status protocol.PairStatus) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(p.ok(t, "DescribePair", nil).text("Status")), &status); err != nil {
+		t.Fatal(err)
+	}
+	return status
+}
+
+func (f *failoverFixture) other(p *peer) *peer {
+	if p == f.lost {
+		return f.partner
+	}
+	return f.lost
+}
+
+func (f *failoverFixture) advance(d time.Duration) {
+	f.lost.clock.advance(d)
+	f.partner.clock.advance(d)
+}
+
+func (f *failoverFixture) takeOver(t *testing.T, survivor *peer) {
+	t.Helper()
+	survivor.ok(t, "TakeOverRegion", params{"Region": f.other(survivor).id})
+	f.settle(t)
+	f.advance(time.Second)
+}
+
+// rejoin brings the other region back. Meanwhile the survivor must pass the check of a load balancer at every step.
+func (f *failoverFixture) rejoin(t *testing.T, survivor *peer, more ...string) {
+	t.Helper()
+	returning := f.other(survivor)
+	generation := decimal(survivor.pairStatus(t).Generation + 1)
+	survivor.ok(t, "RejoinRegion", params{
+		"Region": returning.id, "Account": returning.account, "Generation": generation, "Role": protocol.RoleSurvivor,
+	})
+	returning.ok(t, "RejoinRegion", with(params{
+		"Region": survivor.id, "Account": survivor.account, "Generation": generation, "Role": protocol.RoleReturning,
+	}, more...))
+	wantServing(t, "during a rejoin", []*peer{survivor, returning}, survivor)
+	for range 5 {
+		f.settle(t)
+		wantServing(t, "during a rejoin", []*peer{survivor}, survivor)
+	}
+	if status := returning.pairStatus(t); !status.IsConnected() || !status.LacksNothing() {
+		t.Fatalf("%s has not rejoined: %+v", returning.id, status)
+	}
+}
+
+func (f *failoverFixture) unpair(t *testing.T, in *peer) {
+	t.Helper()
+	in.ok(t, "UnpairRegion", params{"Region": f.other(in).id})
+	f.settle(t)
+}
+
+// wantServing requires that exactly the serving ones among regions pass /readyz/pair.
+func wantServing(t *testing.T, when string, regions []*peer, serving ...*peer) {
+	t.Helper()
+	for _, p := range regions {
+		if err := p.server.CheckServesPair(t.Context()); (err == nil) != slices.Contains(serving, p) {
+			t.Errorf("%s, the load balancer's check of %s returns %v", when, p.id, err)
+		}
+	}
+}
+
+func TestSurvivorKeepsThePartnersName(t *testing.T) {
+	f := newFailoverFixture(t)
+	admin := f.lost.newUser(t, allow("kms:*", "*"))
+	// want requires that a region applies changes under the other region's name, or that it rejects them.
+	want := func(when string, in *peer, isAccepted bool) {
+		t.Helper()
+		named := f.other(in)
+		user := admin.at(in)
+		describe := params{"KeyId": f.paired, "Description": when}
+		for i, r := range []reply{
+			user.call(t, "UpdateKeyDescription", with(describe, protocol.ParamRegionID, named.id)),
+			user.call(t, "UpdateKeyDescription", with(describe, "KeyId", named.arn("key/"+f.paired))),
+			user.callAWSFor(t, named.id, "UpdateKeyDescription", fields{"KeyId": f.paired, "Description": when}),
+		} {
+			if (r.code == "") != isAccepted {
+				t.Errorf("%s, write %d for %s in %s: got %s, want it accepted: %t", when, i, named.id, in.id, r.raw, isAccepted)
+			}
+		}
+	}
+	want("at the start", f.partner, false)
+	f.takeOver(t, f.partner)
+	want("after the takeover", f.partner, true)
+	f.rejoin(t, f.partner)
+	want("after the rejoin", f.partner, true)
+	want("after the rejoin", f.lost, false)
+
+	f.takeOver(t, f.lost)
+	f.rejoin(t, f.lost)
+	want("after the way back", f.lost, true)
+	if status := f.partner.pairStatus(t); status.KeepsName {
+		t.Errorf("a region keeps its partner's name after that has taken over: %+v", status)
+	}
+
+	f.takeOver(t, f.partner)
+	f.unpair(t, f.partner)
+	want("after the unpair", f.partner, true)
+	user := admin.at(f.partner)
+	created := user.ok(t, "CreateKey", forFirst())
+	id := created.text("KeyMetadata.KeyId")
+	wantTexts(t, created, "KeyMetadata.Arn", f.lost.arn("key/"+id))
+	user.ok(t, "Encrypt", params{protocol.ParamFailoverFrom: regionA, "KeyId": f.lost.arn("key/" + id), "Plaintext": b64("x")})
+	f.partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "DescribeKey", forFirst("KeyId", f.local))
+
+	third := newPeer(t, regionC, Limits{})
+	link(t, f.partner, third)
+	f.partner.ok(t, "PairRegion", params{"Region": regionC, "Account": third.account, "Generation": "9"})
+	f.partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "DescribeKey", params{"KeyId": f.lost.arn("key/" + id)})
+}
+
+func TestOnlyASurvivorKeepsTheNameAfterAnUnpair(t *testing.T) {
+	f := newFailoverFixture(t)
+	f.unpair(t, f.partner)
+	f.partner.failsSaying(t, protocol.CodeInvalidParameter, "not paired", "DescribeKey",
+		params{protocol.ParamFailoverFrom: regionA, "KeyId": f.paired})
+	wantServing(t, "after an unpair", []*peer{f.lost, f.partner})
+}
+
+func TestDisableIsAcceptedUnderEitherName(t *testing.T) {
+	f := newFailoverFixture(t)
+	partner := f.partner
+	app := f.lost.newUser(t)
+	inAWS := f.lost.newKey(t)
+
+	partner.ok(t, "DisableKey", forFirst("KeyId", f.paired))
+	if r := partner.callAWSFor(t, regionA, "DisableKey", fields{"KeyId": f.lost.arnInAWS("key/" + inAWS)}); r.code != "" {
+		t.Errorf("DisableKey of the AWS API: got %s, want success", r.raw)
+	}
+	for _, key := range []string{f.paired, inAWS} {
+		wantKeyState(t, key, "Disabled", f.lost, partner)
+	}
+	inactive := app.named(protocol.ParamRegionID, regionA, "Status", "Inactive")
+	partner.ok(t, "UpdateAccessKey", inactive)
+	partner.ok(t, "RestrictUser", inactive)
+	wantTexts(t, f.lost.ok(t, "GetUser", app.named()), "User.Status", "Inactive")
+
+	// These would change something else than the caller means, or more than a state.
+	partner.ok(t, "CreateUser", params{"UserName": "own", "Local": "true"})
+	replica := partner.replicate(t, partner.ok(t, "CreateKey", params{"Local": "true"}).text("KeyMetadata.KeyId"), f.lost)
+	for _, test := range []struct {
+		action string
+		params params
+	}{
+		{"DisableKey", forFirst("KeyId", f.lostDefault, "Scope", "region")},
+		{"DisableKey", forFirst("KeyId", f.local)},
+		{"DisableKey", forFirst("KeyId", replica)},
+		{"RestrictUser", with(inactive, "UserName", "own")},
+		{"RestrictUser", with(inactive, "WriteRate", "1")},
+		{"RestrictUser", with(inactive, "Status", "Active")},
+	} {
+		if r := partner.call(t, test.action, test.params); !strings.Contains(r.raw, "is meant for region "+regionA) {
+			t.Errorf("%s %v: got %s, want a rejection", test.action, test.params, r.raw)
+		}
+	}
+}
+
+func TestRejectedWriteForThePartnerNamesTheHome(t *testing.T) {
+	f := newFailoverFixture(t)
+	stranger := f.lost.newUser(t)
+	for _, test := range []struct {
+		caller *harness
+		action string
+		params params
+		home   string
+	}{
+		{f.partner.harness, "EnableKey", forFirst("KeyId", f.paired), regionA},
+		{f.partner.harness, "EnableKey", params{"KeyId": f.lost.arn("key/" + f.ownDefault)}, regionB},
+		{f.partner.harness, "CreateAccessKey", forFirst("UserName", stranger.user), regionA},
+		{f.partner.harness, "CreateKey", forFirst(), ""},
+		{stranger.at(f.partner), "EnableKey", forFirst("KeyId", f.paired), ""},
+	} {
+		r := test.caller.fails(t, protocol.CodeInvalidParameter, test.action, test.params)
+		if got := r.text("Details.HomeRegion"); got != test.home {
+			t.Errorf("%s %v: got the home %q in %s, want %q", test.action, test.params, got, r.raw, test.home)
+		}
+	}
+}
+
+func TestResponsesUseTheARNsThatTheRequestUsed(t *testing.T) {
+	f := newFailoverFixture(t)
+	admin := f.lost.newUser(t, allow("kms:*", "*"), allow("ram:*", "*"), deny("kms:Decrypt", f.lost.arn("key/"+f.lostDefault)))
+	f.lost.setKeyPolicy(t, f.paired, allow("kms:Encrypt", f.lost.arn("key/"+f.paired), whom("user/"+admin.user)))
+	blob := admin.okAWS(t, "Encrypt", fields{"KeyId": f.paired, "Plaintext": b64("x")}).text("CiphertextBlob")
+	byAlias := fields{"KeyId": "alias/paired"}
+	// observe returns what a client that names the first region sees of its objects.
+	observe := func(h *harness) (seen []string) {
+		native := func(action, path string, more ...string) {
+			seen = append(seen, action+": "+h.ok(t, action, forFirst(more...)).text(path))
+		}
+		inAWS := func(operation, path string, f fields) {
+			seen = append(seen, operation+": "+h.callAWSFor(t, regionA, operation, f).text(path))
+		}
+		native("DescribeKey", "KeyMetadata.Arn", "KeyId", "alias/paired")
+		native("DescribeKey", "KeyMetadata.Creator", "KeyId", f.paired)
+		native("ListAliasesByKeyId", "Aliases.Alias.AliasArn", "KeyId", f.paired)
+		native("GetKeyPolicy", "Policy", "KeyId", f.paired)
+		native("GetKeyPolicy", "Policy", "KeyId", f.lostDefault)
+		native("GetPolicy", "DefaultPolicyVersion.PolicyDocument", "PolicyName", h.user, "PolicyType", "Custom")
+		native("GetCallerIdentity", "Arn")
+		inAWS("DescribeKey", "KeyMetadata.Arn", byAlias)
+		inAWS("DescribeKey", "KeyMetadata.AWSAccountId", byAlias)
+		inAWS("GenerateDataKey", "KeyId", fields{"KeyId": "alias/paired", "KeySpec": "AES_256"})
+		inAWS("Decrypt", "KeyId", fields{"CiphertextBlob": blob})
+		inAWS("ReEncrypt", "SourceKeyId", fields{"CiphertextBlob": blob, "DestinationKeyId": "alias/paired"})
+		inAWS("GetKeyPolicy", "Policy", fields{"KeyId": f.lostDefault})
+		inAWS("ListAliases", "Aliases.AliasArn", fields{"KeyId": f.paired})
+		return append(seen, "account in STS: "+h.accountInSTS(t, regionA))
+	}
+	want := observe(admin)
+	for i, got := range observe(admin.at(f.partner)) {
+		if got != want[i] || strings.HasSuffix(got, ": ") {
+			t.Errorf("the partner responds with %s, but the home with %s", got, want[i])
+		}
+	}
+
+	// Local objects keep their own region's ARN, and so does the partner's alias/default.
+	partner := f.partner
+	for list, arns := range map[string][]string{
+		partner.ok(t, "ListKeys", forFirst()).raw:    {f.lost.arn("key/" + f.paired), partner.arn("key/" + f.local)},
+		partner.ok(t, "ListAliases", forFirst()).raw: {f.lost.arn("alias/paired"), partner.arn("alias/default")},
+		partner.ok(t, "ListKeys", nil).raw:           {partner.arn("key/" + f.paired)},
+		partner.callAWSFor(t, regionA, "ListKeys", fields{}).raw: {
+			f.lost.arnInAWS("key/" + f.paired), partner.arnInAWS("key/" + f.local),
+		},
+	} {
+		for _, arn := range arns {
+			if !strings.Contains(list, arn) {
+				t.Errorf("the list lacks %s: %s", arn, list)
+			}
+		}
+	}
+	// An ARN wins over the signature.
+	own := partner.arn("key/" + f.paired)
+	wantTexts(t, partner.ok(t, "DescribeKey", forFirst("KeyId", own)), "KeyMetadata.Arn", own)
+	first := f.lost.arn("key/" + f.paired)
+	wantTexts(t, partner.ok(t, "DescribeKey", params{"KeyId": first}), "KeyMetadata.Arn", first)
+}
+
+// accountInSTS returns the caller's account according to the AWS API, for a request that is signed for a region.
+func (h *harness) accountInSTS(t *testing.T, region string) string {
+	const form = "Action=GetCallerIdentity&Version=2011-06-15"
+	request := h.newAWSRequest("", form)
+	request.Header.Del("X-Amz-Target")
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	recorder := httptest.NewRecorder()
+	h.server.ServeHTTP(recorder, h.signV4(request, form, region, "sts"))
+	_, account, _ := strings.Cut(recorder.Body.String(), "<Account>")
+	account, _, _ = strings.Cut(account, "<")
+	return account
+}
+
+func TestTakeoverEndsReplays(t *testing.T) {
+	f := newFailoverFixture(t)
+	admin := f.lost.newUser(t, allow("kms:*", "*")).at(f.partner)
+	f.lost.ok(t, "DisableKey", params{"KeyId": f.paired})
+	f.advance(time.Minute)
+	early := *admin // it signs with a clock that stands still before the takeover
+	early.clock = new(testClock)
+	early.clock.at.Store(f.partner.clock.at.Load())
+	key := params{"KeyId": f.paired}
+	wantRejected := func(when string) {
+		t.Helper()
+		for i, r := range []reply{
+			early.call(t, "EnableKey", key),
+			early.call(t, "EnableKey", with(key, protocol.ParamRegionID, regionA)),
+			early.call(t, "EnableKey", with(key, protocol.ParamRegionID, regionB)),
+			early.callAWS(t, "EnableKey", fields{"KeyId": f.paired}),
+		} {
+			if !strings.Contains(r.raw, "not dated after") {
+				t.Errorf("%s, replay %d: got %s, want a rejection", when, i, r.raw)
+			}
+		}
+		wantKeyState(t, f.paired, "Disabled", f.partner)
+		early.ok(t, "DisableKey", key)
+		early.ok(t, "DescribeKey", key)
+	}
+	f.takeOver(t, f.partner)
+	wantRejected("after the takeover")
+	f.rejoin(t, f.partner)
+	wantRejected("after the rejoin")
+	f.unpair(t, f.partner)
+	wantRejected("after the unpair")
+	admin.ok(t, "EnableKey", key)
+}
+
+func TestPolicyThatNamesThePartnerHoldsInBothRegions(t *testing.T) {
+	f := newFailoverFixture(t)
+	lost, partner := f.lost, f.partner
+	encrypt := params{"KeyId": f.paired, "Plaintext": b64("x")}
+	wantDenied := func(user *harness) {
+		t.Helper()
+		for _, region := range []*peer{lost, partner} {
+			user.at(region).fails(t, protocol.CodeForbiddenNoPermission, "Encrypt", encrypt)
+			user.at(region).ok(t, "Encrypt", with(encrypt, "KeyId", f.lostDefault))
+		}
+	}
+	partnersARN := partner.arn("key/" + f.paired)
+	byUserPolicy := lost.newUser(t, allow("kms:Encrypt", "*"), deny("kms:Encrypt", partnersARN))
+	wantDenied(byUserPolicy)
+	byUserPolicy.may(t, allow("kms:Encrypt", "*"), deny("kms:*", partnersARN)) // a further version
+	wantDenied(byUserPolicy)
+
+	byKeyPolicy := lost.newUser(t, allow("kms:Encrypt", "*"))
+	principal := `"Principal":{"RAM":["acs:ram::` + partner.account + `:user/` + byKeyPolicy.user + `"]}`
+	lost.setKeyPolicy(t, f.paired, deny("kms:Encrypt", partnersARN, principal))
+	wantDenied(byKeyPolicy)
+	created := lost.ok(t, "CreateKey", params{"Policy": document(deny("kms:Encrypt", partner.arn("key/*"), principal))})
+	byKeyPolicy.fails(t, protocol.CodeForbiddenNoPermission, "Encrypt", with(encrypt, "KeyId", created.text("KeyMetadata.KeyId")))
+
+	local := params{"PolicyName": "own", "PolicyType": "Custom", "PolicyDocument": document(deny("kms:*", partnersARN))}
+	lost.ok(t, "CreatePolicy", with(local, "Local", "true"))
+	wantTexts(t, lost.ok(t, "GetPolicy", local), "DefaultPolicyVersion.PolicyDocument", local["PolicyDocument"])
+}
+
+func TestStatusListsDeniesThatNameThePartnerInVain(t *testing.T) {
+	a := newPeer(t, regionA, Limits{})
+	b := asPeer(t, newHarnessOf(t, Limits{}, regionB, otherAccount))
+	key := a.newKey(t)
+	void := deny("kms:Decrypt", b.arn("key/"+key))
+	user := a.newUser(t, void)
+	a.setKeyPolicy(t, key, deny("kms:Decrypt", b.arn("key/"+key), whom("user/"+user.user)))
+	a.newUser(t, allow("kms:Decrypt", b.arn("key/"+key)), deny("kms:Decrypt", b.arn("key/"+key)+" "+a.arn("key/"+key)))
+	newFailoverFixtureOf(t, a, b)
+	inspector := a.server.replication.service.NewPairInspector()
+	want := func(objects ...protocol.PairObject) {
+		t.Helper()
+		if _, err := inspector.Step(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := a.pairStatus(t).VoidDenies; !slices.Equal(got, objects) {
+			t.Errorf("status lists %v, want %v", got, objects)
+		}
+	}
+	ofKey := protocol.PairObject{Kind: protocol.PairKey, Name: key}
+	want(protocol.PairObject{Kind: protocol.PairPolicy, Name: user.user}, ofKey)
+	user.may(t, void)
+	want(ofKey)
+}
+
+func TestLoadBalancerGetsOnlyRegionsThatServeThePair(t *testing.T) {
+	wantServing(t, "without a pair", []*peer{newPeer(t, regionC, Limits{})})
+	f := newFailoverFixture(t)
+	both := []*peer{f.lost, f.partner}
+	wantServing(t, "in an active pair", both, both...)
+	f.takeOver(t, f.partner)
+	wantServing(t, "after a takeover", both, f.partner)
+	f.rejoin(t, f.partner)
+	wantServing(t, "after the rejoin", both, both...)
+	f.unpair(t, f.partner)
+	wantServing(t, "after the survivor's unpair", both, f.partner)
+}
+
+func TestRebuiltRegionGetsItsDefaultKeyBack(t *testing.T) {
+	f := newFailoverFixture(t)
+	f.takeOver(t, f.partner)
+	status := f.partner.pairStatus(t)
+	if status.PartnerAccount != f.lost.account || status.PartnerDefaultKey != f.lostDefault {
+		t.Fatalf("the survivor reports %+v, want the account %s and the key %s", status, f.lost.account, f.lostDefault)
+	}
+	f.lost = newPeer(t, regionA, Limits{})
+	f.lost.clock.at.Store(f.partner.clock.at.Load())
+	f.lost.newKeyWithAlias(t, protocol.FirstAlias, nil)
+	f.partner.ok(t, "UntrustRegion", params{"Region": regionA})
+	link(t, f.lost, f.partner)
+	f.rejoin(t, f.partner, "DefaultKeyId", status.PartnerDefaultKey)
+	for _, p := range []*peer{f.lost, f.partner} {
+		wantTexts(t, p.ok(t, "DescribeKey", forFirst("KeyId", protocol.FirstAlias)), "KeyMetadata.KeyId", f.lostDefault)
+	}
+}

@@ -1,0 +1,204 @@
+package api
+
+// These tests check what paired regions learn about each other's nodes and settings.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster"
+	"meridian/cluster/replicate"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const sharedName = "kms.example.internal"
+
+// setNodes makes a region seem to have a node for each change of the usual settings. The node of a nil change is down.
+func (p *peer) setNodes(changes ...func(*replicate.NodeProfile)) {
+	p.memories[profileTopic] = nil
+	for i, change := range changes {
+		p.HandlePeerQuery(profileTopic, func(context.Context, []byte) ([]byte, error) {
+			if change == nil {
+				return nil, errors.New("the node is down")
+			}
+			node := replicate.NodeProfile{
+				ID:        p.id + "-" + decimal(int64(i+1)),
+				Endpoint:  p.listener.URL,
+				HostNames: []string{p.id + ".example.internal", sharedName},
+				AWS:       true,
+				Limits:    map[string]int64{"limits.keys": 100},
+			}
+			change(&node)
+			return json.Marshal(node)
+		})
+	}
+}
+
+func usual(*replicate.NodeProfile) {}
+
+func listensOn(endpoint string) func(*replicate.NodeProfile) {
+	return func(n *replicate.NodeProfile) { n.Endpoint = endpoint }
+}
+
+func TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther(t *testing.T) {
+	a, b := pairedPeers(t)
+	(&failoverFixture{lost: a, partner: b}).settle(t)
+	a.setNodes(usual)
+	// want requires that both regions report a fault or a difference with this text, and nothing else.
+	want := func(unready, difference string) {
+		t.Helper()
+		for _, p := range []*peer{a, b} {
+			status := p.pairStatus(t)
+			has := func(texts []string, text string) bool {
+				return text == "" && len(texts) == 0 || text != "" && len(texts) == 1 && strings.Contains(texts[0], text)
+			}
+			if !has(status.Unready, unready) || !has(status.Differences, difference) || status.IsReady() != (unready == "") {
+				t.Errorf("%s reports %+v, want the fault %q and the difference %q", p.id, status, unready, difference)
+			}
+		}
+	}
+	withoutName := func(n *replicate.NodeProfile) { n.HostNames = nil }
+	b.setNodes(withoutName)
+	want("", "no shared name")
+	b.setNodes(usual, usual)
+	want("", "")
+	wantTexts(t, a.ok(t, "DescribeRegions", nil), "Partner.SharedName", sharedName)
+	b.setNodes(usual, withoutName)
+	want("does not accept the shared name "+sharedName+" on "+b.id+"-2", "")
+	b.setNodes(usual, func(n *replicate.NodeProfile) { n.AWS = false })
+	want("cannot serve AWS clients on "+b.id+"-2", "")
+	b.setNodes(usual, nil, func(n *replicate.NodeProfile) { n.Limits["limits.keys"] = 7 })
+	want("", "limits.keys")
+
+	b.setNodes(usual)
+	b.ok(t, "RotateTransportKey", nil)
+	want("", "previous transport key")
+	b.ok(t, "RotateTransportKey", nil)
+	want(a.id+" cannot send key material", "")
+	invitation := a.ok(t, "LinkRegion", b.trustParams(t)).text("Invitation")
+	b.ok(t, "LinkRegion", with(a.trustParams(t), "Invitation", invitation))
+	want("", "")
+}
+
+func TestActivePairLearnsThePartnersEndpoints(t *testing.T) {
+	f := newFailoverFixture(t)
+	a, b := f.lost, f.partner
+	const second, third, balancer = "https://10.0.2.12:9410", "https://10.0.2.13:9410", "https://balancer.invalid:9410"
+	trust := b.trustParams(t)
+	a.ok(t, "TrustRegion", with(trust, "Endpoints", b.listener.URL+","+balancer))
+	a.setNodes(usual)
+	// want lets a region ask its partner, and then checks the endpoints that a knows.
+	want := func(asker *peer, endpoints ...string) {
+		t.Helper()
+		asker.pairStatus(t)
+		listed := a.ok(t, "ListTrustedRegions", nil)
+		wantTexts(t, listed, "Regions.Region.Endpoints", strings.Join(endpoints, ","))
+		wantTexts(t, listed, "Regions.Region.Fingerprint", trust["Fingerprint"])
+	}
+	b.setNodes(usual, listensOn(second), listensOn("http://10.0.2.14:9410"), listensOn(a.listener.URL))
+	want(a, b.listener.URL, balancer, second)
+	b.setNodes(usual, nil, listensOn(third))
+	want(b, b.listener.URL, balancer, second, third)
+	b.setNodes(usual, listensOn(third))
+	want(a, b.listener.URL, balancer, third)
+	before := a.index
+	want(a, b.listener.URL, balancer, third)
+	if a.index != before {
+		t.Errorf("a comparison that finds nothing new has written %d commands", a.index-before)
+	}
+
+	a.ok(t, "TrustRegion", with(trust, "Endpoints", balancer)) // the operator has chosen the route
+	want(b, balancer)
+	a.ok(t, "TrustRegion", trust)
+	f.takeOver(t, a)
+	b.setNodes(usual, listensOn(second))
+	want(b, b.listener.URL)
+}
+
+// olderPartner is a link to a region of the release at feature level 8, or, with isUntrusted, to one that rejects it.
+type olderPartner struct {
+	replicate.Transport
+	isUpgraded, isUntrusted bool
+}
+
+func (o *olderPartner) Send(
+	ctx context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, encoded []byte,
+) (replicate.Reply, error) {
+	request := new(storepb.SyncRequest)
+	if err := proto.Unmarshal(encoded, request); err != nil {
+		return replicate.Reply{}, err
+	}
+	if o.isUntrusted || len(request.Profile) > 0 && !o.isUpgraded {
+		return replicate.Reply{}, &replicate.RejectedError{Text: "rejected"}
+	}
+	return o.Transport.Send(ctx, peer, secret, encoded)
+}
+
+func TestRegionStoresThePartnersFeatureLevel(t *testing.T) {
+	older := new(olderPartner)
+	h := newHarnessOf(t, Limits{}, regionA, testAccount)
+	h.server, h.identity = h.newServer(t, Limits{}, func(cfg *Config) {
+		cfg.adjustReplication = func(service *replicate.Config) {
+			older.Transport = service.Transport
+			service.Transport = older
+		}
+	})
+	f := newFailoverFixtureOf(t, asPeer(t, h), asPeer(t, newHarnessOf(t, Limits{}, regionB, otherAccount)))
+	a := f.lost
+	want := func(level uint32) {
+		t.Helper()
+		if _, err := a.server.replication.service.NewPairInspector().Step(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := a.server.PairStatus().PartnerLevel; got != level {
+			t.Errorf("the partner's feature level is stored as %d, want %d", got, level)
+		}
+	}
+	older.isUntrusted = true
+	want(0)
+	older.isUntrusted = false
+	want(store.PairLevel)
+	a.ok(t, "DisableKey", params{"KeyId": f.paired})
+	wantKeyState(t, f.paired, "Disabled", f.partner)
+	if status := a.pairStatus(t); !status.IsReady() || !slices.ContainsFunc(status.Differences, func(text string) bool {
+		return strings.Contains(text, "not compared")
+	}) {
+		t.Errorf("with an older partner, the region reports %+v; want it ready, and not compared", status)
+	}
+	older.isUpgraded = true
+	want(store.FeatureLevel)
+
+	older.isUpgraded = false // the partner is rebuilt with the older release
+	f.takeOver(t, a)
+	a.ok(t, "RejoinRegion", params{"Region": regionB, "Account": otherAccount, "Generation": "2", "Role": "survivor"})
+	if got := a.server.PairStatus().PartnerLevel; got != 0 {
+		t.Errorf("a rejoin keeps the partner's former feature level, %d", got)
+	}
+}
+
+// Until a region has raised its feature level, its older nodes must understand all that it stores.
+func TestPairAtTheEarlierFeatureLevelStoresNothingNew(t *testing.T) {
+	atLevel := func(region, account string) *peer {
+		h := newHarnessOf(t, Limits{}, region, account)
+		h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PairLevel)})
+		h.keepsLevel = true
+		return asPeer(t, h)
+	}
+	f := newFailoverFixtureOf(t, atLevel(regionA, testAccount), atLevel(regionB, otherAccount))
+	f.takeOver(t, f.partner)
+	f.partner.ok(t, "CreateKey", forFirst())
+	f.rejoin(t, f.partner)
+	f.partner.pairStatus(t)
+	p, err := store.FromView(f.partner.store, (*store.View).Pair)
+	if err != nil || p.KeepsName || p.PartnerFacts != nil {
+		t.Errorf("at feature level 8, the region stores %v (%v)", p, err)
+	}
+}
