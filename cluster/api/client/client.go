@@ -8,7 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
+	"net/http/httptrace"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -36,9 +37,10 @@ const (
 // [Config.Failover]. It is safe for concurrent use.
 type Client struct {
 	cfg       Config
-	endpoints []*url.URL
+	endpoints []*endpoint
+	ring      []*endpoint // endpoints twice, so that each order in which calls try them is a subslice
 	http      *http.Client
-	current   atomic.Uint32   // index of the endpoint that responded last
+	current   atomic.Uint32   // index of the endpoint that responded last, or won a race
 	outage    outageTracker   // used only with cfg.Failover or partner
 	partner   *Client         // calls cfg.PartnerEndpoints; nil without them
 	probe     backgroundProbe // used only with partner
@@ -82,6 +84,10 @@ func (c *Client) Close() {
 // arrives. A write does not, because it may have been applied: after a broken connection, its error matches
 // [ErrOutcomeUnknown]. For failover to another region, see [Config.PartnerEndpoints] and [Config.Failover].
 //
+// Call does not wait for a silent node. After 0.3 s without a connection, it connects to the other endpoints too, and
+// sends the request to the first that responds. If a request was sent and its response is late, Call checks the node
+// with a new connection. A read or a cryptographic action moves on after 1.4 s if only another node responds.
+//
 // Use errors.As to find an [*Error] for an error response, or a [*TransportError] if no response arrived. If every
 // endpoint fails, the result joins the errors of all attempts.
 func (c *Client) Call(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
@@ -123,6 +129,17 @@ type apiCall struct {
 	signer          *credentials // set by callRegion; nil for the exchange of a token, which is not signed
 }
 
+// isIdempotent reports whether the call may be repeated although a node may have acted on it.
+func (call *apiCall) isIdempotent() bool {
+	return !IsWrite(call.action) || call.action == protocol.ActionSyncKeys
+}
+
+// callOptions say how long a call waits for one region.
+type callOptions struct {
+	timeout  time.Duration // limits each attempt
+	fallback *Client       // unless nil, the region that gets the call if this one is unreachable
+}
+
 // call sends a call to the client's region or, where the configuration allows it, to the partner or the failover region.
 func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, error) {
 	if c.partner != nil && call.worksInPartner() {
@@ -131,45 +148,62 @@ func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, er
 	if c.cfg.Failover != nil && call.worksInReplica() {
 		return c.callWithFailover(ctx, call, out)
 	}
-	return c.callRegion(ctx, call, c.cfg.Timeout, out)
+	return c.callRegion(ctx, call, c.asLastRegion(), out)
 }
 
-// callRegion sends a call to the client's own region, with its access key or a session. timeout limits each attempt.
-func (c *Client) callRegion(ctx context.Context, call *apiCall, timeout time.Duration, out any) (Response, error) {
+// callRegion sends a call to the client's own region, with its access key or a session.
+func (c *Client) callRegion(ctx context.Context, call *apiCall, opts callOptions, out any) (Response, error) {
 	if c.cfg.Workload != nil {
-		return c.callWithSession(ctx, call, timeout, out)
+		return c.callWithSession(ctx, call, opts, out)
 	}
-	return c.callEndpoints(ctx, call.signedWith(c.cfg.accessKey()), timeout, out)
+	return c.callEndpoints(ctx, call.signedWith(c.cfg.accessKey()), opts, out)
 }
 
-// callEndpoints tries each endpoint at most once, starting with the one that responded last, until an attempt succeeds
-// or fails in a way that rules out failover.
-func (c *Client) callEndpoints(ctx context.Context, call *apiCall, timeout time.Duration, out any) (Response, error) {
-	action := call.action
-	first := int(c.current.Load())
+// callEndpoints tries one endpoint after another, starting with the current one, until each has failed, or an attempt
+// succeeds or fails in a way that rules out failover. A race may change the order, or rule out the remaining endpoints.
+func (c *Client) callEndpoints(ctx context.Context, call *apiCall, opts callOptions, out any) (Response, error) {
+	first := c.current.Load()
+	remaining := c.ring[first:][:len(c.endpoints)]
 	var failures []error
-	var resp Response
-	for i := range c.endpoints {
-		index := (first + i) % len(c.endpoints)
-		var err error
-		resp, err = c.attempt(ctx, c.endpoints[index], call, timeout, out)
-		if err == nil || !shouldFailOver(ctx, action, err) {
-			if index != first {
-				c.current.Store(uint32(index))
+	var winner *endpoint
+	for {
+		r := &race{callOptions: opts, client: c, node: remaining[0], isIdempotent: call.isIdempotent()}
+		if winner == nil {
+			r.others = remaining[1:]
+		} else { // a winner does not race again, or two slow nodes could take turns forever
+			r.fallback = nil
+		}
+		resp, err := c.attempt(ctx, r, call, out)
+		if err == nil || !shouldFailOver(ctx, call, err) {
+			if r.node.index != first {
+				c.current.Store(r.node.index)
 			}
 			return resp, err
 		}
-		failures = append(failures, err)
+		winner = r.winner
+		keepsTurn := winner != nil && errors.Is(err, errSilent) && isOutage(err) // it may only have been slower
+		if !keepsTurn {
+			failures = append(failures, err)
+			remaining = remaining[1:]
+		}
+		if len(remaining) == len(r.failures) {
+			return resp, joinFailures(append(failures, r.failures...))
+		}
+		if i := slices.Index(remaining, winner); i > 0 {
+			remaining = slices.Concat(remaining[i:], remaining[:i])
+		}
+		if !isOutage(err) {
+			opts.fallback = nil
+		}
 	}
-	return resp, joinFailures(failures)
 }
 
 // shouldFailOver reports whether a failed attempt may be repeated at another endpoint.
-func shouldFailOver(ctx context.Context, action string, err error) bool {
+func shouldFailOver(ctx context.Context, call *apiCall, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	isIdempotent := !IsWrite(action) || action == protocol.ActionSyncKeys
+	isIdempotent := call.isIdempotent()
 	if apiErr, ok := errors.AsType[*Error](err); ok {
 		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && isIdempotent
 	}
@@ -198,22 +232,33 @@ func IsWrite(action string) bool { return protocol.IsWrite(action) }
 // errMalformedResponse is wrapped by the error for a response that arrived but cannot be decoded.
 var errMalformedResponse = errors.New("cannot read the response")
 
-// attempt sends one request to one endpoint. timeout does not apply to a download, which has its own.
-func (c *Client) attempt(
-	ctx context.Context, endpoint *url.URL, call *apiCall, timeout time.Duration, out any,
-) (Response, error) {
-	if call.stream {
-		return c.attemptStream(ctx, endpoint, call)
+// attempt sends one request to r.node, while r watches it. A download's stream takes over the context and the timer.
+func (c *Client) attempt(ctx context.Context, r *race, call *apiCall, out any) (Response, error) {
+	requestCtx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
+	r.cancel = cancel
+	r.start(ctx)
+	resp, err := c.roundTrip(requestCtx, r.node, &r.conn, call, out)
+	timer.Stop()
+	r.finish(err)
+	if resp.Stream != nil {
+		resp.Stream = &downloadStream{resp.Stream, resp.Endpoint, timer, r.timeout, cancel}
+		return resp, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return c.roundTrip(ctx, endpoint, call, out)
+	cancel(nil)
+	if ctx.Err() != nil && errors.Is(err, errNotConnected) { // the caller may have given up while finish waited
+		err = r.node.connectionError(context.Cause(ctx))
+	}
+	return resp, err
 }
 
 // roundTrip signs and sends one request and reads the response. It wipes its own copies of the parameters, which may
 // include a plaintext.
-func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall, out any) (Response, error) {
+func (c *Client) roundTrip(
+	ctx context.Context, node *endpoint, conn *connTracker, call *apiCall, out any,
+) (Response, error) {
 	action := call.action
+	endpoint := node.url
 	signed := c.sign(endpoint, call)
 	defer clear(signed.stringToSign)
 	var wiper formWiper
@@ -221,16 +266,19 @@ func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall
 		wiper.form = signed.body
 	}
 	defer wiper.finish()
-	req, err := signed.newHTTPRequest(ctx)
+	var trace httptrace.ClientTrace
+	conn.addHooks(&trace)
+	wiper.addHooks(&trace)
+	req, err := signed.newHTTPRequest(httptrace.WithClientTrace(ctx, &trace))
 	if err != nil {
 		return Response{}, err
 	}
 	resp := Response{Endpoint: endpoint.String()}
-	var conn connTracker
-	httpResp, err := c.http.Do(conn.trace(wiper.trace(req)))
+	httpResp, err := c.http.Do(req)
 	if err != nil {
 		return resp, newTransportError(action, endpoint, conn.classify(err))
 	}
+	node.responses.Add(1)
 	resp.RequestID = httpResp.Header.Get("X-Acs-Request-Id")
 	resp.Region = httpResp.Header.Get("X-Meridian-Region")
 	resp.Node = httpResp.Header.Get("X-Meridian-Node")

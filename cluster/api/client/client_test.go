@@ -285,7 +285,7 @@ func TestFIPSOnly(t *testing.T) {
 		case err != nil:
 			t.Errorf("scheme %d: %v", scheme, err)
 		default:
-			c.sign(c.endpoints[0], &apiCall{action: "ListKeys", version: DefaultVersion})
+			c.sign(c.endpoints[0].url, &apiCall{action: "ListKeys", version: DefaultVersion})
 			c.Close()
 		}
 	}

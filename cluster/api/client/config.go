@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,7 +39,7 @@ const (
 // AccessKeyID and Secret or Workload.
 type Config struct {
 	// Endpoints lists nodes of one region, as https://HOST:PORT or http://HOST:PORT. A call tries them in order,
-	// starting with the endpoint that responded last.
+	// starting with the endpoint that responded last, and passes over a silent one: see [Client.Call].
 	Endpoints []string
 	// AccessKeyID and Secret are the access key.
 	AccessKeyID string
@@ -69,6 +70,7 @@ type Config struct {
 	// [ErrUnreachable] defines it, and never after a denial, a disabled key or any other definite response. The
 	// response's Region says which region served. If both regions fail, the error is a [*FailoverError].
 	//
+	// A region whose nodes are all silent for 1.4 s is unreachable as soon as the other region accepts a connection.
 	// If a call's context has a deadline, this region's endpoints share the first half of the time, so that a region
 	// that hangs leaves time for the other. After a failover, calls go to the second region first, and to this one
 	// only if they fail there. Every five seconds, one call tries this region first, and all calls return to it once
@@ -87,6 +89,7 @@ type Config struct {
 	// An alias or ARN names the same key in the partner as here. If the partner lacks the key, because it is not
 	// paired, the error matches ErrUnreachable. In a batch, the items of such a key fail as if it did not exist.
 	//
+	// A region whose nodes are all silent for 1.4 s is unreachable as soon as the partner accepts a connection.
 	// If a call's context has a deadline, this region's endpoints share the first half of the time. After a failover,
 	// calls go to the partner first. The client checks this region in the background, at most every five seconds and
 	// only while it has calls, and returns to it once it responds.
@@ -119,6 +122,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	var err error
 	c.endpoints, err = parseEndpoints(cfg.Endpoints)
+	c.ring = slices.Concat(c.endpoints, c.endpoints)
 	problems = append(problems, err)
 	if cfg.Workload != nil {
 		problems = append(problems, cfg.checkWorkload())
@@ -180,7 +184,7 @@ func New(cfg Config) (*Client, error) {
 }
 
 // parseEndpoints parses base URLs. Its error lists every invalid one.
-func parseEndpoints(endpoints []string) (parsed []*url.URL, _ error) {
+func parseEndpoints(endpoints []string) (parsed []*endpoint, _ error) {
 	var problems []error
 	for _, e := range endpoints {
 		u, err := url.Parse(e)
@@ -191,7 +195,7 @@ func parseEndpoints(endpoints []string) (parsed []*url.URL, _ error) {
 			problems = append(problems,
 				fmt.Errorf("client: endpoint %q: must be http://HOST:PORT or https://HOST:PORT", e))
 		} else {
-			parsed = append(parsed, u)
+			parsed = append(parsed, &endpoint{url: u, index: uint32(len(parsed))})
 		}
 	}
 	return parsed, errors.Join(problems...)

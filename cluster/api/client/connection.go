@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -19,18 +20,55 @@ var (
 	ErrReset = errors.New("the new connection was reset")
 )
 
-// connTracker records whether a request got a connection, and whether that connection had been used before.
-type connTracker struct{ connected, reused bool }
+// endpoint is one of Config.Endpoints.
+type endpoint struct {
+	url       *url.URL
+	index     uint32
+	responses atomic.Uint32 // counts responses, so that a slow call can tell that the node serves others
+}
 
-// trace returns a copy of req that reports its connections to c.
-func (c *connTracker) trace(req *http.Request) *http.Request {
-	return req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		GetConn: func(string) { c.connected = false }, // called again if the transport retries
-		GotConn: func(info httptrace.GotConnInfo) {
-			c.connected = true
-			c.reused = c.reused || info.Reused
-		},
-	}))
+// connectionError returns the error of an attempt that could not connect to e.
+func (e *endpoint) connectionError(err error) error {
+	return &TransportError{Endpoint: e.url.String(), Err: &taggedError{errNotConnected, err}}
+}
+
+// connTracker records whether a request got a connection, and whether that connection had been used before.
+type connTracker struct {
+	mu                           sync.Mutex
+	connected, reused, forbidden bool
+}
+
+// addHooks makes trace report the request's connections to c.
+func (c *connTracker) addHooks(trace *httptrace.ClientTrace) {
+	trace.GetConn = func(string) { // called again if the transport retries
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.connected = false
+	}
+	trace.GotConn = func(info httptrace.GotConnInfo) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.forbidden {
+			_ = info.Conn.Close() // the transport may write a request although its context has been cancelled
+			return
+		}
+		c.connected = true
+		c.reused = c.reused || info.Reused
+	}
+}
+
+func (c *connTracker) isConnected() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.connected
+}
+
+// forbid makes sure that the request is never sent. It returns false if the request already has a connection.
+func (c *connTracker) forbid() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.forbidden = !c.connected
+	return c.forbidden
 }
 
 // classify tags the error of a request that got no response with errNotConnected or ErrReset, where one applies. It

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"time"
 )
 
@@ -14,20 +13,6 @@ import (
 // download. Download does not fail over once the stream has started.
 func (c *Client) Download(ctx context.Context, action string, params map[string]string) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, stream: true}, nil)
-}
-
-// attemptStream is like attempt for a download. On success, the returned stream owns the request's context.
-func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, call *apiCall) (Response, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stall := time.AfterFunc(c.cfg.Timeout, func() { cancel(context.DeadlineExceeded) })
-	resp, err := c.roundTrip(ctx, endpoint, call, nil)
-	stall.Stop()
-	if err != nil {
-		cancel(nil)
-		return resp, err
-	}
-	resp.Stream = &downloadStream{resp.Stream, resp.Endpoint, stall, c.cfg.Timeout, cancel}
-	return resp, nil
 }
 
 // ErrDownloadInterrupted matches the error of a download whose connection broke or stalled before the end.

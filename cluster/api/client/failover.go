@@ -74,13 +74,13 @@ func (c *Client) callWithFailover(ctx context.Context, call *apiCall, out any) (
 	if skip {
 		return c.callFailoverFirst(ctx, call, out)
 	}
-	resp, firstErr := c.callRegion(ctx, call, c.timeoutWithReserve(ctx), out)
+	second := c.cfg.Failover
+	resp, firstErr := c.callRegion(ctx, call, c.asFirstRegion(ctx, second), out)
 	c.outage.record(ctx, firstErr, isProbe)
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
-	second := c.cfg.Failover
-	resp, secondErr := second.callRegion(ctx, call.forReplica(), second.cfg.Timeout, out)
+	resp, secondErr := second.callRegion(ctx, call.forReplica(), second.asLastRegion(), out)
 	if secondErr != nil {
 		return resp, c.newFailoverError(firstErr, secondErr)
 	}
@@ -92,11 +92,11 @@ func (c *Client) callWithFailover(ctx context.Context, call *apiCall, out any) (
 // without a replica.
 func (c *Client) callFailoverFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
 	second := c.cfg.Failover
-	secondResp, secondErr := second.callRegion(ctx, call.forReplica(), second.timeoutWithReserve(ctx), out)
+	secondResp, secondErr := second.callRegion(ctx, call.forReplica(), second.asFirstRegion(ctx, c), out)
 	if secondErr == nil || ctx.Err() != nil {
 		return secondResp, secondErr
 	}
-	resp, firstErr := c.callRegion(ctx, call, c.cfg.Timeout, out)
+	resp, firstErr := c.callRegion(ctx, call, c.asLastRegion(), out)
 	c.outage.record(ctx, firstErr, false)
 	timedOut := errors.Is(firstErr, context.DeadlineExceeded)
 	if errors.Is(firstErr, ErrUnreachable) || timedOut {
@@ -115,6 +115,14 @@ func (c *Client) newFailoverError(first, second error) error {
 		needsFirst:      c.partner != nil && lacksKey(second),
 	}
 }
+
+// asFirstRegion returns the options for a call that fails over to fallback if c's region is unreachable.
+func (c *Client) asFirstRegion(ctx context.Context, fallback *Client) callOptions {
+	return callOptions{timeout: c.timeoutWithReserve(ctx), fallback: fallback}
+}
+
+// asLastRegion returns the options for a call that has no other region to go to.
+func (c *Client) asLastRegion() callOptions { return callOptions{timeout: c.cfg.Timeout} }
 
 // timeoutWithReserve returns a timeout for one attempt that lets the client try all its endpoints in half of the time
 // until the deadline of ctx. The other half is reserved for another region.

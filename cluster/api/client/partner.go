@@ -81,14 +81,14 @@ func (c *Client) callPair(ctx context.Context, call *apiCall, out any) (Response
 	if skip || isProbe {
 		return c.callPartnerFirst(ctx, call, out)
 	}
-	resp, firstErr := c.callRegion(ctx, call, c.timeoutWithReserve(ctx), out)
+	resp, firstErr := c.callRegion(ctx, call, c.asFirstRegion(ctx, c.partner), out)
 	if c.outage.record(ctx, firstErr, false) && c.cfg.OnOutage != nil {
 		c.cfg.OnOutage(firstErr)
 	}
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
-	resp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), c.cfg.Timeout, out)
+	resp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), c.partner.asLastRegion(), out)
 	if secondErr != nil {
 		return resp, c.newFailoverError(firstErr, secondErr)
 	}
@@ -98,13 +98,13 @@ func (c *Client) callPair(ctx context.Context, call *apiCall, out any) (Response
 // callPartnerFirst calls the partner, and the client's own region only if the partner gives no definite response about
 // the key.
 func (c *Client) callPartnerFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
-	timeout := c.partner.timeoutWithReserve(ctx)
-	secondResp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), timeout, out)
+	opts := c.partner.asFirstRegion(ctx, c)
+	secondResp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), opts, out)
 	mayServeHere := errors.Is(secondErr, ErrUnreachable) || lacksKey(secondErr) || errors.Is(secondErr, errNotConnected)
 	if !mayServeHere || ctx.Err() != nil {
 		return secondResp, secondErr
 	}
-	resp, firstErr := c.callRegion(ctx, call, c.cfg.Timeout, out)
+	resp, firstErr := c.callRegion(ctx, call, c.asLastRegion(), out)
 	c.outage.record(ctx, firstErr, false)
 	if errors.Is(firstErr, ErrUnreachable) || errors.Is(firstErr, context.DeadlineExceeded) {
 		return secondResp, c.newFailoverError(firstErr, secondErr)
@@ -116,7 +116,7 @@ func (c *Client) callPartnerFirst(ctx context.Context, call *apiCall, out any) (
 // A rejection ends the outage too, so that the partner does not keep serving a caller that this region denies.
 func (c *Client) probeRegion(ctx context.Context) {
 	call := &apiCall{action: protocol.ActionDescribeRegions, version: protocol.KMSVersion}
-	resp, err := c.callRegion(ctx, call, c.cfg.Timeout, nil)
+	resp, err := c.callRegion(ctx, call, c.asLastRegion(), nil)
 	if err != nil && resp.Region == "" { // such as a rebuilt region with another CA, or a proxy's error page
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}

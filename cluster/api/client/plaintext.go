@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"encoding/base64"
-	"net/http"
 	"net/http/httptrace"
 	"sync"
 	"unsafe"
@@ -50,12 +49,10 @@ type formWiper struct {
 	sending, finished bool
 }
 
-// trace returns a copy of req that tells w when the transport starts and stops sending the body.
-func (w *formWiper) trace(req *http.Request) *http.Request {
-	return req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		WroteHeaders: func() { w.setFlag(&w.sending, true) },
-		WroteRequest: func(httptrace.WroteRequestInfo) { w.setFlag(&w.sending, false) },
-	}))
+// addHooks makes trace tell w when the transport starts and stops sending the body.
+func (w *formWiper) addHooks(trace *httptrace.ClientTrace) {
+	trace.WroteHeaders = func() { w.setFlag(&w.sending, true) }
+	trace.WroteRequest = func(httptrace.WroteRequestInfo) { w.setFlag(&w.sending, false) }
 }
 
 // finish records that the attempt is over.

@@ -266,7 +266,7 @@ func (c *Client) explain(call *apiCall) (string, error) {
 	if c.cfg.Workload != nil {
 		signer = &credentials{"{AccessKeyId of the session}", crypto.Secret("{AccessKeySecret}"), "{SecurityToken}"}
 	}
-	s := c.sign(c.endpoints[c.current.Load()], call.signedWith(signer))
+	s := c.sign(c.endpoints[c.current.Load()].url, call.signedWith(signer))
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "POST / HTTP/1.1\nHost: %s\n", s.endpoint.Host)
 	for _, h := range s.headers {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 )
 
 // ErrUnreachable matches the error of a call for which every endpoint of the region was tried and none could serve:
@@ -44,20 +45,24 @@ func isOutage(err error) bool {
 	if !errors.Is(err, errNotConnected) {
 		return true // an established connection broke or timed out
 	}
-	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
-		return true
-	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNoRoute)
+	return isTimeout(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNoRoute)
+}
+
+func areOutages(failures []error) bool {
+	return !slices.ContainsFunc(failures, func(err error) bool { return !isOutage(err) })
+}
+
+func isTimeout(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
 }
 
 // joinFailures joins the errors of the attempts at all endpoints. If each is an outage, the result also matches
 // ErrUnreachable.
 func joinFailures(failures []error) error {
 	joined := errors.Join(failures...)
-	for _, err := range failures {
-		if !isOutage(err) {
-			return joined
-		}
+	if !areOutages(failures) {
+		return joined
 	}
 	return &taggedError{ErrUnreachable, joined}
 }

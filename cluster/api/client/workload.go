@@ -94,13 +94,13 @@ type session struct {
 
 // callWithSession sends a call with the current session. A region applies nothing of a call whose session has ended, so
 // even a write can be sent again.
-func (c *Client) callWithSession(ctx context.Context, call *apiCall, timeout time.Duration, out any) (Response, error) {
+func (c *Client) callWithSession(ctx context.Context, call *apiCall, opts callOptions, out any) (Response, error) {
 	for isRetry := false; ; isRetry = true {
-		s, resp, err := c.currentSession(ctx, timeout)
+		s, resp, err := c.currentSession(ctx, opts)
 		if err != nil {
 			return resp, err
 		}
-		resp, err = c.callEndpoints(ctx, call.signedWith(&s.credentials), timeout, out)
+		resp, err = c.callEndpoints(ctx, call.signedWith(&s.credentials), opts, out)
 		if apiErr, ok := errors.AsType[*Error](err); !ok || apiErr.Code != protocol.CodeInvalidSecurityTokenExpired {
 			return resp, err
 		}
@@ -113,7 +113,7 @@ func (c *Client) callWithSession(ctx context.Context, call *apiCall, timeout tim
 
 // currentSession returns a session that has not expired, or the response and the error of a failed exchange. One call at
 // a time exchanges the token. The others wait for it only if they have no session.
-func (c *Client) currentSession(ctx context.Context, timeout time.Duration) (*session, Response, error) {
+func (c *Client) currentSession(ctx context.Context, opts callOptions) (*session, Response, error) {
 	now := c.cfg.Now()
 	if s := c.session.Load(); s != nil && now.Before(s.expires) {
 		postponed := *s
@@ -122,7 +122,7 @@ func (c *Client) currentSession(ctx context.Context, timeout time.Duration) (*se
 			return s, Response{}, nil
 		}
 		// The old session still works, and the exchange after its end reports the error if that persists.
-		if renewed, _, err := c.exchange(ctx, timeout); err == nil {
+		if renewed, _, err := c.exchange(ctx, opts); err == nil {
 			return renewed, Response{}, nil
 		}
 		return &postponed, Response{}, nil
@@ -130,18 +130,18 @@ func (c *Client) currentSession(ctx context.Context, timeout time.Duration) (*se
 	select {
 	case c.exchanging <- struct{}{}:
 		defer func() { <-c.exchanging }()
-	case <-time.After(timeout): // the region hangs, so this call must find that out for itself
+	case <-time.After(opts.timeout): // the region hangs, so this call must find that out for itself
 	case <-ctx.Done():
 		return nil, Response{}, context.Cause(ctx)
 	}
 	if s := c.session.Load(); s != nil && c.cfg.Now().Before(s.expires) {
 		return s, Response{}, nil
 	}
-	return c.exchange(ctx, timeout)
+	return c.exchange(ctx, opts)
 }
 
 // exchange gets a new session, and makes it the current one.
-func (c *Client) exchange(ctx context.Context, timeout time.Duration) (*session, Response, error) {
+func (c *Client) exchange(ctx context.Context, opts callOptions) (*session, Response, error) {
 	w := c.cfg.Workload
 	token, err := textfile.ReadFile(w.TokenFile, maxTokenFileBytes)
 	if err != nil {
@@ -166,7 +166,7 @@ func (c *Client) exchange(ctx context.Context, timeout time.Duration) (*session,
 	}
 	call := &apiCall{action: protocol.ActionAssumeRoleWithOIDC, version: STSVersion, params: params}
 	now := c.cfg.Now()
-	resp, err := c.callEndpoints(ctx, call, timeout, &out)
+	resp, err := c.callEndpoints(ctx, call, opts, &out)
 	clear(resp.Body)
 	resp.Body = nil
 	got := out.Credentials

@@ -36,6 +36,7 @@
 //	PairWrites         time ÷ (three local writes + two round trips)            1
 //	                   requests and further commands while the partner is away  0
 //	PairKeys, PairIdle time and idle share of a core, per 10,000 keys           60 s, 1%
+//	SilentRegion       added to a command and to a client's first call          2 s
 //	Console            page at 10,000 keys ÷ at 1,000 keys                      2
 //	                   the same for a search and for the audit page             10
 //	TestFlood…         resident memory, and failed calls of others              400 MB, 0

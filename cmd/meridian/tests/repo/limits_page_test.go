@@ -16,8 +16,8 @@ import (
 // Each figure of docs/reference/limits.md is a link to the constant that it comes from: [64 KiB](../file.go "Name").
 func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
 	read := func(name string) string { return readFile(t, filepath.Join("docs/reference", name)) }
-	asNumbers := strings.NewReplacer(",", "", " KiB", "<<10", " MiB", "<<20", " s", "", " minutes", "*60", " hours", "*3600", " days", "*86400",
-		"time.Second", "1", "time.Minute", "60", "time.Hour", "3600")
+	asNumbers := strings.NewReplacer(",", "", " KiB", "<<10", " MiB", "<<20", " ms", "*0.001", " s", "", " minutes", "*60", " hours", "*3600", " days", "*86400",
+		"time.Millisecond", "0.001", "time.Second", "1", "time.Minute", "60", "time.Hour", "3600")
 	page := read("limits.md")
 	figures := regexp.MustCompile(`\[([^]]+)\]\((\S+\.go) "(\w+)"\)`).FindAllStringSubmatch(page, -1)
 	if len(figures) < 40 {

@@ -1,0 +1,472 @@
+package client
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/test/bufconn"
+
+	"meridian/cluster/api/protocol"
+)
+
+// simNode is a TLS server on a simulated network, for use with testing/synctest.
+type simNode struct {
+	url             string
+	listener        *bufconn.Listener
+	handler         switchable
+	silent          atomic.Bool  // all packets are dropped
+	frozen          atomic.Bool  // TCP connects, but nothing is read
+	refusing        atomic.Bool  // new connections are refused
+	latency         atomic.Int64 // of a new connection
+	dials, requests atomic.Int32
+	open            atomic.Int32 // connections that the client has not closed
+}
+
+// simListener accepts connections whose timeouts are temporary errors. With those of bufconn, crypto/tls would end a
+// connection after one request.
+type simListener struct{ net.Listener }
+
+func (l simListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return acceptedConn{conn}, err
+}
+
+type acceptedConn struct{ net.Conn }
+
+func (c acceptedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if isTimeout(err) {
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
+}
+
+// simConn is the client's end of a connection.
+type simConn struct {
+	net.Conn
+	node   *simNode
+	closed sync.Once
+}
+
+func (c *simConn) Write(b []byte) (int, error) {
+	if c.node.silent.Load() || c.node.frozen.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *simConn) Close() error {
+	c.closed.Do(func() { c.node.open.Add(-1) })
+	return c.Conn.Close()
+}
+
+func (n *simNode) dial(ctx context.Context) (net.Conn, error) {
+	n.dials.Add(1)
+	wait := time.Duration(n.latency.Load())
+	var failure error
+	switch {
+	case n.silent.Load():
+		wait = dialTimeout
+		failure = os.ErrDeadlineExceeded
+	case n.refusing.Load():
+		failure = syscall.ECONNREFUSED
+	}
+	select {
+	case <-ctx.Done():
+		failure = ctx.Err()
+	case <-time.After(wait):
+	}
+	if failure != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: failure}
+	}
+	conn, err := n.listener.Dial()
+	n.open.Add(1)
+	return &simConn{Conn: conn, node: n}, err
+}
+
+// simPair is two regions of three nodes.
+type simPair struct {
+	*testing.T
+	own, partner []*simNode
+	roots        *x509.CertPool
+}
+
+// simulate runs a test on a simulated clock, and then checks that its clients have closed every connection.
+func simulate(t *testing.T, name string, test func(p *simPair)) {
+	t.Run(name, func(t *testing.T) {
+		// The race detector of Go 1.26 crashes if two threads run simulated timers: see clustertest.Simulate.
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+		synctest.Test(t, func(t *testing.T) {
+			p := &simPair{T: t, roots: x509.NewCertPool()}
+			for i := range 3 {
+				p.own = append(p.own, p.startNode(10+i))
+				p.partner = append(p.partner, p.startNode(20+i))
+			}
+			test(p)
+		})
+	})
+}
+
+func (p *simPair) startNode(port int) *simNode {
+	n := &simNode{url: fmt.Sprint("https://example.com:", port), listener: bufconn.Listen(1 << 16)}
+	n.handler.set(respondWith(200, okBody))
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		n.requests.Add(1)
+		n.handler.serve(w, r)
+	}
+	server := &httptest.Server{
+		Listener: simListener{n.listener},
+		Config:   &http.Server{Handler: http.HandlerFunc(handler), ErrorLog: log.New(io.Discard, "", 0)},
+	}
+	server.StartTLS()
+	p.roots.AddCert(server.Certificate())
+	p.Cleanup(func() {
+		time.Sleep(time.Minute)
+		if open := n.open.Load(); open != 0 {
+			p.Errorf("%d connections to %s are still open, want 0", open, n.url)
+		}
+		server.Close()
+	})
+	return n
+}
+
+func urlsOf(nodes []*simNode) (urls []string) {
+	for _, n := range nodes {
+		urls = append(urls, n.url)
+	}
+	return urls
+}
+
+// client returns a client for nodes. It uses the simulated network, and no proxy.
+func (p *simPair) client(nodes []*simNode, change func(*Config)) *Client {
+	c := newClient(p.T, change, urlsOf(nodes)...)
+	for region := c; region != nil; region = region.partner {
+		transport := region.http.Transport.(*http.Transport)
+		transport.Proxy = http.ProxyURL(nil)
+		transport.TLSClientConfig.RootCAs = p.roots
+		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+			all := slices.Concat(p.own, p.partner)
+			return all[slices.Index(urlsOf(all), "https://"+address)].dial(ctx)
+		}
+	}
+	return c
+}
+
+func (p *simPair) withPartner(cfg *Config) {
+	cfg.Region = "east"
+	cfg.PartnerEndpoints = urlsOf(p.partner)
+}
+
+func (p *simPair) pairClient() *Client { return p.client(p.own, p.withPartner) }
+
+// wantServed makes a call, and checks that one of nodes serves it within limit.
+func (p *simPair) wantServed(c *Client, action string, limit time.Duration, nodes ...*simNode) {
+	p.Helper()
+	began := time.Now()
+	resp, err := c.Call(p.Context(), action, nil, nil)
+	if took := time.Since(began); err != nil || took > limit || !slices.Contains(urlsOf(nodes), resp.Endpoint) {
+		p.Errorf("%s: got %v from %s after %v; want a response from %v within %v",
+			action, err, resp.Endpoint, took, urlsOf(nodes), limit)
+	}
+}
+
+func (p *simPair) wantRequests(want int32, nodes ...*simNode) {
+	p.Helper()
+	var got int32
+	for _, n := range nodes {
+		got += n.requests.Load()
+	}
+	if got != want {
+		p.Errorf("%v got %d requests, want %d", urlsOf(nodes), got, want)
+	}
+}
+
+// fillPool leaves c with four idle connections to its first node.
+func (p *simPair) fillPool(c *Client) {
+	p.own[0].handler.set(respondAfter(time.Millisecond))
+	var calls sync.WaitGroup
+	for range 4 {
+		calls.Go(func() { p.wantServed(c, protocol.ActionEncrypt, time.Second, p.own[0]) })
+	}
+	calls.Wait()
+	synctest.Wait()
+	if open := p.own[0].open.Load(); open != 4 {
+		p.Fatalf("the pool has %d connections, want 4", open)
+	}
+}
+
+func respondAfter(delay time.Duration) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(delay)
+		respondWith(200, okBody)(w, r)
+	}
+}
+
+func silence(nodes ...*simNode) {
+	for _, n := range nodes {
+		n.silent.Store(true)
+	}
+}
+
+func TestSilentRegionDelaysOnlyOneCall(t *testing.T) {
+	for name, fault := range map[string]func(*simPair, *Client){
+		"packets dropped": func(p *simPair, _ *Client) { silence(p.own...) },
+		"processes frozen": func(p *simPair, _ *Client) {
+			for _, n := range p.own {
+				n.frozen.Store(true)
+			}
+		},
+		"pooled connections": func(p *simPair, c *Client) {
+			p.fillPool(c)
+			silence(p.own...)
+		},
+		"one node refuses": func(p *simPair, _ *Client) {
+			p.own[1].refusing.Store(true)
+			silence(p.own[0], p.own[2])
+		},
+		"a node of the partner too": func(p *simPair, _ *Client) {
+			silence(p.own...)
+			silence(p.partner[0])
+		},
+	} {
+		test := func(p *simPair, c *Client) {
+			fault(p, c)
+			p.wantServed(c, protocol.ActionDecrypt, silenceLimit, p.partner...)
+			p.wantServed(c, protocol.ActionDecrypt, 0, p.partner...)
+			p.wantRequests(2, p.partner...)
+		}
+		simulate(t, "partner/"+name, func(p *simPair) { test(p, p.pairClient()) })
+		simulate(t, "replica/"+name, func(p *simPair) {
+			test(p, p.client(p.own, func(cfg *Config) { cfg.Failover = p.client(p.partner, nil) }))
+		})
+	}
+}
+
+func TestSilentRegionDoesNotUseUpADeadline(t *testing.T) {
+	for _, deadline := range []time.Duration{3 * time.Second, 5 * time.Second, 8 * time.Second, time.Minute} {
+		simulate(t, deadline.String(), func(p *simPair) {
+			silence(p.own...)
+			ctx, cancel := context.WithTimeout(p.Context(), deadline)
+			defer cancel()
+			began := time.Now()
+			_, err := p.pairClient().Call(ctx, protocol.ActionEncrypt, nil, nil)
+			if took := time.Since(began); err != nil || took > silenceLimit {
+				p.Errorf("got %v after %v, want a response within %v", err, took, silenceLimit)
+			}
+		})
+	}
+}
+
+func TestWorkloadDoesNotWaitForASilentRegion(t *testing.T) {
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte("token"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	simulate(t, "first exchange", func(p *simPair) {
+		silence(p.own...)
+		for _, n := range p.partner {
+			n.handler.set(respondWith(200, `{"Credentials":{"AccessKeyId":"id","AccessKeySecret":"`+testSecret+
+				`","SecurityToken":"token","Expiration":"2001-01-01T00:00:00Z"}}`))
+		}
+		c := p.client(p.own, func(cfg *Config) {
+			p.withPartner(cfg)
+			cfg.AccessKeyID = ""
+			cfg.Secret = nil
+			cfg.Workload = &Workload{RoleARN: "acs:ram::1234567890123456:role/app", TokenFile: token}
+		})
+		p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.partner...)
+	})
+}
+
+func TestWriteRacesOnlyWithinItsRegion(t *testing.T) {
+	simulate(t, "two silent nodes", func(p *simPair) {
+		silence(p.own[:2]...)
+		c := p.pairClient()
+		p.wantServed(c, protocol.ActionCreateKey, raceDelay, p.own[2])
+		p.wantServed(c, protocol.ActionCreateKey, 0, p.own[2])
+		p.wantRequests(2, p.own...)
+	})
+	simulate(t, "a silent region", func(p *simPair) {
+		silence(p.own...)
+		began := time.Now()
+		_, err := p.pairClient().Call(p.Context(), protocol.ActionCreateKey, nil, nil)
+		took := time.Since(began)
+		if !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrOutcomeUnknown) || took > raceDelay+dialTimeout {
+			p.Fatalf("got %v after %v, want ErrUnreachable after one timeout", err, took)
+		}
+		for i, n := range p.own {
+			if strings.Count(err.Error(), n.url) != 1 || p.partner[i].dials.Load() != 0 {
+				p.Errorf("got %v; want %s named once, and no connection to the partner", err, n.url)
+			}
+		}
+	})
+	simulate(t, "cancelled after the first timeout", func(p *simPair) {
+		silence(p.own...)
+		ctx, cancel := context.WithCancel(p.Context())
+		time.AfterFunc(dialTimeout+raceDelay/2, cancel)
+		_, err := p.pairClient().Call(ctx, protocol.ActionCreateKey, nil, nil)
+		if !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnreachable) {
+			p.Errorf("got %v, want only context.Canceled", err)
+		}
+	})
+	simulate(t, "a connection as the race ends", func(p *simPair) {
+		// The caller's hook runs after the client's, so it delays a request that already has its connection.
+		ctx := httptrace.WithClientTrace(p.Context(), &httptrace.ClientTrace{
+			GotConn: func(httptrace.GotConnInfo) { time.Sleep(time.Second) },
+		})
+		p.own[0].latency.Store(int64(raceDelay + time.Millisecond))
+		p.own[1].latency.Store(int64(2 * time.Millisecond))
+		if _, err := p.client(p.own[:2], nil).Call(ctx, protocol.ActionCreateKey, nil, nil); err != nil {
+			p.Error(err)
+		}
+		p.wantRequests(1, p.own...)
+	})
+}
+
+func TestForbiddenRequestIsNotSent(t *testing.T) {
+	simulate(t, "write", func(p *simPair) {
+		c := p.client(p.own, nil)
+		var conn connTracker
+		conn.forbid()
+		_, err := c.roundTrip(p.Context(), c.endpoints[0], &conn, &apiCall{action: protocol.ActionCreateKey}, nil)
+		if !errors.Is(err, errNotConnected) {
+			p.Errorf("got %v, want errNotConnected", err)
+		}
+		synctest.Wait()
+		p.wantRequests(0, p.own...)
+	})
+}
+
+func TestPooledConnectionGoesSilent(t *testing.T) {
+	simulate(t, "a read moves on", func(p *simPair) {
+		c := p.pairClient()
+		p.fillPool(c)
+		silence(p.own[0])
+		p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.own[1:]...)
+		p.wantServed(c, protocol.ActionCreateKey, 0, p.own[1:]...)
+		synctest.Wait()
+		if open := p.own[0].open.Load(); open != 0 {
+			p.Errorf("%d connections to the silent node are open, want 0", open)
+		}
+	})
+	simulate(t, "a write is not repeated", func(p *simPair) {
+		c := p.pairClient()
+		p.fillPool(c)
+		silence(p.own[0])
+		if _, err := c.Call(p.Context(), protocol.ActionCreateKey, nil, nil); !errors.Is(err, ErrOutcomeUnknown) {
+			p.Errorf("got %v, want ErrOutcomeUnknown", err)
+		}
+		p.wantRequests(0, p.own[1:]...)
+		p.wantServed(c, protocol.ActionCreateKey, 0, p.own[1:]...)
+	})
+}
+
+func TestSlowNodeKeepsItsCall(t *testing.T) {
+	const slow = 8 * time.Second
+	for name, change := range map[string]func(*simNode){
+		"slow call":      func(*simNode) {},
+		"slow handshake": func(n *simNode) { n.latency.Store(int64(time.Second)) },
+		"shutting down":  func(n *simNode) { n.refusing.Store(true) },
+	} {
+		simulate(t, name, func(p *simPair) {
+			c := p.pairClient()
+			p.fillPool(c)
+			p.own[0].handler.set(respondAfter(slow))
+			change(p.own[0])
+			p.wantServed(c, protocol.ActionEncrypt, slow, p.own[0])
+			p.wantRequests(5, p.own...)
+		})
+	}
+	simulate(t, "a write outlasts a lost race", func(p *simPair) {
+		c := p.pairClient()
+		p.fillPool(c)
+		p.own[0].handler.set(respondAfter(slow))
+		p.own[0].latency.Store(int64(slow))
+		p.wantServed(c, protocol.ActionCreateKey, slow, p.own[0])
+	})
+	simulate(t, "the partner is ruled out", func(p *simPair) {
+		p.own[0].latency.Store(int64(2 * time.Second))
+		p.own[1].url = "https://other.test:1"
+		p.wantServed(p.client(p.own[:2], p.withPartner), protocol.ActionEncrypt, 2*time.Second, p.own[0])
+	})
+	simulate(t, "distant region", func(p *simPair) {
+		for _, n := range p.own {
+			n.latency.Store(int64(time.Second))
+		}
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, time.Second, p.own[0])
+		silence(p.own[0])
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, raceDelay+2*time.Second, p.own[1:]...)
+	})
+	simulate(t, "the faster nodes cannot serve", func(p *simPair) {
+		p.own[0].latency.Store(int64(time.Second))
+		p.own[1].handler.set(respondWith(503, unavailableBody))
+		p.own[2].handler.set(respondWith(503, unavailableBody))
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, time.Second, p.own[0])
+	})
+	simulate(t, "a node that serves other calls gets no handshake", func(p *simPair) {
+		c := p.pairClient()
+		p.fillPool(c)
+		p.own[0].handler.set(respondAfter(slow))
+		var call sync.WaitGroup
+		call.Go(func() { p.wantServed(c, protocol.ActionEncrypt, slow, p.own[0]) })
+		synctest.Wait()
+		p.own[0].handler.set(respondAfter(raceDelay / 2))
+		for range 2*slow/raceDelay + 1 {
+			p.wantServed(c, protocol.ActionEncrypt, raceDelay, p.own[0])
+		}
+		call.Wait()
+		if got := p.own[0].dials.Load(); got != 4 {
+			p.Errorf("got %d connections, want only the 4 of the pool", got)
+		}
+	})
+}
+
+func TestUntrustedNodeAmongSilentOnesRulesOutThePartner(t *testing.T) {
+	for untrusted := range 3 {
+		simulate(t, fmt.Sprint("node ", untrusted), func(p *simPair) {
+			silence(p.own...)
+			p.own[untrusted].silent.Store(false)
+			p.own[untrusted].url = "https://other.test:1"
+			_, err := p.pairClient().Call(p.Context(), protocol.ActionEncrypt, nil, nil)
+			if !errors.As(err, new(x509.HostnameError)) || errors.Is(err, ErrUnreachable) {
+				p.Errorf("got %v, want the certificate's error and not ErrUnreachable", err)
+			}
+			p.wantRequests(0, p.partner...)
+		})
+	}
+}
+
+func TestRaceChoosesTheProxyAsACallDoes(t *testing.T) {
+	proxy := newFakeNode(t, respondWith(http.StatusForbidden, ""))
+	c := newClient(t, nil, "https://kms.example.invalid:9410")
+	c.http.Transport.(*http.Transport).Proxy = func(r *http.Request) (*url.URL, error) {
+		if r.URL.Port() != "9410" {
+			return nil, errors.New("the port is missing")
+		}
+		return url.Parse(proxy.URL)
+	}
+	err := c.checkConnection(t.Context(), c.endpoints[0].url, time.Hour)
+	if err == nil || proxy.requests.Load() != 1 {
+		t.Errorf("got %v, want the proxy's rejection", err)
+	}
+}
