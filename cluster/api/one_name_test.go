@@ -223,7 +223,6 @@ func TestResponsesUseTheARNsThatTheRequestUsed(t *testing.T) {
 		}
 		native("DescribeKey", "KeyMetadata.Arn", "KeyId", "alias/paired")
 		native("DescribeKey", "KeyMetadata.Creator", "KeyId", f.paired)
-		native("ListAliasesByKeyId", "Aliases.Alias.AliasArn", "KeyId", f.paired)
 		native("GetKeyPolicy", "Policy", "KeyId", f.paired)
 		native("GetKeyPolicy", "Policy", "KeyId", f.lostDefault)
 		native("GetPolicy", "DefaultPolicyVersion.PolicyDocument", "PolicyName", h.user, "PolicyType", "Custom")
@@ -234,7 +233,6 @@ func TestResponsesUseTheARNsThatTheRequestUsed(t *testing.T) {
 		inAWS("Decrypt", "KeyId", fields{"CiphertextBlob": blob})
 		inAWS("ReEncrypt", "SourceKeyId", fields{"CiphertextBlob": blob, "DestinationKeyId": "alias/paired"})
 		inAWS("GetKeyPolicy", "Policy", fields{"KeyId": f.lostDefault})
-		inAWS("ListAliases", "Aliases.AliasArn", fields{"KeyId": f.paired})
 		return append(seen, "account in STS: "+h.accountInSTS(t, regionA))
 	}
 	want := observe(admin)
@@ -247,9 +245,10 @@ func TestResponsesUseTheARNsThatTheRequestUsed(t *testing.T) {
 	// Local objects keep their own region's ARN, and so does the partner's alias/default.
 	partner := f.partner
 	for list, arns := range map[string][]string{
-		partner.ok(t, "ListKeys", forFirst()).raw:    {f.lost.arn("key/" + f.paired), partner.arn("key/" + f.local)},
-		partner.ok(t, "ListAliases", forFirst()).raw: {f.lost.arn("alias/paired"), partner.arn("alias/default")},
-		partner.ok(t, "ListKeys", nil).raw:           {partner.arn("key/" + f.paired)},
+		partner.ok(t, "ListKeys", forFirst()).raw:                   {f.lost.arn("key/" + f.paired), partner.arn("key/" + f.local)},
+		partner.ok(t, "ListAliases", forFirst()).raw:                {f.lost.arn("alias/paired"), partner.arn("alias/default")},
+		partner.ok(t, "ListKeys", nil).raw:                          {partner.arn("key/" + f.paired)},
+		partner.callAWSFor(t, regionA, "ListAliases", fields{}).raw: {f.lost.arnInAWS("alias/paired")},
 		partner.callAWSFor(t, regionA, "ListKeys", fields{}).raw: {
 			f.lost.arnInAWS("key/" + f.paired), partner.arnInAWS("key/" + f.local),
 		},

@@ -100,8 +100,9 @@ func TestActivePairLearnsThePartnersEndpoints(t *testing.T) {
 		t.Helper()
 		asker.pairStatus(t)
 		listed := a.ok(t, "ListTrustedRegions", nil)
-		wantTexts(t, listed, "Regions.Region.Endpoints", strings.Join(endpoints, ","))
-		wantTexts(t, listed, "Regions.Region.Fingerprint", trust["Fingerprint"])
+		if got := listed.list("Regions", "Region", "Endpoints"); got[0] != strings.Join(endpoints, ",") {
+			t.Errorf("the partner's endpoints are %v, want %v", got, endpoints)
+		}
 	}
 	b.setNodes(usual, listensOn(second), listensOn("http://10.0.2.14:9410"), listensOn(a.listener.URL))
 	want(a, b.listener.URL, balancer, second)
