@@ -279,6 +279,7 @@ const errorDetails = "Programs should use `Code` and the optional object `Detail
 | KeyId | the key whose state, protection or versions caused the error |
 | KeyOrigin | that key's origin, with Unsupported.Origin |
 | Region, OwnerRegion | the region that responds and the one that owns the key or ciphertext, with InvalidParameter.WrongRegion |
+| HomeRegion | the region of the pair that accepts the rejected change |
 | ServerTime | the node's clock, with InvalidTimeStamp.Expired |
 `
 

@@ -78,11 +78,16 @@ func New(cfg Config) *Service {
 
 // RejectedError means that a request or an operation cannot succeed as things stand. Its text is one line that says why
 // and what to do.
-type RejectedError struct{ Text string }
+type RejectedError struct {
+	Text       string
+	HomeRegion string // the partner, if it would accept the rejected change
+}
 
 func (e *RejectedError) Error() string { return e.Text }
 
-func reject(format string, args ...any) error { return &RejectedError{fmt.Sprintf(format, args...)} }
+func reject(format string, args ...any) error {
+	return &RejectedError{Text: fmt.Sprintf(format, args...)}
+}
 
 func isRejected(err error) bool { return errors.As(err, new(*RejectedError)) }
 

@@ -80,9 +80,11 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	var full *cluster.DiskFullError
 	var unavailable *nodeerr.UnavailableError
 	var level *cluster.LevelError
+	var rejected *replicate.RejectedError
 	switch {
-	case errors.As(err, new(*replicate.RejectedError)):
-		return wire.NewError(protocol.CodeRejectedReplication, err.Error())
+	case errors.As(err, &rejected):
+		e := wire.NewError(protocol.CodeRejectedReplication, err.Error())
+		return e.With(protocol.ErrorDetails{HomeRegion: rejected.HomeRegion})
 	case errors.As(err, new(*replicate.IncompleteError)):
 		return wire.NewError(protocol.CodeRejectedReplicationPending, err.Error())
 	case errors.Is(err, cluster.ErrOutcomeUnknown),

@@ -146,27 +146,11 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
 		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
 	case storepb.Code_REJECTED:
-		other := result.Home
-		if other == "" {
-			other = c.primaryRegionOf(ctx, subject.Key)
-		}
-		return &replicate.RejectedError{Text: replicate.Explain(result.Rejection, c.Config().RegionID, other)}
+		return c.rejectedResultError(ctx, result, subject)
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being initialized", time.Second)
 	}
 	return fmt.Errorf("api: command for %s returned %s %s", c.Action.Name, result.Code, result.What)
-}
-
-// primaryRegionOf returns the primary region of a key for a message, or "" if it cannot be read.
-func (c *Call) primaryRegionOf(ctx context.Context, id crypto.KeyID) (region string) {
-	_ = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error { // the message is still true without the name
-		k, err := v.Key(id)
-		if err == nil {
-			region = k.Replication.GetPrimaryRegion()
-		}
-		return err
-	})
-	return region
 }
 
 // Proposer returns the function with which an operation on several regions proposes its commands for this call. The first

@@ -78,3 +78,10 @@ func ExplainUnrevokedCopy(key, state, revokedIn, region string) string {
 	return fmt.Sprintf("the key is %s in %s, but its copy in %s still serves: on a host of %[3]s, first run meridian "+
 		"key %s --region %[3]s", state, revokedIn, region, command)
 }
+
+// ExplainAliasHomes says why an alias cannot move from a key with its home in one region of a pair to a key with its
+// home in the other, and gives the remedy.
+func ExplainAliasHomes(alias, from, to string) string {
+	return "no region can move " + alias + ", because its key has its home in " + from + " and the new key in " + to +
+		": delete the alias in " + from + ", then create it in " + to + ". Calls that use it fail in between"
+}

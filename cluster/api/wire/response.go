@@ -106,6 +106,7 @@ func (r *Response) writeErrorDetails(d protocol.ErrorDetails) {
 		{"KeyOrigin", d.KeyOrigin},
 		{"Region", d.Region},
 		{"OwnerRegion", d.OwnerRegion},
+		{"HomeRegion", d.HomeRegion},
 		{"ServerTime", d.ServerTime},
 	} {
 		if field.value != "" {

@@ -216,10 +216,9 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, rec
 		}
 		found = *k
 		recordsType = actions.HasFeatureLevel(v, store.RotationTypeLevel)
-		region := c.Config().RegionID
-		rejection := replica.CheckPrimary(k.Replication, region)
+		rejection := replica.CheckPrimary(k.Replication, c.Config().RegionID)
 		if rejection != storepb.Rejection_NOT_REJECTED {
-			return &replicate.RejectedError{Text: replicate.Explain(rejection, region, k.Replication.PrimaryRegion)}
+			return c.ErrNotPrimary(v, k.ID, rejection)
 		}
 		if isShared(c, k) && !k.NextVersion.IsZero() { // the call will finish that version, and add none
 			return nil
