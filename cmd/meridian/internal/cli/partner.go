@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // PartnerRegion describes the region that another one is paired with. It takes the other region's access key.
@@ -88,6 +89,46 @@ func (t *Target) partnerTarget() *Target {
 	other.CA = []byte(joinCAs(string(t.CA), t.Partner.CA))
 	other.MinIndex = 0
 	return other
+}
+
+// InPartner returns a copy of s in which the target and its partner have changed places. The target must have a
+// partner. The caller closes the copy's client.
+func (s *Session) InPartner() (*Session, error) {
+	other := s.Target.partnerTarget()
+	other.Partner = &PartnerRegion{ID: s.Target.Region, Endpoints: s.Target.Endpoints}
+	return s.WithTarget(other)
+}
+
+// newPair returns the connection of s with its region's partner. It reaches the partner only if the target names it.
+func (s *Session) newPair() (*kms.Pair, error) {
+	pair := &kms.Pair{Warn: s.WarnAlways}
+	t := s.Target
+	if t.Partner == nil || len(t.PartnerEndpoints) > 0 { // the latter fails over by itself
+		return pair, nil
+	}
+	conn, err := client.New(t.partnerTarget().Config)
+	if err != nil {
+		return nil, clierr.UsageError("the partner %s: %w", t.Partner.ID, err)
+	}
+	convert := s.ConvertError
+	pair.Own = kms.PairRegion{ID: t.Region, Conn: s.Conn, ConvertError: convert}
+	pair.Partner = kms.PairRegion{ID: t.Partner.ID, Conn: conn, ConvertError: func(err error, node string) error {
+		isSilent := errors.Is(err, client.ErrUnreachable) && !errors.As(err, new(*client.Error))
+		if isSilent && !errors.Is(err, client.ErrOutcomeUnknown) {
+			return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("region %s is unreachable (%w). If it is lost, run "+
+				"meridian region takeover --lost %[1]s. See %[3]s", t.Partner.ID, err, protocol.LostRegionPage))
+		}
+		return convert(err, node)
+	}}
+	return pair, nil
+}
+
+// staysInRegion reports whether a flag confines a command's changes to the region that it calls.
+func staysInRegion(c *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"here", "local"}, func(name string) bool {
+		flag := c.Flags().Lookup(name)
+		return flag != nil && flag.Value.String() == "true"
+	})
 }
 
 const failsOverAnnotation = "meridian-fails-over"

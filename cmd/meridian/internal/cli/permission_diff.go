@@ -67,7 +67,7 @@ func WriteDiff(w io.Writer, r *kms.PermissionDiff) {
 			on += fmt.Sprintf(" and %d more", more)
 		}
 		pairs := []string{"  on", on, "  before", d.Before, "  after", d.After}
-		if d.Effect != "gains" && d.KeyCount > 0 {
+		if d.ReducesKeyAccess() {
 			pairs = append(pairs, usedKeyFields(r, d)...)
 			counted = true
 		}

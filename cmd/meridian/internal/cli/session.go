@@ -98,7 +98,12 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	if t.Partner != nil && failsOver(c) {
 		return s.withPair(t)
 	}
-	return s.WithTarget(t)
+	s, err = s.WithTarget(t)
+	if err != nil {
+		return nil, err
+	}
+	s.Pair.FollowsHome = !staysInRegion(c)
+	return s, nil
 }
 
 // WithTarget returns a copy of s with a new client for t. The caller closes that client.
@@ -113,6 +118,10 @@ func (s *Session) WithTarget(t *Target) (*Session, error) {
 	other.ConvertError = func(err error, node string) error { return CallError(err, node, t.KeySource, time.Now()) }
 	other.Target = t
 	other.account = ""
+	other.Pair, err = other.newPair()
+	if err != nil {
+		return nil, err
+	}
 	return &other, nil
 }
 

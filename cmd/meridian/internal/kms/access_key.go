@@ -3,7 +3,6 @@ package kms
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"meridian/cluster/api/protocol"
 )
@@ -19,8 +18,9 @@ type AccessKey struct {
 	ExportedTo       []string `json:"exported_to,omitempty"`
 	ImportedFrom     string   `json:"imported_from,omitempty"`
 	LastUsed         string   `json:"last_used,omitempty" api:"LastUsedDate"`
-	KnownSince       string   `json:"known_since,omitempty"`  // uses before this time may be missing
-	UnreachableNodes []string `json:"silent_nodes,omitempty"` // may know of a later use
+	KnownSince       string   `json:"known_since,omitempty"`               // uses before this time may be missing
+	UnreachableNodes []string `json:"silent_nodes,omitempty"`              // may know of a later use
+	UncountedRegions []string `json:"uncounted_regions,omitempty" api:"-"` // likewise
 }
 
 // params returns the request parameters that identify the access key.
@@ -34,7 +34,7 @@ func (k AccessKey) OtherRegions() []string {
 	return append([]string{k.ImportedFrom}, k.ExportedTo...)
 }
 
-// LastUseText describes when the access key was last used, and names the nodes that could not be asked.
+// LastUseText describes when the access key was last used, and names the nodes and regions that it omits.
 func (k AccessKey) LastUseText() string {
 	text := k.LastUsed
 	switch {
@@ -43,16 +43,16 @@ func (k AccessKey) LastUseText() string {
 		return "unknown"
 	case k.KnownSince > k.Created:
 		text = "not since " + k.KnownSince
-	case len(k.UnreachableNodes) > 0:
+	case k.LastUseGaps() != "":
 		text = "no known use"
 	default:
 		text = "never"
 	}
-	if len(k.UnreachableNodes) > 0 {
-		text += " (no response from " + strings.Join(k.UnreachableNodes, ", ") + ")"
-	}
-	return text
+	return text + k.LastUseGaps()
 }
+
+// LastUseGaps returns the end of LastUseText, which names the nodes and regions that it omits.
+func (k AccessKey) LastUseGaps() string { return lastUseGaps(k.UnreachableNodes, k.UncountedRegions) }
 
 // AccessKeys returns the access keys of a user, or of the caller if user is empty, without their last use. Under
 // --explain-api, it returns one placeholder.
@@ -67,8 +67,23 @@ func (c *Client) AccessKeys(ctx context.Context, user string) ([]AccessKey, erro
 	return keys, err
 }
 
-// LoadLastUse fetches into k when the access key was last used.
+// LoadLastUse fetches into k when the access key was last used in either region of a pair.
 func (c *Client) LoadLastUse(ctx context.Context, k *AccessKey) error {
+	if err := c.loadRegionalLastUse(ctx, k); err != nil {
+		return err
+	}
+	k.UncountedRegions = c.askPartnerAboutUser(ctx, k.User, func(partner *Client) error {
+		other := *k
+		if err := partner.loadRegionalLastUse(ctx, &other); err != nil {
+			return err
+		}
+		k.addUse(other)
+		return nil
+	})
+	return nil
+}
+
+func (c *Client) loadRegionalLastUse(ctx context.Context, k *AccessKey) error {
 	body, err := get[struct {
 		AccessKeyLastUsed AccessKey
 		SilentNodes       []string

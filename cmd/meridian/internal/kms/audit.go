@@ -74,6 +74,27 @@ func (c *Client) SearchAudit(query AuditQuery, warn func(format string, args ...
 	return &AuditSearch{c, query, warn}
 }
 
+// InPartner returns the same search for the region's partner, from the beginning.
+func (search *AuditSearch) InPartner(ctx context.Context, partner *Client) (*AuditSearch, error) {
+	query := search.query
+	query.Cursor = nil
+	query.KeyID = protocol.WithoutRegion(query.KeyID)
+	if query.KeyID == protocol.FirstAlias { // names another key there
+		k, err := search.c.Probe().Describe(ctx, query.KeyID)
+		if err != nil {
+			return nil, err
+		}
+		query.KeyID = k.ID
+	}
+	warn := func(format string, args ...any) { search.warn("In the partner: "+format, args...) }
+	return partner.SearchAudit(query, warn), nil
+}
+
+// UnsearchedText says that the audit logs of some regions were not read.
+func UnsearchedText(regions []string) string {
+	return "The records of " + strings.Join(regions, ", ") + " are not included: each region keeps its own audit log."
+}
+
 // Pages lists the pages up to the end of the log. The search keeps its cursor, so a later call resumes after an error,
 // or returns the records that have been added since. Under --explain-api, the error is ErrExplained.
 func (search *AuditSearch) Pages(ctx context.Context) iter.Seq2[*AuditPage, error] {

@@ -29,11 +29,36 @@ var errTooDense = errors.New("the newest records are too many to read: narrow th
 
 // ReadNewest returns the newest matches in the search's period, which must have a Since. It leaves out the records for
 // which omit returns true. A limit may stop it with few rows or none, but the rows are always complete from the
-// result's Before on.
-//
-// The API reads only forwards. If the period does not fit into one page, ReadNewest therefore goes backwards through it
-// in time windows. It narrows a window that does not fit into a page, and widens the next after one that does.
+// result's Before on. In a pair it searches both regions, each within the limits.
 func (search *AuditSearch) ReadNewest(
+	ctx context.Context, limits AuditLimits, omit func(*AuditRecord) bool,
+) (AuditRows, error) {
+	rows, err := search.readNewestInRegion(ctx, limits, omit)
+	if err != nil {
+		return rows, err
+	}
+	missing := search.c.AskPartner(ctx, func(partner *Client) error {
+		there, err := search.InPartner(ctx, partner)
+		if err != nil {
+			return err
+		}
+		other, err := there.readNewestInRegion(ctx, limits, omit)
+		if err == nil {
+			rows.addRegion(other, search.c.PartnerIDs(ctx)[0])
+		}
+		return err
+	})
+	if len(missing) > 0 {
+		rows.Notes = append(rows.Notes, UnsearchedText(missing))
+	}
+	return rows, nil
+}
+
+// readNewestInRegion is ReadNewest for one region.
+//
+// The API reads only forwards. If the period does not fit into one page, the search therefore goes backwards through it
+// in time windows. It narrows a window that does not fit into a page, and widens the next after one that does.
+func (search *AuditSearch) readNewestInRegion(
 	ctx context.Context, limits AuditLimits, omit func(*AuditRecord) bool,
 ) (AuditRows, error) {
 	r := newestReader{search: search, limits: limits, omit: omit, started: time.Now()}

@@ -18,6 +18,7 @@ import (
 type AuditRecord struct {
 	Line          string            `json:"line"`
 	Time          string            `json:"time"`
+	Region        string            `json:"region,omitempty"` // not in the log; added by a search of two regions
 	Node          string            `json:"node"`
 	Event         string            `json:"event"`
 	Request       string            `json:"request,omitempty"`

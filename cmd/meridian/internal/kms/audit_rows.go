@@ -43,6 +43,22 @@ func (rows *AuditRows) add(records []AuditRecord, limit int, omit func(*AuditRec
 	return true
 }
 
+// addRegion adds the rows of another region. It keeps only the period that was read in both.
+func (rows *AuditRows) addRegion(other AuditRows, region string) {
+	for _, record := range other.Records {
+		record.Region = region
+		rows.Records = append(rows.Records, record)
+	}
+	rows.Before = max(rows.Before, other.Before)
+	rows.Records = slices.DeleteFunc(rows.Records, func(r AuditRecord) bool { return r.Time < rows.Before })
+	slices.SortStableFunc(rows.Records, func(a, b AuditRecord) int { return strings.Compare(b.Time, a.Time) })
+	rows.Omitted += other.Omitted
+	rows.Unreachable = append(rows.Unreachable, other.Unreachable...)
+	for _, note := range other.Notes {
+		rows.Notes = append(rows.Notes, "In "+region+": "+note)
+	}
+}
+
 // addNotes keeps the reasons, other than its caveats, why a page may lack a request.
 func (rows *AuditRows) addNotes(page *AuditPage) {
 	rows.Unreachable = appendNew(rows.Unreachable, page.SilentNodes.NodeId...)

@@ -31,6 +31,8 @@ type Client struct {
 	// OnUnchecked is told of each write of a dry run whose permissions the node cannot check. If it is nil, such a
 	// check fails.
 	OnUnchecked func()
+	// Pair, unless nil, connects the client with the region's partner.
+	Pair *Pair
 
 	probes     bool   // see Probe
 	reason     string // see WithReason
@@ -63,7 +65,12 @@ func (c Client) Direct() *Client {
 }
 
 // Close closes idle connections, which copies of the client share.
-func (c *Client) Close() { c.Conn.Close() }
+func (c *Client) Close() {
+	c.Conn.Close()
+	if c.ReachesPartner() {
+		c.Pair.Partner.Conn.Close()
+	}
+}
 
 // CallRaw calls an action by name and, unless out is nil, decodes the response into out as a [decoder] does. It is
 // exported only for the benchmark, whose user chooses the actions.
@@ -81,11 +88,13 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 	if c.Explain {
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
 	}
-	if c.checksOnly && declared.Kind == protocol.KindWrite {
-		return ResponseInfo{}, c.checkPermissions(ctx, action, all)
-	}
-	return c.exchange(ctx, out, func(out any) (client.Response, error) {
-		return c.Conn.CallVersion(ctx, declared.Version, action, all, out)
+	return c.sendToHome(all, func(c *Client, p params) (ResponseInfo, error) {
+		if c.checksOnly && declared.Kind == protocol.KindWrite {
+			return ResponseInfo{}, c.checkPermissions(ctx, action, p)
+		}
+		return c.exchange(ctx, out, func(out any) (client.Response, error) {
+			return c.Conn.CallVersion(ctx, declared.Version, action, p, out)
+		})
 	})
 }
 

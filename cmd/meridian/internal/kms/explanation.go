@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // Explanation is the result of `meridian explain`.
 type Explanation struct {
 	Request     string `json:"request" api:"-"`
 	ErrorCode   string `json:"refused_with" api:"RefusedWith"`
+	Region      string `json:"region,omitempty" api:"-"`
 	Node        string `json:"node" api:"NodeId"`
 	Time        string `json:"time"`                  // by that node's clock
 	CallerTime  string `json:"caller_time,omitempty"` // the request's own timestamp
@@ -25,6 +27,8 @@ type Explanation struct {
 	Permission *MissingPermission `json:"permission,omitempty"` // set if a permission was missing
 	// ExchangeDenial says why a workload's token was not exchanged for a session.
 	ExchangeDenial string `json:"exchange_denial,omitempty"`
+
+	isFromPartner bool
 }
 
 // MissingPermission is the permission that a denied request lacked, and the statement that explains the decision.
@@ -39,11 +43,38 @@ type MissingPermission struct {
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
-// ExplainRefusal asks the region why it rejected the request with the given id, and computes the caller's clock skew
-// from the response.
+// ExplainRefusal asks why the request with the given id was rejected. It asks the partner too if the region does not
+// know the request or is unavailable.
 func (c *Client) ExplainRefusal(ctx context.Context, id string) (Explanation, error) {
-	e, err := get[Explanation](ctx, c, protocol.ActionExplainRefusal, params{"Request": id})
+	e, err := c.explainInRegion(ctx, id)
+	code := clierr.ExitCode(err)
+	mayBeInPartner := code == clierr.ExitNotFound || code == clierr.ExitUnavailable && c.ReachesPartner()
+	if !mayBeInPartner {
+		return e, err
+	}
+	missing := c.AskPartner(ctx, func(partner *Client) error {
+		other, otherErr := partner.explainInRegion(ctx, id)
+		switch {
+		case otherErr == nil:
+			e = other
+			e.isFromPartner = true
+			err = nil
+		case clierr.ExitCode(otherErr) == clierr.ExitNotFound:
+			return nil
+		}
+		return otherErr
+	})
+	if len(missing) > 0 {
+		return e, fmt.Errorf("%w. The request may have gone to %s: ask there too", err, strings.Join(missing, ", "))
+	}
+	return e, err
+}
+
+// explainInRegion asks the client's region alone, and computes the caller's clock skew from the response.
+func (c *Client) explainInRegion(ctx context.Context, id string) (Explanation, error) {
+	e, info, err := call[Explanation](ctx, c, protocol.ActionExplainRefusal, params{"Request": id})
 	e.Request = id
+	e.Region = info.Region
 	arrived, errArrived := time.Parse(time.RFC3339, e.Time)
 	dated, errDated := time.Parse(time.RFC3339, e.CallerTime)
 	if errArrived == nil && errDated == nil {
@@ -56,6 +87,9 @@ func (c *Client) ExplainRefusal(ctx context.Context, id string) (Explanation, er
 // failed, or the permission that was needed and the statement that decided. A value may be empty.
 func (e Explanation) Fields() []string {
 	request := strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node)
+	if e.isFromPartner {
+		request += " in " + e.Region
+	}
 	if e.Action == protocol.ActionAssumeRoleWithOIDC { // such a request has no access key or timestamp
 		return []string{
 			"request", request,

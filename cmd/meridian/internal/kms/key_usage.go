@@ -171,7 +171,7 @@ func FormatAgo(at string) string {
 	}
 }
 
-// DescribeKeyUse fetches a key's usage, which the region collects from all of its nodes.
+// DescribeKeyUse fetches a key's usage, which each region of a pair collects from all of its nodes.
 func (c *Client) DescribeKeyUse(ctx context.Context, k Key, withPolicies bool) (*KeyUsage, error) {
 	return c.keyUsage(ctx, k, params{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)})
 }
@@ -182,11 +182,19 @@ func (c *Client) KeyUsageByDay(ctx context.Context, k Key) (*KeyUsage, error) {
 }
 
 func (c *Client) keyUsage(ctx context.Context, k Key, p params) (*KeyUsage, error) {
+	u, err := c.regionalKeyUsage(ctx, k, p)
+	if err == nil && k.Pairing.IsPaired() {
+		c.addPartnerKeyUsage(ctx, u, k, p)
+	}
+	return u, err
+}
+
+func (c *Client) regionalKeyUsage(ctx context.Context, k Key, p params) (*KeyUsage, error) {
 	type policy struct {
 		PolicyName string
 		ByPattern  bool
 	}
-	body, err := get[struct {
+	body, info, err := call[struct {
 		KeyUsage
 		Policies []policy
 	}](ctx, c, protocol.ActionDescribeKeyUse, p)
@@ -194,6 +202,7 @@ func (c *Client) keyUsage(ctx context.Context, k Key, p params) (*KeyUsage, erro
 		return nil, err
 	}
 	u := &body.KeyUsage
+	k.Region = cmp.Or(info.Region, k.Region) // the other region may have described the key
 	u.adjustCoverage(k)
 	for _, policy := range body.Policies {
 		if policy.ByPattern {

@@ -33,6 +33,9 @@ type PermissionChange struct {
 	Named []struct{ ARN, AliasName string } `json:"-" api:"Resources"` // the source of Resources
 }
 
+// ReducesKeyAccess reports whether the user may lose a permission on a key, so that the key's uses matter.
+func (d PermissionChange) ReducesKeyAccess() bool { return d.Effect != "gains" && d.KeyCount > 0 }
+
 // UsedKey counts a user's calls with a key, over all actions.
 type UsedKey struct {
 	KeyId        string `json:"key_id"`
@@ -66,6 +69,13 @@ type PendingKeyPolicy struct {
 // CheckPolicy computes how a change would affect users' permissions, with the recent uses of the affected keys. It
 // changes nothing.
 func (c *Client) CheckPolicy(ctx context.Context, change PolicyChange) (PolicyCheck, error) {
+	check, err := c.checkPolicy(ctx, change)
+	c.addPartnerUsedKeys(ctx, &check.PermissionDiff, change)
+	return check, err
+}
+
+// checkPolicy is like CheckPolicy, with the uses of the client's region alone.
+func (c *Client) checkPolicy(ctx context.Context, change PolicyChange) (PolicyCheck, error) {
 	check, err := get[PolicyCheck](ctx, c, protocol.ActionCheckPolicy, encode(change).set("WithUses", "true"))
 	if check.KnownSince < usageWindowStart() {
 		check.KnownSince = ""

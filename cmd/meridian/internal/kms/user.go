@@ -71,8 +71,15 @@ type UserAccess struct {
 	Withheld        []string // missing permissions that hid some data
 }
 
-// DescribeUsers fetches at most limit users with one request, starting at the name from.
+// DescribeUsers fetches at most limit users, starting at the name from.
 func (c *Client) DescribeUsers(ctx context.Context, from string, limit int) (UserPage, error) {
+	page, err := c.describeUsers(ctx, from, limit)
+	c.addPartnerAccessKeyUses(ctx, from, page.Users)
+	return page, err
+}
+
+// describeUsers is like DescribeUsers, with the last uses of the client's region alone.
+func (c *Client) describeUsers(ctx context.Context, from string, limit int) (UserPage, error) {
 	page, err := get[UserPage](ctx, c, protocol.ActionDescribeUsers, maxItems(limit).with("Marker", from))
 	for _, user := range page.Users {
 		for i := range user.AccessKeys {
@@ -86,10 +93,10 @@ func (c *Client) DescribeUsers(ctx context.Context, from string, limit int) (Use
 // maxDescribedUsers is the largest page of DescribeUsers.
 const maxDescribedUsers = 100
 
-// DescribeAllUsers is like DescribeUsers for all pages.
+// DescribeAllUsers is like DescribeUsers for all pages. Its last uses are those of the client's region alone.
 func (c *Client) DescribeAllUsers(ctx context.Context) ([]UserAccess, error) {
 	return Collect(pages("", func(from string) ([]UserAccess, string, error) {
-		page, err := c.DescribeUsers(ctx, from, maxDescribedUsers)
+		page, err := c.describeUsers(ctx, from, maxDescribedUsers)
 		return page.Users, page.Next, err
 	}))
 }

@@ -22,7 +22,8 @@ type UserTrust struct {
 	SessionsEnded     string   `json:"sessions_ended,omitempty" api:"SessionsEndedDate"`
 	OtherRegions      []string `json:"other_regions,omitempty"` // exported to or imported from
 	LastUsed          string   `json:"last_used,omitempty" api:"LastUsedDate"`
-	UnreachableNodes  []string `json:"silent_nodes,omitempty" api:"-"` // may know of a later use
+	UnreachableNodes  []string `json:"silent_nodes,omitempty" api:"-"`      // may know of a later use
+	UncountedRegions  []string `json:"uncounted_regions,omitempty" api:"-"` // likewise
 }
 
 // IssuerText returns the name of the trust's issuer or, if that is unknown, its id.
@@ -36,17 +37,23 @@ func (t UserTrust) SubjectText() string {
 	return t.Subject + " except " + strings.Join(t.Except, ", ")
 }
 
-// LastUseText describes the last call with a session of the trust, and names the nodes that could not be asked.
-func (t UserTrust) LastUseText() string {
-	text := cmp.Or(t.LastUsed, "no known use")
-	if len(t.UnreachableNodes) > 0 {
-		text += " (no response from " + strings.Join(t.UnreachableNodes, ", ") + ")"
+// LastUseText describes the last call with a session of the trust, and names the nodes and regions that it omits.
+func (t UserTrust) LastUseText() string { return cmp.Or(t.LastUsed, "no known use") + t.LastUseGaps() }
+
+// LastUseGaps returns the end of LastUseText, which names the nodes and regions that it omits.
+func (t UserTrust) LastUseGaps() string { return lastUseGaps(t.UnreachableNodes, t.UncountedRegions) }
+
+// UserTrusts returns a user's trusts, oldest first, with their last use in either region of a pair.
+func (c *Client) UserTrusts(ctx context.Context, user string) ([]UserTrust, error) {
+	trusts, err := c.RegionalUserTrusts(ctx, user)
+	if len(trusts) > 0 {
+		c.addPartnerTrustUses(ctx, user, trusts)
 	}
-	return text
+	return trusts, err
 }
 
-// UserTrusts returns a user's trusts with their last use, oldest first.
-func (c *Client) UserTrusts(ctx context.Context, user string) ([]UserTrust, error) {
+// RegionalUserTrusts is like UserTrusts for a caller that does not show the last use. It does not ask the partner.
+func (c *Client) RegionalUserTrusts(ctx context.Context, user string) ([]UserTrust, error) {
 	body, err := get[struct {
 		Trusts      []UserTrust `api:",always"`
 		SilentNodes []string

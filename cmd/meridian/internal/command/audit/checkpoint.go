@@ -50,8 +50,12 @@ Requires meridian:GetAuditCheckpoints, which the policy MeridianAuditAccess gran
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		body, info, err := s.GetAuditCheckpoints(ctx)
-		if err != nil || s.Explain {
+		if err != nil {
 			return err
+		}
+		warnOfPartner(ctx, s)
+		if s.Explain {
+			return nil
 		}
 		all, err := parseCheckpoints(body.Checkpoints)
 		if err != nil {

@@ -22,13 +22,33 @@ const defaultLimit = 1000
 
 // searchView is the result of `meridian audit search`.
 type searchView struct {
-	Lines            []kms.AuditRecord `json:"lines"`
-	More             bool              `json:"more"` // --limit cut the result short
-	UnreachableNodes []string          `json:"silent_nodes,omitempty"`
-	Gaps             []kms.AuditGap    `json:"gaps,omitempty"`
+	Lines []kms.AuditRecord `json:"lines"`
+	More  bool              `json:"more"` // --limit cut the result short
+	Coverage
+	Partner           *partnerCoverage `json:"partner,omitempty"`            // set if the partner was searched too
+	UnsearchedRegions []string         `json:"unsearched_regions,omitempty"` // their records are missing
+	kms.ResponseInfo
+}
+
+// Coverage says which records of one region a search may have missed.
+type Coverage struct {
+	UnreachableNodes []string       `json:"silent_nodes,omitempty"`
+	Gaps             []kms.AuditGap `json:"gaps,omitempty"`
 	// SampledCallers are callers for whom some rejected requests were only counted, not recorded.
 	SampledCallers []string `json:"sampled_callers,omitempty"`
-	kms.ResponseInfo
+
+	firstPage *kms.AuditPage
+}
+
+// add notes the records that a page lacks.
+func (c *Coverage) add(p *kms.AuditPage) {
+	// Only the last page's list matters: a node that was unreachable earlier has caught up since.
+	c.UnreachableNodes = p.SilentNodes.NodeId
+	c.Gaps = append(c.Gaps, p.Gaps.Gap...)
+	c.SampledCallers = append(c.SampledCallers, p.SampledCallers.Who...)
+	slices.Sort(c.SampledCallers)
+	c.SampledCallers = slices.Compact(c.SampledCallers)
+	c.firstPage = cmp.Or(c.firstPage, p)
 }
 
 func newSearchCommand() *cobra.Command {
@@ -52,7 +72,11 @@ searches for their digests.
 Requires meridian:SearchAuditTrail, which the policy MeridianAuditAccess grants.
 Results are printed even if a node did not respond (exit code 5) or records are
 corrupt (exit code 6). The command warns about records that are unavailable
-because they were evicted or belonged to a removed node.`,
+because they were evicted or belonged to a removed node.
+
+If your settings name the region's partner, the search covers both regions, and
+each record has an extra field, "region". Otherwise, or if the partner fails, a
+warning names it. The partner does not affect the exit code.`,
 		Example: `  meridian audit search --key alias/payments --since 24h
   meridian audit search --context customer=42 --action Decrypt --output jsonl
   meridian audit search --subject system:serviceaccount:payments:api --since 1h
@@ -84,7 +108,7 @@ because they were evicted or belonged to a removed node.`,
 			view:          searchView{Lines: []kms.AuditRecord{}},
 			pendingWrites: map[string]int{},
 		}
-		if err := search.fetchAll(ctx, s.SearchAudit(query, s.Warn)); err != nil {
+		if err := search.fetch(ctx, query); err != nil {
 			return err
 		}
 		return search.finish()
@@ -106,34 +130,52 @@ type searchRun struct {
 	count         int // records accepted so far
 	view          searchView
 	pendingWrites map[string]int // request id of a begun write -> its index in view.Lines
-	firstPage     *kms.AuditPage
-	nextTime      string // the time of the first record beyond the limit
+	outage        error          // why the session's region was not searched to the end, if the partner was
+	nextTime      string         // the time of the first record beyond the limit
 }
 
-// fetchAll reads pages until the search ends or exceeds the limit. It prints jsonl output immediately, and collects the
-// records for other formats.
+// fetch runs the search in the regions that the query and the caller's settings allow.
+func (s *searchRun) fetch(ctx context.Context, query kms.AuditQuery) error {
+	search := s.SearchAudit(query, s.Warn)
+	switch {
+	case query.NodeID != "":
+		return s.fetchAll(ctx, search)
+	case s.ReachesPartner():
+		return s.fetchPair(ctx, search)
+	}
+	err := s.fetchAll(ctx, search)
+	if err == nil || s.Explain {
+		s.view.UnsearchedRegions = s.PartnerIDs(ctx) // after the search, which would otherwise find this call
+	}
+	return err
+}
+
+// fetchAll reads pages until the search ends or exceeds the limit.
 func (s *searchRun) fetchAll(ctx context.Context, search *kms.AuditSearch) error {
 	for p, err := range search.Pages(ctx) {
 		if err != nil {
 			return err
 		}
-		// Only the last page's list matters: a node that was unreachable earlier has caught up since.
-		s.view.UnreachableNodes = p.SilentNodes.NodeId
-		s.view.ResponseInfo = p.Origin
-		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
-		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
-		slices.Sort(s.view.SampledCallers)
-		s.view.SampledCallers = slices.Compact(s.view.SampledCallers)
-		s.firstPage = cmp.Or(s.firstPage, p)
-		handle := s.collectRecords
-		if s.Format == "jsonl" {
-			handle = s.streamRecords
-		}
-		if err := handle(p.Lines.Line); err != nil || s.view.More {
+		s.notePage(p)
+		if err := s.handle(p.Lines.Line); err != nil || s.view.More {
 			return err
 		}
 	}
 	return nil
+}
+
+// notePage notes the origin and the gaps of a page of the session's region.
+func (s *searchRun) notePage(p *kms.AuditPage) {
+	s.view.ResponseInfo = p.Origin
+	s.view.add(p)
+}
+
+// handle prints records immediately for jsonl output, and collects them for other formats.
+func (s *searchRun) handle(texts []string) error {
+	if s.Format == "jsonl" {
+		return s.streamRecords(texts)
+	}
+	return s.collectRecords(texts)
 }
 
 // countTowardLimit counts a record and reports whether it is within the limit. For the first record beyond the limit,
@@ -152,7 +194,7 @@ func (s *searchRun) countTowardLimit(text string) (bool, error) {
 	return false, err
 }
 
-// streamRecords prints records immediately, exactly as they are in the log files.
+// streamRecords prints records immediately and unchanged.
 func (s *searchRun) streamRecords(texts []string) error {
 	var out []byte
 	for _, text := range texts {
@@ -190,36 +232,48 @@ func (s *searchRun) collectRecords(texts []string) error {
 }
 
 // finish prints the collected records and any warnings. It returns an error if nodes were unreachable or records are
-// corrupt, but not if --limit cut the result short. fetchAll must have succeeded.
+// corrupt, but not if --limit cut the result short. fetch must have succeeded.
 func (s *searchRun) finish() error {
 	if s.Format != "jsonl" {
 		if err := s.Value(s.view, func(w io.Writer) { writeTable(s.Printer, w, s.view.Lines) }); err != nil {
 			return err
 		}
 	}
-	s.warnAboutMissingRecords()
+	s.warnAboutMissingRecords("", s.view.Coverage)
+	if partner := s.view.Partner; partner != nil {
+		s.warnAboutMissingRecords("In "+partner.Region+": ", partner.Coverage)
+		if len(partner.UnreachableNodes) > 0 {
+			s.WarnAlways("In %s: %s", partner.Region, kms.UnreachableText(partner.UnreachableNodes))
+		}
+	}
+	if len(s.view.UnsearchedRegions) > 0 {
+		s.WarnAlways("%s", kms.UnsearchedText(s.view.UnsearchedRegions))
+	}
 	if s.view.More {
 		s.Warn("Showing only the first %d results: continue with --since %s, or pass --limit 0.", s.limit, s.nextTime)
 	} else if s.count == 0 && s.IsHuman() {
 		s.Warn("No records match.")
 	}
-	return incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps))
+	return cmp.Or(s.outage, incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps)))
 }
 
 // warnAboutMissingRecords warns about gaps, sampled callers, a restore and unknown callers, which can explain why a
-// request is missing from the result. --quiet hides all but the gaps.
-func (s *searchRun) warnAboutMissingRecords() {
-	for _, g := range s.view.Gaps {
-		s.WarnAlways("%s", g)
+// request is missing from the result. --quiet hides all but the gaps. Each warning starts with prefix.
+func (s *searchRun) warnAboutMissingRecords(prefix string, c Coverage) {
+	for _, g := range c.Gaps {
+		s.WarnAlways("%s%s", prefix, g)
 	}
-	if callers := s.view.SampledCallers; len(callers) > 0 {
+	if callers := c.SampledCallers; len(callers) > 0 {
 		s.Warn(
-			"Some rejected requests of %s were only counted; --all --user NAME shows the counts.",
-			strings.Join(callers, ", "),
+			"%sSome rejected requests of %s were only counted; --all --user NAME shows the counts.",
+			prefix, strings.Join(callers, ", "),
 		)
 	}
-	for _, text := range s.firstPage.Caveats(s.count == 0) {
-		s.Warn("%s", text)
+	if c.firstPage == nil { // the region did not respond
+		return
+	}
+	for _, text := range c.firstPage.Caveats(s.count == 0) {
+		s.Warn("%s%s", prefix, text)
 	}
 }
 

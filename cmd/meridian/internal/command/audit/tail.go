@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -53,7 +54,9 @@ Only records that are on disk are printed. Records of an unreachable node follow
 once it responds again. Warnings on stderr name unreachable nodes and records that
 were removed before they were read. --follow keeps running while nodes are down,
 and exits with code 0 on Ctrl-C, SIGTERM or a closed pipe. Without --follow, the
-exit codes are those of "audit search". Requires meridian:SearchAuditTrail.`,
+exit codes are those of "audit search". Requires meridian:SearchAuditTrail.
+
+The command reads one region, so run it for each region of a pair.`,
 		Example: `  meridian audit tail --follow --key alias/payments
   touch audit.jsonl; meridian audit tail --follow --after "$(tail -n 1 audit.jsonl)" >> audit.jsonl`,
 		Args: cobra.NoArgs,
@@ -141,8 +144,12 @@ type tailRun struct {
 // run prints the available records. Under --follow it then polls until ctx ends, retrying temporary errors. The poll
 // interval grows while the log is idle.
 func (t *tailRun) run(ctx context.Context, search *kms.AuditSearch) error {
+	warnOnce := sync.OnceFunc(func() { warnOfPartner(ctx, t.Session) }) // a cursor belongs to one region
 	for interval := minPollInterval; ; interval = min(interval+minPollInterval, maxPollInterval) {
 		sawActivity, err := t.catchUp(ctx, search)
+		if err == nil || t.Explain {
+			warnOnce()
+		}
 		switch {
 		case !t.follow && err == nil:
 			return incompleteResultError(t.unreachable, t.sawCorruption)

@@ -70,6 +70,7 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Client.Close)
+	s.Pair = nil // the node responds only to searches
 	return s, stdout, stderr, cursors
 }
 

@@ -31,7 +31,8 @@ the API with this command's access key, so its policies apply, and the audit log
 records the calls. The policy MeridianViewerAccess allows all pages.
 
 The console shows every region of the dev instance or of --regions, or this
-host's region and the regions that it trusts. --region or --endpoint selects one.
+host's region and the regions that it trusts, or both regions of MERIDIAN_PAIR.
+--region or --endpoint selects one.
 
 The command prints a URL that admits one browser, until it has been idle for four
 hours. Restart the command to get another. To use the console of a server,

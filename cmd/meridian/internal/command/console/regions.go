@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,7 +28,7 @@ const startTimeout = 5 * time.Second
 func openRegions(
 	ctx context.Context, api *cli.APICommand, s *cli.Session, flags *pflag.FlagSet,
 ) ([]console.Region, error) {
-	regions := []console.Region{{ID: api.Flags.Region, Session: s}}
+	regions := []console.Region{{ID: cmp.Or(api.Flags.Region, s.Target.Region), Session: s}}
 	if s.Target.Known != nil {
 		regions[0].ID = s.Target.Known.ID
 	}
@@ -35,6 +36,11 @@ func openRegions(
 		for _, id := range otherRegionIDs(ctx, s) {
 			other, err := openOtherRegion(ctx, api, s, id)
 			regions = append(regions, console.Region{ID: id, Session: other, Err: err})
+		}
+		partner := s.Target.Partner
+		if partner != nil && !slices.ContainsFunc(regions, func(r console.Region) bool { return r.ID == partner.ID }) {
+			other, err := s.InPartner()
+			regions = append(regions, console.Region{ID: partner.ID, Session: other, Err: err})
 		}
 	}
 	targetFlags, errTarget := givenFlags(flags, "regions", "ca", "signature")

@@ -126,7 +126,10 @@ func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
 // deletion, if create finds that the alias exists, or if retarget finds that it does not.
 func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) error {
 	k, err := describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
-	if err := cmp.Or(err, checkAliasHome(name, k)); err != nil {
+	if err == nil && subcommand == "create" {
+		err = checkAliasHome(name, k)
+	}
+	if err != nil {
 		return err
 	}
 	old, err := s.Probe().Describe(ctx, name)
@@ -140,7 +143,7 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	case err != nil:
 		return err
 	}
-	if err := checkAliasHome(name, old); err != nil {
+	if err := checkAliasMove(name, old, k); err != nil {
 		return err
 	}
 	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")

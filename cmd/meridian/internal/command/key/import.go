@@ -219,7 +219,10 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 		))
 	}
 	warnMaterialIsRegional(ctx, s, k)
-	return k, cmp.Or(checkHome(k), cli.RejectStates(k, "import", "PendingDeletion"))
+	if k.Pairing.IsPaired() { // only the home knows the import token
+		err = s.RequirePrimary(k, "this change")
+	}
+	return k, cmp.Or(err, cli.RejectStates(k, "import", "PendingDeletion"))
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.

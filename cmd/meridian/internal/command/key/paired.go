@@ -3,6 +3,7 @@ package key
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"meridian/cluster/api/protocol"
@@ -28,8 +29,8 @@ func hasThirdRegion(ctx context.Context, s *cli.Session, k kms.Key) bool {
 	return err == nil && !k.MultiRegion.Has(trust.Partner)
 }
 
-// checkHome returns an error if a key is paired and has its home elsewhere. The region rejects such a change
-// itself, but dry runs and previews do not send it.
+// checkHome returns an error if a key is paired and has a home that the command cannot reach. The region rejects such a
+// change itself, but dry runs and previews do not send it.
 func checkHome(k kms.Key) error {
 	if !k.Pairing.IsPaired() {
 		return nil
@@ -45,6 +46,22 @@ func checkAliasHome(alias string, k kms.Key) error {
 	return checkHome(k)
 }
 
+// checkAliasMove returns an error if an alias cannot move between two keys because of their homes.
+func checkAliasMove(alias string, from, to kms.Key) error {
+	if alias != protocol.FirstAlias && homeOf(from) != homeOf(to) {
+		return errors.New(protocol.ExplainAliasHomes(alias, homeOf(from), homeOf(to)))
+	}
+	return checkAliasHome(alias, to)
+}
+
+// homeOf returns the region of the pair in which a key is changed.
+func homeOf(k kms.Key) string {
+	if k.Pairing.IsPaired() {
+		return k.Pairing.Home
+	}
+	return k.Region
+}
+
 // describeForChange is describeAndCheckState for the dry run of a change that needs the home of a paired key, and that a
 // pending deletion rules out.
 func describeForChange(ctx context.Context, s *cli.Session, id, operation string) (kms.Key, error) {
@@ -56,7 +73,7 @@ func describeForChange(ctx context.Context, s *cli.Session, id, operation string
 // change leaves out a third region. operation is the name of the subcommand.
 func checkChangeOfPair(ctx context.Context, s *cli.Session, k kms.Key, operation string) error {
 	if operation != "disable" {
-		if err := k.CheckPrimary("key " + operation); err != nil {
+		if err := s.RequirePrimary(k, "key "+operation); err != nil {
 			return err
 		}
 	}

@@ -134,7 +134,7 @@ func joinFailures(s *cli.Session, first, second error) error {
 func (f *replicaAddFlags) add(
 	ctx context.Context, s *cli.Session, others *replicas.Sessions, k kms.Key,
 ) (*addedReplica, error) {
-	if err := k.CheckPrimary("adding a replica"); err != nil {
+	if err := s.RequirePrimary(k, "adding a replica"); err != nil {
 		return nil, err
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}

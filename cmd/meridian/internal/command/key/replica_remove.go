@@ -78,11 +78,11 @@ func checkRemoval(ctx context.Context, s *cli.Session, k kms.Key, region string)
 	if k.MultiRegion == nil {
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("key %s has no replicas", k.ID))
 	}
-	if err := k.CheckPrimary("removing a replica"); err != nil {
+	if err := s.RequirePrimary(k, "removing a replica"); err != nil {
 		return err
 	}
 	switch {
-	case region == k.Region:
+	case region == k.MultiRegion.Primary:
 		return fmt.Errorf("%s is the primary region of key %s: first run meridian key promote in another region",
 			region, k.ID)
 	case !k.MultiRegion.Has(region):

@@ -104,6 +104,9 @@ version.`,
 // key's state and origin.
 func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string) error {
 	ref, err := s.KeyRef(ctx, keyArg)
+	if err == nil && s.ReachesPartner() && protocol.WithoutRegion(ref) == protocol.FirstAlias {
+		ref, err = s.KeyID(ctx, ref) // the key's home may be the partner, in which this alias names another key
+	}
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (f scopeFlags) check(ctx context.Context, s *cli.Session, k kms.Key, operat
 	case r == nil:
 		return nil
 	case f.everywhere:
-		return k.CheckPrimary("--everywhere")
+		return s.RequirePrimary(k, "--everywhere")
 	case k.IsShared() && !f.here:
 		return clierr.UsageError("key %s is in the regions %s: pass --everywhere to %s it in all of them, or --here "+
 			"for %s alone", k.ID, r, operation, k.Region)

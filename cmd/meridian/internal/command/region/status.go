@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,8 @@ func NewStatusCommand() *cobra.Command {
 		Long: `Shows whether the region serves reads, cryptographic operations and writes, how
 many more node failures it can tolerate, and the cause and fix of each problem.
 For a paired region, it also shows what would be missing if either region were
-lost now.
+lost now. If your settings name the partner, the command shows that region too,
+unless you pass --region. The partner does not affect the exit code.
 
 One node is enough, because it queries all members. The command asks the node's
 listen.ops if that address is known (from --ops, this host or the dev instance),
@@ -53,7 +55,18 @@ at most: it waits for an election in progress, but not for a node that hangs.`,
 			_, _, err := s.RegionIDs(ctx)
 			return err
 		}
-		return printStatus(ctx, s.Printer, statusTargets(ctx, s, v), check)
+		regions := statusTargets(ctx, s, v)
+		partner := s.Target.Partner
+		isPartner := func(r regionstatus.Target) bool { return r.ID == partner.ID }
+		if partner == nil || v.Flags.Region != "" || slices.ContainsFunc(regions, isPartner) {
+			return printStatus(ctx, s.Printer, check, regions)
+		}
+		other, err := s.InPartner()
+		if err != nil {
+			return err
+		}
+		defer other.Client.Close()
+		return printStatus(ctx, s.Printer, check, regions, regionstatus.Target{ID: partner.ID, Session: other})
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(ops) == 0 || v.Explain {
@@ -64,7 +77,7 @@ at most: it waits for an election in progress, but not for a node that hangs.`,
 		}
 		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
-		return printStatus(ctx, v.Output.Printer(c), []regionstatus.Target{{OpsURLs: ops}}, check)
+		return printStatus(ctx, v.Output.Printer(c), check, []regionstatus.Target{{OpsURLs: ops}})
 	}
 	v.AddTo(c)
 	c.Flags().StringSliceVar(&ops, "ops", nil,
@@ -75,11 +88,15 @@ at most: it waits for an election in progress, but not for a node that hangs.`,
 }
 
 // printStatus fetches the status of all regions concurrently and prints it, on one line if check is set. It returns an
-// error if a region rejects reads or writes or, if check is set, is degraded. regions must not be empty.
-func printStatus(ctx context.Context, p *cliout.Printer, regions []regionstatus.Target, check bool) error {
-	view := statusView{Regions: make([]regionstatus.Status, len(regions))}
+// error if a region rejects reads or writes or, if check is set, is degraded. regions must not be empty. The partners
+// are only shown, so that the exit code still says whether the caller's own region serves.
+func printStatus(
+	ctx context.Context, p *cliout.Printer, check bool, regions []regionstatus.Target, partners ...regionstatus.Target,
+) error {
+	all := slices.Concat(regions, partners)
+	view := statusView{Regions: make([]regionstatus.Status, len(all)), partners: len(partners)}
 	var wg sync.WaitGroup
-	for i, r := range regions {
+	for i, r := range all {
 		wg.Go(func() {
 			view.Regions[i] = r.Fetch(ctx)
 			view.Regions[i].AddStoredKeys()
@@ -101,7 +118,7 @@ func printStatus(ctx context.Context, p *cliout.Printer, regions []regionstatus.
 func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []regionstatus.Target {
 	known := s.Target.Known
 	if known == nil {
-		return []regionstatus.Target{{Session: s}}
+		return []regionstatus.Target{{ID: s.Target.Region, Session: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
 	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.IsHostNode() {
@@ -127,9 +144,16 @@ func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []reg
 // statusView is the result of `meridian status`.
 type statusView struct {
 	Regions []regionstatus.Status `json:"regions"`
+
+	partners int // how many of the last Regions do not affect the exit code
 }
 
-// print prints the status of all regions. It returns an error if any region rejects reads or writes.
+// checked returns the regions that determine the exit code.
+func (view statusView) checked() []regionstatus.Status {
+	return view.Regions[:len(view.Regions)-view.partners]
+}
+
+// print prints the status of all regions. It returns an error if a checked region rejects reads or writes.
 func (view statusView) print(p *cliout.Printer) error {
 	err := p.Value(view, func(w io.Writer) {
 		for i, r := range view.Regions {
@@ -142,7 +166,7 @@ func (view statusView) print(p *cliout.Printer) error {
 	if err != nil {
 		return err
 	}
-	for _, r := range view.Regions {
+	for _, r := range view.checked() {
 		if r.State == regionstatus.StateUnavailable {
 			return clierr.Fail(clierr.ExitUnavailable, errors.New("region "+r.Name()+": "+r.WorstProblem()))
 		}

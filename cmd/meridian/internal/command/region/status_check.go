@@ -19,7 +19,7 @@ var checkExitCodes = map[string]int{
 }
 
 // printCheck implements `status --check`. It prints all regions on one line, the worst first, and returns an error with
-// the worst region's exit code unless that region is at full strength.
+// the worst checked region's exit code unless that region is at full strength.
 func (view statusView) printCheck(p *cliout.Printer) error {
 	order := slices.Clone(view.Regions)
 	slices.SortStableFunc(order, func(a, b regionstatus.Status) int {
@@ -35,7 +35,11 @@ func (view statusView) printCheck(p *cliout.Printer) error {
 		}
 		fmt.Fprintln(w, strings.Join(parts, " | "))
 	})
-	if code := checkExitCodes[order[0].State]; err == nil && code != clierr.ExitOK {
+	code := clierr.ExitOK
+	for _, r := range view.checked() {
+		code = max(code, checkExitCodes[r.State])
+	}
+	if err == nil && code != clierr.ExitOK {
 		return clierr.Fail(code, nil) // the printed line already gives the reason
 	}
 	return err

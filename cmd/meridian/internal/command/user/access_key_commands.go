@@ -172,7 +172,8 @@ func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Lists access keys, oldest first for each user, and when each was last used.
 Without USER, it lists all access keys that you have permission to list.
 
-The command queries every node and reports any node that does not respond.`,
+The command queries every node, in a pair also those of the partner, and names any
+node or region whose uses are missing.`,
 		Example: `  meridian ak list
   meridian ak list payments-app`,
 	}

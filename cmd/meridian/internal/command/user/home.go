@@ -10,10 +10,10 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// checkHome returns an error if a user or policy is paired and has its home in the other region. The region rejects such
-// a change itself, but a dry run does not send it.
+// checkHome turns to the home of a paired user or policy, and returns an error if the command cannot reach it.
+// The region rejects such a change itself, but a dry run does not send it.
 func checkHome(ctx context.Context, c *kms.Client, subject string, pairing *kms.Pairing) error {
-	if !pairing.IsPaired() {
+	if !pairing.IsPaired() || c.TurnTo(pairing.Home) {
 		return nil
 	}
 	_, info, err := c.CallerIdentity(ctx)

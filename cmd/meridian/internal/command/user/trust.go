@@ -178,7 +178,7 @@ func (f *trustFlags) dryRunAdd(ctx context.Context, s *cli.Session, user string)
 	if err := checkUserHome(ctx, s, user, true); err != nil {
 		return err
 	}
-	trusts, err := s.UserTrusts(ctx, user)
+	trusts, err := s.RegionalUserTrusts(ctx, user)
 	if err != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func usersWithTrustsIfAny(ctx context.Context, s *cli.Session) ([]kms.UserAccess
 func listTrusts(ctx context.Context, s *cli.Session, users []kms.UserAccess) ([]kms.UserTrust, error) {
 	lists := make([][]kms.UserTrust, len(users))
 	err := forEachConcurrently(ctx, len(users), func(ctx context.Context, i int) (err error) {
-		lists[i], err = s.UserTrusts(ctx, users[i].Name)
+		lists[i], err = s.RegionalUserTrusts(ctx, users[i].Name)
 		return ignoreNotFound(err)
 	})
 	return slices.Concat(lists...), err

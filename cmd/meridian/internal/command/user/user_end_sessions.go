@@ -44,7 +44,7 @@ this command has returned.
 
 A stolen host of the region knows the secrets from which sessions are derived,
 and can forge sessions until you pass --new-secrets. Only a user's home region
-can replace its secrets, so run that in both regions of a pair.`,
+can replace its secrets, so as root, run that in both regions of a pair.`,
 		Example: `  meridian user end-sessions payments-app --yes --reason "token leaked"
   meridian user end-sessions --all --new-secrets --yes --reason "host was stolen"`,
 	}
@@ -159,14 +159,28 @@ func (e *sessionEnding) end(ctx context.Context, s *cli.Session, u kms.User) (en
 	if err == nil && skipsWrite(s, e.confirm.DryRun) {
 		ended, err = planEndSessions(ctx, s, u.Name, newSecrets)
 	}
+	if err == nil && newSecrets != e.newSecrets && s.CanTurnTo(u.Pairing.Home) {
+		ended.NewSecrets = e.replaceSecretsInPartner(ctx, s, u.Name)
+	}
 	ended.OtherRegions = withoutPartner(ctx, s, u.Name, ended.OtherRegions)
 	return ended, err
+}
+
+// replaceSecretsInPartner reports whether the partner has replaced a user's secrets. The command does not turn to that
+// region, because it must end the sessions here even if the partner is lost, and other users may be local.
+func (e *sessionEnding) replaceSecretsInPartner(ctx context.Context, s *cli.Session, user string) bool {
+	missing := s.AskPartner(ctx, func(partner *kms.Client) error {
+		s.Warn("The secrets of user %s need its home region, so the command calls the partner.", user)
+		_, err := partner.CheckOnlyIf(e.confirm.DryRun).WithReason(e.confirm.Reason).EndUserSessions(ctx, user, true)
+		return err
+	})
+	return len(missing) == 0
 }
 
 // planEndSessions returns the result of a dry run of EndUserSessions, which has no time.
 func planEndSessions(ctx context.Context, s *cli.Session, user string, newSecrets bool) (kms.EndedSessions, error) {
 	plan := kms.EndedSessions{User: user, NewSecrets: newSecrets}
-	trusts, err := s.UserTrusts(ctx, user)
+	trusts, err := s.RegionalUserTrusts(ctx, user)
 	if err == nil && len(trusts) == 0 {
 		err = clierr.Fail(clierr.ExitNotFound, fmt.Errorf("user %s has no trust, so it has no sessions", user))
 	}

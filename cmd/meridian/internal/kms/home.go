@@ -1,0 +1,69 @@
+package kms
+
+import (
+	"errors"
+	"maps"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+)
+
+// CanTurnTo reports whether the client may send changes to a region of its pair.
+func (c *Client) CanTurnTo(region string) bool {
+	return c.ReachesPartner() && c.Pair.FollowsHome && (region == c.Pair.Own.ID || region == c.Pair.Partner.ID)
+}
+
+// TurnTo makes the client and its copies call the home region of a change from now on, so that they also see that
+// change. It does nothing and returns false unless CanTurnTo holds.
+func (c *Client) TurnTo(home string) bool {
+	if !c.CanTurnTo(home) {
+		return false
+	}
+	isPartner := home == c.Pair.Partner.ID
+	if c.Pair.hasTurned.Swap(isPartner) != isPartner {
+		c.Pair.Warn("this change needs its home region, so the command continues in %s.", home)
+	}
+	return true
+}
+
+// RequirePrimary is like [Key.CheckPrimary], and also turns to the home of a paired key. It is for changes whose
+// rejection would not name the home.
+func (c *Client) RequirePrimary(k Key, operation string) error {
+	if k.Pairing.IsPaired() && c.TurnTo(k.Pairing.Home) {
+		return nil
+	}
+	return k.CheckPrimary(operation)
+}
+
+// sendToHome makes a call in the region that the client has turned to. If that region rejects the call and names the
+// other one as the home, the call is repeated there, once. No other error is safe to repeat.
+func (c *Client) sendToHome(p params, send func(*Client, params) (ResponseInfo, error)) (ResponseInfo, error) {
+	if !c.ReachesPartner() || !c.Pair.FollowsHome || p.isRegional() {
+		return send(c, p)
+	}
+	sendTo := func(r PairRegion) (ResponseInfo, error) {
+		if r.ID == c.Pair.Own.ID {
+			return send(c, p)
+		}
+		return send(c.in(r), p.withoutRegion())
+	}
+	current, other := c.Pair.regions()
+	info, err := sendTo(current)
+	rejection, isResponse := errors.AsType[*client.Error](err)
+	if !isResponse || rejection.Details.HomeRegion != other.ID {
+		return info, err
+	}
+	c.TurnTo(other.ID)
+	return sendTo(other)
+}
+
+// isRegional reports whether a request would mean something else in the partner. Each region has its own alias/default.
+func (p params) isRegional() bool {
+	namesFirstAlias := protocol.WithoutRegion(p["KeyId"]) == protocol.FirstAlias || p["AliasName"] == protocol.FirstAlias
+	return namesFirstAlias || p["Scope"] == string(ScopeRegion) || p["Local"] == "true"
+}
+
+// withoutRegion returns a copy of p that names its key as both regions do, and not by an ARN.
+func (p params) withoutRegion() params {
+	return maps.Clone(p).with("KeyId", protocol.WithoutRegion(p["KeyId"]))
+}

@@ -1,0 +1,153 @@
+package kms
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+)
+
+// Responses of a scriptedPair.
+const (
+	hang    = "hang"
+	hangUp  = "hang up"
+	toEast  = `{"Code":"Rejected.Replication","Details":{"HomeRegion":"east"}}`
+	toWest  = `{"Code":"Rejected.Replication","Details":{"HomeRegion":"west"}}`
+	refused = `{"Code":"NoPermission"}`
+)
+
+// scriptedPair is the regions east and west, which respond to "REGION ACTION" with a fixed body, or else with {}.
+type scriptedPair struct {
+	*Client // calls east
+
+	mu       sync.Mutex
+	calls    []string // REGION ACTION KEY
+	warnings []string
+}
+
+func newScriptedPair(t *testing.T, bodies map[string]string) *scriptedPair {
+	p := new(scriptedPair)
+	connect := func(region string) PairRegion {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			call := region + " " + r.Header.Get("x-acs-action")
+			p.mu.Lock()
+			p.calls = append(p.calls, strings.TrimSpace(call+" "+r.FormValue("KeyId")))
+			p.mu.Unlock()
+			w.Header().Set("X-Meridian-Region", region)
+			body, found := bodies[call]
+			switch {
+			case !found:
+				body = "{}"
+			case body == hang:
+				<-t.Context().Done()
+			case body == hangUp:
+				panic(http.ErrAbortHandler)
+			case strings.HasPrefix(body, `{"Code"`):
+				w.WriteHeader(http.StatusConflict)
+			}
+			fmt.Fprint(w, body)
+		}))
+		t.Cleanup(node.Close)
+		cfg := client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: crypto.Secret("secret")}
+		conn, err := client.New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return PairRegion{ID: region, Conn: conn}
+	}
+	pair := &Pair{Own: connect("east"), Partner: connect("west"), FollowsHome: true}
+	pair.Warn = func(format string, args ...any) { p.warnings = append(p.warnings, fmt.Sprintf(format, args...)) }
+	p.Client = &Client{Conn: pair.Own.Conn, Pair: pair}
+	t.Cleanup(p.Close)
+	return p
+}
+
+func TestRejectedChangeGoesToItsHomeOnce(t *testing.T) {
+	const arn = "acs:kms:east:1:key/k"
+	for name, test := range map[string]struct {
+		east, west, key string
+		scope           Scope
+		wantErr         bool
+		want            string // the calls of EnableKey and of a later DescribeKey
+	}{
+		"accepted": {east: "{}", key: "k", want: "east EnableKey k, east DescribeKey k"},
+		"other home": {
+			east: toWest, west: "{}", key: arn,
+			want: "east EnableKey " + arn + ", west EnableKey k, west DescribeKey k",
+		},
+		"both reject": {
+			east: toWest, west: toEast, key: "k", wantErr: true,
+			want: "east EnableKey k, west EnableKey k, west DescribeKey k",
+		},
+		"no home":         {east: refused, key: "k", wantErr: true, want: "east EnableKey k, east DescribeKey k"},
+		"unknown outcome": {east: hangUp, key: "k", wantErr: true, want: "east EnableKey k, east DescribeKey k"},
+		"one region": {
+			east: toWest, key: "k", scope: ScopeRegion, wantErr: true,
+			want: "east EnableKey k, east DescribeKey k",
+		},
+		"regional alias": {
+			east: toWest, key: protocol.FirstAlias, wantErr: true,
+			want: "east EnableKey alias/default, east DescribeKey k",
+		},
+	} {
+		p := newScriptedPair(t, map[string]string{"east EnableKey": test.east, "west EnableKey": test.west})
+		_, err := p.WithReason("a copy of the client").EnableKey(t.Context(), test.key, test.scope)
+		if (err != nil) != test.wantErr {
+			t.Errorf("%s: got the error %v, want one: %t", name, err, test.wantErr)
+		}
+		if _, err := p.Describe(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(p.calls, ", "); got != test.want {
+			t.Errorf("%s: got the calls %q, want %q", name, got, test.want)
+		}
+		if wantWarning := strings.Contains(test.want, "west"); (len(p.warnings) == 1) != wantWarning {
+			t.Errorf("%s: got the warnings %q, want one: %t", name, p.warnings, wantWarning)
+		}
+	}
+}
+
+func TestLastUseNamesAPartnerThatFails(t *testing.T) {
+	const unused = `{"AccessKeyLastUsed":{"KnownSince":"2026-01-01T00:00:00Z"}}`
+	const missing = "no known use (not counted: uses in west)"
+	for _, test := range []struct{ call, body, want string }{
+		{"west GetAccessKeyLastUsed", unused, "never"},
+		{"west GetAccessKeyLastUsed", `{"AccessKeyLastUsed":{"LastUsedDate":"2026-03-01T00:00:00Z"}}`, "2026-03-01T00:00:00Z"},
+		{"west GetAccessKeyLastUsed", refused, missing},
+		{"west DescribeRegions", hang, missing},
+	} {
+		p := newScriptedPair(t, map[string]string{"east GetAccessKeyLastUsed": unused, test.call: test.body})
+		for range 2 {
+			k := AccessKey{ID: "id", Created: "2026-02-01T00:00:00Z"}
+			if err := p.LoadLastUse(t.Context(), &k); err != nil || k.LastUseText() != test.want {
+				t.Errorf("%s responds with %s: got %q and %v, want %q",
+					test.call, test.body, k.LastUseText(), err, test.want)
+			}
+		}
+		p.mu.Lock()
+		checks := strings.Count(strings.Join(p.calls, " "), protocol.ActionDescribeRegions)
+		p.mu.Unlock()
+		if checks != 1 || (len(p.warnings) == 1) != (test.want == missing) {
+			t.Errorf("%s responds with %s: got %d checks and the warnings %q", test.call, test.body, checks, p.warnings)
+		}
+	}
+}
+
+func TestAuditRowsOfTwoRegionsCoverTheSamePeriod(t *testing.T) {
+	rows := AuditRows{Records: []AuditRecord{{Time: "4"}, {Time: "1"}}}
+	rows.addRegion(AuditRows{Records: []AuditRecord{{Time: "5"}, {Time: "3"}}, Before: "3"}, "west")
+	var got []string
+	for _, r := range rows.Records {
+		got = append(got, r.Time+r.Region)
+	}
+	if want := []string{"5west", "4", "3west"}; !slices.Equal(got, want) || rows.Before != "3" {
+		t.Errorf("got %q from %q on, want %q from 3 on", got, rows.Before, want)
+	}
+}
