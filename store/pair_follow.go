@@ -126,6 +126,7 @@ func (s *pairSync) finish() {
 			s.restoreDefaultAlias()
 		}
 	case s.mode == pair.ModeMerge && !s.hasMergeProblem():
+		p.KeepsName = s.featureLevel() >= OneNameLevel // the rejoin may have begun at a lower level
 		pair.Enter(p, storepb.Pair_ACTIVE, s.timestamp)
 	}
 	s.putPair(p)

@@ -12,8 +12,8 @@ var oneNameMutants = []struct {
 	edit       mutant.Edit
 }{
 	{
-		"a survivor loses the name in the rejoin", "TestSurvivorKeepsThePartnersName",
-		mutant.Edit{Path: "store/pair", Old: "|| p.KeepsPartnerName() && !next.IsSuspended()", New: "&& false"},
+		"a survivor loses the name in an unpair", "TestSurvivorKeepsThePartnersName",
+		mutant.Edit{Path: "store/pair", Old: "|| p.KeepsPartnerName() && !next.IsSuspended()", New: ""},
 	},
 	{
 		"a disable needs a takeover", "TestDisableIsAcceptedUnderEitherName",

@@ -133,6 +133,10 @@ func TestSurvivorKeepsThePartnersName(t *testing.T) {
 	user.ok(t, "Encrypt", params{protocol.ParamFailoverFrom: regionA, "KeyId": f.lost.arn("key/" + id), "Plaintext": b64("x")})
 	f.partner.fails(t, protocol.CodeInvalidParameterWrongRegion, "DescribeKey", forFirst("KeyId", f.local))
 
+	f.partner.ok(t, "TakeOverRegion", params{"Region": regionA}) // the first step of a rejoin; no key is converted yet
+	user.ok(t, "Encrypt", forFirst("KeyId", id, "Plaintext", b64("x")))
+	f.unpair(t, f.partner)
+
 	third := newPeer(t, regionC, Limits{})
 	link(t, f.partner, third)
 	f.partner.ok(t, "PairRegion", params{"Region": regionC, "Account": third.account, "Generation": "9"})
@@ -167,14 +171,11 @@ func TestDisableIsAcceptedUnderEitherName(t *testing.T) {
 
 	// These would change something else than the caller means, or more than a state.
 	partner.ok(t, "CreateUser", params{"UserName": "own", "Local": "true"})
-	replica := partner.replicate(t, partner.ok(t, "CreateKey", params{"Local": "true"}).text("KeyMetadata.KeyId"), f.lost)
 	for _, test := range []struct {
 		action string
 		params params
 	}{
-		{"DisableKey", forFirst("KeyId", f.lostDefault, "Scope", "region")},
 		{"DisableKey", forFirst("KeyId", f.local)},
-		{"DisableKey", forFirst("KeyId", replica)},
 		{"RestrictUser", with(inactive, "UserName", "own")},
 		{"RestrictUser", with(inactive, "WriteRate", "1")},
 		{"RestrictUser", with(inactive, "Status", "Active")},
@@ -183,6 +184,23 @@ func TestDisableIsAcceptedUnderEitherName(t *testing.T) {
 			t.Errorf("%s %v: got %s, want a rejection", test.action, test.params, r.raw)
 		}
 	}
+}
+
+func TestWriteForTheCopyInALivePartnerIsRejected(t *testing.T) {
+	f := newFailoverFixture(t)
+	replica := f.partner.replicate(t, f.local, f.lost)
+	wantRejected := func() {
+		t.Helper()
+		for _, p := range []params{forFirst("KeyId", f.paired, "Scope", "region"), forFirst("KeyId", replica)} {
+			if r := f.partner.call(t, "DisableKey", p); !strings.Contains(r.raw, "is meant for region "+regionA) {
+				t.Errorf("DisableKey %v: got %s, want a rejection", p, r.raw)
+			}
+		}
+	}
+	wantRejected()
+	f.takeOver(t, f.partner)
+	f.rejoin(t, f.partner)
+	wantRejected()
 }
 
 func TestRejectedWriteForThePartnerNamesTheHome(t *testing.T) {

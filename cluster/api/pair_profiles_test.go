@@ -88,6 +88,23 @@ func TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther(t *testing.T) {
 	want("", "")
 }
 
+func TestPartnerAloneCannotIntroduceTheSharedName(t *testing.T) {
+	f := newFailoverFixture(t)
+	const name = "other.example"
+	forged, err := json.Marshal(fields{
+		"feature_level": store.FeatureLevel, "generation": 1, "shared_name": name,
+		"nodes": []replicate.NodeProfile{{HostNames: []string{name}}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := &storepb.SyncRequest{Challenge: randomID(), Profile: forged}
+	f.lost.asLink(t, f.partner).ok(t, "SyncKeys", syncParams(t, request))
+	if status := f.lost.server.PairStatus(); status.SharedName != "" || status.PartnerLevel != store.FeatureLevel {
+		t.Errorf("the region reports %+v, want the partner's feature level and no shared name", status)
+	}
+}
+
 func TestActivePairLearnsThePartnersEndpoints(t *testing.T) {
 	f := newFailoverFixture(t)
 	a, b := f.lost, f.partner

@@ -105,6 +105,9 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 		record.AddParam("Issuer", issuer.Name)
 		record.AddParam("KeyIds", Truncate(strings.Join(issuer.KeySet.KeyIDs(), ","), MaxReasonBytes))
 	}
+	if partner := c.GetRecordPartner(); partner != nil {
+		record.AddParam("Endpoints", strings.Join(partner.Facts.GetEndpoints(), ","))
+	}
 	start := time.Now()
 	if err := r.BeginCommand(record, c); err != nil {
 		return nil, err

@@ -43,6 +43,9 @@ func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapsh
 		return nil, err
 	}
 	rejection := replica.CheckPrimary(k.Replication, s.cfg.RegionID)
+	if rejection == storepb.Rejection_OTHER_PRIMARY && k.Pairing.IsPaired() { // a paired key cannot be promoted
+		rejection = storepb.Rejection_OTHER_HOME
+	}
 	if rejection != storepb.Rejection_NOT_REJECTED {
 		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion))
 	}

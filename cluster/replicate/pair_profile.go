@@ -159,7 +159,10 @@ func (s *Service) storeFacts(ctx context.Context, p *storepb.Pair, own, theirs p
 	}
 	if areComparable(own, theirs) {
 		facts.Endpoints = partnerEndpoints(facts.Endpoints, own, theirs)
-		facts.SharedName = sharedName(own, theirs)
+		// Applications are sent to the name, so the partner alone cannot introduce it.
+		if name := sharedName(own, theirs); name == "" || slices.ContainsFunc(own.Nodes, hasName(name)) {
+			facts.SharedName = name
+		}
 	}
 	var isKnown bool
 	err := s.cfg.Region.Read(ctx, func(v *store.View) error {

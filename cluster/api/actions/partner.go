@@ -146,11 +146,11 @@ func (c *Call) findPartnerKey(
 }
 
 // isSharedReplica reports whether a single replica serves a reference that means the partner, as it would if the regions
-// were not paired. A write changes only this region's replica, so it needs a takeover.
+// were not paired. A write changes only this region's replica, so the partner must be lost.
 func (c *Call) isSharedReplica(k *store.Key, name KeyRef, pair *storepb.Pair) bool {
 	isWrite := c.Action.Kind == protocol.KindWrite
 	acceptsARN := c.Conventions.ReplicaARNs && !isWrite
-	if k.Replication == nil || name.isARN() && !acceptsARN || isWrite && !pair.KeepsPartnerName() {
+	if k.Replication == nil || name.isARN() && !acceptsARN || isWrite && !pair.HasTakenOver() {
 		return false
 	}
 	return name.Kind == RefID || slices.Contains(k.Replication.Regions, pair.Partner)

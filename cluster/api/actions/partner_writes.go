@@ -23,10 +23,14 @@ const (
 func (c *Call) onlyDisables() bool { return c.Action.OnlyDisables != nil && c.Action.OnlyDisables(c) }
 
 // checkWriteForPartner accepts a disable that reaches both regions. It accepts another write for the partner only in a
-// survivor, and only if it is dated after the takeover.
+// survivor, and only if it is dated after the takeover. A write for the copy in a live partner is never this region's.
 func (c *Call) checkWriteForPartner(v *store.View, pair *storepb.Pair) error {
+	isForOneCopy := c.Params.Value(ParamScope) == ScopeRegion
 	switch {
-	case c.onlyDisables() && c.Params.Value(ParamScope) != ScopeRegion:
+	case isForOneCopy && pair.State == storepb.Pair_ACTIVE:
+		return errWriteForPartner(pair, "it changes only one copy of the key, and this is "+c.Config().RegionID,
+			"Send the write to "+pair.Partner+".")
+	case c.onlyDisables() && !isForOneCopy:
 		return nil
 	case !pair.KeepsPartnerName():
 		return c.errNotSurvivor(v, pair)

@@ -57,19 +57,22 @@ func (r *ReadyRegion) sdkHost() string {
 	return strings.TrimPrefix(strings.TrimPrefix(r.SDKEndpoint(), "https://"), "http://")
 }
 
-// UseHostName sets r.HostName for a user. A local user must not get the shared name, which may lead to the partner. An
-// endpoint that already has one of the region's names stays, unless the user can have the shared name.
-func (r *ReadyRegion) UseHostName(names kms.RegionNames, isLocalUser bool) {
+// UseHostName sets r.HostName for a user. A user that may be local must not get the shared name, which can lead to the
+// partner. Unless the user gets that name, an endpoint that already has one of the region's names stays.
+func (r *ReadyRegion) UseHostName(names kms.RegionNames, mayBeLocal bool) {
 	shared := names.Partner.SharedName
-	if shared != "" && !isLocalUser {
+	if shared != "" && !mayBeLocal {
 		r.HostName = shared
 		r.IsHostNameShared = true
 		return
 	}
-	own := slices.DeleteFunc(slices.Clone(names.HostNames), func(name string) bool { return name == shared })
+	if shared == "" && mayBeLocal && names.Partner.RegionID != "" { // any of the names may be shared
+		return
+	}
 	u, err := url.Parse(r.Endpoints[0])
-	if err == nil && len(own) > 0 && !slices.Contains(own, u.Hostname()) {
-		r.HostName = own[0]
+	i := slices.IndexFunc(names.HostNames, func(name string) bool { return name != shared })
+	if err == nil && i >= 0 && !slices.Contains(names.HostNames, u.Hostname()) {
+		r.HostName = names.HostNames[i]
 	}
 }
 

@@ -124,8 +124,8 @@ func (view unpairView) writeEffects(w io.Writer) {
 	} else {
 		fmt.Fprintf(w, "! applications that name %s stop working in %s, including those that have failed over, and "+
 			"/readyz/pair fails there\n", view.Partner, view.Region)
-		fmt.Fprintf(w, "  to keep them working, first run meridian region takeover --lost %s, at feature level %d\n",
-			view.Partner, store.OneNameLevel)
+		fmt.Fprintf(w, "  to avoid that, take over before you unpair, at feature level %d; to undo it: meridian region rejoin\n",
+			store.OneNameLevel)
 	}
 	fmt.Fprintf(w, "%s keeps the paired keys, and can decrypt all ciphertexts of their present versions, even new ones\n",
 		view.Partner)

@@ -101,9 +101,10 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err != nil {
 		return err
 	}
-	region.Partner, err = findPartner(ctx, s, user)
+	var mayBeLocal bool
+	region.Partner, mayBeLocal, err = findPartner(ctx, s, user)
 	if err == nil {
-		err = addHostName(ctx, s, region, region.Partner == nil)
+		err = addHostName(ctx, s, region, mayBeLocal)
 	}
 	if err != nil {
 		return err

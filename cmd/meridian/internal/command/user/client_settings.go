@@ -53,13 +53,13 @@ func newClientSettings(
 }
 
 // addHostName gives region the name with which a user's SDK reaches it.
-func addHostName(ctx context.Context, s *cli.Session, region *cli.ReadyRegion, isLocalUser bool) error {
+func addHostName(ctx context.Context, s *cli.Session, region *cli.ReadyRegion, mayBeLocal bool) error {
 	if s.Explain {
 		return nil
 	}
 	names, err := s.RegionNames(ctx)
 	if err == nil {
-		region.UseHostName(names, isLocalUser)
+		region.UseHostName(names, mayBeLocal)
 	}
 	return err
 }

@@ -11,36 +11,38 @@ import (
 )
 
 // findPartner returns the other region in which a user's access keys work, or nil if there is none. An empty name means
-// the caller. A caller who may not look that up passes on the partner that it was given itself.
-func findPartner(ctx context.Context, s *cli.Session, name string) (*cli.PartnerRegion, error) {
+// the caller. A caller who may not look that up passes on the partner that it was given itself. mayBeLocal is set unless
+// the user is known not to be local.
+func findPartner(ctx context.Context, s *cli.Session, name string) (_ *cli.PartnerRegion, mayBeLocal bool, _ error) {
 	if s.Explain {
-		return nil, nil
+		return nil, true, nil
 	}
 	isSelf := name == ""
 	if isSelf {
 		caller, _, err := s.CallerIdentity(ctx)
 		if err != nil {
-			return nil, err
+			return nil, true, err
 		}
 		var isUser bool
 		_, name, isUser = strings.Cut(caller.ARN, ":user/")
 		if !isUser {
-			return nil, nil // root does not follow
+			return nil, true, nil // root does not follow
 		}
 	}
 	u, err := s.Probe().GetUser(ctx, name)
 	switch {
 	case cli.IsPermissionDenied(err) && isSelf:
-		return s.Target.Partner, nil
+		return s.Target.Partner, s.Target.Partner == nil, nil
 	case cli.IsPermissionDenied(err):
 		if s.Target.Partner != nil {
 			warnWithoutPartner(s, "you lack ram:GetUser on the user")
 		}
-		return nil, nil
+		return nil, true, nil
 	case err != nil || !u.Pairing.IsPaired():
-		return nil, ignoreNotFound(err) // CreateAccessKey reports a missing user
+		return nil, u.Pairing.IsLocal(), ignoreNotFound(err) // CreateAccessKey reports a missing user
 	}
-	return describePartner(ctx, s)
+	partner, err := describePartner(ctx, s)
+	return partner, false, err
 }
 
 // describePartner returns the region's partner as the region knows it.

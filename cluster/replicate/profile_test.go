@@ -1,0 +1,42 @@
+package replicate
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"unicode"
+)
+
+// FuzzProfile compares this region with any profile that a partner may send. The region must store only a bounded list of
+// valid endpoints, and report plain text.
+func FuzzProfile(f *testing.F) {
+	own := profile{
+		FeatureLevel: 9,
+		Generation:   1,
+		Nodes:        []NodeProfile{{Endpoint: "https://own:1", HostNames: []string{"kms"}, Limits: map[string]int64{"keys": 1}}},
+	}
+	seed, err := json.Marshal(own)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(seed)
+	f.Add([]byte(`{"feature_level":10,"generation":1,"later":1,"nodes":[{"endpoint":"https://a:1,b","id":"\u001b"}]}`))
+	f.Fuzz(func(t *testing.T, encoded []byte) {
+		theirs, err := decodeProfile(encoded)
+		if err != nil {
+			return
+		}
+		c := compare("east", own, "west", theirs)
+		for _, text := range append(c.unready, c.differences...) {
+			if strings.ContainsFunc(text, unicode.IsControl) {
+				t.Errorf("a finding has a control character: %q", text)
+			}
+		}
+		endpoints := partnerEndpoints(nil, own, theirs)
+		isInvalid := func(e string) bool { return !IsEndpoint(e) || strings.ContainsAny(e, ", ") || e == own.Nodes[0].Endpoint }
+		if len(endpoints) > maxPartnerEndpoints || slices.ContainsFunc(endpoints, isInvalid) {
+			t.Errorf("the region would store the endpoints %q", endpoints)
+		}
+	})
+}
