@@ -46,8 +46,9 @@ type Client struct {
 	probe     backgroundProbe // used only with partner
 
 	// These are used only with cfg.Workload.
-	session    *atomic.Pointer[session] // shared with partner, because a session works in both regions
-	exchanging chan struct{}            // holds a value while a call exchanges the token in this region
+	session      *atomic.Pointer[session] // shared with partner, because a session works in both regions
+	exchanging   chan struct{}            // holds a value while a call exchanges the token in this region
+	lostExchange atomic.Pointer[error]    // the error of the latest exchange that lost a race to another region
 }
 
 // Response holds the headers and the raw body of a response.
@@ -182,8 +183,10 @@ func (c *Client) callEndpoints(ctx context.Context, call *apiCall, opts callOpti
 		}
 		winner = r.winner
 		keepsTurn := winner != nil && errors.Is(err, errSilent) && isOutage(err) // it may only have been slower
-		if !keepsTurn {
+		if !keepsTurn || errors.Is(err, ErrOutcomeUnknown) {
 			failures = append(failures, err)
+		}
+		if !keepsTurn {
 			remaining = remaining[1:]
 		}
 		if len(remaining) == len(r.failures) {
@@ -236,6 +239,8 @@ var errMalformedResponse = errors.New("cannot read the response")
 func (c *Client) attempt(ctx context.Context, r *race, call *apiCall, out any) (Response, error) {
 	requestCtx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(r.timeout, func() { cancel(context.DeadlineExceeded) })
+	began := time.Now()
+	responses := r.node.responses.Load()
 	r.cancel = cancel
 	r.start(ctx)
 	resp, err := c.roundTrip(requestCtx, r.node, &r.conn, call, out)
@@ -246,6 +251,10 @@ func (c *Client) attempt(ctx context.Context, r *race, call *apiCall, out any) (
 		return resp, nil
 	}
 	cancel(nil)
+	timedOut := isTimeout(err) && !errors.Is(err, errSilent) && time.Since(began) >= raceDelay
+	if timedOut && r.conn.isConnected() && r.node.responses.Load() == responses {
+		c.http.CloseIdleConnections() // they may be silent too, as after a NAT has lost its state
+	}
 	if ctx.Err() != nil && errors.Is(err, errNotConnected) { // the caller may have given up while finish waited
 		err = r.node.connectionError(context.Cause(ctx))
 	}

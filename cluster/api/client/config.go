@@ -71,6 +71,7 @@ type Config struct {
 	// response's Region says which region served. If both regions fail, the error is a [*FailoverError].
 	//
 	// A region whose nodes are all silent for 1.4 s is unreachable as soon as the other region accepts a connection.
+	// If the call fails there, it returns to the silent region and waits for the usual timeouts.
 	// If a call's context has a deadline, this region's endpoints share the first half of the time, so that a region
 	// that hangs leaves time for the other. After a failover, calls go to the second region first, and to this one
 	// only if they fail there. Every five seconds, one call tries this region first, and all calls return to it once
@@ -90,6 +91,7 @@ type Config struct {
 	// paired, the error matches ErrUnreachable. In a batch, the items of such a key fail as if it did not exist.
 	//
 	// A region whose nodes are all silent for 1.4 s is unreachable as soon as the partner accepts a connection.
+	// If the partner lacks the key or cannot serve, the call returns to this region and waits for the usual timeouts.
 	// If a call's context has a deadline, this region's endpoints share the first half of the time. After a failover,
 	// calls go to the partner first. The client checks this region in the background, at most every five seconds and
 	// only while it has calls, and returns to it once it responds.

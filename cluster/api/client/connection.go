@@ -25,6 +25,9 @@ type endpoint struct {
 	url       *url.URL
 	index     uint32
 	responses atomic.Uint32 // counts responses, so that a slow call can tell that the node serves others
+
+	mu    sync.Mutex
+	check *sharedCheck // the latest one, or nil
 }
 
 // connectionError returns the error of an attempt that could not connect to e.

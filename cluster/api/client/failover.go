@@ -72,38 +72,76 @@ func (call *apiCall) forReplica() *apiCall {
 func (c *Client) callWithFailover(ctx context.Context, call *apiCall, out any) (Response, error) {
 	skip, isProbe := c.outage.admit()
 	if skip {
-		return c.callFailoverFirst(ctx, call, out)
+		return c.callSecondRegionFirst(ctx, call, out)
 	}
-	second := c.cfg.Failover
-	resp, firstErr := c.callRegion(ctx, call, c.asFirstRegion(ctx, second), out)
+	resp, firstErr := c.callRegion(ctx, call, c.asFirstRegion(ctx, c.cfg.Failover), out)
 	c.outage.record(ctx, firstErr, isProbe)
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
-	resp, secondErr := second.callRegion(ctx, call.forReplica(), second.asLastRegion(), out)
-	if secondErr != nil {
-		return resp, c.newFailoverError(firstErr, secondErr)
-	}
-	return resp, nil
+	return c.callSecondRegion(ctx, call, firstErr, out)
 }
 
-// callFailoverFirst calls the failover region, and the client's own region if that fails for any reason. Otherwise a
-// short outage would keep failing the calls that only the client's own region can serve, such as those for a key
-// without a replica.
-func (c *Client) callFailoverFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
-	second := c.cfg.Failover
-	secondResp, secondErr := second.callRegion(ctx, call.forReplica(), second.asFirstRegion(ctx, c), out)
-	if secondErr == nil || ctx.Err() != nil {
+// secondRegion returns the client of the partner or the failover region, and the call as that region gets it.
+func (c *Client) secondRegion(call *apiCall) (*Client, *apiCall) {
+	if c.partner != nil {
+		return c.partner, call.failingOverFrom(c.cfg.Region)
+	}
+	return c.cfg.Failover, call.forReplica()
+}
+
+// mayServeAfter reports whether the client's own region may get a call after the second region's result. That holds
+// for any error of a failover region, but not for a partner's definite response about the key.
+func (c *Client) mayServeAfter(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil {
+		return false
+	}
+	return c.partner == nil || errors.Is(err, ErrUnreachable) || lacksKey(err) || errors.Is(err, errNotConnected)
+}
+
+// callSecondRegion calls the second region after the client's own has failed with firstErr. If that region only lost a
+// race, it gets the call again when the second cannot serve.
+func (c *Client) callSecondRegion(ctx context.Context, call *apiCall, firstErr error, out any) (Response, error) {
+	second, secondCall := c.secondRegion(call)
+	secondResp, secondErr := second.callRegion(ctx, secondCall, second.asLastRegion(), out)
+	if secondErr == nil {
+		return secondResp, nil
+	}
+	if lostRace(firstErr) && c.mayServeAfter(ctx, secondErr) {
+		resp, err := c.callRegion(ctx, call, c.asLastRegion(), out)
+		c.outage.record(ctx, err, false)
+		if !isUnanswered(err) {
+			clear(secondResp.Body)
+			return resp, err
+		}
+	}
+	return secondResp, c.newFailoverError(firstErr, secondErr)
+}
+
+// callSecondRegionFirst calls the second region, and the client's own if the second cannot serve. Otherwise a short
+// outage would keep failing the calls that only the client's own region can serve, such as those for a key without a
+// replica. If the second region only lost a race, it gets the call again when the client's own is still unreachable.
+func (c *Client) callSecondRegionFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
+	second, secondCall := c.secondRegion(call)
+	secondResp, secondErr := second.callRegion(ctx, secondCall, second.asFirstRegion(ctx, c), out)
+	if !c.mayServeAfter(ctx, secondErr) {
 		return secondResp, secondErr
 	}
 	resp, firstErr := c.callRegion(ctx, call, c.asLastRegion(), out)
 	c.outage.record(ctx, firstErr, false)
-	timedOut := errors.Is(firstErr, context.DeadlineExceeded)
-	if errors.Is(firstErr, ErrUnreachable) || timedOut {
-		return secondResp, c.newFailoverError(firstErr, secondErr)
+	if !isUnanswered(firstErr) {
+		clear(secondResp.Body)
+		return resp, firstErr
 	}
-	clear(secondResp.Body)
-	return resp, firstErr
+	if lostRace(secondErr) && ctx.Err() == nil {
+		return c.callSecondRegion(ctx, call, firstErr, out)
+	}
+	return secondResp, c.newFailoverError(firstErr, secondErr)
+}
+
+// isUnanswered reports whether a region was unreachable, or gave no definite response in time.
+func isUnanswered(err error) bool {
+	return errors.Is(err, ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)
 }
 
 func (c *Client) newFailoverError(first, second error) error {

@@ -79,7 +79,7 @@ func (c *Client) callPair(ctx context.Context, call *apiCall, out any) (Response
 		c.probe.start(c.probeRegion)
 	}
 	if skip || isProbe {
-		return c.callPartnerFirst(ctx, call, out)
+		return c.callSecondRegionFirst(ctx, call, out)
 	}
 	resp, firstErr := c.callRegion(ctx, call, c.asFirstRegion(ctx, c.partner), out)
 	if c.outage.record(ctx, firstErr, false) && c.cfg.OnOutage != nil {
@@ -88,28 +88,7 @@ func (c *Client) callPair(ctx context.Context, call *apiCall, out any) (Response
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
-	resp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), c.partner.asLastRegion(), out)
-	if secondErr != nil {
-		return resp, c.newFailoverError(firstErr, secondErr)
-	}
-	return resp, nil
-}
-
-// callPartnerFirst calls the partner, and the client's own region only if the partner gives no definite response about
-// the key.
-func (c *Client) callPartnerFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
-	opts := c.partner.asFirstRegion(ctx, c)
-	secondResp, secondErr := c.partner.callRegion(ctx, call.failingOverFrom(c.cfg.Region), opts, out)
-	mayServeHere := errors.Is(secondErr, ErrUnreachable) || lacksKey(secondErr) || errors.Is(secondErr, errNotConnected)
-	if !mayServeHere || ctx.Err() != nil {
-		return secondResp, secondErr
-	}
-	resp, firstErr := c.callRegion(ctx, call, c.asLastRegion(), out)
-	c.outage.record(ctx, firstErr, false)
-	if errors.Is(firstErr, ErrUnreachable) || errors.Is(firstErr, context.DeadlineExceeded) {
-		return secondResp, c.newFailoverError(firstErr, secondErr)
-	}
-	return resp, firstErr
+	return c.callSecondRegion(ctx, call, firstErr, out)
 }
 
 // probeRegion sends the client's own region a request that needs no permission, and records whether the API responded.

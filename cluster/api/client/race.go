@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"sync"
@@ -23,7 +20,13 @@ const (
 )
 
 // errSilent is the error of an endpoint that has lost a race. It counts as a timeout.
-var errSilent = fmt.Errorf("no response to a new connection: %w", os.ErrDeadlineExceeded)
+var errSilent error = &taggedError{
+	context.DeadlineExceeded, fmt.Errorf("no response to a new connection: %w", os.ErrDeadlineExceeded),
+}
+
+// lostRace reports whether a call left a region for another only because that connected sooner. The region may be
+// merely slow, so the call should return to it if the other cannot serve.
+func lostRace(err error) bool { return errors.Is(err, ErrUnreachable) && errors.Is(err, errSilent) }
 
 // race watches one attempt. If the attempt's node stays silent, the race opens connections to the call's other nodes,
 // and last to the fallback region. It cancels the attempt when one of them connects, unless a write was sent.
@@ -38,10 +41,11 @@ type race struct {
 	conn         connTracker
 	cancel       context.CancelCauseFunc // cancels the attempt
 
-	timer     *time.Timer
-	responses uint32    // node.responses when the silence began
-	ended     chan bool // receives, when the attempt ends, whether it timed out without a connection
-	running   sync.WaitGroup
+	timer          *time.Timer
+	responses      uint32    // node.responses when the silence began
+	otherResponses []uint32  // the same for each of others, when the race began to open connections
+	ended          chan bool // receives, when the attempt ends, whether it timed out without a connection
+	running        sync.WaitGroup
 
 	// The result is valid after finish. At most one of the two is set.
 	winner   *endpoint // the endpoint to try next
@@ -97,6 +101,24 @@ func (r *race) awaitSilence() bool {
 // hasResponded reports whether the node has responded to any call since the silence began.
 func (r *race) hasResponded() bool { return r.node.responses.Load() != r.responses }
 
+// respondingOther returns one of the other nodes that has responded to any call during the race, or nil. Such a node
+// is alive, however slow its handshakes are.
+func (r *race) respondingOther() *endpoint {
+	for i, node := range r.others {
+		if node.responses.Load() != r.otherResponses[i] {
+			return node
+		}
+	}
+	return nil
+}
+
+// closeSilentPool closes the idle connections to all nodes, unless a response has shown that some of them work.
+func (r *race) closeSilentPool() {
+	if !r.hasResponded() && r.respondingOther() == nil {
+		r.client.http.CloseIdleConnections()
+	}
+}
+
 // run opens the connections, and returns once the race is decided or no longer needed.
 func (r *race) run(ctx context.Context) {
 	var dials sync.WaitGroup
@@ -107,7 +129,7 @@ func (r *race) run(ctx context.Context) {
 	dial := func(c *Client, nodes ...*endpoint) {
 		for _, node := range nodes {
 			dials.Go(func() {
-				err := c.checkConnection(ctx, node.url, r.timeout)
+				err := c.checkNode(ctx, node, r.timeout)
 				select {
 				case results <- dialResult{node, err}:
 				case <-ctx.Done():
@@ -127,6 +149,7 @@ func (r *race) run(ctx context.Context) {
 	failures := make([]error, len(r.others))
 	for i, node := range r.others {
 		failures[i] = node.connectionError(errSilent)
+		r.otherResponses = append(r.otherResponses, node.responses.Load())
 	}
 	pending := len(r.others)
 	limit := time.After(silenceLimit - raceDelay)
@@ -144,28 +167,29 @@ func (r *race) run(ctx context.Context) {
 			dial(r.client, r.others...)
 		case <-limit:
 			isPastLimit = true
-			if winner == nil && r.fallback != nil {
+			if winner == nil && r.respondingOther() == nil && r.fallback != nil {
 				dial(r.fallback, r.fallback.endpoints...)
 			}
 		case result := <-results:
 			other := slices.Index(r.others, result.node)
 			switch {
-			case result.node == r.node && !isTimeout(result.err):
-				return // a node that shuts down rejects connections, but still completes its calls
+			case result.node == r.node && r.node.answeredCheck(result.err):
+				return
 			case result.node == r.node:
-				r.client.http.CloseIdleConnections()
+				r.closeSilentPool()
 			case other >= 0 && result.err == nil:
 				winner = cmp.Or(winner, result.node)
 			case other >= 0:
 				failures[other] = result.node.connectionError(result.err)
 				pending--
-			case result.err == nil && areOutages(failures): // a node of the fallback region
+			case result.err == nil && areOutages(failures) && r.respondingOther() == nil: // a node of the fallback region
 				if r.abandon(wasSent, r.fallback, result.node) {
 					r.failures = failures
 				}
 				return
 			}
 		}
+		winner = cmp.Or(winner, r.respondingOther())
 		if winner != nil && (!wasSent || isPastLimit) {
 			if r.abandon(wasSent, r.client, winner) {
 				r.winner = winner
@@ -184,28 +208,11 @@ func (r *race) abandon(wasSent bool, c *Client, winner *endpoint) bool {
 	}
 	c.current.Store(winner.index)
 	if wasSent {
-		r.client.http.CloseIdleConnections() // they are silent too
+		r.closeSilentPool()
 		if !r.isIdempotent {
 			return false
 		}
 	}
 	r.cancel(errSilent)
 	return true
-}
-
-// checkConnection opens a new connection as a call would, including the proxy and the TLS handshake, and closes it.
-func (c *Client) checkConnection(ctx context.Context, target *url.URL, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	transport := c.http.Transport.(*http.Transport).Clone()
-	proxy, err := transport.Proxy(&http.Request{URL: target})
-	if err != nil {
-		return err
-	}
-	transport.Proxy = http.ProxyURL(proxy) // NewClientConn would choose without the port, which NO_PROXY may name
-	conn, err := transport.NewClientConn(ctx, target.Scheme, net.JoinHostPort(target.Hostname(), target.Port()))
-	if err == nil {
-		_ = conn.Close() // nothing was written to it
-	}
-	return err
 }

@@ -34,10 +34,12 @@ type simNode struct {
 	url             string
 	listener        *bufconn.Listener
 	handler         switchable
-	silent          atomic.Bool  // all packets are dropped
-	frozen          atomic.Bool  // TCP connects, but nothing is read
-	refusing        atomic.Bool  // new connections are refused
-	latency         atomic.Int64 // of a new connection
+	silent          atomic.Bool           // all packets are dropped
+	frozen          atomic.Bool           // TCP connects, but nothing is read
+	refusing        atomic.Bool           // new connections are refused
+	dialError       atomic.Pointer[error] // new connections fail with it at once
+	forgotten       atomic.Int32          // a NAT drops the packets of the connections up to this number
+	latency         atomic.Int64          // of a new connection
 	dials, requests atomic.Int32
 	open            atomic.Int32 // connections that the client has not closed
 }
@@ -65,11 +67,12 @@ func (c acceptedConn) Read(b []byte) (int, error) {
 type simConn struct {
 	net.Conn
 	node   *simNode
+	number int32
 	closed sync.Once
 }
 
 func (c *simConn) Write(b []byte) (int, error) {
-	if c.node.silent.Load() || c.node.frozen.Load() {
+	if c.node.silent.Load() || c.node.frozen.Load() || c.number <= c.node.forgotten.Load() {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
@@ -81,10 +84,12 @@ func (c *simConn) Close() error {
 }
 
 func (n *simNode) dial(ctx context.Context) (net.Conn, error) {
-	n.dials.Add(1)
+	number := n.dials.Add(1)
 	wait := time.Duration(n.latency.Load())
 	var failure error
 	switch {
+	case n.dialError.Load() != nil:
+		failure = *n.dialError.Load()
 	case n.silent.Load():
 		wait = dialTimeout
 		failure = os.ErrDeadlineExceeded
@@ -101,7 +106,7 @@ func (n *simNode) dial(ctx context.Context) (net.Conn, error) {
 	}
 	conn, err := n.listener.Dial()
 	n.open.Add(1)
-	return &simConn{Conn: conn, node: n}, err
+	return &simConn{Conn: conn, node: n, number: number}, err
 }
 
 // simPair is two regions of three nodes.
@@ -228,6 +233,21 @@ func silence(nodes ...*simNode) {
 	}
 }
 
+// slowHandshake loses a race to another region, but does not time out.
+const slowHandshake = 2 * time.Second
+
+func slowDown(nodes ...*simNode) {
+	for _, n := range nodes {
+		n.latency.Store(int64(slowHandshake))
+	}
+}
+
+func setHandlers(handler http.HandlerFunc, nodes ...*simNode) {
+	for _, n := range nodes {
+		n.handler.set(handler)
+	}
+}
+
 func TestSilentRegionDelaysOnlyOneCall(t *testing.T) {
 	for name, fault := range map[string]func(*simPair, *Client){
 		"packets dropped": func(p *simPair, _ *Client) { silence(p.own...) },
@@ -282,18 +302,42 @@ func TestWorkloadDoesNotWaitForASilentRegion(t *testing.T) {
 	if err := os.WriteFile(token, []byte("token"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	simulate(t, "first exchange", func(p *simPair) {
-		silence(p.own...)
-		for _, n := range p.partner {
+	newWorkload := func(p *simPair) *Client {
+		for _, n := range slices.Concat(p.own, p.partner) { // the simulated clock starts an hour before the expiration
 			n.handler.set(respondWith(200, `{"Credentials":{"AccessKeyId":"id","AccessKeySecret":"`+testSecret+
-				`","SecurityToken":"token","Expiration":"2001-01-01T00:00:00Z"}}`))
+				`","SecurityToken":"token","Expiration":"2000-01-01T01:00:00Z"}}`))
 		}
-		c := p.client(p.own, func(cfg *Config) {
+		return p.client(p.own, func(cfg *Config) {
 			p.withPartner(cfg)
 			cfg.AccessKeyID = ""
 			cfg.Secret = nil
 			cfg.Workload = &Workload{RoleARN: "acs:ram::1234567890123456:role/app", TokenFile: token}
 		})
+	}
+	simulate(t, "concurrent first calls", func(p *simPair) {
+		silence(p.own...)
+		c := newWorkload(p)
+		var calls sync.WaitGroup
+		for range 4 {
+			calls.Go(func() { p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.partner...) })
+		}
+		calls.Wait()
+		p.wantRequests(1+4, p.partner...)
+	})
+	simulate(t, "a write waits for a slow region", func(p *simPair) {
+		slowDown(p.own...)
+		c := newWorkload(p)
+		var call sync.WaitGroup
+		call.Go(func() { p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.partner...) })
+		synctest.Wait()
+		p.wantServed(c, protocol.ActionCreateKey, silenceLimit+slowHandshake, p.own...)
+		call.Wait()
+	})
+	simulate(t, "renewal", func(p *simPair) {
+		c := newWorkload(p)
+		p.wantServed(c, protocol.ActionEncrypt, 0, p.own...)
+		time.Sleep(50 * time.Minute)
+		silence(p.own...)
 		p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.partner...)
 	})
 }
@@ -465,8 +509,161 @@ func TestRaceChoosesTheProxyAsACallDoes(t *testing.T) {
 		}
 		return url.Parse(proxy.URL)
 	}
-	err := c.checkConnection(t.Context(), c.endpoints[0].url, time.Hour)
+	err := c.checkConnection(t.Context(), c.endpoints[0].url)
 	if err == nil || proxy.requests.Load() != 1 {
 		t.Errorf("got %v, want the proxy's rejection", err)
 	}
+}
+
+func TestCallReturnsToARegionThatOnlyLostTheRace(t *testing.T) {
+	for name, newClient := range map[string]func(*simPair) *Client{
+		"partner": (*simPair).pairClient,
+		"replica": func(p *simPair) *Client {
+			return p.client(p.own, func(cfg *Config) { cfg.Failover = p.client(p.partner, nil) })
+		},
+	} {
+		simulate(t, name+"/the second region lacks the key", func(p *simPair) {
+			slowDown(p.own...)
+			setHandlers(respondWith(404, notFoundBody), p.partner...)
+			c := newClient(p)
+			p.wantServed(c, protocol.ActionDecrypt, silenceLimit+slowHandshake, p.own...)
+			p.wantServed(c, protocol.ActionDecrypt, 0, p.own...)
+			p.wantRequests(1, p.partner...)
+		})
+		simulate(t, name+"/the second region is slow during an outage", func(p *simPair) {
+			slowDown(p.partner...)
+			setHandlers(respondWith(503, unavailableBody), p.own...)
+			c := newClient(p)
+			c.outage.record(p.Context(), ErrUnreachable, false)
+			p.wantServed(c, protocol.ActionDecrypt, silenceLimit+slowHandshake, p.partner...)
+		})
+	}
+	simulate(t, "the region stays silent until the deadline", func(p *simPair) {
+		silence(p.own...)
+		setHandlers(respondWith(404, notFoundBody), p.partner...)
+		ctx, cancel := context.WithTimeout(p.Context(), 4*time.Second)
+		defer cancel()
+		_, err := p.client(p.own[:1], p.withPartner).Call(ctx, protocol.ActionDecrypt, nil, nil)
+		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) {
+			p.Errorf("got %v, want both ErrUnreachable and context.DeadlineExceeded", err)
+		}
+	})
+	simulate(t, "the partner's denial is final", func(p *simPair) {
+		slowDown(p.own...)
+		setHandlers(respondWith(403, deniedBody), p.partner...)
+		if _, err := p.pairClient().Call(p.Context(), protocol.ActionDecrypt, nil, nil); err == nil {
+			p.Error("got a response, want the denial")
+		}
+		p.wantRequests(0, p.own...)
+	})
+}
+
+func TestReadLeavesANodeWithoutARoute(t *testing.T) {
+	for _, failure := range []error{syscall.EHOSTUNREACH, syscall.ENETUNREACH, errNoRoute} {
+		simulate(t, failure.Error(), func(p *simPair) {
+			c := p.pairClient()
+			p.fillPool(c)
+			silence(p.own[0])
+			p.own[0].dialError.Store(&failure)
+			p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.own[1:]...)
+		})
+	}
+}
+
+func TestTimeoutClosesSilentConnectionsToALiveNode(t *testing.T) {
+	for _, deadline := range []time.Duration{time.Second, time.Minute} {
+		simulate(t, deadline.String(), func(p *simPair) {
+			c := p.client(p.own, nil)
+			p.fillPool(c)
+			p.own[0].forgotten.Store(4)
+			ctx, cancel := context.WithTimeout(p.Context(), deadline)
+			defer cancel()
+			if _, err := c.Call(ctx, protocol.ActionCreateKey, nil, nil); !errors.Is(err, ErrOutcomeUnknown) {
+				p.Errorf("got %v, want ErrOutcomeUnknown", err)
+			}
+			p.wantServed(c, protocol.ActionCreateKey, time.Millisecond, p.own[0])
+		})
+	}
+}
+
+func TestRaceDoesNotAddToAnOverload(t *testing.T) {
+	simulate(t, "calls share a check", func(p *simPair) {
+		const count = 20
+		p.own[0].handler.set(respondAfter(time.Second))
+		c := p.pairClient()
+		var calls sync.WaitGroup
+		for range count {
+			calls.Go(func() { p.wantServed(c, protocol.ActionEncrypt, time.Second, p.own[0]) })
+			time.Sleep(time.Millisecond)
+		}
+		calls.Wait()
+		if got := p.own[0].dials.Load(); got != count+1 {
+			p.Errorf("got %d connections, want one for each of %d calls and one check", got, count)
+		}
+	})
+	simulate(t, "a check outlasts the call that started it", func(p *simPair) {
+		silence(p.own[0])
+		p.own[1].latency.Store(int64(raceDelay))
+		c := p.client(p.own[:2], nil)
+		ctx, cancel := context.WithTimeout(p.Context(), raceDelay*3/2)
+		defer cancel()
+		var call sync.WaitGroup
+		call.Go(func() { _, _ = c.Call(ctx, protocol.ActionEncrypt, nil, nil) })
+		time.Sleep(time.Millisecond)
+		p.wantServed(c, protocol.ActionEncrypt, 3*raceDelay, p.own[1])
+		call.Wait()
+	})
+	simulate(t, "a node that responds keeps its pool", func(p *simPair) {
+		c := p.client(p.own[:2], nil)
+		p.fillPool(c)
+		silence(p.own[1])
+		p.own[0].dialError.Store(new(os.ErrDeadlineExceeded))
+		slowDown(p.own[0])
+		p.own[0].handler.set(hang)
+		var call sync.WaitGroup
+		call.Go(func() { _, _ = c.Call(p.Context(), protocol.ActionCreateKey, nil, nil) })
+		time.Sleep(time.Second)
+		p.own[0].handler.set(respondWith(200, okBody))
+		p.wantServed(c, protocol.ActionEncrypt, 0, p.own[0])
+		call.Wait()
+		p.wantServed(c, protocol.ActionEncrypt, 0, p.own[0])
+	})
+}
+
+func TestNodeThatRespondsToOtherCallsWins(t *testing.T) {
+	for _, wasSent := range []bool{false, true} {
+		simulate(t, fmt.Sprint("sent: ", wasSent), func(p *simPair) {
+			c := p.client(p.own[:2], p.withPartner)
+			if wasSent {
+				p.fillPool(c)
+			}
+			callSecondNode := func() {
+				c.current.Store(1)
+				p.wantServed(c, protocol.ActionEncrypt, 0, p.own[1])
+			}
+			callSecondNode()
+			c.current.Store(0)
+			silence(p.own[0])
+			slowDown(p.own[1])
+			var call sync.WaitGroup
+			call.Go(func() { p.wantServed(c, protocol.ActionEncrypt, silenceLimit, p.own[1]) })
+			time.Sleep(time.Second)
+			callSecondNode()
+			call.Wait()
+			p.wantRequests(0, p.partner...)
+		})
+	}
+}
+
+func TestAbandonedSyncKeysHasAnUnknownOutcome(t *testing.T) {
+	simulate(t, "no other node serves", func(p *simPair) {
+		c := p.client(p.own, nil)
+		p.fillPool(c)
+		silence(p.own[0])
+		setHandlers(respondWith(503, unavailableBody), p.own[1:]...)
+		_, err := c.SendRows(p.Context(), protocol.ActionSyncKeys, nil, []byte{0}, new(struct{}))
+		if !errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, context.DeadlineExceeded) {
+			p.Errorf("got %v, want both ErrOutcomeUnknown and context.DeadlineExceeded", err)
+		}
+	})
 }

@@ -112,7 +112,8 @@ func (c *Client) callWithSession(ctx context.Context, call *apiCall, opts callOp
 }
 
 // currentSession returns a session that has not expired, or the response and the error of a failed exchange. One call at
-// a time exchanges the token. The others wait for it only if they have no session.
+// a time exchanges the token. The others wait for it only if they have no session. If the exchange loses a
+// race to another region, those that may fail over share its error, so that they do not wait for the region in turn.
 func (c *Client) currentSession(ctx context.Context, opts callOptions) (*session, Response, error) {
 	now := c.cfg.Now()
 	if s := c.session.Load(); s != nil && now.Before(s.expires) {
@@ -122,17 +123,22 @@ func (c *Client) currentSession(ctx context.Context, opts callOptions) (*session
 			return s, Response{}, nil
 		}
 		// The old session still works, and the exchange after its end reports the error if that persists.
-		if renewed, _, err := c.exchange(ctx, opts); err == nil {
-			return renewed, Response{}, nil
+		renewed, resp, err := c.exchange(ctx, opts)
+		if err == nil || lostRace(err) {
+			return renewed, resp, err
 		}
 		return &postponed, Response{}, nil
 	}
+	lostBefore := c.lostExchange.Load()
 	select {
 	case c.exchanging <- struct{}{}:
 		defer func() { <-c.exchanging }()
 	case <-time.After(opts.timeout): // the region hangs, so this call must find that out for itself
 	case <-ctx.Done():
 		return nil, Response{}, context.Cause(ctx)
+	}
+	if lost := c.lostExchange.Load(); lost != lostBefore && opts.fallback != nil {
+		return nil, Response{}, *lost
 	}
 	if s := c.session.Load(); s != nil && c.cfg.Now().Before(s.expires) {
 		return s, Response{}, nil
@@ -167,6 +173,9 @@ func (c *Client) exchange(ctx context.Context, opts callOptions) (*session, Resp
 	call := &apiCall{action: protocol.ActionAssumeRoleWithOIDC, version: STSVersion, params: params}
 	now := c.cfg.Now()
 	resp, err := c.callEndpoints(ctx, call, opts, &out)
+	if lostRace(err) {
+		c.lostExchange.Store(new(err))
+	}
 	clear(resp.Body)
 	resp.Body = nil
 	got := out.Credentials
