@@ -78,8 +78,8 @@ const (
 	orderedNonceLevel = 8
 	// KeptKeysLevel is the first level at which a rejoin keeps cancelled deletions, protection and rotations.
 	KeptKeysLevel = 9
-	// OneNameLevel is the first level at which a survivor keeps its partner's name beyond the rejoin, and a region stores
-	// facts about its partner.
+	// OneNameLevel is the first level at which a survivor keeps its partner's name beyond the rejoin, and a region
+	// stores facts about its partner.
 	OneNameLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9

@@ -25,8 +25,8 @@ type pairContext struct {
 	isQuiet   bool // the changes are the partner's, or a conversion, so they do not enter the outbox by themselves
 	mayRevoke bool // the command counts as a revocation of each object that it changes
 	keepsKey  bool // the command cancels or prevents the deletion of a key
-	// isTakeover is set if the command converts objects after a takeover. A user's write that was authorized before must
-	// then be checked again, because it may be a replay.
+	// isTakeover is set if the command converts objects after a takeover. A user's write that was authorized before
+	// must then be checked again, because it may be a replay.
 	isTakeover bool
 	changed    []*storepb.PairItem
 	revokes    bool

@@ -218,8 +218,8 @@ func (s *pairSync) takeTags(id crypto.KeyID, k *storepb.KeyRecord, tags []*store
 	}
 }
 
-// takeImport deletes the imported material of an existing key if its home has none, and stores the home's material if the
-// key has none and has never had any other.
+// takeImport deletes the imported material of an existing key if its home has none, and stores the home's material if
+// the key has none and has never had any other.
 func (s *pairSync) takeImport(share *storepb.KeyShare) {
 	id := crypto.KeyID(share.KeyId)
 	k := s.findLiveKey(id)
@@ -268,8 +268,8 @@ func (s *pairSync) removeOtherAliases(share *storepb.KeyShare) {
 	}
 }
 
-// restoreDefaultAlias lets alias/default name the key that it named before the region was rebuilt. The alias stays as it
-// is if that key has been deleted, which the command that waits for the rejoin reports.
+// restoreDefaultAlias lets alias/default name the key that it named before the region was rebuilt. The alias stays as
+// it is if that key has been deleted, which the command that waits for the rejoin reports.
 func (s *pairSync) restoreDefaultAlias() {
 	id := s.next.FormerDefaultKey
 	if len(id) == 0 {

@@ -11,8 +11,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// VoidDenies returns up to limit paired policies and keys that have a Deny which names the partner, and so has no effect.
-// Such a policy was put before the pairing, or by a release that did not rewrite it. VoidDenies scans all policies.
+// VoidDenies returns up to limit paired policies and keys that have a Deny which names the partner, and so has no
+// effect. Such a policy was put before the pairing, or by a release that did not rewrite it. VoidDenies scans all
+// policies.
 func (v *View) VoidDenies(limit int) (found []*storepb.PairItem, _ error) {
 	p, err := v.Pair()
 	if !p.Exists() {

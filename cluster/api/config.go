@@ -60,7 +60,8 @@ type Config struct {
 	// Hosts lists the names and addresses, without ports, that clients may use for this node. An IPv6 address may be in
 	// brackets. The local address of a connection is always accepted.
 	Hosts []string
-	// HostNames are those of Hosts that can stand for the whole region, such as a load balancer's, the preferred one first.
+	// HostNames are those of Hosts that can stand for the whole region, such as a load balancer's, the preferred one
+	// first.
 	HostNames []string
 	Endpoint  string // the URL at which other regions reach this node
 	// NonceFile is where Close saves the used nonces, with mode 0600, and where New loads them. If it is empty, a

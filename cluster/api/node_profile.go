@@ -28,7 +28,8 @@ func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
 	})
 }
 
-// queryProfiles implements replicate.Config.QueryNodes. A node that is down, or runs an earlier release, has no profile.
+// queryProfiles implements replicate.Config.QueryNodes. A node that is down, or runs an earlier release, has no
+// profile.
 func (s *Server) queryProfiles(ctx context.Context) (nodes []replicate.NodeProfile, isComplete bool) {
 	responses := s.cfg.Backend.QueryPeers(ctx, profileTopic, nil)
 	for _, response := range responses {

@@ -1,17 +1,24 @@
 package api
 
-// These tests check that a client of a pair never has to change its settings. Each names the first region, and is served
-// by the second.
+// These tests check that a client of a pair never has to change its settings. Each names the first region, and is
+// served by the second.
 
 import (
+	"context"
 	"encoding/json"
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // forFirst returns parameters with which a request names the first region.
@@ -329,6 +336,81 @@ func TestTakeoverEndsReplays(t *testing.T) {
 	f.unpair(t, f.partner)
 	wantRejected("after the unpair")
 	admin.ok(t, "EnableKey", key)
+}
+
+func TestWriteThatATakeoverOvertakesIsCheckedAgain(t *testing.T) {
+	f := newFailoverFixture(t)
+	admin := f.lost.newUser(t, allow("kms:*", "*")).at(f.partner)
+	f.lost.ok(t, "DisableKey", params{"KeyId": f.paired})
+	f.partner.proposing = func(*storepb.Command) { // the write has been authorized
+		f.partner.proposing = nil
+		change := &storepb.ChangePair{State: storepb.Pair_SURVIVOR, Partner: regionA}
+		f.partner.mustPropose(t, &storepb.Command{Body: &storepb.Command_ChangePair{ChangePair: change}})
+		f.partner.mustPropose(t, &storepb.Command{Body: &storepb.Command_ConvertPair{ConvertPair: new(storepb.ConvertPair)}})
+	}
+	admin.failsSaying(t, protocol.CodeInvalidParameter, "not dated after", "EnableKey", params{"KeyId": f.paired})
+	wantKeyState(t, f.paired, "Disabled", f.partner)
+}
+
+// countingBackend counts the reads of the state.
+type countingBackend struct {
+	actions.Backend
+	reads atomic.Int64
+}
+
+func (b *countingBackend) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+	b.reads.Add(1)
+	return b.Backend.ReadWith(ctx, o, f)
+}
+
+func TestCallThatNamesItsOwnRegionPaysNothingForThePair(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector allocates")
+	}
+	type cost struct{ allocations, reads int }
+	measure := func(region *peer) (costs []cost) {
+		key := region.newKey(t)
+		user := region.newUser(t, allow("kms:*", "*"))
+		backend := &countingBackend{Backend: region.testRegion}
+		user.server, _ = user.newServer(t, Limits{}, func(cfg *Config) { cfg.Backend = backend })
+		body := fields{"KeyId": key, "Plaintext": b64("x")}.json(t)
+		for _, request := range []func() *http.Request{
+			func() *http.Request {
+				p := params{"KeyId": key, "Plaintext": b64("x"), protocol.ParamRegionID: region.id}
+				return user.request(requestStyle{method: http.MethodPost, v3: true}, "Encrypt", p)
+			},
+			func() *http.Request { return user.signV4(user.newAWSRequest("Encrypt", body), body, region.id, "kms") },
+		} {
+			const runs = 100
+			var requests []*http.Request
+			for range runs + 1 {
+				requests = append(requests, request())
+			}
+			w := &discardWriter{header: make(http.Header)}
+			var reads int
+			allocations := testing.AllocsPerRun(runs, func() {
+				backend.reads.Store(0)
+				w.reset()
+				user.server.ServeHTTP(w, requests[0])
+				requests = requests[1:]
+				reads = int(backend.reads.Load())
+			})
+			if w.status != http.StatusOK {
+				t.Fatalf("Encrypt gets the status %d", w.status)
+			}
+			costs = append(costs, cost{int(allocations), reads})
+		}
+		return costs
+	}
+	f := newFailoverFixture(t)
+	f.takeOver(t, f.partner)
+	f.rejoin(t, f.partner)
+	paired := measure(f.partner)
+	unpaired := measure(newPeer(t, regionB, Limits{}))
+	t.Logf("allocations and reads of Encrypt in each API: %v", paired)
+	if !slices.Equal(paired, unpaired) {
+		t.Errorf("a call costs %v in a pair, but %v without one", paired, unpaired)
+	}
 }
 
 func TestPolicyThatNamesThePartnerHoldsInBothRegions(t *testing.T) {

@@ -26,8 +26,8 @@ func (s *Server) PairStatus() (status *protocol.PairStatus) {
 	return status
 }
 
-// CheckServesPair returns an error unless a load balancer in front of a pair may send requests to this region. That needs
-// an active pair, or a survivor.
+// CheckServesPair returns an error unless a load balancer in front of a pair may send requests to this region. That
+// needs an active pair, or a survivor.
 func (s *Server) CheckServesPair(ctx context.Context) error {
 	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
 		p, err := v.Pair()

@@ -76,8 +76,8 @@ func (c *comparison) checkPinnedKey(sender string, pinned []byte, receiver strin
 	}
 }
 
-// sharedName returns the first host name that every node of both regions has, or "". A name that was shared before stays
-// while only some nodes have lost it, because applications still use it.
+// sharedName returns the first host name that every node of both regions has, or "". A name that was shared before
+// stays while only some nodes have lost it, because applications still use it.
 func sharedName(own, theirs profile) string {
 	const maxNameBytes = 253
 	nodes := slices.Concat(own.Nodes, theirs.Nodes)

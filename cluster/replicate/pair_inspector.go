@@ -9,8 +9,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// scanPauseFactor is how many times longer than a scan of all policies the pause after it is. The scans thus take half a
-// percent of a core at most.
+// scanPauseFactor is how many times longer than a scan of all policies the pause after it is. The scans thus take half
+// a percent of a core at most.
 const scanPauseFactor = 200
 
 // PairInspector looks for the faults of a pair that only a failover would reveal, on the leader and during one term. It

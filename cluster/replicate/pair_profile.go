@@ -34,16 +34,16 @@ type NodeProfile struct {
 	Limits    map[string]int64 `json:"limits"` // by the name of the setting
 }
 
-// profile describes a region to its partner. It is sent as JSON, and unknown fields are ignored. A region that is not in
-// an active pair with the receiver sets only FeatureLevel.
+// profile describes a region to its partner. It is sent as JSON, and unknown fields are ignored. A region that is not
+// in an active pair with the receiver sets only FeatureLevel.
 type profile struct {
 	FeatureLevel uint32        `json:"feature_level"`
 	Generation   int64         `json:"generation,omitempty"`
 	Nodes        []NodeProfile `json:"nodes,omitempty"`       // those that have responded
 	HasAllNodes  bool          `json:"has_all_nodes"`         // each member has
 	SharedName   string        `json:"shared_name,omitempty"` // as the region has stored it
-	// TransportKeys are the hashes of the region's transport keys, the newest last. PinnedKey is the hash of the partner's
-	// key to which the region encrypts.
+	// TransportKeys are the hashes of the region's transport keys, the newest last. PinnedKey is the hash of the
+	// partner's key to which the region encrypts.
 	TransportKeys [][]byte `json:"transport_keys,omitempty"`
 	PinnedKey     []byte   `json:"pinned_key,omitempty"`
 }
@@ -80,8 +80,9 @@ func (s *Service) ownProfile(ctx context.Context, receiver string) (own profile,
 	return own, p, err
 }
 
-// compareProfiles exchanges profiles with the partner, remembers their differences, and stores the facts about the partner.
-// Its error concerns this region. A partner that does not respond changes nothing: the check of the link reports that.
+// compareProfiles exchanges profiles with the partner, remembers their differences, and stores the facts about the
+// partner. Its error concerns this region. A partner that does not respond changes nothing: the check of the link
+// reports that.
 func (s *Service) compareProfiles(ctx context.Context, partner string) error {
 	own, p, err := s.ownProfile(ctx, partner)
 	if err != nil {
@@ -124,8 +125,8 @@ func decodeProfile(encoded []byte) (p profile, _ error) {
 	return p, nil
 }
 
-// receiveProfile responds to a question for this region's profile. The question has the sender's endpoints, so this region
-// finds its partner again even if all the nodes that it knew have been replaced.
+// receiveProfile responds to a question for this region's profile. The question has the sender's endpoints, so this
+// region finds its partner again even if all the nodes that it knew have been replaced.
 func (s *Service) receiveProfile(ctx context.Context, from string, encoded []byte, propose ProposeFunc) ([]byte, error) {
 	theirs, err := decodeProfile(encoded)
 	if err != nil {
@@ -146,8 +147,8 @@ func areComparable(a, b profile) bool {
 	return a.Generation == b.Generation && len(a.Nodes) > 0 && len(b.Nodes) > 0
 }
 
-// storeFacts stores what the partner's profile says, if that is new. It never learns a CA or a transport key, because those
-// decide who gets key material.
+// storeFacts stores what the partner's profile says, if that is new. It never learns a CA or a transport key, because
+// those decide who gets key material.
 func (s *Service) storeFacts(ctx context.Context, p *storepb.Pair, own, theirs profile, propose ProposeFunc) error {
 	if own.FeatureLevel < store.OneNameLevel {
 		return nil
@@ -180,8 +181,8 @@ func (s *Service) storeFacts(ctx context.Context, p *storepb.Pair, own, theirs p
 	return err
 }
 
-// partnerEndpoints returns the sorted endpoints of the partner's nodes. While one of those is down, it keeps the ones that
-// were reported before. It omits this region's own, at which the link would call itself.
+// partnerEndpoints returns the sorted endpoints of the partner's nodes. While one of those is down, it keeps the ones
+// that were reported before. It omits this region's own, at which the link would call itself.
 func partnerEndpoints(before []string, own, theirs profile) []string {
 	var endpoints []string
 	if !theirs.HasAllNodes {

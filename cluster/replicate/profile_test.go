@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// FuzzProfile compares this region with any profile that a partner may send. The region must store only a bounded list of
-// valid endpoints, and report plain text.
+// FuzzProfile compares this region with any profile that a partner may send. The region must store only a bounded list
+// of valid endpoints, and report plain text.
 func FuzzProfile(f *testing.F) {
 	own := profile{
 		FeatureLevel: 9,
@@ -34,7 +34,9 @@ func FuzzProfile(f *testing.F) {
 			}
 		}
 		endpoints := partnerEndpoints(nil, own, theirs)
-		isInvalid := func(e string) bool { return !IsEndpoint(e) || strings.ContainsAny(e, ", ") || e == own.Nodes[0].Endpoint }
+		isInvalid := func(e string) bool {
+			return !IsEndpoint(e) || strings.ContainsAny(e, ", ") || e == own.Nodes[0].Endpoint
+		}
 		if len(endpoints) > maxPartnerEndpoints || slices.ContainsFunc(endpoints, isInvalid) {
 			t.Errorf("the region would store the endpoints %q", endpoints)
 		}

@@ -59,8 +59,9 @@
 //
 // # Names
 //
-// Both regions serve reads, cryptographic calls and disables of paired objects under either region's name. Only a survivor
-// applies other changes under its partner's name: see [CarryNames]. Package actions has the rules for requests.
+// Both regions serve reads, cryptographic calls and disables of paired objects under either region's name. Only a
+// survivor applies other changes under its partner's name: see [CarryNames]. Package actions has the rules for
+// requests.
 //
 // # Rejoining
 //

@@ -29,11 +29,13 @@ func CarryNames(p, next *storepb.Pair, c *storepb.ChangePair) {
 	}
 }
 
-// UpdateEndpoints returns the endpoints of a partner that had reported before, and now reports reported. Those that only
-// an operator has set, such as a load balancer's, stay. If there are no others, the operator has chosen that route, and
-// nothing is added.
+// UpdateEndpoints returns the endpoints of a partner that had reported before, and now reports reported. Those that
+// only an operator has set, such as a load balancer's, stay. If there are no others, the operator has chosen that
+// route, and nothing is added.
 func UpdateEndpoints(known, before, reported []string) []string {
-	isOfNode := func(endpoint string) bool { return slices.Contains(before, endpoint) || slices.Contains(reported, endpoint) }
+	isOfNode := func(endpoint string) bool {
+		return slices.Contains(before, endpoint) || slices.Contains(reported, endpoint)
+	}
 	if len(reported) == 0 || !slices.ContainsFunc(known, isOfNode) {
 		return known
 	}

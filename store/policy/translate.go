@@ -68,8 +68,8 @@ func adoptNames(arn string, partner, own Naming) string {
 	return strings.Join(parts, ":")
 }
 
-// RestrictsOnlyIn reports whether a Deny, or the NotResource of an Allow, names a resource by the partner's ARN but not by
-// that of own. It then has no effect on that resource.
+// RestrictsOnlyIn reports whether a Deny, or the NotResource of an Allow, names a resource by the partner's ARN but not
+// by that of own. It then has no effect on that resource.
 func (p *Policy) RestrictsOnlyIn(partner, own Naming) bool {
 	for _, s := range p.Statements {
 		if s.Deny == s.resources.not {

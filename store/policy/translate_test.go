@@ -143,3 +143,27 @@ func TestTranslateHandlesLongRunsOfWildcards(t *testing.T) {
 		}
 	}
 }
+
+func TestAdoptReplacesOnlyThePartnersNames(t *testing.T) {
+	own := Naming{"east", "1"}
+	partner := Naming{"west", "2"}
+	for resource, want := range map[string]string{
+		"acs:kms:west:2:key/a":      "acs:kms:east:1:key/a",
+		"acs:kms:east:1:key/a":      "acs:kms:east:1:key/a",
+		"acs:kms:*:2:alias/west":    "acs:kms:*:1:alias/west",
+		"acs:ram:*:2:user/2":        "acs:ram:*:1:user/2",
+		"acs:kms:west-2:22:key/*":   "acs:kms:west-2:22:key/*",
+		`acs:kms:\u0077est:2:key/a`: "acs:kms:east:1:key/a",
+	} {
+		document := func(resource string) string {
+			return `{"Version":"1", "Statement":[{"Sid":"west","Effect":"Deny","Action":"*","Resource":"` + resource + `"}]}`
+		}
+		if got := Adopt(document(resource), partner, own); got != document(want) {
+			t.Errorf("%s: got %s, want the resource %s", resource, got, want)
+		}
+		p, err := Parse("p", document(resource))
+		if err != nil || p.RestrictsOnlyIn(partner, own) != (resource != want) {
+			t.Errorf("%s: RestrictsOnlyIn is not %t (%v)", resource, resource != want, err)
+		}
+	}
+}

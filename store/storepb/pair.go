@@ -33,8 +33,9 @@ func (p *Pair) KeepsPartnerName() bool { return p.HasTakenOver() || p.GetKeepsNa
 // ServesPartnerName reports whether the region serves requests that name its present or former partner. p may be nil.
 func (p *Pair) ServesPartnerName() bool { return p.Exists() || p.GetKeepsName() }
 
-// Covers reports whether a request that names the partner can reach an object. After a survivor has ended the pair, that
-// is every object but the local ones, also while a new pairing has yet to convert them. Either argument may be nil.
+// Covers reports whether a request that names the partner can reach an object. After a survivor has ended the pair,
+// that is every object but the local ones, also while a new pairing has yet to convert them. Either argument may be
+// nil.
 func (p *Pair) Covers(object *Pairing) bool {
 	coversUnpaired := p.GetKeepsName() && (p.State == Pair_ENDED || p.ConvertFrom != nil)
 	return object.IsPaired() || coversUnpaired && !object.GetLocal()

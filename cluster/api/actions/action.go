@@ -32,8 +32,8 @@ type Action struct {
 	// Authorize makes the checks of the caller that Handle makes, for [Call.CheckPermissions]. A write needs it unless
 	// Handle checks at most the first of Permissions, on the key that KeyId names.
 	Authorize func(ctx context.Context, c *Call) error
-	// OnlyDisables, unless nil, reports whether a request does nothing but take a key, a user or a credential out of use.
-	// A paired region accepts such a request under either name and whatever its date, although it may be a replay.
+	// OnlyDisables, unless nil, reports whether a request does nothing but take a key, a user or a credential out of
+	// use. A paired region accepts such a request under either name and whatever its date, although it may be a replay.
 	OnlyDisables func(c *Call) bool
 
 	// NewTable copies these fields from the declaration in package protocol.

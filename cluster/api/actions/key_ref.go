@@ -299,8 +299,8 @@ func (c *Call) ARN(kind, name string) string {
 	return ARNPrefix + c.Config().RegionID + ":" + c.Config().Account + ":" + kind + name
 }
 
-// KeyARN returns a key's ARN in this region. The string is in the call's scratch space, so it is valid only until the action
-// returns.
+// KeyARN returns a key's ARN in this region. The string is in the call's scratch space, so it is valid only until the
+// action returns.
 func (c *Call) KeyARN(id crypto.KeyID) string { return c.keyARNIn(c.ownNaming(), id) }
 
 func (c *Call) keyARNIn(naming policy.Naming, id crypto.KeyID) string {

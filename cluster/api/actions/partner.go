@@ -26,7 +26,8 @@ func (c *Call) ReadPair(ctx context.Context) (pair *storepb.Pair, err error) {
 	return pair, err
 }
 
-// pairWithName returns the record of the region's pair if the region serves requests that name the partner, or else nil.
+// pairWithName returns the record of the region's pair if the region serves requests that name the partner, or else
+// nil.
 func pairWithName(v *store.View) (*storepb.Pair, error) {
 	pair, err := v.Pair()
 	if err != nil || !pair.ServesPartnerName() {
@@ -35,8 +36,8 @@ func pairWithName(v *store.View) (*storepb.Pair, error) {
 	return pair, nil
 }
 
-// checkSignedRegion sets c.signedFor and c.namedPartner. It rejects a failover from another region than the partner, and
-// a write for the partner that this region must not apply.
+// checkSignedRegion sets c.signedFor and c.namedPartner. It rejects a failover from another region than the partner,
+// and a write for the partner that this region must not apply.
 func (c *Call) checkSignedRegion(ctx context.Context) error {
 	failoverFrom := c.Params.Value(protocol.ParamFailoverFrom)
 	region := cmp.Or(failoverFrom, c.Conventions.SignedFor, c.Params.Value(protocol.ParamRegionID))

@@ -9,8 +9,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// This file converts between the ARNs of the two regions of a pair. The state and the evaluation of policies use only this
-// region's. A response uses those that its request used, so that a client sees no change when the other region serves it.
+// This file converts between the ARNs of the two regions of a pair. The state and the evaluation of policies use only
+// this region's. A response uses those that its request used, so that a client sees no change when the other region
+// serves it.
 
 // NamesPartner reports whether the request names the region's partner, by the ARN of its key or else by its signature.
 func (c *Call) NamesPartner() bool { return c.namedPartner != nil }
@@ -62,8 +63,8 @@ func (c *Call) ShownPolicy(document string, object *storepb.Pairing) string {
 	return translated
 }
 
-// AdoptPolicy replaces the partner's region and account by this region's in the policy that a parameter holds, unless the
-// policy is local. Requests accept the partner's ARNs, so a policy's author expects them to match.
+// AdoptPolicy replaces the partner's region and account by this region's in the policy that a parameter holds, unless
+// the policy is local. Requests accept the partner's ARNs, so a policy's author expects them to match.
 func (c *Call) AdoptPolicy(v *store.View, param string, isLocal bool) error {
 	pair, err := pairWithName(v)
 	if pair == nil || isLocal {
@@ -77,8 +78,8 @@ func (c *Call) AdoptPolicy(v *store.View, param string, isLocal bool) error {
 	return nil
 }
 
-// AdoptKeyPolicy is AdoptPolicy for the policy of the key that the request names or, if isNew is set, creates. Like Read,
-// it clears the response.
+// AdoptKeyPolicy is AdoptPolicy for the policy of the key that the request names or, if isNew is set, creates. Like
+// Read, it clears the response.
 func (c *Call) AdoptKeyPolicy(ctx context.Context, isNew bool) error {
 	return c.Read(ctx, func(v *store.View) error {
 		if isNew {

@@ -11,8 +11,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// This file decides which writes a paired region accepts. Both regions have a paired user's access key, but each has its
-// own nonces, so either could replay a write that it has received in the other.
+// This file decides which writes a paired region accepts. Both regions have a paired user's access key, but each has
+// its own nonces, so either could replay a write that it has received in the other.
 
 // ParamScope limits a change of a key's state to this region's copy if its value is ScopeRegion.
 const (
@@ -133,8 +133,8 @@ func errWriteForPartner(pair *storepb.Pair, reason, advice string) *wire.Error {
 	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonWriteForPartner})
 }
 
-// CheckNamedObject keeps a write for the partner from changing a user, policy or alias that belongs to this region alone.
-// The partner may have another one of that name.
+// CheckNamedObject keeps a write for the partner from changing a user, policy or alias that belongs to this region
+// alone. The partner may have another one of that name.
 func (c *Call) CheckNamedObject(name string, pairing *storepb.Pairing) error {
 	if c.namedPartner == nil || c.namedPartner.Covers(pairing) {
 		return nil

@@ -57,8 +57,8 @@ func (x *Exchange) setKey(param, text string) arnPrefix {
 	return arnPrefix{text: strings.TrimSuffix(text, resource), region: region}
 }
 
-// namingOf returns the region and the account with which the response names a key. A request may name no key, or its key
-// only by a ciphertext, so the region for which it is signed decides unless it has an ARN.
+// namingOf returns the region and the account with which the response names a key. A request may name no key, or its
+// key only by a ciphertext, so the region for which it is signed decides unless it has an ARN.
 func (x *Exchange) namingOf(k *store.Key) policy.Naming {
 	if x.partner != nil && x.partner.Covers(k.Pairing) {
 		return actions.PartnerNaming(x.partner)

@@ -10,8 +10,8 @@ func AWSAccount(account string) string {
 	return padded[len(padded)-digits:]
 }
 
-// ToAWSARN converts the ARN of a key or an alias, acs:kms:REGION:ACCOUNT:RESOURCE, to that of the AWS API. It returns ""
-// for other text.
+// ToAWSARN converts the ARN of a key or an alias, acs:kms:REGION:ACCOUNT:RESOURCE, to that of the AWS API. It returns
+// "" for other text.
 func ToAWSARN(arn string) string {
 	fields := strings.SplitN(arn, ":", 5)
 	if len(fields) < 5 || fields[0] != "acs" || fields[1] != "kms" {

@@ -72,8 +72,8 @@ type PairStatus struct {
 	// Differences lists the others. Each entry says what to do.
 	Unready     []string `json:"unready,omitempty"`
 	Differences []string `json:"differences,omitempty"`
-	// VoidDenies names up to 20 policies and keys with a Deny that has no effect, because it names the partner. Only the
-	// leader reports them.
+	// VoidDenies names up to 20 policies and keys with a Deny that has no effect, because it names the partner. Only
+	// the leader reports them.
 	VoidDenies []PairObject `json:"void_denies,omitempty"`
 
 	// MissingHere is what this region would lack if the partner were lost now. Its pending changes are those that the

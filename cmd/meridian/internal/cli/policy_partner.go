@@ -9,8 +9,8 @@ import (
 )
 
 // AdoptPolicy returns the text that the region stores for a new version of a policy, and says so if that differs. In a
-// paired policy, the region replaces its partner's region and account by its own. isLocal applies to a policy or key that
-// does not exist yet.
+// paired policy, the region replaces its partner's region and account by its own. isLocal applies to a policy or key
+// that does not exist yet.
 func (s *Session) AdoptPolicy(ctx context.Context, d kms.PolicyDocument, isLocal bool) (string, error) {
 	if s.Explain {
 		return d.Text, nil

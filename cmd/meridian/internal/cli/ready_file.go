@@ -52,8 +52,8 @@ type ReadyRegion struct {
 	// Partner is set if the region is paired, and its access key works in the partner too.
 	Partner *PartnerRegion `json:"partner,omitempty"`
 
-	// HostName, unless empty, stands for all nodes, and for the partner's too if it is shared. SDKs take one endpoint, so
-	// they get this name in place of the first node's.
+	// HostName, unless empty, stands for all nodes, and for the partner's too if it is shared. SDKs take one endpoint,
+	// so they get this name in place of the first node's.
 	HostName         string `json:"-" yaml:"-"`
 	IsHostNameShared bool   `json:"-" yaml:"-"`
 

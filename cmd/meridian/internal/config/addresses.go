@@ -67,8 +67,9 @@ func (c *Config) Hosts() []string {
 	return slices.Compact(slices.Sorted(slices.Values(hosts)))
 }
 
-// RegionNames returns the names of listen.names that can stand for the whole region, in their order. It omits the node's own
-// addresses, and the names that only nearby clients resolve: loopback names, short forms, and those of Kubernetes Services.
+// RegionNames returns the names of listen.names that can stand for the whole region, in their order. It omits the
+// node's own addresses, and the names that only nearby clients resolve: loopback names, short forms, and those of
+// Kubernetes Services.
 func (c *Config) RegionNames() (names []string) {
 	advertised, _, _ := net.SplitHostPort(c.Advertised())
 	host, _ := c.reachableAddress(c.Listen.API.Address)

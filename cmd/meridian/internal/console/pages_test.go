@@ -78,9 +78,9 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
 		{"keys?description=FIRST+k", 1, []string{"1 found", "the first key"}},
 		{"keys?state=Disabled", 1, []string{"No key matches"}},
-		{"key?id=" + key, 8, []string{"the first key", "alias/n49", "and more:", "No use in the last 30 days"}},
-		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
-		{"users?user=user25&policy=policy10", 45, []string{"user25", "40 findings"}},
+		{"key?id=" + key, 9, []string{"the first key", "alias/n49", "and more:", "No use in the last 30 days"}},
+		{"users", 55, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
+		{"users?user=user25&policy=policy10", 46, []string{"user25", "40 findings"}},
 		{"user?name=user03", 2, []string{"<h1>user03</h1>", "No policy is attached", "last used: never"}},
 	} {
 		r.calls.Store(0)

@@ -46,6 +46,8 @@ func TestOpsAnswers(t *testing.T) {
 	}{
 		{"ready", &fakeNode{status: healthy}, false, "/readyz", 200, "ready"},
 		{"healthy", &fakeNode{status: healthy}, false, "/healthz", 200, "healthy"},
+		{"lost in its pair", &fakeNode{status: healthy}, false, "/readyz/pair", 503, "not ready: lost"},
+		{"sealed in its pair", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/readyz/pair", 503, "sealed"},
 		{"not open yet", nil, false, "/readyz", 503, "not ready: starting"},
 		{"alive before it is open", nil, false, "/healthz", 200, "healthy"},
 		{"sealed", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/readyz", 503, "sealed"},
@@ -60,6 +62,7 @@ func TestOpsAnswers(t *testing.T) {
 			o := &opsServer{}
 			if tt.node != nil {
 				o.setOpenNode(tt.node)
+				o.checkPair.Store(new(func(context.Context) error { return errors.New("lost") }))
 			}
 			if tt.draining {
 				o.setStopping()

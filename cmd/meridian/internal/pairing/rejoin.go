@@ -52,8 +52,8 @@ func (rs Regions) NeedRejoin() bool {
 	return !hereHasStarted || !thereHasStarted || !rs.haveSameGeneration()
 }
 
-// FormerDefaultKey returns the id of the key that alias/default named in There before that region was rebuilt, or "" if it
-// was not.
+// FormerDefaultKey returns the id of the key that alias/default named in There before that region was rebuilt, or "" if
+// it was not.
 func (rs Regions) FormerDefaultKey() string {
 	if rs.There.status.State != protocol.PairNone {
 		return ""

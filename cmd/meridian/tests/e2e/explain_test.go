@@ -93,7 +93,7 @@ var explained = []struct{ line, actions string }{
 		pairChecks + "ListUsers ListPairContents CheckPairContents ListReplicatedKeys " + pairLink + takeover +
 			" RejoinRegion RejoinRegion DescribePair DescribePair",
 	},
-	{"region takeover --lost other", "DescribePair ListReplicatedKeys " + takeover},
+	{"region takeover --lost other", "DescribePair ListReplicatedKeys ListDeletedKeys " + takeover},
 	{"region unpair", "DescribePair UnpairRegion DescribePair"},
 	{"region list", "ListTrustedRegions"},
 	{"region untrust other", "ListTrustedRegions UntrustRegion"},
@@ -143,6 +143,7 @@ var explained = []struct{ line, actions string }{
 	{"mac generate alias/a --in JSON --out OUT", "GenerateMac"},
 	{"mac verify alias/a --in JSON --mac-file TOKEN", "VerifyMac"},
 	{"user create app --key alias/a --allow encrypt --policy p", "DescribeKey GetUser GetPolicy GetPolicy GetCallerIdentity CreateUser CreatePolicy AttachPolicyToUser AttachPolicyToUser CreateAccessKey"},
+	{"user env app", "GetUser ListUserTrusts GetCallerIdentity"},
 	{"user export app --to other", "GetUser ListDeletedTransfers ListIssuers ExportUser"},
 	{"user import USERS", "ImportUser ImportUser"},
 	{"user list", "ListUsers ListIssuers"},

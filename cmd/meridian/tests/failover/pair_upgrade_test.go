@@ -20,8 +20,8 @@ import (
 	"meridian/store"
 )
 
-// A pair of the older release is upgraded node by node, one region after the other. No call fails, and revocations reach
-// the other region at each step. Afterwards a takeover ends replays.
+// A pair of the older release is upgraded node by node, one region after the other. No call fails, and revocations
+// reach the other region at each step. Afterwards a takeover ends replays.
 func TestPairOfAnOlderReleaseUpgradesUnderLoad(t *testing.T) {
 	clitest.Isolate(t)
 	r := harness.PrepareRegions(t, 2, 3)

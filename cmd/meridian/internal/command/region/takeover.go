@@ -27,6 +27,8 @@ type takeoverView struct {
 	DisabledUsers []string             `json:"disabled_users,omitempty"` // their transfer was incomplete
 	// InheritedDeletions are the keys whose deletion the lost region has scheduled, and this region is going to finish.
 	InheritedDeletions []string `json:"inherited_deletions,omitempty"`
+	// DeletedKeys are the keys that this region is going to destroy, even if the lost region has undeleted them.
+	DeletedKeys []kms.DeletedKey `json:"deleted_keys,omitempty"`
 	remainingKeys
 	DryRun bool `json:"dry_run"`
 }
@@ -105,6 +107,10 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	}
 	t := takeover{v, s, f.lost, f.Reason, f.keepDifferences}
 	view.InheritedDeletions = t.findInheritedDeletions(ctx)
+	view.DeletedKeys, err = kms.Collect(s.ListDeletedKeys(ctx, ""))
+	if err != nil { // that must not hold up a takeover
+		s.WarnAlways("cannot list the deleted keys: %v", err)
+	}
 	if f.DryRun && !s.Explain {
 		if _, err := s.CheckOnlyIf(true).TakeOverRegion(ctx, f.lost); err != nil {
 			return err
@@ -237,6 +243,10 @@ func (view takeoverView) writeLosses(w io.Writer) {
 		fmt.Fprintln(w, "  review each with meridian user describe, then run meridian user enable")
 	}
 	writeInheritedDeletions(w, view.Lost, view.InheritedDeletions)
+	for _, k := range view.DeletedKeys {
+		fmt.Fprintf(w, "! key %s is deleted, and is destroyed at %s; if %s may have undone that: meridian key undelete %[1]s\n",
+			k.ID, cliout.Printable(k.Until), view.Lost)
+	}
 	fmt.Fprintf(w, "%s lacks the local objects of %s, and any change made there since their last contact\n",
 		view.Region, view.Lost)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // findPartner returns the other region in which a user's access keys work, or nil if there is none. An empty name means
-// the caller. A caller who may not look that up passes on the partner that it was given itself. mayBeLocal is set unless
-// the user is known not to be local.
+// the caller. A caller who may not look that up passes on the partner that it was given itself. mayBeLocal is set
+// unless the user is known not to be local.
 func findPartner(ctx context.Context, s *cli.Session, name string) (_ *cli.PartnerRegion, mayBeLocal bool, _ error) {
 	if s.Explain {
 		return nil, true, nil

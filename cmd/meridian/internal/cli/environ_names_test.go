@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"testing"
+
+	"meridian/cmd/meridian/internal/kms"
+)
+
+func TestSDKsGetTheNameThatServesTheirUser(t *testing.T) {
+	const node = "https://10.0.1.11:9410"
+	for _, test := range []struct {
+		name                      string
+		endpoint, partner, shared string
+		mayBeLocal                bool
+		want                      string
+	}{
+		{"without a pair", node, "", "", true, "https://kms.example:9410"},
+		{"by another name of the region", "https://east.example", "", "", false, "https://east.example"},
+		{"a paired user", "https://east.example", "west", "kms.example", false, "https://kms.example"},
+		{"a local user", node, "west", "kms.example", true, "https://east.example:9410"},
+		{"a local user before the shared name is known", node, "west", "", true, node},
+		{"a caller that only knows the shared name", "https://kms.example:443", "west", "kms.example", true, "https://kms.example:443"},
+	} {
+		names := kms.RegionNames{HostNames: []string{"kms.example", "east.example"}}
+		names.Partner.RegionID = test.partner
+		names.Partner.SharedName = test.shared
+		r := ReadyRegion{Endpoints: []string{test.endpoint}}
+		r.UseHostName(names, test.mayBeLocal)
+		if got := r.SDKEndpoint(); got != test.want {
+			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
+		}
+	}
+}
