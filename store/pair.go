@@ -280,7 +280,8 @@ func (a *applier) recordPartner(c *storepb.RecordPartner) (*storepb.Result, erro
 	trusted := new(storepb.TrustRecord)
 	a.load(record.Region, record.Trust, trusted)
 	if partner := FindTrustedRegion(trusted.Regions, p.Partner); partner != nil {
-		partner.Endpoints = pair.UpdateEndpoints(partner.Endpoints, p.PartnerFacts.GetEndpoints(), c.Facts.GetEndpoints())
+		before := p.PartnerFacts.GetEndpoints()
+		partner.Endpoints = pair.UpdateEndpoints(partner.Endpoints, before, c.Facts.GetEndpoints())
 		a.putTrustedRegions(trusted.Regions)
 	}
 	p.PartnerFacts = c.Facts

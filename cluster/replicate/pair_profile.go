@@ -127,7 +127,9 @@ func decodeProfile(encoded []byte) (p profile, _ error) {
 
 // receiveProfile responds to a question for this region's profile. The question has the sender's endpoints, so this
 // region finds its partner again even if all the nodes that it knew have been replaced.
-func (s *Service) receiveProfile(ctx context.Context, from string, encoded []byte, propose ProposeFunc) ([]byte, error) {
+func (s *Service) receiveProfile(
+	ctx context.Context, from string, encoded []byte, propose ProposeFunc,
+) ([]byte, error) {
 	theirs, err := decodeProfile(encoded)
 	if err != nil {
 		return nil, reject("%s rejects the message: %v", s.cfg.RegionID, err)
@@ -147,7 +149,7 @@ func areComparable(a, b profile) bool {
 	return a.Generation == b.Generation && len(a.Nodes) > 0 && len(b.Nodes) > 0
 }
 
-// storeFacts stores what the partner's profile says, if that is new. It never learns a CA or a transport key, because
+// storeFacts stores the facts in the partner's profile, if they are new. It never learns a CA or a transport key, because
 // those decide who gets key material.
 func (s *Service) storeFacts(ctx context.Context, p *storepb.Pair, own, theirs profile, propose ProposeFunc) error {
 	if own.FeatureLevel < store.OneNameLevel {

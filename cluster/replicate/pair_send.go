@@ -58,7 +58,7 @@ func (l *partnerLink) recall(p *storepb.Pair) partnerMemory {
 	return l.memory
 }
 
-// update lets f change what the node knows in the generation of p.
+// update lets f change the node's memory of the partner in the generation of p.
 func (l *partnerLink) update(p *storepb.Pair, f func(*partnerMemory)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

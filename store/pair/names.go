@@ -21,8 +21,9 @@ func CarryNames(p, next *storepb.Pair, c *storepb.ChangePair) {
 	if p.GetPartnerFacts() != nil && next.Generation != p.Generation {
 		next.PartnerFacts = &storepb.PartnerFacts{SharedName: p.PartnerFacts.SharedName}
 	}
+	mayRejoin := next.State == storepb.Pair_RETURNING || next.State == storepb.Pair_LOST // also after an interruption
 	switch {
-	case next.State != storepb.Pair_RETURNING && next.State != storepb.Pair_LOST: // an interrupted rejoin may be repeated
+	case !mayRejoin:
 		next.FormerDefaultKey = nil
 	case len(c.DefaultKey) > 0:
 		next.FormerDefaultKey = c.DefaultKey

@@ -52,7 +52,8 @@ func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...kms.Poli
 
 // CheckNew is like Check for a document that is going to be stored. It returns and checks the text of
 // [Session.AdoptPolicy].
-func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool) (_ string, err error) {
+func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool) (string, error) {
+	var err error
 	d.Text, err = s.AdoptPolicy(ctx, d, isLocal)
 	if err != nil {
 		return "", err

@@ -24,7 +24,7 @@ type unpairView struct {
 	PartnerTold bool                 `json:"partner_told"`
 	Undelivered protocol.PairBacklog `json:"undelivered"` // the changes of this region that the partner lacks
 	Missing     protocol.PairBacklog `json:"missing"`     // those of the partner that this region lacks
-	// KeepsName is set if the region goes on serving the applications that name the partner.
+	// KeepsName is set if the region keeps serving the applications that name the partner.
 	KeepsName bool `json:"keeps_partner_name"`
 	DryRun    bool `json:"dry_run"`
 }
@@ -39,7 +39,7 @@ keys, users and policies as its own, so the other region can still decrypt under
 every key version that it has, and accepts the same access keys. The regions still
 trust each other and stay linked. REGION, if given, must be the partner.
 
-A region that has taken over goes on serving the applications that name its former
+A region that has taken over keeps serving the applications that name its former
 partner. In any other region, such applications stop working.
 
 The pair ends even if a revocation cannot be delivered. The command then names it,
@@ -120,7 +120,7 @@ func (view unpairView) writeEffects(w io.Writer) {
 	}
 	writeBacklog(w, view.Region, view.Missing)
 	if view.KeepsName {
-		fmt.Fprintf(w, "%s has taken over, so it goes on serving the applications that name %s\n", view.Region, view.Partner)
+		fmt.Fprintf(w, "%s has taken over, so it keeps serving the applications that name %s\n", view.Region, view.Partner)
 	} else {
 		fmt.Fprintf(w, "! applications that name %s stop working in %s, including those that have failed over, and "+
 			"/readyz/pair fails there\n", view.Partner, view.Region)

@@ -33,7 +33,8 @@ type clientSettings struct {
 func newClientSettings(
 	r *cli.ReadyRegion, aws bool, environ, awsEnviron func(*cli.ReadyRegion) []string,
 ) clientSettings {
-	c := clientSettings{Endpoints: r.Endpoints, CA: r.CA, Partner: r.Partner, regionID: r.ID, isShared: r.IsHostNameShared}
+	c := clientSettings{Endpoints: r.Endpoints, CA: r.CA, Partner: r.Partner, regionID: r.ID}
+	c.isShared = r.IsHostNameShared
 	if r.HostName != "" {
 		c.SDKEndpoint = r.SDKEndpoint()
 	}
