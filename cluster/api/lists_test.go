@@ -161,4 +161,5 @@ func TestDescribeRegions(t *testing.T) {
 	if got := h.ok(t, "DescribeRegions", nil).list("Regions", "Region", "RegionId"); !slices.Equal(got, []string{testRegionID, "cn-shanghai-self"}) {
 		t.Errorf(`regions %v; want {testRegionID, "cn-shanghai-self"}`, got)
 	}
+	wantTexts(t, h.ok(t, "DescribeRegions", nil), "Paired", "false")
 }

@@ -71,6 +71,7 @@ func TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther(t *testing.T) {
 	b.setNodes(usual, usual)
 	want("", "")
 	wantTexts(t, a.ok(t, "DescribeRegions", nil), "Partner.SharedName", sharedName)
+	wantTexts(t, a.ok(t, "DescribeRegions", nil), "Paired", "true")
 	b.setNodes(usual, withoutName)
 	want("does not accept the shared name "+sharedName+" on "+b.id+"-2", "")
 	b.setNodes(usual, func(n *replicate.NodeProfile) { n.AWS = false })

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
@@ -18,7 +19,7 @@ import (
 // rejectedResultError builds the error for a write that the rules of replication forbid. If the state cannot be read,
 // the error only lacks details, because the write is known to have failed.
 func (c *Call) rejectedResultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
-	var rejected *replicate.RejectedError
+	var rejected error
 	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
 		rejected, err = c.explainRejection(v, result, subject)
 		return err
@@ -40,10 +41,9 @@ func (c *Call) ErrNotPrimary(v *store.View, id crypto.KeyID, rejection storepb.R
 	return rejected
 }
 
-// explainRejection says why a write was rejected. It sets HomeRegion only if the partner would accept the same write.
-func (c *Call) explainRejection(
-	v *store.View, result *storepb.Result, subject WriteSubject,
-) (*replicate.RejectedError, error) {
+// explainRejection says why a write was rejected. It sets HomeRegion only if the same write would mean the same in the
+// partner, and be accepted there. err is a failure to read the state.
+func (c *Call) explainRejection(v *store.View, result *storepb.Result, subject WriteSubject) (rejected, err error) {
 	pair, err := v.Pair()
 	if err != nil {
 		return nil, err
@@ -63,24 +63,32 @@ func (c *Call) explainRejection(
 	if rejection == storepb.Rejection_OTHER_HOME && c.Action.Name == protocol.ActionUpdateAlias {
 		from, err := c.aliasHome(v, subject.Alias)
 		switch to := c.keyHome(k); {
-		case errors.Is(err, store.ErrAliasNotFound): // the home may have it
+		case errors.Is(err, store.ErrAliasNotFound): // in the home, the alias may name a local key
+			return c.errAliasNotFound(subject.Alias), nil
 		case err != nil:
 			return nil, err
 		case from != to:
 			return &replicate.RejectedError{Text: protocol.ExplainAliasHomes(subject.Alias, from, to)}, nil
 		}
 	}
-	rejected := &replicate.RejectedError{Text: replicate.Explain(rejection, own, other)}
+	if rejection == storepb.Rejection_OTHER_HOME && c.Action.Name == protocol.ActionCreateAlias {
+		switch _, err := v.Alias(subject.Alias); {
+		case err == nil: // if the alias names a local key, the home would accept the write and cause a conflict
+			return wire.NewError(protocol.CodeAliasAlreadyExists, subject.Alias, own), nil
+		case !errors.Is(err, store.ErrAliasNotFound):
+			return nil, err
+		}
+	}
+	e := &replicate.RejectedError{Text: replicate.Explain(rejection, own, other)}
 	isTakenOver := pair.GetState() == storepb.Pair_LOST || pair.GetState() == storepb.Pair_RETURNING
 	switch {
 	case rejection == storepb.Rejection_OTHER_HOME && !pair.HasTakenOver(): // a lost region must get no write
-		rejected.HomeRegion = other
+		e.HomeRegion = other
 	case rejection == storepb.Rejection_PAIR_SUSPENDED && isTakenOver:
-		rejected.HomeRegion = other
-		rejected.Text = fmt.Sprintf("%s has taken over from %s, which accepts only revocations until it has rejoined: "+
+		e.Text = fmt.Sprintf("%s has taken over from %s, which accepts only revocations until it has rejoined: "+
 			"make the change in %[1]s. See %[3]s", other, own, protocol.LostRegionPage)
 	}
-	return rejected, nil
+	return e, nil
 }
 
 // keyHome returns the region of the pair in which a key is changed.

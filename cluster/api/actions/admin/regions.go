@@ -33,6 +33,7 @@ var describeRegionsAction = actions.Action{
 			Path: "HostNames.HostName[]", Type: "string",
 			Note: "Meridian's own, and only if there are any: the names in listen.names that can stand for the region",
 		},
+		{Path: "Paired", Type: "boolean", Note: "Meridian's own, and only if another region is listed: it has a partner now"},
 		{Path: "Partner.RegionId", Type: "string", Note: "Meridian's own, and only if the region accepts its partner's ARNs"},
 		{Path: "Partner.AccountId", Type: "string", Note: "only then"},
 		{Path: "Partner.SharedName", Type: "string", Note: "only in a pair: the host name in front of both regions, or empty"},
@@ -72,6 +73,10 @@ func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
 	c.Response.EndList()
 	if names := c.Config().HostNames; len(names) > 0 {
 		c.WriteStrings("HostNames", "HostName", names)
+	}
+	knowsOthers := slices.ContainsFunc(ids, func(id string) bool { return id != c.Config().RegionID })
+	if knowsOthers && err == nil {
+		c.Response.Bool("Paired", pair.Exists())
 	}
 	if pair.ServesPartnerName() {
 		c.Response.Object("Partner")
