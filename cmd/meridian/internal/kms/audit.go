@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // AuditPage is one response of SearchAuditTrail.
@@ -74,20 +75,39 @@ func (c *Client) SearchAudit(query AuditQuery, warn func(format string, args ...
 	return &AuditSearch{c, query, warn}
 }
 
-// InPartner returns the same search for the region's partner, from the beginning.
+// InPartner returns the same search for the region's partner, from the beginning. If the query has an alias that names
+// another key there, the search is for the key that the alias names here.
 func (search *AuditSearch) InPartner(ctx context.Context, partner *Client) (*AuditSearch, error) {
 	query := search.query
 	query.Cursor = nil
 	query.KeyID = protocol.WithoutRegion(query.KeyID)
-	if query.KeyID == protocol.FirstAlias { // names another key there
-		k, err := search.c.Probe().Describe(ctx, query.KeyID)
-		if err != nil {
-			return nil, err
-		}
-		query.KeyID = k.ID
-	}
 	warn := func(format string, args ...any) { search.warn("In the partner: "+format, args...) }
+	if !IsAliasRef(query.KeyID) || partner.Explain {
+		return partner.SearchAudit(query, warn), nil
+	}
+	there, err := partner.auditedKeyID(ctx, query.KeyID)
+	if err != nil {
+		return nil, err
+	}
+	here, err := search.c.auditedKeyID(ctx, query.KeyID)
+	switch {
+	case clierr.ExitCode(err) == clierr.ExitUnavailable && query.KeyID != protocol.FirstAlias:
+		// Only the partner has records to show.
+	case err != nil:
+		return nil, err
+	case here != "" && there != "" && here != there:
+		warn("%s names key %s, which this search leaves out.", query.KeyID, there)
+		query.KeyID = here
+	}
 	return partner.SearchAudit(query, warn), nil
+}
+
+// auditedKeyID returns the id of the key that an alias names, or "". It makes a search of an empty period, because an
+// auditor need not have the permission to describe keys.
+func (c *Client) auditedKeyID(ctx context.Context, alias string) (string, error) {
+	query := AuditQuery{KeyID: alias, Since: formatAuditTime(time.Now()), BestEffort: true}
+	page, err := get[AuditPage](ctx, c, protocol.ActionSearchAuditTrail, encode(query))
+	return page.KeyId, err
 }
 
 // UnsearchedText says that the audit logs of some regions were not read.

@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"context"
 	"errors"
 	"maps"
 
@@ -14,23 +15,36 @@ func (c *Client) CanTurnTo(region string) bool {
 }
 
 // TurnTo makes the client and its copies call the home region of a change from now on, so that they also see that
-// change. It does nothing and returns false unless CanTurnTo holds.
+// change. It does nothing unless CanTurnTo holds. It reports whether calls went to the other region until now. The
+// caller must then read again any data that the change depends on.
 func (c *Client) TurnTo(home string) bool {
 	if !c.CanTurnTo(home) {
 		return false
 	}
 	isPartner := home == c.Pair.Partner.ID
-	if c.Pair.hasTurned.Swap(isPartner) != isPartner {
+	hasChanged := c.Pair.hasTurned.Swap(isPartner) != isPartner
+	if hasChanged {
 		c.Pair.Warn("this change needs its home region, so the command continues in %s.", home)
 	}
-	return true
+	return hasChanged
 }
 
-// RequirePrimary is like [Key.CheckPrimary], and also turns to the home of a paired key. It is for changes whose
-// rejection would not name the home.
-func (c *Client) RequirePrimary(k Key, operation string) error {
-	if k.Pairing.IsPaired() && c.TurnTo(k.Pairing.Home) {
+// TurnToHome turns to the home of a paired key, if the client can, and replaces k by the home's description.
+func (c *Client) TurnToHome(ctx context.Context, k *Key) error {
+	if !k.Pairing.IsPaired() || !c.TurnTo(k.Pairing.Home) {
 		return nil
+	}
+	inHome, err := c.Describe(ctx, k.ID)
+	if err == nil {
+		*k = inHome
+	}
+	return err
+}
+
+// RequirePrimary calls TurnToHome and then [Key.CheckPrimary].
+func (c *Client) RequirePrimary(ctx context.Context, k *Key, operation string) error {
+	if err := c.TurnToHome(ctx, k); err != nil {
+		return err
 	}
 	return k.CheckPrimary(operation)
 }

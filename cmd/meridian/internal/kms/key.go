@@ -36,8 +36,6 @@ type Key struct {
 	Pairing            *Pairing    `json:"pairing,omitempty"`      // set if the key is local or paired
 	Use                *KeyUsage   `json:"use,omitempty"`          // set only by key describe and by previews
 	ResponseInfo
-
-	reachesHome bool // the key is paired, and the client that described it can turn to its home
 }
 
 // IsAliasRef reports whether a key reference is an alias name or an alias ARN.
@@ -54,7 +52,6 @@ type DescribedKey struct {
 // which is a placeholder if ref is an alias.
 func (c *Client) Describe(ctx context.Context, ref string) (Key, error) {
 	k, err := get[DescribedKey](ctx, c, protocol.ActionDescribeKey, params{"KeyId": ref})
-	k.reachesHome = k.Pairing.IsPaired() && c.CanTurnTo(k.Pairing.Home)
 	if c.Explain {
 		k.ID = ref
 		if IsAliasRef(ref) {

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 const (
-	// partnerTimeout limits the check that the partner responds, and so the delay that a silent region causes.
-	partnerTimeout = 2 * time.Second
-	// partnerCheckInterval is how long the result of that check holds.
+	// PartnerTimeout limits the check that the partner responds, and so the delay that a silent region causes.
+	PartnerTimeout = 2 * time.Second
+	// partnerCheckInterval is how long the result of that check holds, and that of looking up the partner.
 	partnerCheckInterval = 10 * time.Second
 )
 
@@ -31,12 +32,17 @@ type Pair struct {
 	hasTurned   atomic.Bool // calls go to Partner
 	warnMissing sync.Once
 
-	mu         sync.Mutex
-	isLookedUp bool
-	unreached  []string // the result of lookUpPartner
-	checked    string   // the region of the last check
-	expires    time.Time
-	checkErr   error
+	mu            sync.Mutex
+	unreached     []string // the result of lookUpPartner
+	lookupExpires time.Time
+	checks        map[string]endpointCheck // by the id that the settings give the endpoint
+}
+
+// endpointCheck says which region has responded at the endpoint of a PairRegion.
+type endpointCheck struct {
+	region  string
+	err     error
+	expires time.Time
 }
 
 // PairRegion is the connection to one region of a Pair.
@@ -65,33 +71,49 @@ func (c Client) in(r PairRegion) *Client {
 	return &c
 }
 
-// PartnerIDs returns the id of the region's partner, or nothing if it has none. If the caller may not look that up, it
-// returns all regions that may be the partner.
+// PartnerIDs returns the id of the region's partner, or nothing if it has none. If an earlier release does not tell the
+// caller, it returns all regions that may be the partner.
 func (c *Client) PartnerIDs(ctx context.Context) []string {
 	p := c.Pair
 	switch {
 	case p == nil:
 		return nil
 	case c.ReachesPartner():
-		_, other := p.regions()
-		return []string{other.ID}
+		return []string{c.otherRegion(ctx).ID}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.isLookedUp {
-		var err error
-		p.unreached, err = c.WithReason("").lookUpPartner(ctx)
-		p.isLookedUp = err == nil
-		if err != nil {
-			p.warnMissing.Do(func() {
-				p.Warn("the region's partner, if it has one, is missing from the result: %v", err)
-			})
-		}
+	if time.Now().Before(p.lookupExpires) {
+		return slices.Clone(p.unreached)
+	}
+	ids, err := c.WithReason("").lookUpPartner(ctx)
+	if err == nil {
+		p.unreached = ids
+		p.lookupExpires = time.Now().Add(partnerCheckInterval)
+	} else {
+		p.warnMissing.Do(func() { p.Warn("the region's partner, if it has one, is missing from the result: %v", err) })
 	}
 	return slices.Clone(p.unreached)
 }
 
 func (c *Client) lookUpPartner(ctx context.Context) ([]string, error) {
+	body, err := get[struct {
+		RegionNames
+		Regions []struct{ RegionID string }
+		Paired  *bool
+	}](ctx, c, protocol.ActionDescribeRegions, nil)
+	switch {
+	case err != nil, len(body.Regions) < 2:
+		return nil, err
+	case body.Paired == nil:
+		return c.lookUpPartnerInEarlierRelease(ctx)
+	case *body.Paired:
+		return []string{body.Partner.RegionID}, nil
+	}
+	return nil, nil
+}
+
+func (c *Client) lookUpPartnerInEarlierRelease(ctx context.Context) ([]string, error) {
 	trust, err := c.Probe().Trust(ctx)
 	switch {
 	case IsUnknownAction(err):
@@ -111,11 +133,13 @@ func (c *Client) AskPartner(ctx context.Context, ask func(partner *Client) error
 	if !c.ReachesPartner() {
 		return c.PartnerIDs(ctx)
 	}
-	_, other := c.Pair.regions()
-	partner := c.in(other)
-	err := c.Pair.check(ctx, partner, other.ID)
+	other := c.otherRegion(ctx)
+	region, err := c.checkEndpoint(ctx, other)
+	if err == nil && region != other.ID {
+		err = fmt.Errorf("its endpoint belongs to region %q", region)
+	}
 	if err == nil {
-		err = ask(partner)
+		err = ask(c.in(other))
 	}
 	if err == nil {
 		return nil
@@ -124,31 +148,41 @@ func (c *Client) AskPartner(ctx context.Context, ask func(partner *Client) error
 	return []string{other.ID}
 }
 
-// check returns an error unless c reaches the region with this id within partnerTimeout. The question itself may take
-// longer, because a region waits for its own nodes.
-func (p *Pair) check(ctx context.Context, c *Client, id string) error {
+// otherRegion returns the region of the pair that does not serve the client's calls. That is the client's own region
+// if its endpoint is a shared name that points to the partner.
+func (c *Client) otherRegion(ctx context.Context) PairRegion {
+	current, other := c.Pair.regions()
+	region, _ := c.checkEndpoint(ctx, current) // the client's other calls report a failure
+	if region == other.ID {
+		return current
+	}
+	return other
+}
+
+// checkEndpoint returns the id of the region that responds at r's endpoint within PartnerTimeout. The question itself
+// may take longer, because a region waits for its own nodes.
+func (c *Client) checkEndpoint(ctx context.Context, r PairRegion) (string, error) {
+	if c.Explain {
+		return r.ID, nil
+	}
+	p := c.Pair
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.Explain {
-		_, _, err := c.RegionIDs(ctx)
-		return err
+	if last := p.checks[r.ID]; time.Now().Before(last.expires) {
+		return last.region, last.err
 	}
-	if p.checked == id && time.Now().Before(p.expires) {
-		return p.checkErr
-	}
-	limited, cancel := context.WithTimeout(ctx, partnerTimeout)
+	limited, cancel := context.WithTimeout(ctx, PartnerTimeout)
 	defer cancel()
-	_, info, err := c.WithReason("").RegionIDs(limited)
+	_, info, err := c.in(r).WithReason("").RegionIDs(limited)
 	switch {
 	case ctx.Err() != nil: // says nothing about the region
-		return ctx.Err()
+		return "", ctx.Err()
 	case err != nil && limited.Err() != nil:
-		err = fmt.Errorf("it did not respond within %v", partnerTimeout)
-	case err == nil && info.Region != id:
-		err = fmt.Errorf("its endpoint belongs to region %q", info.Region)
+		err = fmt.Errorf("it did not respond within %v", PartnerTimeout)
 	}
-	p.checked = id
-	p.expires = time.Now().Add(partnerCheckInterval)
-	p.checkErr = err
-	return err
+	if p.checks == nil {
+		p.checks = map[string]endpointCheck{}
+	}
+	p.checks[r.ID] = endpointCheck{region: info.Region, err: err, expires: time.Now().Add(partnerCheckInterval)}
+	return info.Region, err
 }

@@ -132,11 +132,56 @@ func TestLastUseNamesAPartnerThatFails(t *testing.T) {
 			}
 		}
 		p.mu.Lock()
-		checks := strings.Count(strings.Join(p.calls, " "), protocol.ActionDescribeRegions)
+		checks := strings.Count(strings.Join(p.calls, " "), "west DescribeRegions")
 		p.mu.Unlock()
 		if checks != 1 || (len(p.warnings) == 1) != (test.want == missing) {
 			t.Errorf("%s responds with %s: got %d checks and the warnings %q", test.call, test.body, checks, p.warnings)
 		}
+	}
+}
+
+func TestKeyIsDescribedAgainInItsHome(t *testing.T) {
+	const paired = `{"KeyMetadata":{"KeyId":"k","Pairing":{"HomeRegion":"west"}}}`
+	p := newScriptedPair(t, map[string]string{"east DescribeKey": paired, "west DescribeKey": paired})
+	k, err := p.Describe(t.Context(), "k")
+	if err == nil {
+		err = p.RequirePrimary(t.Context(), &k, "a change")
+	}
+	if err != nil || k.Region != "west" {
+		t.Errorf("got the description of %q and %v, want that of west", k.Region, err)
+	}
+}
+
+func TestOwnRegionIsMissingIfItsEndpointLeadsToThePartner(t *testing.T) {
+	p := newScriptedPair(t, nil)
+	p.Pair.Own.Conn = p.Pair.Partner.Conn
+	missing := p.AskPartner(t.Context(), func(*Client) error {
+		t.Error("west is asked a second time")
+		return nil
+	})
+	if want := []string{"east"}; !slices.Equal(missing, want) || !slices.Equal(p.PartnerIDs(t.Context()), want) {
+		t.Errorf("got the missing regions %q and the partner %q, want %q", missing, p.PartnerIDs(t.Context()), want)
+	}
+}
+
+func TestPartnerIsLookedUpWithoutPermissionAndAgainLater(t *testing.T) {
+	const regions = `{"Regions":{"Region":[{"RegionId":"east"},{"RegionId":"north"},{"RegionId":"west"}]}`
+	bodies := map[string]string{"east ListTrustedRegions": refused}
+	p := newScriptedPair(t, bodies)
+	p.Pair.Partner = PairRegion{}
+	for _, test := range []struct{ fields, want string }{
+		{`,"Paired":false}`, ""},
+		{`,"Paired":true,"Partner":{"RegionId":"west"}}`, "west"},
+		{`,"Paired":false,"Partner":{"RegionId":"west"}}`, ""}, // a survivor that has unpaired
+		{`}`, "north west"},                                    // an earlier release
+	} {
+		p.mu.Lock()
+		bodies["east DescribeRegions"] = regions + test.fields
+		p.mu.Unlock()
+		if got := strings.Join(p.PartnerIDs(t.Context()), " "); got != test.want {
+			t.Errorf("DescribeRegions ends with %s: got %q, want %q", test.fields, got, test.want)
+		}
+		p.Pair.lookupExpires = p.Pair.lookupExpires.Add(-partnerCheckInterval)
 	}
 }
 

@@ -136,11 +136,10 @@ func (r *KeyRegions) String() string {
 func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.MultiRegion.Regions) > 1 }
 
 // CheckPrimary returns an error unless the region that described the key is its primary region. That includes a key
-// that has never been replicated, and a paired key whose home the client can turn to. operation names the thing that
-// needs the primary region.
+// that has never been replicated. operation names the thing that needs the primary region.
 func (k Key) CheckPrimary(operation string) error {
 	switch r := k.MultiRegion; {
-	case r == nil || r.Primary == k.Region || k.reachesHome:
+	case r == nil || r.Primary == k.Region:
 		return nil
 	case k.Pairing.IsPaired() && r.Primary == "":
 		return fmt.Errorf("%s needs the home region of key %s, which has had none since %s was restored: run meridian "+

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // Target is a region whose status is wanted, with the ways to reach it.
@@ -35,6 +36,20 @@ func NewTarget(s *cli.Session) Target {
 // Fetch fetches the region's status, and retries for up to maxElectionWait during an election.
 func (r Target) Fetch(ctx context.Context) Status {
 	return awaitElection(ctx, r.fetchStatus)
+}
+
+// FetchPartner is like Fetch for the partner of the caller's region, which must not delay the result by its silence.
+func (r Target) FetchPartner(ctx context.Context) Status {
+	limited, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	defer cancel()
+	_, _, err := r.Session.RegionIDs(limited)
+	if err == nil || limited.Err() == nil {
+		return r.Fetch(ctx)
+	}
+	return Status{
+		ID: r.ID, Source: "api", State: StateUnavailable, Reads: readsNone, Writes: writesUnknown, Nodes: []Node{},
+		Problems: []Problem{{"the region did not respond within " + kms.PartnerTimeout.String(), runbookRegionDown}},
+	}
 }
 
 // awaitElection calls fetch until the region is not electing a leader, for at most maxElectionWait.

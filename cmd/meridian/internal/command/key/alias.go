@@ -1,14 +1,15 @@
 package key
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -84,7 +85,9 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *c
 		if err != nil {
 			return err
 		}
-		isPrimary := k.IsShared() && k.MultiRegion.Primary == k.Region
+		// The command does not turn yet, because this region must first check what the alias names here.
+		goesToHome := name != protocol.FirstAlias && k.Pairing.IsPaired() && s.CanTurnTo(k.Pairing.Home)
+		isPrimary := k.IsShared() && (k.MultiRegion.Primary == k.Region || goesToHome)
 		if !isPrimary {
 			warnRegional(ctx, s, k, "Only the primary region's aliases are replicated")
 		}
@@ -126,9 +129,6 @@ func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
 // deletion, if create finds that the alias exists, or if retarget finds that it does not.
 func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) error {
 	k, err := describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
-	if err == nil && subcommand == "create" {
-		err = checkAliasHome(name, k)
-	}
 	if err != nil {
 		return err
 	}
@@ -139,11 +139,16 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 			"%s already exists and points to key %s; nothing was done", name, old.ID,
 		))
 	case subcommand == "create" && clierr.ExitCode(err) == clierr.ExitNotFound:
+		if err := checkAliasHome(ctx, s, name, &k); err != nil {
+			return err
+		}
 		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
 		return err
+	case name != protocol.FirstAlias && homeOf(old) != homeOf(k):
+		return errors.New(protocol.ExplainAliasHomes(name, homeOf(old), homeOf(k)))
 	}
-	if err := checkAliasMove(name, old, k); err != nil {
+	if err := checkAliasHome(ctx, s, name, &k); err != nil {
 		return err
 	}
 	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
@@ -200,7 +205,10 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		k, err := s.Describe(ctx, name)
-		if err := cmp.Or(err, checkAliasHome(name, k)); err != nil {
+		if err == nil {
+			err = checkAliasHome(ctx, s, name, &k)
+		}
+		if err != nil {
 			return err
 		}
 		effect := "that use " + name + " fail once this command returns; " +

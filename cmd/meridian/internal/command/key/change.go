@@ -241,9 +241,12 @@ func confirmAndApply(
 	var scope scopeFlags
 	if change.scope != nil {
 		scope = *change.scope
-		if err := scope.check(ctx, s, k, change.operation); err != nil {
-			return err
-		}
+		err = scope.check(ctx, s, &k, change.operation)
+	} else {
+		err = checkHome(ctx, s, &k)
+	}
+	if err != nil {
+		return err
 	}
 	if err := scope.rejectStates(k, change.operation, change.invalidStates...); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package key
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -218,11 +217,11 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (kms.
 			k.ID,
 		))
 	}
-	warnMaterialIsRegional(ctx, s, k)
-	if k.Pairing.IsPaired() { // only the home knows the import token
-		err = s.RequirePrimary(k, "this change")
+	if err := checkHome(ctx, s, &k); err != nil { // only the home knows the import token
+		return k, err
 	}
-	return k, cmp.Or(err, cli.RejectStates(k, "import", "PendingDeletion"))
+	warnMaterialIsRegional(ctx, s, k)
+	return k, cli.RejectStates(k, "import", "PendingDeletion")
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
@@ -275,7 +274,7 @@ the root key.`,
 			},
 			check: func(k kms.Key) error {
 				warnMaterialIsRegional(ctx, s, k)
-				return cmp.Or(checkExternalOrigin(k), checkHome(k))
+				return checkExternalOrigin(k)
 			},
 		})
 	})

@@ -1,9 +1,7 @@
 package key
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"meridian/cluster/api/protocol"
@@ -29,29 +27,21 @@ func hasThirdRegion(ctx context.Context, s *cli.Session, k kms.Key) bool {
 	return err == nil && !k.MultiRegion.Has(trust.Partner)
 }
 
-// checkHome returns an error if a key is paired and has a home that the command cannot reach. The region rejects such a
-// change itself, but dry runs and previews do not send it.
-func checkHome(k kms.Key) error {
+// checkHome turns to the home of a paired key and updates k, or returns an error if the command cannot reach the home.
+// The region rejects such a change itself, but dry runs and previews do not send it.
+func checkHome(ctx context.Context, s *cli.Session, k *kms.Key) error {
 	if !k.Pairing.IsPaired() {
 		return nil
 	}
-	return k.CheckPrimary("this change")
+	return s.RequirePrimary(ctx, k, "this change")
 }
 
 // checkAliasHome is checkHome for a change of one of a key's aliases. alias/default belongs to each region alone.
-func checkAliasHome(alias string, k kms.Key) error {
+func checkAliasHome(ctx context.Context, s *cli.Session, alias string, k *kms.Key) error {
 	if alias == protocol.FirstAlias {
 		return nil
 	}
-	return checkHome(k)
-}
-
-// checkAliasMove returns an error if an alias cannot move between two keys because of their homes.
-func checkAliasMove(alias string, from, to kms.Key) error {
-	if alias != protocol.FirstAlias && homeOf(from) != homeOf(to) {
-		return errors.New(protocol.ExplainAliasHomes(alias, homeOf(from), homeOf(to)))
-	}
-	return checkAliasHome(alias, to)
+	return checkHome(ctx, s, k)
 }
 
 // homeOf returns the region of the pair in which a key is changed.
@@ -62,23 +52,26 @@ func homeOf(k kms.Key) string {
 	return k.Region
 }
 
-// describeForChange is describeAndCheckState for the dry run of a change that needs the home of a paired key, and that a
-// pending deletion rules out.
+// describeForChange describes a key in its home, for the dry run of a change that needs the home of a paired key, and
+// that a pending deletion rules out.
 func describeForChange(ctx context.Context, s *cli.Session, id, operation string) (kms.Key, error) {
 	k, err := describeAndCheckState(ctx, s, id, operation, "PendingDeletion")
-	return k, cmp.Or(err, checkHome(k))
+	if err == nil {
+		err = checkHome(ctx, s, &k)
+	}
+	return k, err
 }
 
 // checkChangeOfPair returns an error if a change of state without a scope does not suit a paired key. It warns if the
 // change leaves out a third region. operation is the name of the subcommand.
-func checkChangeOfPair(ctx context.Context, s *cli.Session, k kms.Key, operation string) error {
+func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, operation string) error {
 	if operation != "disable" {
-		if err := s.RequirePrimary(k, "key "+operation); err != nil {
+		if err := s.RequirePrimary(ctx, k, "key "+operation); err != nil {
 			return err
 		}
 	}
 	switch {
-	case !hasThirdRegion(ctx, s, k):
+	case !hasThirdRegion(ctx, s, *k):
 	case operation == "delete", operation != "disable" && k.MultiRegion.IsBlocked():
 		return clierr.UsageError("key %s is in the regions %s, and not only in its pair: pass --everywhere to %s it",
 			k.ID, k.MultiRegion, operation)

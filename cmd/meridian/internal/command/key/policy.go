@@ -134,13 +134,21 @@ func putKeyPolicy(
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
-		if err := checkHome(k); err != nil {
+	} else {
+		k, err = describeIfVisible(ctx, s, ref)
+		if err != nil {
 			return err
 		}
-		warnRegional(ctx, s, k, policyIsRegional)
-	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
+	}
+	// The home resolves the users and ARNs in the policy, so the checks below must run there. If the home is unknown,
+	// the policy must not be sent on to a region that has not checked it.
+	if k.Pairing == nil {
+		s.Pair.FollowsHome = false
+	}
+	if err := checkHome(ctx, s, &k); err != nil {
 		return err
 	}
+	warnRegional(ctx, s, k, policyIsRegional)
 	policy, err = lint.CheckNew(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}, false)
 	if err != nil {
 		return err

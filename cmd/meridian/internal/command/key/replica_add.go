@@ -89,6 +89,9 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *repli
 		return clierr.UsageError("--to REGION is required; meridian region list shows the linked regions")
 	}
 	keys, err := selectKeys(ctx, s, args, func(k kms.Key) bool { return k.MultiRegion.Primary == k.Region })
+	if err == nil && !f.all {
+		err = s.TurnToHome(ctx, &keys[0])
+	}
 	if err != nil {
 		return err
 	}
@@ -134,7 +137,7 @@ func joinFailures(s *cli.Session, first, second error) error {
 func (f *replicaAddFlags) add(
 	ctx context.Context, s *cli.Session, others *replicas.Sessions, k kms.Key,
 ) (*addedReplica, error) {
-	if err := s.RequirePrimary(k, "adding a replica"); err != nil {
+	if err := k.CheckPrimary("adding a replica"); err != nil {
 		return nil, err
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}

@@ -52,7 +52,7 @@ A version that is still pending is abandoned, and never encrypts.`,
 func removeReplica(ctx context.Context, s *cli.Session, key, region string, dryRun bool) error {
 	_, k, err := s.Find(ctx, key)
 	if err == nil && !s.Explain {
-		err = checkRemoval(ctx, s, k, region)
+		err = checkRemoval(ctx, s, &k, region)
 	}
 	if err != nil {
 		return err
@@ -74,11 +74,11 @@ func removeReplica(ctx context.Context, s *cli.Session, key, region string, dryR
 	})
 }
 
-func checkRemoval(ctx context.Context, s *cli.Session, k kms.Key, region string) error {
+func checkRemoval(ctx context.Context, s *cli.Session, k *kms.Key, region string) error {
 	if k.MultiRegion == nil {
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("key %s has no replicas", k.ID))
 	}
-	if err := s.RequirePrimary(k, "removing a replica"); err != nil {
+	if err := s.RequirePrimary(ctx, k, "removing a replica"); err != nil {
 		return err
 	}
 	switch {

@@ -154,6 +154,9 @@ func warnIfRecentlyRotated(s *cli.Session, k kms.Key) {
 // forced rotation must add another.
 func finishPendingRotation(ctx context.Context, s *cli.Session, ref string) error {
 	k, err := s.Describe(ctx, ref)
+	if err == nil {
+		err = s.TurnToHome(ctx, &k)
+	}
 	if err == nil && k.IsShared() && k.MultiRegion.PendingVersion != "" {
 		_, err = createVersion(ctx, s, ref, true)
 	}
@@ -221,7 +224,7 @@ func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (kms.
 			"key %s has spec %s, so it can have only one version; create another key instead", k.ID, k.Spec))
 	}
 	if err == nil {
-		err = k.CheckPrimary("rotation")
+		err = s.RequirePrimary(ctx, &k, "rotation")
 	}
 	return k, err
 }

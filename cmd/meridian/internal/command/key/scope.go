@@ -57,16 +57,17 @@ func (f scopeFlags) flag() string {
 	return ""
 }
 
-// check returns an error if the flags do not suit the key. operation is the name of the subcommand.
-func (f scopeFlags) check(ctx context.Context, s *cli.Session, k kms.Key, operation string) error {
+// check returns an error if the flags do not suit the key. It turns to the home of a paired key and updates k, if the
+// change needs that. operation is the name of the subcommand.
+func (f scopeFlags) check(ctx context.Context, s *cli.Session, k *kms.Key, operation string) error {
 	r := k.MultiRegion
 	switch {
-	case f.appliesToPair(k):
+	case f.appliesToPair(*k):
 		return checkChangeOfPair(ctx, s, k, operation)
 	case r == nil:
 		return nil
 	case f.everywhere:
-		return s.RequirePrimary(k, "--everywhere")
+		return s.RequirePrimary(ctx, k, "--everywhere")
 	case k.IsShared() && !f.here:
 		return clierr.UsageError("key %s is in the regions %s: pass --everywhere to %s it in all of them, or --here "+
 			"for %s alone", k.ID, r, operation, k.Region)
@@ -137,7 +138,7 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
 			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
 	}
-	return k.ID, f.check(ctx, s, k, operation)
+	return k.ID, f.check(ctx, s, &k, operation)
 }
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.

@@ -1,7 +1,6 @@
 package key
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -125,7 +124,10 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []kms.Tag, r
 		}
 	}
 	k, err := describeIfVisible(ctx, s, id)
-	if err := cmp.Or(err, checkHome(k)); err != nil {
+	if err == nil {
+		err = checkHome(ctx, s, &k)
+	}
+	if err != nil {
 		return err
 	}
 	current, err := s.ListTags(ctx, id)

@@ -284,7 +284,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	prompt := "delete it"
 	if r.everywhere {
 		prompt += " in all its regions"
-		if err := s.RequirePrimary(k, "retiring the only version"); err != nil {
+		if err := s.RequirePrimary(ctx, &k, "retiring the only version"); err != nil {
 			return err
 		}
 	}

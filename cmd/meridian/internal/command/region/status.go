@@ -97,14 +97,23 @@ func printStatus(
 	view := statusView{Regions: make([]regionstatus.Status, len(all)), partners: len(partners)}
 	var wg sync.WaitGroup
 	for i, r := range all {
+		fetch := r.Fetch
+		if i >= len(regions) {
+			fetch = r.FetchPartner
+		}
 		wg.Go(func() {
-			view.Regions[i] = r.Fetch(ctx)
+			view.Regions[i] = fetch(ctx)
 			view.Regions[i].AddStoredKeys()
 		})
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
 		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	}
+	if len(partners) > 0 && view.Regions[0].ID == partners[0].ID { // a shared name points to the partner
+		p.WarnAlways("region %s is missing from the result: its endpoint belongs to region %q",
+			regions[0].ID, partners[0].ID)
+		view = statusView{Regions: view.checked()}
 	}
 	if check {
 		return view.printCheck(p)

@@ -13,9 +13,10 @@ import (
 // checkHome turns to the home of a paired user or policy, and returns an error if the command cannot reach it.
 // The region rejects such a change itself, but a dry run does not send it.
 func checkHome(ctx context.Context, c *kms.Client, subject string, pairing *kms.Pairing) error {
-	if !pairing.IsPaired() || c.TurnTo(pairing.Home) {
+	if !pairing.IsPaired() {
 		return nil
 	}
+	c.TurnTo(pairing.Home)
 	_, info, err := c.CallerIdentity(ctx)
 	if err != nil || pairing.Home == info.Region {
 		return err
@@ -36,9 +37,9 @@ func userPairing(ctx context.Context, s *cli.Session, name string) (*kms.Pairing
 	return u.Pairing, err
 }
 
-// checkUserHome is checkHome for the dry run of a change to a user. It does nothing unless dryRun is set.
-func checkUserHome(ctx context.Context, s *cli.Session, name string, dryRun bool) error {
-	if !dryRun {
+// checkUserHome is checkHome for a user's name. It does nothing unless isNeeded is set, as for a dry run.
+func checkUserHome(ctx context.Context, s *cli.Session, name string, isNeeded bool) error {
+	if !isNeeded {
 		return nil
 	}
 	pairing, err := userPairing(ctx, s, name)

@@ -31,6 +31,7 @@ var partnerCA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte
 
 // scriptedRegion is a paired region that responds to each action with a fixed body.
 type scriptedRegion struct {
+	id      string
 	bodies  map[string]string
 	actions []string
 	ca      []byte
@@ -38,7 +39,7 @@ type scriptedRegion struct {
 
 func newScriptedRegion(t *testing.T, bodies map[string]string) *scriptedRegion {
 	ca, _ := json.Marshal(string(partnerCA)) // a string always encodes
-	r := &scriptedRegion{bodies: map[string]string{
+	r := &scriptedRegion{id: "east", bodies: map[string]string{
 		protocol.ActionGetUser:           `{"Code":"EntityNotExist.User"}`,
 		protocol.ActionGetCallerIdentity: `{"AccountId":"1","Arn":"acs:ram::1:user/app"}`,
 		protocol.ActionCreateAccessKey:   `{"AccessKey":{"AccessKeyId":"id","AccessKeySecret":"secret"}}`,
@@ -51,7 +52,7 @@ func newScriptedRegion(t *testing.T, bodies map[string]string) *scriptedRegion {
 	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		action := cmp.Or(request.Header.Get("x-acs-action"), request.FormValue("Action"))
 		r.actions = append(r.actions, action)
-		w.Header().Set("X-Meridian-Region", "east")
+		w.Header().Set("X-Meridian-Region", r.id)
 		body, found := r.bodies[action]
 		switch {
 		case !found:
@@ -75,7 +76,7 @@ func newScriptedRegion(t *testing.T, bodies map[string]string) *scriptedRegion {
 
 func runLine(line string) (stdout, stderr string, _ error) {
 	root := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(NewCommand(), NewAccessKeyCommand())
+	root.AddCommand(NewCommand(), NewAccessKeyCommand(), NewPolicyCommand())
 	var out, errOut strings.Builder
 	root.SetArgs(strings.Fields(line))
 	root.SetOut(&out)
@@ -154,6 +155,59 @@ func TestLocalUserIsRemovedIfTheRegionIgnoresTheFlag(t *testing.T) {
 	stdout, _, err := runLine("user create app --local")
 	if stdout != "" || !strings.Contains(fmt.Sprint(err), "ignored --local") || !slices.Contains(r.actions, "DeleteUser") {
 		t.Errorf("got %q and %v after %v, want an error and a rollback", stdout, err, r.actions)
+	}
+}
+
+func TestDisableWithoutAPreviewAsksForNoLastUse(t *testing.T) {
+	r := newScriptedRegion(t, map[string]string{
+		"GetUser":        plainUser,
+		"ListAccessKeys": `{"AccessKeys":{"AccessKey":[{"AccessKeyId":"id"}]}}`,
+	})
+	_, _, err := runLine("user disable app --yes --reason test")
+	if err != nil || slices.Contains(r.actions, "GetAccessKeyLastUsed") {
+		t.Errorf("got %v after %v, want no GetAccessKeyLastUsed", err, r.actions)
+	}
+}
+
+func TestPolicyIsCheckedAgainstAHomeThatDoesNotRewriteIt(t *testing.T) {
+	const stored = `{"Policy":{"PolicyName":"p","Pairing":{"HomeRegion":"west"}}}`
+	for region, wantWarning := range map[string]bool{"east": true, "west": false} {
+		west := newScriptedRegion(t, map[string]string{"GetPolicy": stored})
+		west.id = "west"
+		westEndpoint := os.Getenv("MERIDIAN_ENDPOINT")
+		newScriptedRegion(t, map[string]string{
+			"GetPolicy":       stored,
+			"DescribeRegions": `{"Partner":{"RegionId":"west","AccountId":"1"}}`,
+		})
+		t.Setenv(protocol.EnvPair, "east,west")
+		t.Setenv(protocol.EnvPartnerEndpoint, westEndpoint)
+		file := filepath.Join(t.TempDir(), "policy.json")
+		document := `{"Version":"1","Statement":[{"Effect":"Deny","Action":"kms:Decrypt","Resource":"acs:kms:` +
+			region + `:1:key/*"}]}`
+		if err := os.WriteFile(file, []byte(document), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, stderr, err := runLine("policy put p --yes --reason test --in " + file)
+		hasWarning := strings.Contains(stderr, "this region is west")
+		if err != nil || hasWarning != wantWarning || strings.Contains(stderr, "names the partner") {
+			t.Errorf("a Deny for %s: got %v and %q, want a finding: %t", region, err, stderr, wantWarning)
+		}
+	}
+}
+
+func TestKeyPolicyIsActivatedOnlyWhereItWasPreviewed(t *testing.T) {
+	west := newScriptedRegion(t, nil)
+	west.id = "west"
+	westEndpoint := os.Getenv("MERIDIAN_ENDPOINT")
+	east := newScriptedRegion(t, map[string]string{
+		"CheckPolicy":    `{"KeysToJudge":{"Key":[{"KeyId":"k"}]}}`,
+		"JudgeKeyPolicy": `{"Code":"Rejected.Replication","Details":{"HomeRegion":"west"}}`,
+	})
+	t.Setenv(protocol.EnvPair, "east,west")
+	t.Setenv(protocol.EnvPartnerEndpoint, westEndpoint)
+	_, _, err := runLine("policy check --judge --all --yes --reason test")
+	if err == nil || !slices.Contains(east.actions, "JudgeKeyPolicy") || len(west.actions) > 0 {
+		t.Errorf("got %v after %v in east and %v in west, want east's rejection", err, east.actions, west.actions)
 	}
 }
 

@@ -121,6 +121,7 @@ func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (c
 				"--judge shows the permissions that every user gains and cannot be used with --user")
 		}
 		change.Change = "Judge"
+		s.Pair.FollowsHome = false // in the partner, the policy's names may mean other users than the preview shows
 		if !f.all {
 			change.KeyID, err = s.KeyRef(ctx, name)
 		}

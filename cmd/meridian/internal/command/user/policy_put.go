@@ -64,22 +64,42 @@ they were last used, and asks for confirmation.`,
 		if err != nil {
 			return err
 		}
-		document, err = lint.CheckNew(ctx, s, kms.PolicyDocument{Name: p.Name, Text: document}, local)
-		if err != nil {
-			return err
-		}
-		return putPolicy(ctx, s, p.Name, document, local, &f)
+		return putPolicy(ctx, s, p.Name, document, local, &f, &lint)
 	})
 }
 
-// putPolicy creates a custom policy, or stores document as the new default version of an existing one, which deletes
-// the oldest version if there are too many. It changes nothing in a dry run or if the stored document is equivalent,
-// and asks for confirmation if a user would lose a permission.
-func putPolicy(ctx context.Context, s *cli.Session, name, document string, local bool, f *cli.ConfirmFlags) error {
+// putPolicy lints document, and stores it as a new custom policy or as the default version of an existing one, which
+// deletes the oldest version if there are too many. It changes nothing in a dry run or if the stored document is
+// equivalent, and asks for confirmation if a user would lose a permission.
+func putPolicy(
+	ctx context.Context, s *cli.Session, name, document string, local bool, f *cli.ConfirmFlags, lint *cli.LintFlags,
+) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
 	existing, stored, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
+	reportUnchanged := func(version string) error {
+		result.Done = "unchanged"
+		result.Version = version
+		return result.report(s, "policy "+name, false)
+	}
+	// The ARNs in the document must suit the region that stores it, so turn before they are rewritten and checked.
+	if err == nil && existing.Pairing.IsPaired() && s.TurnTo(existing.Pairing.Home) {
+		copied := stored
+		existing, stored, err = s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
+		isHomeDown := clierr.ExitCode(err) == clierr.ExitUnavailable
+		if isHomeDown && !lint.Strict && canonicalJSON(copied.Document) == canonicalJSON(document) {
+			s.WarnAlways("the document was compared only with the copy in %s: %v", s.Target.Region, err)
+			return reportUnchanged(copied.Version)
+		}
+	}
+	isNew := clierr.ExitCode(err) == clierr.ExitNotFound
+	if err != nil && !isNew {
+		return err
+	}
+	document, err = lint.CheckNew(ctx, s, kms.PolicyDocument{Name: name, Text: document}, local)
 	switch {
-	case clierr.ExitCode(err) == clierr.ExitNotFound:
+	case err != nil:
+		return err
+	case isNew:
 		result.Done = "created"
 		result.Version = "v1"
 		return result.apply(s, "policy "+name, f.DryRun, func(c *kms.Client) (kms.ResponseInfo, error) {
@@ -88,15 +108,11 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, local
 			}
 			return c.CreatePolicy(ctx, name, document, "")
 		})
-	case err != nil:
-		return err
 	case local && !existing.Pairing.IsLocal() && !s.Explain:
 		return fmt.Errorf("policy %s exists and is not local, so nothing was changed: omit --local, or choose another "+
 			"name", name)
 	case canonicalJSON(stored.Document) == canonicalJSON(document):
-		result.Done = "unchanged"
-		result.Version = stored.Version
-		return result.report(s, "policy "+name, false)
+		return reportUnchanged(stored.Version)
 	}
 	if err := checkHome(ctx, &s.Client, "policy "+name, existing.Pairing); err != nil {
 		return err

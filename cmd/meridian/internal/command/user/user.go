@@ -107,8 +107,9 @@ type userDetails struct {
 	Trusts     []kms.UserTrust `json:"trusts,omitempty"`
 }
 
-// describeUser fetches a user, its policies, and its access keys and trusts with their last use.
-func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
+// describeUser fetches a user, its policies, its access keys and its trusts. Their last use is complete only if
+// withLastUse is set, which waits for unreachable nodes and for the partner.
+func describeUser(ctx context.Context, s *cli.Session, name string, withLastUse bool) (d userDetails, err error) {
 	d.User, err = s.GetUser(ctx, name)
 	if err != nil {
 		return d, err
@@ -121,9 +122,16 @@ func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetai
 	if err != nil {
 		return d, err
 	}
-	d.Trusts, err = s.UserTrusts(ctx, name)
+	listTrusts := s.RegionalUserTrusts
+	if withLastUse {
+		listTrusts = s.UserTrusts
+	}
+	d.Trusts, err = listTrusts(ctx, name)
 	if err != nil && !cli.IsUnknownAction(err) { // an earlier release has no trusts
 		return d, err
+	}
+	if !withLastUse {
+		return d, nil
 	}
 	return d, addLastUse(ctx, s, d.AccessKeys)
 }
@@ -177,7 +185,7 @@ func newUserDescribeCommand(v *cli.APICommand) *cobra.Command {
 		Example: `  meridian user describe payments-app`,
 	}
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
-		d, err := describeUser(ctx, s, name)
+		d, err := describeUser(ctx, s, name, true)
 		if err != nil {
 			return err
 		}

@@ -31,11 +31,11 @@ granted to the deleted user.`,
 		if err := f.Check(s); err != nil {
 			return err
 		}
-		d, err := describeUser(ctx, s, name)
-		if err != nil {
+		if err := checkUserHome(ctx, s, name, true); err != nil {
 			return err
 		}
-		if err := checkHome(ctx, &s.Client, "user "+name, d.Pairing); err != nil {
+		d, err := describeUser(ctx, s, name, f.NeedsPreview(s))
+		if err != nil {
 			return err
 		}
 		result := changeResult{Done: "deleted", User: name, Reason: f.Reason}

@@ -82,7 +82,7 @@ func (f *envFlags) run(ctx context.Context, s *cli.Session, name string) error {
 
 // findIssuer returns the issuer of the user's active trusts, or "" if the user has none.
 func (f *envFlags) findIssuer(ctx context.Context, s *cli.Session, name string) (string, error) {
-	trusts, err := s.UserTrusts(ctx, name)
+	trusts, err := s.RegionalUserTrusts(ctx, name)
 	if cli.IsUnknownAction(err) || s.Explain { // a region without workloads
 		return "", nil
 	}

@@ -59,7 +59,7 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 		if err := f.Check(s); err != nil {
 			return err
 		}
-		d, err := describeUser(ctx, s, name)
+		d, err := describeUser(ctx, s, name, f.NeedsPreview(s))
 		if err != nil {
 			return err
 		}

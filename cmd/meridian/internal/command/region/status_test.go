@@ -1,0 +1,48 @@
+package region
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+func TestStatusNamesTheRegionOfAPairThatItDoesNotReach(t *testing.T) {
+	// serve returns the endpoint of a region, which is silent if id is empty.
+	serve := func(id string) string {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if id == "" {
+				<-t.Context().Done()
+			}
+			w.Header().Set("X-Meridian-Region", id)
+			fmt.Fprint(w, "{}")
+		}))
+		t.Cleanup(node.Close)
+		return node.URL
+	}
+	for _, test := range []struct{ first, second, want string }{
+		{"east", "", "did not respond within 2s"},
+		{"west", "west", "region east is missing"},
+	} {
+		clitest.Isolate(t)
+		t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
+		t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "secret")
+		t.Setenv("MERIDIAN_ENDPOINT", serve(test.first))
+		t.Setenv(protocol.EnvPartnerEndpoint, serve(test.second))
+		t.Setenv(protocol.EnvPair, "east,west")
+		var said strings.Builder
+		c := NewStatusCommand()
+		c.SetArgs([]string{"--check"})
+		c.SetOut(&said)
+		c.SetErr(&said)
+		err := c.Execute()
+		if !strings.Contains(said.String(), test.want) {
+			t.Errorf("the endpoints lead to %q and %q: got %v and %q, want %q",
+				test.first, test.second, err, &said, test.want)
+		}
+	}
+}
