@@ -59,11 +59,11 @@ host() {
     /usr/lib/systemd/systemd --system --unit=host.target --log-target=journal --show-status=false
 }
 
-# start_hosts NAME... starts hosts and waits until they have booted. Host hz-N gets the address 10.0.1.1N, and host sh-N
-# gets 10.0.2.1N.
+# start_hosts NAME... starts hosts and waits until they have booted. Host hz-N gets the address 10.0.1.1N, host sh-N
+# gets 10.0.2.1N, and host lb-N gets 10.0.9.1N.
 start_hosts() {
   local name
-  local -A net=([hz]=1 [sh]=2)
+  local -A net=([hz]=1 [sh]=2 [lb]=9)
   for name; do
     address[$name]=10.0.${net[${name%-*}]}.1${name#*-}
     ip netns add "$name"

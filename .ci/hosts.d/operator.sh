@@ -25,24 +25,26 @@ fail() {
 }
 
 # follow PAGE NAME runs the page's blocks of that name on the operator's machine. Each call starts a new shell, which
-# inherits the exported variables of the previous call through the file named shell.
+# inherits the exported variables and the functions of the previous call through the file named shell.
 follow() {
   step "$1: $2"
   {
     [[ ! -e shell ]] || echo "source ./shell"
     echo "set -x"
     "$ci/blocks" "$root/$1" "$2"
-    echo 'set +x; declare -p checkout >shell; export -p >>shell'
+    echo 'set +x; declare -p checkout >shell; export -p >>shell; declare -f >>shell'
   } >"$folder/$2.sh"
   timeout --foreground 5m bash -euo pipefail "$folder/$2.sh" >"$folder/$2.log" 2>&1 || fail "$(<"$folder/$2.log")"
 }
 
 # typed PAGE NAME [HOST] runs each line of a block on the host that the line's comment names. With HOST, it runs only
 # the lines of that host. It replaces the word TOKEN with the join token that a command printed most recently.
+# A line that ends in a backslash continues on the next one.
 typed() {
   local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
   block=$("$ci/blocks" "$root/$1" "$2")
+  block=${block//$'\\\n'/}
   while read -r line; do
     [[ $line =~ $where ]] || fail "on which host? $line" || return
     name=${BASH_REMATCH[1]} line=${line/TOKEN/${token:-}}

@@ -1,0 +1,63 @@
+//go:build ignore
+
+// This file completes the Go example of docs/operations/one-name.md. The program encrypts and decrypts twice a second,
+// and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
+package main
+
+import (
+	"fmt"
+	"log"
+	"time"
+
+	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+	"github.com/alibabacloud-go/tea/tea"
+)
+
+const plaintext = "aGVsbG8="
+
+// application keeps the ciphertext and the key ARN that it got first, as a real one stores them.
+type application struct {
+	client    *kms.Client
+	keyARN    *string
+	firstBlob *string
+}
+
+func (a *application) roundTrip() error {
+	for _, key := range []*string{tea.String("alias/payments"), a.keyARN} {
+		encrypted, err := retry(a.client.Encrypt, &kms.EncryptRequest{KeyId: key, Plaintext: tea.String(plaintext)})
+		if err != nil {
+			return err
+		}
+		if a.firstBlob == nil {
+			a.firstBlob = encrypted.Body.CiphertextBlob
+		}
+	}
+	decrypted, err := retry(a.client.Decrypt, &kms.DecryptRequest{CiphertextBlob: a.firstBlob})
+	if err != nil {
+		return err
+	}
+	if got := tea.StringValue(decrypted.Body.Plaintext); got != plaintext {
+		return fmt.Errorf("decrypted %q, want %q", got, plaintext)
+	}
+	return nil
+}
+
+func main() {
+	client, err := newClient()
+	if err != nil {
+		log.Fatal(err)
+	}
+	key, err := retry(client.DescribeKey, &kms.DescribeKeyRequest{KeyId: tea.String("alias/payments")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	app := application{client: client, keyARN: key.Body.KeyMetadata.Arn}
+	for range time.Tick(500 * time.Millisecond) {
+		started := time.Now()
+		if err := app.roundTrip(); err != nil {
+			fmt.Printf("failed %d %q\n", time.Since(started).Milliseconds(), err)
+		} else {
+			fmt.Println("ok", time.Since(started).Milliseconds())
+		}
+	}
+}
