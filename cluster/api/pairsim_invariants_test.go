@@ -88,12 +88,12 @@ type pairModel struct {
 	users       []*simUser
 	accessKeys  []*simAccessKey
 	revocations map[*revocation]bool // those that are not lifted
-	// allowedAtHome has the calls that a home of their user or key has allowed since the pair was last ready.
-	allowedAtHome map[simCall]bool
+	// allowedAtHome has the uses that a home of their user or key has allowed since the pair was last ready.
+	allowedAtHome map[simUse]bool
 }
 
 func newPairModel() pairModel {
-	return pairModel{revocations: map[*revocation]bool{}, allowedAtHome: map[simCall]bool{}}
+	return pairModel{revocations: map[*revocation]bool{}, allowedAtHome: map[simUse]bool{}}
 }
 
 type regionModel struct {
@@ -179,11 +179,20 @@ func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
 	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
 }
 
+// simUse is a user's use of a key, with any access key. A new access key gets no more than the user's others have, so it
+// may arrive before a revocation of the key.
+type simUse struct {
+	user *simUser
+	key  *simKey
+}
+
+func (c simCall) use() simUse { return simUse{c.caller.user, c.key} }
+
 // observe checks the third invariant. It must see every state of both regions.
 func (w *pairWorld) observe() {
 	for _, c := range w.calls() {
 		for _, r := range w.regions() {
-			if c.caller == nil || c.key.isRegional || w.allowedAtHome[c] || !r.serves(c) {
+			if c.caller == nil || c.key.isRegional || w.allowedAtHome[c.use()] || !r.serves(c) {
 				continue
 			}
 			// A region that has taken over is the home of everything, although its conversion may be incomplete.
@@ -191,7 +200,7 @@ func (w *pairWorld) observe() {
 			if !isHome && !r.other().serves(c) {
 				w.violate(neverAllowed, "%s serves %s", r.id, c)
 			}
-			w.allowedAtHome[c] = true
+			w.allowedAtHome[c.use()] = true
 		}
 	}
 }

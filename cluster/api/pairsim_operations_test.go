@@ -183,9 +183,11 @@ func attachSubject(u *simUser) string           { return u.name + " has permissi
 func (r *simRegion) changePermission(e *effect, subject string, u *simUser, k *simKey, isAllowed bool) {
 	forbids := func(c simCall) bool { return c.isBy(u) && (k == nil || c.key == k) }
 	isServed := func(c simCall) bool { return forbids(c) && r.serves(c) }
+	// A region that has forgotten its pair records no change of permissions, so a rejoin overwrites it.
+	hasForgottenPair := r.pairRecord() == nil && r.other().pairRecord().Exists()
 	if isAllowed {
 		e.lifts = append(e.lifts, subject)
-	} else if slices.ContainsFunc(r.w.calls(), isServed) {
+	} else if !hasForgottenPair && slices.ContainsFunc(r.w.calls(), isServed) {
 		e.revokes = append(e.revokes, &revocation{subject: subject, forbids: forbids, isPermission: true})
 	}
 }
