@@ -117,7 +117,11 @@ func TestDamageIsRejected(t *testing.T) {
 	for offset := range len(armored) - 1 { // the last line break is optional
 		check("armor cut", offset, armored[:offset])
 	}
-	check("text after the armor", len(armored), append(armored, 'x'))
+	check("text after the armor", len(armored), slices.Concat(armored, []byte("x")))
+	check("two armored files", len(armored), slices.Concat(armored, armored))
+	for _, stray := range []string{"A", "AAA", "AAAA", "-", "\xff"} {
+		check(stray+" before the last line", 0, bytes.Replace(armored, []byte("-----END"), []byte(stray+"-----END"), 1))
+	}
 }
 
 func TestOtherInputIsNotQuoted(t *testing.T) {
@@ -244,7 +248,9 @@ func TestStrings(t *testing.T) {
 func FuzzDecryptFile(f *testing.F) {
 	file := encrypt(f, []byte("hello"))
 	f.Add(file)
-	f.Add(addArmor(f, file))
+	for _, save := range savedForms {
+		f.Add([]byte(save(string(addArmor(f, file)))))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		got, err := decrypt(bytes.NewReader(data), unwrap)
 		if err == nil && string(got) != "hello" || err != nil && !isRejection(err) {

@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"filippo.io/age"
-	"filippo.io/age/armor"
 )
 
 var (
@@ -18,12 +17,8 @@ var (
 	ErrCorrupt = errors.New("the file is corrupt or truncated")
 )
 
-const (
-	// magic starts a binary file of any version of the format.
-	magic = "age-encryption.org/"
-	// maxLeadingSpace is the number of white space bytes that may precede the armor, as in the age program.
-	maxLeadingSpace = 1024
-)
+// magic starts a binary file of any version of the format.
+const magic = "age-encryption.org/"
 
 // corrupt returns ErrCorrupt with a reason. It shortens the reason, in which age may quote a very long line.
 func corrupt(reason error) error { return fmt.Errorf("%w: %.200s", ErrCorrupt, reason) }
@@ -47,7 +42,7 @@ func Decrypt(src io.Reader, identity Identity) (io.Reader, error) {
 
 // removeArmor returns a reader of the file's binary form. Its errors never quote the input, which may be a plaintext.
 func removeArmor(file *bufio.Reader) (io.Reader, error) {
-	start, err := file.Peek(maxLeadingSpace + len(armor.Header))
+	start, err := file.Peek(len(magic))
 	switch {
 	case err != nil && err != io.EOF:
 		return nil, err
@@ -55,18 +50,17 @@ func removeArmor(file *bufio.Reader) (io.Reader, error) {
 		return nil, fmt.Errorf("%w: it is empty", ErrNotAge)
 	case isBinary(start):
 		return file, nil
-	case isArmored(start):
-		return armor.NewReader(file), nil
 	}
-	return nil, ErrNotAge
+	return decodeArmor(file)
 }
 
 // IsFile reports whether data starts like an age file.
-func IsFile(data []byte) bool { return isBinary(data) || isArmored(data) }
+func IsFile(data []byte) bool {
+	_, err := removeArmor(bufio.NewReader(bytes.NewReader(data)))
+	return err == nil
+}
 
 func isBinary(data []byte) bool { return bytes.HasPrefix(data, []byte(magic)) }
-
-func isArmored(data []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(data), []byte(armor.Header)) }
 
 // decryption stands between age and the source and identity. It records their errors, because age's own errors have no
 // type by which to distinguish a corrupt file from a failed disk or a denied call.
