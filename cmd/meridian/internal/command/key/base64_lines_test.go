@@ -32,7 +32,7 @@ func TestEveryBase64InputMayBeInLines(t *testing.T) {
 	}{
 		{"ciphertext", 200, decodeBlob},
 		{"signature", 256, signatureFlag.decode},
-		{"digest", 32, func([]byte) ([]byte, error) { return (&messageFlags{digestFile: path}).explicitDigest() }},
+		{"digest", 32, func([]byte) ([]byte, error) { return (&messageFlags{digestFile: path}).explicitDigest(nil) }},
 		{"material", 32, func(text []byte) ([]byte, error) { return (&materialFlags{format: "base64"}).decode(text) }},
 		{"wrapped material", wrappedBytes, func([]byte) ([]byte, error) { return readWrapped(path) }},
 		{"import token", 200, func([]byte) ([]byte, error) {

@@ -152,7 +152,7 @@ func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows
 	if readsStdin {
 		file = regularFile(s.In)
 	}
-	if err := f.checkBatchOutput(file, s.Out); err != nil {
+	if err := f.checkBatchOutput(file); err != nil {
 		return err
 	}
 	if f.showsProgress(s, readsStdin) {
@@ -172,7 +172,7 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	ctx, stop := process.CancelOnHangup(ctx)
 	defer stop()
 	existing, err := os.Stat(f.out)
-	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular() && !f.isStream()
+	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular() && !isStream(f.out)
 	var noSuccess error
 	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamSecret, func(out io.Writer) error {
 		if err := run.Stream(ctx, input, f.in, out); err != nil {
@@ -204,13 +204,8 @@ func (f *dataFlags) readsStdin() bool { return f.in == "" || f.in == "-" }
 func (f *dataFlags) writesStdout() bool { return f.out == "" || f.out == "-" }
 
 // checkBatchOutput rejects an output that would lose data or mislead. input is nil unless it is a regular file.
-func (f *dataFlags) checkBatchOutput(input os.FileInfo, stdout io.Writer) error {
+func (f *dataFlags) checkBatchOutput(input os.FileInfo) error {
 	if f.writesStdout() {
-		output := regularFile(stdout)
-		if input != nil && output != nil && os.SameFile(input, output) {
-			return clierr.UsageError(
-				"standard output is the input, so the command would read its own rows: write to another file")
-		}
 		return nil
 	}
 	compression, _ := rowfile.CompressionOf(f.out) // the name without its extension is not needed
@@ -222,7 +217,7 @@ func (f *dataFlags) checkBatchOutput(input os.FileInfo, stdout io.Writer) error 
 	case err != nil: // there is no file to lose, and writing reports any other problem
 	case input != nil && os.SameFile(input, output):
 		return clierr.UsageError("--out %s is the input, whose failed rows would be lost: write to another file", f.out)
-	case input == nil && output.Mode().IsRegular() && output.Size() > 0 && !f.isStream():
+	case input == nil && f.replacesData():
 		// A pipe hides its source, and a producer that dies looks like the end of the rows. So even a run without a
 		// failed row could lose data.
 		return clierr.UsageError("--out %s exists and may be the source of the piped rows, which could be lost: "+
@@ -250,12 +245,6 @@ func (f *dataFlags) streamOutput(
 		return false, err
 	}
 	return !out.IsStream(), stream(out, write)
-}
-
-// isStream reports whether --out names an output that is written in place.
-func (f *dataFlags) isStream() bool {
-	out, err := outfile.Resolve(f.out)
-	return err == nil && out.IsStream() // writing reports the error
 }
 
 // regularFile describes the regular file behind a reader or writer. It returns nil for any other stream.

@@ -36,6 +36,7 @@ Each rotation adds a new key version; older versions can still decrypt.`,
   meridian key create --spec EC_P256 --alias alias/releases --tag team=build --protect
   meridian key create --spec HMAC_256 --alias alias/tokens
   meridian key create --alias alias/own --origin external`,
+		PreRunE: fileCheck{}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		request, err := f.request(s)

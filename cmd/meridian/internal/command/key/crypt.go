@@ -56,6 +56,7 @@ Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
   meridian encrypt alias/payments --batch < cards.jsonl > cards.enc.jsonl`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
+		PreRunE:           fileCheck{dataArg: 2, isReversible: true}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if batch {
@@ -158,6 +159,7 @@ rows of other keys fail.
   meridian decrypt --batch < cards.enc.jsonl > cards.jsonl`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRunE:           fileCheck{dataArg: 1, isReversible: true}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if batch {

@@ -42,6 +42,7 @@ that the holder of the private key can decrypt it.`,
 		Example: `  meridian datakey alias/payments --out key.enc --plaintext-out key
   meridian datakey alias/payments --plaintext --output json
   meridian datakey alias/payments --out key.enc --to-public sh.pem --exported-out key.sh`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		request, err := f.buildRequest(s, c.Flags().Changed("spec"))

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -66,6 +67,8 @@ func (f *exportFlags) load(key *kms.WrappingKey) error {
 func parsePublicKeyFile(text []byte) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	switch {
+	case bytes.Count(text, []byte("-----BEGIN ")) > 1:
+		return nil, errors.New("contains several PEM blocks; expected only the one public key to export to")
 	case block == nil:
 		if key, err := x509.ParsePKCS1PublicKey(text); err == nil {
 			return x509.MarshalPKIXPublicKey(key)
@@ -104,6 +107,7 @@ The exporting region decides which public keys are allowed.`,
   meridian datakey export --in key.enc --to-public sh.pem --out key.sh`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRunE:           fileCheck{dataArg: 1}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		request := kms.ExportRequest{DecryptRequest: kms.DecryptRequest{DryRun: dryRun}}

@@ -1,7 +1,6 @@
 package key
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	stdcrypto "crypto"
@@ -15,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -37,38 +37,69 @@ func (f *messageFlags) addTo(c *cobra.Command) {
 	cli.OnlyOnce(c, "in")
 	fl.StringVar(&f.digest, "digest", "", "digest of the message in `HEX` or Base64, instead of the message itself")
 	fl.StringVar(&f.digestFile, "digest-file", "",
-		"`FILE` with the digest of the message: binary, Base64, or hex as written by sha256sum")
+		"`FILE` with the one digest of the message: binary, Base64, or hex as written by sha256sum (- for stdin)")
+	cli.OnlyOnce(c, "digest", "digest-file")
 }
 
-// readsStdin reports whether the message is read from stdin.
-func (f *messageFlags) readsStdin() bool {
-	return f.digest == "" && f.digestFile == "" && (f.in == "" || f.in == "-")
-}
-
-// explicitDigest returns the digest from --digest or --digest-file, or nil if neither flag is set. It reads the file on
-// every call, and fails if more than one of --in, --digest and --digest-file is set.
-func (f *messageFlags) explicitDigest() ([]byte, error) {
+// explicitDigest returns the digest from --digest or --digest-file, or nil if neither flag is set. It fails if more
+// than one of --in, --digest and --digest-file is set. Call it only once, because the file may be a pipe.
+func (f *messageFlags) explicitDigest(stdin io.Reader) ([]byte, error) {
 	switch {
 	case f.in != "" && (f.digest != "" || f.digestFile != ""), f.digest != "" && f.digestFile != "":
 		return nil, clierr.UsageError("use only one of --in, --digest and --digest-file")
 	case f.digest != "":
 		return parseDigest("--digest", []byte(f.digest))
 	case f.digestFile != "":
-		data, err := readSmallFile("--digest-file", f.digestFile)
+		data, err := readSmallInput(stdin, "--digest-file", f.digestFile)
 		if err != nil {
 			return nil, err
 		}
-		if isRawDigest(data) {
-			return data, nil
-		}
-		text, err := textfile.Normalize(data)
-		if err != nil {
-			return nil, clierr.UsageError("--digest-file: %s %w", f.digestFile, err)
-		}
-		first, _, _ := bytes.Cut(bytes.TrimSpace(textfile.StripCertutil(text)), []byte(" "))
-		return parseDigest("--digest-file", first)
+		return parseDigestFile(f.digestFile, data)
 	}
 	return nil, nil
+}
+
+// parseDigestFile returns the one digest in a file. It ignores nothing but a file name after the digest, and rejects a
+// list, because a signature would cover only part of it.
+func parseDigestFile(path string, data []byte) ([]byte, error) {
+	if isRawDigest(data) {
+		return data, nil
+	}
+	text, err := textfile.Normalize(data)
+	if err != nil {
+		return nil, clierr.UsageError("--digest-file: %s %w", path, err)
+	}
+	entries := strings.Trim(string(textfile.StripCertutil(text)), "\n\x00") // sha256sum --zero ends entries with NUL
+	entries = strings.TrimPrefix(entries, `\`)                              // sha256sum marks an escaped file name
+	digest := entries
+	name := ""
+	if end := strings.IndexAny(entries, " \t"); end >= 0 {
+		digest = entries[:end]
+		name = entries[end:]
+	}
+	if utf8.ValidString(digest) && isDigestList(digest, name) {
+		return nil, clierr.UsageError("--digest-file: %s has more than one line or digest; pass one digest, or "+
+			"pass the whole list as the message with --in", path)
+	}
+	return parseDigest("--digest-file", []byte(digest))
+}
+
+// isDigestList reports whether a digest file has several entries. digest is its text up to the first blank, and name
+// is the rest.
+func isDigestList(digest, name string) bool {
+	isDigest := func(word string) bool {
+		_, err := parseDigest("", []byte(word))
+		return err == nil
+	}
+	if name == "" { // one digest may be in several lines
+		first, _, hasMore := strings.Cut(digest, "\n")
+		return hasMore && isHex([]byte(first)) && isDigest(first)
+	}
+	words := strings.Fields(name) // a shell joins the lines of an unquoted list
+	if len(words) > 0 && strings.HasPrefix(name, "  ") {
+		words = words[1:] // a file may be named after a digest
+	}
+	return strings.ContainsAny(digest+name, "\n\x00") || slices.ContainsFunc(words, isDigest)
 }
 
 // isRawDigest reports whether a file holds a digest in binary. Encoded digests can have the same lengths: MD5 in hex
@@ -159,18 +190,18 @@ func checkDigestFits(digest []byte, scheme string) error {
 	return nil
 }
 
-// inputs returns the bytes to sign or verify for each of the key versions, in the same order: the digest from --digest
-// or --digest-file, the message if the scheme signs that itself, and otherwise the message's digest. For SM2DSA it also
-// fetches and hashes each version's public key, so those digests differ, and are nil under --explain-api.
+// inputs returns the bytes to sign or verify for each of the key versions, in the same order: explicit, which is the
+// result of explicitDigest, or else the message if the scheme signs that itself, and otherwise the message's digest.
+// For SM2DSA it also fetches and hashes each version's public key, so those digests differ, and are nil under
+// --explain-api.
 func (f *messageFlags) inputs(
 	ctx context.Context,
 	s *cli.Session,
+	explicit []byte,
 	key, scheme string,
 	versions []string,
 ) ([][]byte, error) {
-	switch explicit, err := f.explicitDigest(); {
-	case err != nil:
-		return nil, err
+	switch {
 	case explicit != nil:
 		return slices.Repeat([][]byte{explicit}, len(versions)), checkDigestFits(explicit, scheme)
 	case kms.SignsMessage(scheme):

@@ -55,7 +55,7 @@ plaintext.`,
   pg_dump orders | meridian file encrypt alias/backups --context db=orders > orders.age`,
 		Args:              argsWithoutFile(1),
 		ValidArgsFunction: v.CompleteKeys,
-		PreRunE:           data.checkStdinIsFree,
+		PreRunE:           fileCheck{isReversible: true}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		contextJSON, err := cli.ContextJSON(contexts)
@@ -113,7 +113,7 @@ of the plaintext.`,
 		Example: `  meridian file decrypt --in db.tar.age --out db.tar
   meridian file decrypt --context db=orders --failover cn-local-2 < orders.age > orders.sql`,
 		Args:    argsWithoutFile(0),
-		PreRunE: data.checkStdinIsFree,
+		PreRunE: fileCheck{isReversible: true}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		contextJSON, err := cli.ContextJSON(contexts)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"filippo.io/age/armor"
-	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
@@ -38,15 +37,6 @@ type fileOperation struct {
 	calls    *fileKeyCalls // that start uses
 	encrypts bool
 	armor    bool // of the output
-}
-
-// checkStdinIsFree rejects a secret on the stdin that carries the data. Reading the secret would consume the data, and
-// an empty input is a valid file.
-func (f *dataFlags) checkStdinIsFree(c *cobra.Command, _ []string) error {
-	if f.readsStdin() && c.Flag("access-key-secret-file").Value.String() == "-" {
-		return clierr.UsageError("stdin cannot carry both the access key secret and the data: pass --in FILE")
-	}
-	return nil
 }
 
 // streamFile runs an operation from --in to --out. SIGHUP interrupts it like SIGTERM, so that a closed terminal leaves
@@ -209,7 +199,6 @@ func untilCanceled(ctx context.Context, work func() error) error {
 // checkOutput rejects an output that is unsuitable for the data.
 func (f *fileStream) checkOutput(out io.Writer) error {
 	s := f.session
-	outputFile := regularFile(out)
 	switch {
 	case s.Explain:
 		return nil
@@ -218,9 +207,6 @@ func (f *fileStream) checkOutput(out io.Writer) error {
 	case f.encrypts && !f.armor && cliout.IsTerminal(out):
 		return clierr.UsageError("the encrypted file is binary, and the output is a terminal: " +
 			"use --out FILE, a pipe or --armor")
-	case f.inputFile != nil && outputFile != nil && os.SameFile(f.inputFile, outputFile):
-		return clierr.UsageError("the output is the input, so the command would read its own output: " +
-			"write to another file")
 	}
 	return nil
 }

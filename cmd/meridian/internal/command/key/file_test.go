@@ -250,7 +250,7 @@ func TestFileUsageErrors(t *testing.T) {
 		"encrypt alias/a --in absent":                "no such file",
 		"encrypt alias/a -o json":                    "needs --out FILE",
 		"decrypt -o json --out out":                  "needs --out FILE",
-		"encrypt alias/a --access-key-secret-file -": "stdin cannot carry both",
+		"encrypt alias/a --access-key-secret-file -": "cannot both come from stdin",
 		"recipient backups":                          "does not identify a key",
 		"identity --context db":                      "expected NAME=VALUE",
 	} {

@@ -52,6 +52,7 @@ within 24 hours. If you pass --wrapping in that step, adjust the openssl options
   pkcs1      -pkeyopt rsa_padding_mode:pkcs1`,
 		Example: `  meridian key import alias/own --in material.bin
   openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		request, err := f.parse(time.Now())

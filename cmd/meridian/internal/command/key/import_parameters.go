@@ -193,3 +193,15 @@ func readSmallFile(flag, path string) ([]byte, error) {
 	}
 	return data, nil
 }
+
+// readSmallInput is like readSmallFile, but reads stdin if path is "-".
+func readSmallInput(stdin io.Reader, flag, path string) ([]byte, error) {
+	if path != "-" {
+		return readSmallFile(flag, path)
+	}
+	data, err := bounded.Read(stdin, "stdin", maxSmallFile)
+	if err != nil {
+		return nil, clierr.UsageError("%s -: %w", flag, err)
+	}
+	return data, nil
+}

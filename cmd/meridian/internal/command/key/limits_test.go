@@ -121,7 +121,7 @@ func TestGivenDigest(t *testing.T) {
 		"hex": {digest: text}, "upper hex": {digest: strings.ToUpper(text)}, "bytes": {digestFile: write(string(digest))},
 		"hex in a file": {digestFile: write(text)}, "with a line end": {digestFile: write(text + "\n")}, "of sha256sum": {digestFile: write(text + "  app.tar.gz\n")},
 	} {
-		if got, err := f.explicitDigest(); err != nil || string(got) != string(digest) {
+		if got, err := f.explicitDigest(nil); err != nil || string(got) != string(digest) {
 			t.Errorf("%s: explicitDigest() returned %x, %v; want %q and no error", name, got, err, string(digest))
 		}
 	}
@@ -130,7 +130,7 @@ func TestGivenDigest(t *testing.T) {
 		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
 		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
 	} {
-		if got, err := f.explicitDigest(); clierr.ExitCode(err) != clierr.ExitUsage {
+		if got, err := f.explicitDigest(nil); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%s: explicitDigest() returned %x, %v; want exit code clierr.ExitUsage", name, got, err)
 		}
 	}
@@ -168,7 +168,7 @@ func TestInputLimits(t *testing.T) {
 			t.Errorf("a file of %d bytes: %d bytes, %v", size, len(data), err)
 		}
 		signature := strings.Repeat("\x00", size)
-		if data, err := signatureFlag.read(s(signature), "-", false); good && (err != nil || string(data) != signature) || !good && clierr.ExitCode(err) != clierr.ExitUsage {
+		if data, err := signatureFlag.read(strings.NewReader(signature), "-"); good && (err != nil || string(data) != signature) || !good && clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("a signature of %d bytes on stdin: %d bytes, %v", size, len(data), err)
 		}
 	}

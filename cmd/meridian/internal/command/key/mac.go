@@ -1,6 +1,7 @@
 package key
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -11,8 +12,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/bounded"
 )
 
 // NewMACCommand returns `meridian mac` with its subcommands.
@@ -38,6 +39,7 @@ func newMACGenerateCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Sends a message of 1 to 4096 bytes from a file or stdin, and writes its HMAC as
 Base64. The key's spec, such as HMAC_256, selects the hash.`,
 		Example: `  meridian mac generate alias/tokens --in token --out token.mac`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
 		request, err := data.macRequest(ctx, s, keyArg)
@@ -70,13 +72,14 @@ func newMACVerifyCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify KEY",
 		Short: "Verify the HMAC of a message",
-		Long: `Verifies the HMAC (Base64 or binary) of a message from a file or stdin.
+		Long: `Verifies the HMAC (Base64, hex or binary) of a message from a file or stdin.
 
 The exit code is 0 if the MAC is valid and 6 if it is not.`,
 		Example: `  meridian mac verify alias/tokens --in token --mac-file token.mac`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
-		mac, err := macFlag.read(s, macFile, data.in == "" || data.in == "-")
+		mac, err := macFlag.read(s.In, macFile)
 		if err != nil {
 			return err
 		}
@@ -97,12 +100,12 @@ The exit code is 0 if the MAC is valid and 6 if it is not.`,
 		if err != nil || result.Valid {
 			return err
 		}
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the MAC is invalid: key %s did not generate it for this message", result.KeyID))
+		return macFlag.rejectedError(mac, fmt.Sprintf("key %s did not generate it for this message", result.KeyID))
 	})
 	cli.FailOverToPartner(c)
 	data.addInFlag(c)
 	c.Flags().StringVar(&macFile, "mac-file", "", "`FILE` with the MAC (- for stdin)")
+	cli.OnlyOnce(c, "mac-file")
 	return c
 }
 
@@ -117,5 +120,13 @@ func (f *dataFlags) macRequest(ctx context.Context, s *cli.Session, keyArg strin
 		return kms.MACRequest{}, err
 	}
 	defer clear(message)
+	err = f.checkMessageIsKept(func(path string) bool {
+		stored, err := bounded.ReadFile(path, len(message))
+		defer clear(stored)
+		return err == nil && bytes.Equal(stored, message) // a longer or unreadable file is not the message
+	})
+	if err != nil {
+		return kms.MACRequest{}, err
+	}
 	return kms.MACRequest{KeyID: key, Message: client.PlaintextOf(message)}, nil
 }

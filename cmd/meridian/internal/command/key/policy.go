@@ -94,6 +94,7 @@ the policy again.
 In a terminal, the command first shows who uses the key and which permissions
 each user gains or loses, and asks for confirmation.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		policy, err := file.readPolicy(s)

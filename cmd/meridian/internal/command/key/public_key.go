@@ -21,6 +21,7 @@ func newKeyExportPublicCommand(v *cli.APICommand) *cobra.Command {
 to encrypt or verify without calling the service, for example with openssl.`,
 		Example: `  meridian key export-public alias/releases --out releases.pem
   meridian key export-public alias/transport --regions regions.yaml --region sh-prod`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		ref, err := s.KeyRef(ctx, key)

@@ -60,6 +60,7 @@ and --to-context. "key_id", "key_version_id" and "key_arn" are updated if presen
   meridian reencrypt alias/new --batch < old.jsonl > new.jsonl`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
+		PreRunE:           fileCheck{dataArg: 2, isReversible: true}.run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if f.dropContext && len(f.toContexts) > 0 {

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -37,7 +38,8 @@ func NewSignCommand() *cobra.Command {
 Base64. The message is hashed locally and never leaves this host. The hash is
 the one that the algorithm names, or for SM2DSA, SM3 over Z(A) of the user id
 1234567812345678 and the message. Use --digest to sign a digest that was
-computed elsewhere.
+computed elsewhere. --digest-file takes one digest: to sign a list of digests,
+pass the list as the message.
 
 ED25519_SHA_512, the default for Ed25519 keys, is the exception: it sends the
 message itself, which must have 1 to 4096 bytes. For other messages, and for a
@@ -52,9 +54,11 @@ RSA_PSS_SHA_256, the default for RSA keys:
 		Example: `  meridian sign alias/releases --in app.tar.gz --out app.tar.gz.sig
   meridian sign alias/releases --in msg --raw --out signature
   meridian sign alias/releases --digest-file SHA256 --algorithm RSA_PKCS1_SHA_256 --raw`,
+		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
-		if _, err := message.explicitDigest(); err != nil {
+		digest, err := message.explicitDigest(s.In)
+		if err != nil {
 			return err
 		}
 		key, scheme, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
@@ -65,7 +69,18 @@ RSA_PSS_SHA_256, the default for RSA keys:
 		if err != nil {
 			return err
 		}
-		inputs, err := message.inputs(ctx, s, key, scheme, []string{id})
+		inputs, err := message.inputs(ctx, s, digest, key, scheme, []string{id})
+		if err != nil {
+			return err
+		}
+		err = out.checkMessageIsKept(func(path string) bool {
+			if s.Explain {
+				return false
+			}
+			existing := messageFlags{in: path}
+			stored, err := existing.inputs(ctx, s, nil, key, scheme, []string{id})
+			return err == nil && bytes.Equal(stored[0], inputs[0]) // a file that cannot be signed is not the message
+		})
 		if err != nil {
 			return err
 		}
