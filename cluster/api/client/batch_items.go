@@ -20,9 +20,15 @@ type BatchResponse[T any] struct {
 type BatchResult[T any] struct {
 	Response *T
 	// Err has the code, message and details that the single action would have returned. Its Status is zero. An item
-	// with the code [protocol.CodeRejectedThrottling] exceeded the caller's rate limit, and can be sent again later.
+	// with the code [CodeRejectedThrottling] exceeded the caller's rate limit, and can be sent again later.
 	Err *Error
 }
+
+// Limits of one batch request.
+const (
+	MaxBatchItems = protocol.MaxBatchItems
+	MaxBatchBytes = protocol.MaxBatchBytes // of the percent-encoded body
+)
 
 // batchCall collects the parameters of a batch action.
 type batchCall struct {

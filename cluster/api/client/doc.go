@@ -4,13 +4,17 @@
 //
 // Create a [Client] with [New]. Common actions have typed methods, such as [Client.Encrypt], [Client.Decrypt],
 // [Client.GenerateDataKey] and [Client.CreateKey]. [Client.Call] and [Client.CallVersion] call any action by name.
-// Package protocol has the action names, error codes and limits.
+// docs/api.md lists the actions, and docs/guides/go.md shows how to import this package.
+//
+// [Client.Sign], [Client.Verify] and [Client.GetPublicKey] use asymmetric keys. [Client.NewSigner] turns such a key
+// into a crypto.Signer, which signs certificates and TLS handshakes.
 //
 // [Client.BatchEncrypt], [Client.BatchDecrypt], [Client.BatchGenerateDataKey] and [Client.BatchReEncrypt] process many
 // items in one request, and return a result or an error for each. Only Meridian has these actions.
 //
-// An error response is an [*Error]; branch on its Code and Details. If no response arrives, the error is a
-// [*TransportError]. The client never repeats a write that may have been applied: see [ErrOutcomeUnknown].
+// An error response is an [*Error]; compare its Code with constants such as [CodeRejectedDisabled]. If no response
+// arrives, the error is a [*TransportError]. The client never repeats a write that may have been applied: see
+// [ErrOutcomeUnknown].
 //
 // With [Config.Workload], a pod or a CI job needs no access key. The client exchanges the workload's token for sessions,
 // and renews them.

@@ -20,10 +20,10 @@ var ErrOutcomeUnknown = errors.New("no response was received, so the outcome of 
 
 // Error is an error response from the API.
 type Error struct {
-	Code      string                // a protocol.Code constant, or "HTTP" if the response is not from the API
-	Message   string                // for people; programs must not parse it
-	Recommend string                // advice on what to do, or empty
-	Details   protocol.ErrorDetails // structured facts for programs
+	Code      string       // such as [CodeRejectedDisabled], or [CodeHTTP] if the response is not from the API
+	Message   string       // for people; programs must not parse it
+	Recommend string       // advice on what to do, or empty
+	Details   ErrorDetails // structured facts for programs
 	RequestID string
 	HostID    string
 	Status    int    // the HTTP status code
@@ -66,7 +66,7 @@ func parseErrorResponse(resp *Response, httpResp *http.Response, signed *signedR
 			message += ": " + line
 		}
 		return &Error{
-			Code:      "HTTP",
+			Code:      CodeHTTP,
 			Message:   message,
 			Details:   protocol.ErrorDetails{Reason: wrongEndpointReason(httpResp, resp.Body)},
 			Status:    status,

@@ -9,7 +9,6 @@ import (
 	"log"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 )
 
 // This example connects to a region, creates a key, and encrypts and decrypts a secret.
@@ -135,7 +134,7 @@ func ExampleClient_Call() {
 	params := map[string]string{"KeyId": createKey(c)}
 
 	var versions struct{ TotalCount int }
-	if _, err := c.Call(context.Background(), protocol.ActionListKeyVersions, params, &versions); err != nil {
+	if _, err := c.Call(context.Background(), "ListKeyVersions", params, &versions); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(versions.TotalCount)
@@ -153,7 +152,7 @@ func ExampleError() {
 	}
 
 	_, err := c.Encrypt(ctx, client.EncryptRequest{KeyID: keyID, Plaintext: []byte("secret")})
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeRejectedDisabled {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == client.CodeRejectedDisabled {
 		fmt.Println(apiErr.Status, apiErr.Code, apiErr.Details.KeyID == keyID)
 	}
 	// Output: 409 Rejected.Disabled true

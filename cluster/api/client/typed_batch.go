@@ -20,7 +20,7 @@ type BatchEncryptRequest struct {
 // the Err of every result.
 //
 // Like the other batch methods, it sends exactly one request. The server rejects a request without items, with more
-// than [protocol.MaxBatchItems], or with a body of more than [protocol.MaxBatchBytes].
+// than [MaxBatchItems], or with a body of more than [MaxBatchBytes].
 func (c *Client) BatchEncrypt(ctx context.Context, req BatchEncryptRequest) (*BatchResponse[EncryptResponse], error) {
 	call := newBatchCall(protocol.ActionBatchEncrypt)
 	call.defaults.setOptional("KeyId", req.KeyID)

@@ -20,7 +20,7 @@ import (
 //
 // The first call exchanges the token. A call in the last fifth of a session renews it, and uses the old session if that
 // fails. A call that finds its session revoked exchanges the token and is sent once more. Only the exchange's own errors
-// have the codes protocol.CodeExchangeDenied, CodeOIDCTokenExpired and CodeOIDCTokenInvalid.
+// have the codes [CodeExchangeDenied], [CodeOIDCTokenExpired] and [CodeOIDCTokenInvalid].
 type Workload struct {
 	// RoleARN names the user, as acs:ram::ACCOUNT:role/NAME. It is required.
 	RoleARN string
