@@ -155,16 +155,29 @@ var conversionSteps = []struct {
 	{storepb.PairItem_ISSUER, record.Region, record.IssuerKey(""), maxKeysPerBatch, (*applier).offerIssuer},
 }
 
-// convertPair applies the pair's state to the next objects. It goes on to the next step until it has had a full batch.
+// convertPair applies the pair's state to the next batch of objects, and records where the next command continues.
 func (a *applier) convertPair() (*storepb.Result, error) {
 	if a.pair().GetConvertFrom() == nil {
 		return okResult(), nil
 	}
+	// Writing an object normally puts it into the outbox. A conversion is no change for the partner, so it turns that
+	// off, and the steps call offer for the objects that the partner needs.
 	a.pairing.isQuiet = true
 	p := proto.CloneOf(a.pair())
 	a.pairing.isTakeover = p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= OneNameLevel
-	from := p.ConvertFrom
-	p.ConvertFrom = nil
+	p.ConvertFrom = a.convertBatch(p.ConvertFrom)
+	if p.ConvertFrom == nil {
+		// CatchingUp marks an incomplete transfer from the partner. convertUser needs it to find the users whose
+		// permissions have arrived only in part (see isHeld), so it is cleared only after the last batch.
+		p.CatchingUp = false
+	}
+	a.putPair(p)
+	return okResult(), nil
+}
+
+// convertBatch converts objects, starting at from. It goes on to the next step until it has had a full batch. It returns
+// the next object to convert, or nil if none is left.
+func (a *applier) convertBatch(from *storepb.PairItem) *storepb.PairItem {
 	for _, step := range conversionSteps {
 		if step.kind < from.Kind {
 			continue
@@ -179,13 +192,10 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 			step.convert(a, name)
 		}
 		if len(names) > step.batch {
-			p.ConvertFrom = &storepb.PairItem{Kind: step.kind, Name: names[step.batch]}
-			break
+			return &storepb.PairItem{Kind: step.kind, Name: names[step.batch]}
 		}
 	}
-	p.CatchingUp = p.CatchingUp && p.ConvertFrom != nil
-	a.putPair(p)
-	return okResult(), nil
+	return nil
 }
 
 func (a *applier) dropProblem(item []byte) { a.remove(record.Region, record.PairProblemKey(item)) }

@@ -55,6 +55,11 @@ func parseItem(b []byte) *storepb.PairItem {
 	return &storepb.PairItem{Kind: storepb.PairItem_Kind(b[0]), Name: bytes.Clone(b[1:])}
 }
 
+// itemAtPosition returns the object of a position in a queue. A position is a timestamp, a log index and the item.
+func itemAtPosition(position []byte) *storepb.PairItem {
+	return parseItem(position[positionTimeBytes:])
+}
+
 // queueKey returns the key of a position in the queue for a kind of object.
 func queueKey(kind storepb.PairItem_Kind, position []byte) []byte {
 	if kind != storepb.PairItem_KEY {
@@ -149,7 +154,7 @@ func (a *applier) pruneOutbox(through *storepb.PairCursor) {
 		a.fail(err)
 		for _, position := range positions {
 			if bytes.Compare(position, pair.PositionIn(through, kind)) <= 0 {
-				a.dequeue(parseItem(position[positionTimeBytes:]))
+				a.dequeue(itemAtPosition(position))
 			}
 		}
 	}
@@ -228,5 +233,5 @@ func (v *View) Pending(
 
 // ItemAt returns the object of an outbox entry.
 func ItemAt(entry *storepb.OutboxEntry) *storepb.PairItem {
-	return parseItem(entry.Position[positionTimeBytes:])
+	return itemAtPosition(entry.Position)
 }

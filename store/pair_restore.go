@@ -45,7 +45,7 @@ func (v *View) PairNote() (*PairNote, error) {
 	}
 	positions, err := v.readQueue(storepb.PairItem_USER, nil, math.MaxInt)
 	for _, position := range positions {
-		switch item := parseItem(position[positionTimeBytes:]); item.Kind {
+		switch item := itemAtPosition(position); item.Kind {
 		case storepb.PairItem_ACCESS_KEY:
 			note.DeletedAccessKeys = append(note.DeletedAccessKeys, string(item.Name))
 		case storepb.PairItem_USER:

@@ -66,18 +66,23 @@ func (v *View) ReadOutbox(
 	return d.Shares, err
 }
 
-// addQueue adds the entries of one queue after a cursor, and returns the position that it has reached.
+// addQueue adds the entries of one queue after a cursor, until the request is full. It returns the position of the last
+// entry that it has added or, if it has added them all, the position of the whole state.
 func (d *describer) addQueue(
 	kind storepb.PairItem_Kind, from *storepb.PairCursor,
 ) (through []byte, isComplete bool, _ error) {
 	through = pair.PositionIn(from, kind)
-	positions, err := d.readQueue(kind, from, d.limits.Changes+1)
+	positions, err := d.readQueue(kind, from, d.limits.Changes+1) // one more than fits, to notice a longer queue
 	if err != nil {
 		return nil, false, err
 	}
 	for _, position := range positions {
-		if hasRoom, err := d.add(parseItem(position[positionTimeBytes:])); !hasRoom {
+		hasRoom, err := d.add(itemAtPosition(position))
+		if err != nil {
 			return through, false, err
+		}
+		if !hasRoom {
+			return through, false, nil
 		}
 		through = position
 	}
@@ -87,7 +92,10 @@ func (d *describer) addQueue(
 // add adds the change of an object, and reports whether there was room for it.
 func (d *describer) add(item *storepb.PairItem) (hasRoom bool, _ error) {
 	c, share, err := d.describe(item)
-	return err == nil && d.fit(c, share), err
+	if err != nil {
+		return false, err
+	}
+	return d.fit(c, share), nil
 }
 
 // fit adds a change with its share, if any, and reports whether there was room for it. The first one always fits: an

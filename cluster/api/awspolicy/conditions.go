@@ -14,12 +14,15 @@ import (
 // conditions holds the values of a Condition element, by operator and key.
 type conditions map[string]object
 
-// conditionKeys lists the keys that have an equivalent. Meridian's parser rejects the operators that it lacks.
-var conditionKeys = []struct {
+// conditionKey is a condition key of AWS, with Meridian's name for it.
+type conditionKey struct {
 	aws, native string
 	isPrefix    bool // the name of a tag or of a context entry follows
 	isSet       bool // a request can have several values
-}{
+}
+
+// conditionKeys lists the keys that have an equivalent. Meridian's parser rejects the operators that it lacks.
+var conditionKeys = []conditionKey{
 	{aws: "aws:SourceIp", native: policy.KeySource},
 	{aws: "aws:CurrentTime", native: policy.KeyTime},
 	{aws: "aws:SecureTransport", native: policy.KeySecure},
@@ -124,22 +127,51 @@ func translateKey(operator, key string, isDeny bool) (string, error) {
 	var supported []string
 	for _, k := range conditionKeys {
 		supported = append(supported, k.aws)
-		at := min(len(k.aws), len(key))
-		name := key[at:]
-		switch {
-		case !strings.EqualFold(key[:at], k.aws) || k.isPrefix != (name != ""):
+		name, matches := k.match(key)
+		if !matches {
 			continue
-		case k.isSet != strings.Contains(operator, ":"):
-			return "", fmt.Errorf("%s needs ForAnyValue: or ForAllValues:, and no other key takes them", policy.KeyContextKeys)
-		case k.isPrefix && !strings.HasPrefix(operator, "String"):
-			return "", fmt.Errorf("%.64q needs a String operator", key)
-		case k.isPrefix && strings.Contains(operator, "Not") != isDeny:
-			return "", fmt.Errorf("AWS ignores the case of the name in %.64q and Meridian does not, so this would allow "+
-				"more; use an Allow without Not in the operator, or a Deny with it", key)
+		}
+		if err := k.checkOperator(operator, key, isDeny); err != nil {
+			return "", err
 		}
 		return k.native + name, nil
 	}
 	return "", fmt.Errorf("the key %.64q is not supported, only %s", key, strings.Join(supported, ", "))
+}
+
+// match reports whether a policy's key is k, in any case. For a prefix, it returns the name that must follow.
+func (k conditionKey) match(key string) (name string, matches bool) {
+	if !k.isPrefix {
+		return "", len(key) == len(k.aws) && strings.EqualFold(key, k.aws)
+	}
+	if len(key) <= len(k.aws) {
+		return "", false
+	}
+	return key[len(k.aws):], strings.EqualFold(key[:len(k.aws)], k.aws)
+}
+
+// checkOperator rejects an operator with which Meridian would treat the key differently from AWS.
+func (k conditionKey) checkOperator(operator, key string, isDeny bool) error {
+	isSetOperator := strings.Contains(operator, ":")
+	if k.isSet && !isSetOperator || !k.isSet && isSetOperator {
+		return fmt.Errorf("%s needs ForAnyValue: or ForAllValues:, and no other key takes them", policy.KeyContextKeys)
+	}
+	if !k.isPrefix {
+		return nil
+	}
+	if !strings.HasPrefix(operator, "String") {
+		return fmt.Errorf("%.64q needs a String operator", key)
+	}
+	// A request can spell the name in another case. AWS then finds the entry, but Meridian treats it as absent, so that
+	// only a negated operator holds. That must never make an Allow apply, or stop a Deny from applying.
+	isNegated := strings.Contains(operator, "Not")
+	widensAllow := !isDeny && isNegated
+	narrowsDeny := isDeny && !isNegated
+	if widensAllow || narrowsDeny {
+		return fmt.Errorf("AWS ignores the case of the name in %.64q and Meridian does not, so this would allow "+
+			"more; use an Allow without Not in the operator, or a Deny with it", key)
+	}
+	return nil
 }
 
 // isOnlyForAWSServices recognizes the condition of the statement about grants that AWS's console writes. No request to

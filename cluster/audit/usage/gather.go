@@ -69,21 +69,31 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 		if err != nil {
 			return err
 		}
-		if removed > r.removedNodes && v.LastTimestamp().After(r.Since) {
-			r.Since = v.LastTimestamp()
+		// A removed node takes its counts with it. If no response has accounted for the last removal, its time is
+		// unknown, so the counts are complete only from now on.
+		if removed > r.removedNodes {
+			r.markIncompleteBefore(v.LastTimestamp())
 		}
 		membership, err := v.DesiredMembership()
 		for _, s := range membership.GetSeats() {
+			// A node that is leaving may no longer be queried, although its removal is not counted yet.
 			queried := slices.ContainsFunc(replies, func(a cluster.PeerResponse) bool { return a.Node == s.Id })
 			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Unreachable, s.Id) {
 				r.Unreachable = append(r.Unreachable, s.Id)
 			}
 		}
-		if info, _ := v.Region(); info.Restored.After(r.Since) {
-			r.Since = info.Restored
-		}
+		// A restore or recovery loses the counts of the old nodes.
+		info, _ := v.Region()
+		r.markIncompleteBefore(info.Restored)
 		return err
 	})
+}
+
+// markIncompleteBefore records that uses before t may be missing. It never moves Since back.
+func (r *Report) markIncompleteBefore(t time.Time) {
+	if t.After(r.Since) {
+		r.Since = t
+	}
 }
 
 // mergeResponses adds up the nodes' responses. A node without a valid response counts as unreachable.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
@@ -17,7 +18,8 @@ func (t *Table) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 	return undo.OpenPairs(undoLog, t.currentRows)
 }
 
-// currentRows returns the current state of the changed rows. A row whose blob is NULL counts as deleted.
+// currentRows returns the current state of the changed rows. For a row that still holds its new ciphertext, it also
+// rebuilds the row from before the change. A row whose blob is NULL counts as deleted.
 func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.CurrentRow, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
@@ -35,16 +37,21 @@ func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.
 		now.Skip = !r.meets
 		found[i] = undo.CurrentRow{State: t.layout.compare(c, r), Now: now}
 		if found[i].State == undo.StateAfter {
-			before := *now
-			before.Blob = c.Before
-			before.Err = nil // the old value was valid when the run read it
-			if c.Text {
-				before.ReadBlob(&t.blobs, c.Before)
-			}
-			found[i].Before = &before
+			found[i].Before = t.rowBefore(now, c)
 		}
 	}
 	return found, nil
+}
+
+// rowBefore returns a copy of a row with the ciphertext that a change has replaced.
+func (t *Table) rowBefore(now *rowfile.Row, c undo.Change) *rowfile.Row {
+	before := *now
+	before.Blob = c.Before
+	before.Err = nil // the old value was valid when the run read it
+	if c.Text {
+		before.ReadBlob(&t.blobs, c.Before)
+	}
+	return &before
 }
 
 // Evidence is the proof that a table at another address belongs to a run. No identifier of a server survives all ways
