@@ -1,0 +1,32 @@
+# Runs the two commands of the README, and the linters. The whole gate, `bash .ci/run`, needs Debian and root.
+name: CI
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: demo
+            command: go run ./cmd/meridian demo
+          - name: test
+            command: go test ./...
+          - name: linters
+            command: bash .ci/run format vet
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@7a3fe6cf4cb3a834922a1244abfce67bcef6a0c5 # v6.2.0
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: ${{ matrix.command }}
