@@ -175,7 +175,7 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 	return okResult(), nil
 }
 
-// convertBatch converts objects, starting at from. It goes on to the next step until it has had a full batch. It returns
+// convertBatch converts objects, starting at from. It continues with the next step until a batch is full. It returns
 // the next object to convert, or nil if none is left.
 func (a *applier) convertBatch(from *storepb.PairItem) *storepb.PairItem {
 	for _, step := range conversionSteps {
