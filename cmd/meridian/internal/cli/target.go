@@ -19,8 +19,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
-	"meridian/store/bounded"
-	"meridian/store/textfile"
 )
 
 // ClientFlags holds the flags that select the endpoints and the access key. Missing values come from the environment
@@ -272,7 +270,7 @@ func (t *Target) readCA() error {
 	if t.caFile == "" {
 		return nil
 	}
-	pem, err := textfile.ReadFile(t.caFile, bounded.MaxConfigBytes)
+	pem, err := readCAFile(t.caFile)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
 		return clierr.UsageError("MERIDIAN_CA_FILE points to a file that does not exist: %s. "+
 			"If \"meridian dev env\" set it, the dev instance has restarted since then: eval its output again",
