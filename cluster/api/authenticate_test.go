@@ -229,6 +229,37 @@ func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
 		if e.Code != protocol.CodeSignatureDoesNotMatch || found != whole || whole && told != text(p) || w.Body.Len() > len(told)+1000 {
 			t.Errorf("%d bytes to sign: %d told in an answer of %d, %.200s", size, len(told), w.Body.Len(), e.Message)
 		}
+		// The classic Python SDK compares the second piece with its own string, and fails if there is none.
+		if pieces := strings.Split(e.Message, ":"); len(pieces) < 2 || whole && pieces[1] != text(p) {
+			t.Errorf("%d bytes to sign: got %.200q, want a colon, with any string to sign after the first", size, e.Message)
+		}
+	}
+}
+
+func TestUnsupportedSignatureMethodIsNamed(t *testing.T) {
+	s := newBareServer(t, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	const credential = "s3cr3t-credential"
+	for authorization, want := range map[string]string{
+		"ACS4-HMAC-SHA256 Credential=" + credential + ",SignedHeaders=host,Signature=00": "method ACS4-HMAC-SHA256 is",
+		"acs id:" + credential: "method acs is",
+		"Bearer " + credential: "method Bearer is",
+		credential:             "method (unnamed) is",
+	} {
+		r := httptest.NewRequest(http.MethodPost, "/?KeyId=k", nil)
+		r.Header.Set("Authorization", authorization)
+		r.Header.Set("X-Acs-Action", "DescribeKey")
+		r.Header.Set("X-Acs-Version", protocol.KMSVersion)
+		_, e := serve(t, s, r)
+		isNamed := e.Code == protocol.CodeInvalidSignatureMethod && strings.Contains(e.Message, want)
+		if !isNamed || strings.Contains(e.Message, credential) {
+			t.Errorf("%s: got %+v, want InvalidSignatureMethod with %q and without the credential", authorization, e, want)
+		}
+	}
+
+	behindProxy := signForBareServer(bareServerParams(), faceSecret)
+	behindProxy.Header.Set("Authorization", "Basic "+credential)
+	if _, e := serve(t, s, behindProxy); e.Code != protocol.CodeServiceUnavailableTemporary {
+		t.Errorf("V1 with a proxy's Authorization header: got %+v, want it to be authenticated", e)
 	}
 }
 

@@ -93,12 +93,12 @@ func (e *signer) writeStringToSign(x *wire.Request, h hash.Hash) {
 func (e *signer) errSignature(x *wire.Request) *wire.Error {
 	if x.V4 {
 		return errWithoutStringToSign(
-			"The signature does not match the request.",
+			"The signature does not match the request: the secret is wrong, or the request was changed.",
 			"Check the secret access key, and that no proxy changes the Host header or the body.")
 	}
 	if e.written > MaxEchoedStringToSign {
 		return errWithoutStringToSign(
-			"The signature does not match the request. The string to sign is over 32 KiB and is not shown.",
+			"The signature does not match the request: check the secret. The string to sign is over 32 KiB and is not shown.",
 			"Check the secret, then try a shorter request to compare the strings to sign.")
 	}
 	e.writeStringToSign(x, nil)
@@ -112,7 +112,7 @@ func (e *signer) errSignature(x *wire.Request) *wire.Error {
 func (e *signer) errBodyMismatch(x *wire.Request) *wire.Error {
 	if hash := x.Claim.BodyHash; len(hash) != len(emptyHash) || strings.EqualFold(hash, emptyHash) {
 		return errWithoutStringToSign(
-			"The body does not match x-acs-content-sha256, which must be the hex SHA-256 of its bytes.",
+			"The body does not match x-acs-content-sha256: that header must be the hex SHA-256 of the body.",
 			"Hash the body exactly as it is sent.")
 	}
 	err := e.errSignature(x)
@@ -120,7 +120,8 @@ func (e *signer) errBodyMismatch(x *wire.Request) *wire.Error {
 	return err
 }
 
-// errWithoutStringToSign returns SignatureDoesNotMatch with a custom message instead of the string to sign.
+// errWithoutStringToSign returns SignatureDoesNotMatch with a custom message instead of the string to sign. The message
+// must contain a colon, or the classic Python SDK fails with an IndexError.
 func errWithoutStringToSign(message, recommend string) *wire.Error {
 	err := wire.NewError(protocol.CodeSignatureDoesNotMatch)
 	err.Message = message

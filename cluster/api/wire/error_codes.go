@@ -52,8 +52,9 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeSignatureDoesNotMatch: {
 		status: http.StatusBadRequest,
-		message: "The signature does not match the request. Check the secret, then compare: server string to sign " +
-			"is:{string to sign}",
+		// The classic SDKs replace this message, which can contain a plaintext, if they find their own string to sign
+		// in it. Java looks after "string to sign is:" and Python after the first colon, so no colon may come earlier.
+		message:   "The signature does not match the request. Check the secret. server string to sign is:{string to sign}",
 		recommend: "Compare the string that you signed with the one in the message.",
 	},
 	protocol.CodeInvalidTimeStampFormat: {

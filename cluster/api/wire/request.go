@@ -82,8 +82,26 @@ func (x *Request) Parse(r *http.Request, reserve ReserveFunc) *Error {
 		return nil
 	case x.V3:
 		return x.readClaimV3(r)
+	case x.hasOnlyAuthorizationHeader(r):
+		return errSignatureMethod(authorizationScheme(r))
 	}
 	return x.readClaimV1()
+}
+
+// hasOnlyAuthorizationHeader reports whether the request authenticates with its Authorization header and not with a V1
+// signature. A V1 request may have that header too, for a proxy.
+func (x *Request) hasOnlyAuthorizationHeader(r *http.Request) bool {
+	return Header(r, "Authorization") != "" && x.Params.Value("Signature") == "" && x.Params.Value("SignatureMethod") == ""
+}
+
+// authorizationScheme returns the first word of the Authorization header, such as ACS4-HMAC-SHA256. A header of one
+// word may be a credential, so that word is not returned.
+func authorizationScheme(r *http.Request) string {
+	scheme, _, hasCredential := strings.Cut(Header(r, "Authorization"), " ")
+	if !hasCredential {
+		return "(unnamed)"
+	}
+	return scheme
 }
 
 // readAnonymousClaim reports whether the request exchanges a token, in either API, and then fills in its claim. Without a
