@@ -27,7 +27,7 @@ func TestActions(t *testing.T) {
 		{"asymmetric keys", asymmetricKeys}, {"states of pairs", pairStates}, {"versions", versions}, {"limits", limits}, {"rotation", rotation}, {"deletion protection", protection},
 		{"tags of one key", tagsOfOne}, {"tags of several keys", tagsOfSeveral}, {"pages of tags", pagesOfTags}, {"policies", policies},
 		{"import", imports}, {"one token", oneToken}, {"states of imports", importStates}, {"expiry of imports", expiry}, {"export", export}, {"move", move},
-		{"dry run", dryRun}, {"account", account}, {"untyped", untyped}, {"batches", batches},
+		{"dry run", dryRun}, {"account", account}, {"untyped", untyped}, {"batches", batches}, {"MACs", macs},
 	}
 	variants := []variant{{"http", "JSON", "GET"}, {"https", "XML", "POST"}, {"http", "XML", "GET"}, {"https", "JSON", "POST"}}
 	ran := 0

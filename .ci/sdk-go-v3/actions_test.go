@@ -21,7 +21,7 @@ func TestActions(t *testing.T) {
 		{"keys", keys}, {"aliases", aliases}, {"data", data}, {"asymmetric keys", asymmetricKeys}, {"versions", versions},
 		{"rotation", rotation}, {"deletion protection", protection}, {"tags of one key", tagsOfOne}, {"tags of several keys", tagsOfSeveral},
 		{"policies", policies}, {"import", imports}, {"export", export}, {"dry run", dryRun}, {"account", account}, {"ways", ways},
-		{"batches", batches},
+		{"batches", batches}, {"MACs", macs},
 	}
 	variants := []variant{{"http", ""}, {"https", "v2"}, {"https", ""}, {"http", "v2"}}
 	ran := 0

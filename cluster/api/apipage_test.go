@@ -89,15 +89,19 @@ The same endpoint serves the RAM actions, version %s, and the STS actions GetCal
 `, protocol.RAMVersion, protocol.STSVersion, codeList([]string{protocol.CodeNoPermission}))
 	all := slices.Concat(ramActions, stsActions)
 	for _, a := range all {
-		anchor := strings.ToLower(a.Name)
-		if findKMSAction(a.Name) != nil { // the second heading of that name
-			anchor += "-1"
-		}
-		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, anchor, a.Kind, permissions(&a))
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, laterAnchor(a.Name), a.Kind, permissions(&a))
 	}
 	for i := range all {
 		documentAction(b, &all[i])
 	}
+}
+
+// laterAnchor returns the anchor of an action that the page lists after those of the KMS API.
+func laterAnchor(name string) string {
+	if findKMSAction(name) != nil { // the second heading of that name
+		return strings.ToLower(name) + "-1"
+	}
+	return strings.ToLower(name)
 }
 
 // documentOwn documents the actions that only Meridian has.
@@ -111,7 +115,7 @@ These actions administer a region, search its [audit log](guides/audit.md), and 
 | --- | --- | --- |
 `, protocol.MeridianVersion)
 	for _, a := range meridianActions {
-		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(&a))
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, laterAnchor(a.Name), a.Kind, permissions(&a))
 	}
 	fmt.Fprintf(b, `
 A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and takes its parameters in the query string. The response contains rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` defines the row format. An error in one row is returned as that row's outcome, with a code and a message, and does not affect other rows. An error in the call as a whole is returned like any other API error. Permissions and key state are checked for each row.

@@ -143,8 +143,8 @@ var moreFixtures = map[string]fixture{
 	"DescribePair":         emptyFixture,
 	"DescribeKeys":         emptyFixture,
 	"DescribeFeatureLevel": emptyFixture,
-	"GenerateMac":          macFixture,
-	"VerifyMac":            macFixture,
+	ownGenerateMac:         macFixture,
+	ownVerifyMac:           macFixture,
 	"DeriveSharedSecret": func(tb testing.TB, h *harness) params {
 		h.allowUsers(tb) // raises the feature level
 		key := h.newKeyOf(tb, "EC_P256", crypto.UsageKeyAgreement)

@@ -117,6 +117,8 @@ var fixtures = map[string]fixture{
 	"AsymmetricVerify": pairFixture("EC_P256", usageSign, "ECDSA_SHA_256", func(tb testing.TB, h *harness, p params) params {
 		return params{"Digest": testDigest, "Value": h.ok(tb, "AsymmetricSign", with(p, "Digest", testDigest)).text("Value")}
 	}),
+	"GenerateMac": macFixture,
+	"VerifyMac":   macFixture,
 	"GetPublicKey": func(tb testing.TB, h *harness) params {
 		key := h.newKeyOf(tb, "EC_P256", "")
 		return params{"KeyId": key, "KeyVersionId": h.newestVersion(tb, key), "DryRun": "false"}

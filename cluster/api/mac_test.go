@@ -13,6 +13,12 @@ import (
 	"meridian/store"
 )
 
+// The MAC actions of Meridian's own API version. Their plain names mean those of Alibaba Cloud's version.
+const (
+	ownGenerateMac = "GenerateMac@" + protocol.MeridianVersion
+	ownVerifyMac   = "VerifyMac@" + protocol.MeridianVersion
+)
+
 // materialOf unwraps the primary version of a key.
 func (h *harness) materialOf(t *testing.T, keyID string) []byte {
 	t.Helper()
@@ -44,6 +50,7 @@ func TestBothAPIsComputeTheStandardHMAC(t *testing.T) {
 		p := params{"KeyId": id, "Message": b64(message)}
 		request := fields{"KeyId": id, "Message": b64(message), "MacAlgorithm": "HMAC_SHA_" + bits}
 		says(t, h.ok(t, "GenerateMac", p), `"Algorithm":"HMAC_SHA_`+bits+`"`, `"Mac":"`+b64(mac)+`"`)
+		says(t, h.ok(t, ownGenerateMac, p), `"KeyVersionId":"`+h.newestVersion(t, id)+`"`, `"Mac":"`+b64(mac)+`"`)
 		says(t, h.okAWS(t, "GenerateMac", request), `"Mac":"`+b64(mac)+`"`)
 
 		for claimed, errorType := range map[string]string{
@@ -51,8 +58,11 @@ func TestBothAPIsComputeTheStandardHMAC(t *testing.T) {
 			mac[:len(mac)-1]: "KMSInvalidMacException",
 			mac + "x":        "KMSInvalidMacException",
 		} {
-			if r := h.ok(t, "VerifyMac", with(p, "Mac", b64(claimed))); r.body["Valid"] != (errorType == "") {
-				t.Errorf("a MAC of %d bytes: %s", len(claimed), r.raw)
+			for action, field := range map[string]string{"VerifyMac": "Value", ownVerifyMac: "Valid"} {
+				want := errorType == ""
+				if r := h.ok(t, action, with(p, "Mac", b64(claimed))); r.body[field] != want {
+					t.Errorf("%s of a MAC of %d bytes: got %s, want %s = %t", action, len(claimed), r.raw, field, want)
+				}
 			}
 			request["Mac"] = b64(claimed)
 			h.failsAWS(t, errorType, "VerifyMac", request)
@@ -64,7 +74,7 @@ func TestHMACKeyDoesNothingElse(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := macFixture(t, h)
 	const unsupported = protocol.CodeRejectedUnsupportedOperation
-	for _, action := range []string{"GenerateMac", "VerifyMac"} {
+	for _, action := range []string{"GenerateMac", "VerifyMac", ownGenerateMac, ownVerifyMac} {
 		h.fails(t, protocol.CodeMissingParameter, action, with(p, "Message", ""))
 		h.fails(t, protocol.CodeInvalidParameter, action, with(p, "Message", zeros(protocol.MaxMessageBytes+1)))
 		h.fails(t, protocol.CodeInvalidParameter, action, with(p, "Algorithm", "HMAC_SHA_512"))
@@ -88,7 +98,9 @@ func TestHMACKeyDoesNothingElse(t *testing.T) {
 
 func TestNewKeyTypesFollowToThePartner(t *testing.T) {
 	p := newPairedWorld(t, 0)
-	says(t, p.b.ok(t, "VerifyMac", macFixture(t, p.a.harness)), `"Valid":true`)
+	mac := macFixture(t, p.a.harness)
+	says(t, p.b.ok(t, "VerifyMac", mac), `"Value":true`)
+	says(t, p.b.ok(t, ownVerifyMac, mac), `"Valid":true`)
 	agreement := moreFixtures["DeriveSharedSecret"](t, p.a.harness)
 	says(t, p.b.ok(t, "DeriveSharedSecret", agreement), p.a.ok(t, "DeriveSharedSecret", agreement).text("SharedSecret"))
 	for _, a := range []crypto.Algorithm{

@@ -42,7 +42,7 @@ func checkStateRule(t *testing.T, h *harness, action, state, code string) {
 	key := ""
 	_, opens := openingActions[strings.TrimPrefix(action, "Batch")]
 	switch {
-	case strings.HasPrefix(action, "Asymmetric") || action == "GetPublicKey":
+	case strings.HasPrefix(action, "Asymmetric") || strings.HasSuffix(action, "Mac") || action == "GetPublicKey":
 		key = p["KeyId"]
 		if state == "PendingImport" { // no pair is ever: the state counts before the kind of key
 			key = h.keyIn(t, state)

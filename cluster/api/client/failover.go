@@ -51,7 +51,7 @@ func (call *apiCall) worksInReplica() bool {
 		protocol.ActionAsymmetricDecrypt, protocol.ActionAsymmetricVerify:
 		return call.version == protocol.KMSVersion
 	case protocol.ActionVerifyMac:
-		return call.version == protocol.MeridianVersion
+		return call.version == protocol.MeridianVersion || call.version == protocol.KMSVersion
 	}
 	return false
 }

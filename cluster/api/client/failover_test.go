@@ -120,7 +120,7 @@ func TestOnlyDecryptingAndVerifyingFailOver(t *testing.T) {
 	second := newFakeNode(t, respondWith(200, okBody))
 	c, _ := newFailoverClient(t, second.URL, deadEndpoint(t))
 	for action, want := range map[string]bool{
-		"Decrypt": true, "BatchDecrypt": true, "AsymmetricDecrypt": true, "AsymmetricVerify": true,
+		"Decrypt": true, "BatchDecrypt": true, "AsymmetricDecrypt": true, "AsymmetricVerify": true, "VerifyMac": true,
 		"Encrypt": false, "ReEncrypt": false, "AsymmetricSign": false, "DescribeKey": false, "DisableKey": false,
 	} {
 		if _, err := c.Call(t.Context(), action, nil, nil); (err == nil) != want {

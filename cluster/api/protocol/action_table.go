@@ -121,6 +121,9 @@ var kmsActions = []Action{
 		Name: ActionGetRandomPassword, Kind: KindCrypto,
 		Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}},
 	},
+	// MeridianVersion has these two as well, with other response fields.
+	{Name: ActionGenerateMac, Kind: KindCrypto, Permissions: []Permission{{"kms:GenerateMac", ResourceKey}}},
+	{Name: ActionVerifyMac, Kind: KindCrypto, Permissions: []Permission{{"kms:VerifyMac", ResourceKey}}},
 }
 
 var ramActions = []Action{

@@ -23,6 +23,8 @@ func Actions() []actions.Action {
 		generateDataKeyPairWithoutPlaintextAction,
 		generateMacAction,
 		verifyMacAction,
+		kmsGenerateMacAction,
+		kmsVerifyMacAction,
 		deriveSharedSecretAction,
 		decryptAction,
 		encryptAction,

@@ -11,7 +11,13 @@ import (
 	"meridian/store"
 )
 
-const paramMAC = "Mac"
+const (
+	paramMAC = "Mac"
+
+	// The result of VerifyMac has a different name in each API version.
+	fieldValid    = "Valid"
+	fieldKMSValid = "Value"
+)
 
 var (
 	macParams = []actions.ParamSpec{
@@ -23,8 +29,13 @@ var (
 		actions.Required(messageParam),
 		actions.DryRunParam,
 	}
+	claimedMACParam = actions.ParamSpec{Name: paramMAC, Type: actions.TypeBase64, Required: true}
+
+	macField  = actions.ResponseField{Path: paramMAC, Type: "base64"}
 	macFields = append(slices.Clone(keyFields), actions.ResponseField{Path: paramAlgorithm, Type: "string"})
-	macErrors = slices.Concat(
+	// kmsMACFields take the place of macFields in Alibaba Cloud's API version, which names no key version.
+	kmsMACFields = []actions.ResponseField{keyFields[0], {Path: paramAlgorithm, Type: "string"}}
+	macErrors    = slices.Concat(
 		actions.AliasOrKeyErrors, actions.CryptoStateErrors,
 		[]string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeInvalidParameter}, actions.DryRunErrors,
 	)
@@ -37,10 +48,12 @@ var generateMacAction = actions.Action{
 	Summary:        "Computes the HMAC of a message.",
 	Params:         macParams,
 	States:         actions.CryptoStates,
-	ResponseFields: append(slices.Clone(macFields), actions.ResponseField{Path: paramMAC, Type: "base64"}),
+	ResponseFields: append(slices.Clone(macFields), macField),
 	Errors:         macErrors,
 	Handle:         handleGenerateMac,
 }
+
+var kmsGenerateMacAction = inKMSVersion(generateMacAction, macField)
 
 func handleGenerateMac(ctx context.Context, c *actions.Call) error {
 	return c.Crypto.RunOnView(ctx, func(cc *actions.CryptoCall, v *store.View) error {
@@ -57,17 +70,29 @@ func handleGenerateMac(ctx context.Context, c *actions.Call) error {
 }
 
 var verifyMacAction = actions.Action{
-	Version: protocol.MeridianVersion,
-	Name:    protocol.ActionVerifyMac,
-	DryRun:  true,
-	Summary: "Verifies the HMAC of a message.",
-	Params:  append(slices.Clone(macParams), actions.ParamSpec{Name: paramMAC, Type: actions.TypeBase64, Required: true}),
-	States:  actions.CryptoStates,
-	ResponseFields: append(slices.Clone(macFields), actions.ResponseField{
-		Path: "Valid", Type: "boolean", Note: "an invalid or truncated MAC is not an error",
-	}),
-	Errors: macErrors,
-	Handle: handleVerifyMac,
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionVerifyMac,
+	DryRun:         true,
+	Summary:        "Verifies the HMAC of a message.",
+	Params:         append(slices.Clone(macParams), claimedMACParam),
+	States:         actions.CryptoStates,
+	ResponseFields: append(slices.Clone(macFields), macResultField(fieldValid)),
+	Errors:         macErrors,
+	Handle:         handleVerifyMac,
+}
+
+var kmsVerifyMacAction = inKMSVersion(verifyMacAction, macResultField(fieldKMSValid))
+
+// macResultField describes the result of VerifyMac.
+func macResultField(name string) actions.ResponseField {
+	return actions.ResponseField{Path: name, Type: "boolean", Note: "an invalid or truncated MAC is not an error"}
+}
+
+// inKMSVersion returns a MAC action as Alibaba Cloud's API version has it. Only the response fields differ.
+func inKMSVersion(a actions.Action, result actions.ResponseField) actions.Action {
+	a.Version = protocol.KMSVersion
+	a.ResponseFields = append(slices.Clone(kmsMACFields), result)
+	return a
 }
 
 func handleVerifyMac(ctx context.Context, c *actions.Call) error {
@@ -87,7 +112,11 @@ func handleVerifyMac(ctx context.Context, c *actions.Call) error {
 		case cc.IsDryRun():
 			return errNotVerified(paramMAC, protocol.ReasonInvalidMAC)
 		}
-		cc.Response.Bool("Valid", isValid)
+		field := fieldValid
+		if cc.Action.Version == protocol.KMSVersion {
+			field = fieldKMSValid
+		}
+		cc.Response.Bool(field, isValid)
 		return nil
 	})
 }
@@ -113,7 +142,12 @@ func computeMAC(c *actions.Call, v *store.View) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	writeKeyVersion(c, k.ID, k.PrimaryVersion)
+	if c.Action.Version == protocol.KMSVersion {
+		c.Record.AddKeyVersion(k.ID, k.PrimaryVersion)
+		c.Response.UUID("KeyId", k.ID)
+	} else {
+		writeKeyVersion(c, k.ID, k.PrimaryVersion)
+	}
 	c.Response.Text(paramAlgorithm, algorithm.MACScheme())
 	return key.Sum(c.Scratch(algorithm.MaterialBytes()), message), nil
 }

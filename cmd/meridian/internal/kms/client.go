@@ -81,10 +81,7 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 		all[protocol.ParamProbe] = "true"
 	}
 	all.with("Reason", c.reason)
-	declared := protocol.Action{Version: protocol.KMSVersion}
-	if i := slices.IndexFunc(protocol.Actions(), func(a protocol.Action) bool { return a.Name == action }); i >= 0 {
-		declared = protocol.Actions()[i]
-	}
+	declared := declaredAction(action)
 	if c.Explain {
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
 	}
@@ -96,6 +93,18 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 			return c.Conn.CallVersion(ctx, declared.Version, action, p, out)
 		})
 	})
+}
+
+// declaredAction returns the declaration of the named action. If several API versions have the name, Meridian's own
+// comes first, because older nodes serve the MAC actions only in that version.
+func declaredAction(name string) protocol.Action {
+	if own, found := protocol.LookupAction(protocol.MeridianVersion, name); found {
+		return own
+	}
+	if i := slices.IndexFunc(protocol.Actions(), func(a protocol.Action) bool { return a.Name == name }); i >= 0 {
+		return protocol.Actions()[i]
+	}
+	return protocol.Action{Version: protocol.KMSVersion}
 }
 
 // call calls an action and decodes its response as a Result.
