@@ -23,8 +23,8 @@ const (
 )
 
 // Environ returns the environment variables with which clients reach a region: meridian, Alibaba Cloud's CLI and SDKs,
-// Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C and Node.js. They include the access key's
-// secret. r.Endpoints must not be empty.
+// Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C, Python and Node.js. They include the access
+// key's secret. r.Endpoints must not be empty.
 func Environ(r *ReadyRegion) []string {
 	return slices.Concat(
 		[]string{"ALIBABA_CLOUD_ACCESS_KEY_ID=" + r.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + r.AccessKeySecret},
@@ -98,11 +98,14 @@ func regionEnviron(r *ReadyRegion) []string {
 		return environ
 	}
 	environ = append(environ, "NODE_EXTRA_CA_CERTS="+r.CAFile)
+	bundle := r.CAFile
 	trust := TrustFile(r.CAFile)
 	if _, err := os.Stat(trust); err == nil {
+		bundle = trust
+		// This variable replaces the CAs of almost every program, so it never names a file without the system's CAs.
 		environ = append(environ, "SSL_CERT_FILE="+trust)
 	}
-	return environ
+	return append(environ, "ALIBABA_CLOUD_CA_BUNDLE="+bundle) // the only variable that the classic Python SDK reads
 }
 
 // hasCompleteCAFile reports whether the region has a CA file that may be named to SDKs. A file without the partner's CA

@@ -51,8 +51,8 @@ func writeSnippets(w io.Writer, r *cli.ReadyRegion) error {
 //go:embed snippets/*.txt
 var snippetFiles embed.FS
 
-// snippetProgram returns one of the programs of docs/guides/clients.md, indented. The programs read their settings from the
-// environment, so the same text works for every instance.
+// snippetProgram returns one of the programs of docs/guides/clients.md and python-java.md, indented. The programs read
+// their settings from the environment, so the same text works for every instance.
 func snippetProgram(name string) (string, error) {
 	text, err := snippetFiles.ReadFile("snippets/" + name + ".txt")
 	if err != nil {
@@ -81,6 +81,18 @@ Go, the classic SDK (github.com/aliyun/alibaba-cloud-sdk-go): run it the same wa
 Node.js (@alicloud/pop-core): npm init -y && npm install @alicloud/pop-core@1.8.0 && node main.js
 
 {{program "node.js"}}
+Python (alibabacloud_kms20160120)
+
+{{program "current.py"}}
+Python, the classic SDK (aliyun-python-sdk-kms)
+
+{{program "classic.py"}}
+Java (com.aliyun:kms20160120): first run printenv MERIDIAN_CA | base64 -d > ca.crt
+
+{{program "current.java"}}
+Java, the classic SDK (com.aliyun:aliyun-java-sdk-core and aliyun-java-sdk-kms): it needs ca.crt too
+
+{{program "classic.java"}}
 OpenBao and Vault: the other seal settings come from the environment
 
     seal "alicloudkms" { kms_key_id = "{{.Alias}}" }
@@ -91,19 +103,6 @@ aliyun CLI
 
     aliyun kms Encrypt --KeyId {{.Alias}} --Plaintext aGVsbG8= --endpoint {{.HTTP}} --insecure \
       --access-key-id {{.ID}} --access-key-secret {{.Secret}} --region {{.Region}}
-
-Java (com.aliyun:kms20160120)
-
-    Config config = new Config().setAccessKeyId("{{.ID}}").setAccessKeySecret("{{.Secret}}")
-        .setEndpoint("{{.HTTP}}").setProtocol("http").setRegionId("{{.Region}}");
-    EncryptResponse response = new Client(config).encrypt(
-        new EncryptRequest().setKeyId("{{.Alias}}").setPlaintext("aGVsbG8="));
-
-Python (alibabacloud_kms20160120)
-
-    client = Client(Config(access_key_id="{{.ID}}", access_key_secret="{{.Secret}}",
-                           endpoint="{{.HTTP}}", protocol="http", region_id="{{.Region}}"))
-    response = client.encrypt(EncryptRequest(key_id="{{.Alias}}", plaintext="aGVsbG8="))
 
 Terraform (aliyun/alicloud)
 

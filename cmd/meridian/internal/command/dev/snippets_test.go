@@ -11,7 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// The programs that "meridian dev snippets" prints are those of docs/guides/clients.md, which the CI runs.
+// The programs that "meridian dev snippets" prints are those of the manual.
 func TestSnippetsAreThoseOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../../../../docs/guides/clients.md")
 	if err != nil {
@@ -28,6 +28,16 @@ func TestSnippetsAreThoseOfThePage(t *testing.T) {
 		}
 		if diff := cmp.Diff(want, string(got)); diff != "" {
 			t.Errorf("snippets/%s.txt differs from block %s of docs/guides/clients.md (-page +snippet):\n%s", file, block, diff)
+		}
+	}
+	page, err = os.ReadFile("../../../../../docs/guides/python-java.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"current.py", "classic.py", "current.java", "classic.java"} {
+		program, err := snippetFiles.ReadFile("snippets/" + file + ".txt")
+		if err != nil || !strings.Contains(string(page), "\n"+string(program)+"```\n") {
+			t.Errorf("snippets/%s.txt is not a block of docs/guides/python-java.md (error: %v)", file, err)
 		}
 	}
 	var printed bytes.Buffer

@@ -89,8 +89,8 @@ func (c clientSettings) writeVariables(w io.Writer) {
 			)
 		}
 	}
-	caHint := "# SDKs read the CA from a file on their own host, named by SSL_CERT_FILE (Go), " +
-		"REQUESTS_CA_BUNDLE (Python)\n# or NODE_EXTRA_CA_CERTS."
+	caHint := "# SDKs read the CA from a file on their own host, named by SSL_CERT_FILE (Go, current Python),\n" +
+		"# ALIBABA_CLOUD_CA_BUNDLE (classic Python) or NODE_EXTRA_CA_CERTS. A Java program loads the file itself.\n#"
 	if c.AWSEnviron != nil {
 		caHint = "# AWS clients read the CA from a file on their own host, named by AWS_CA_BUNDLE, or by\n" +
 			"# NODE_EXTRA_CA_CERTS in Node.js."

@@ -124,6 +124,7 @@ func TestEnvFileNamesThePartnerOfAPairedUser(t *testing.T) {
 func TestEnvFileNamesNoCAFileThatLacksThePartner(t *testing.T) {
 	for line, variable := range map[string]string{
 		"user create app":       "\nNODE_EXTRA_CA_CERTS=",
+		"user create classic":   "\nALIBABA_CLOUD_CA_BUNDLE=",
 		"user create app --aws": "\nAWS_CA_BUNDLE=",
 	} {
 		for user, want := range map[string]bool{plainUser: true, pairedUser: false} {
