@@ -48,7 +48,7 @@ func TestErrorsAboutTokens(t *testing.T) {
 	failsAs[*types.InvalidIdentityTokenException](t, errorOf(root.exchange(t, role, "not a token")))
 	failsWith(t, "AccessDenied", errorOf(root.exchange(t, role, token)))
 
-	// This issuer publishes no key with the token's key id.
+	// The region lacks a key with the token's key id, and cannot reach the issuer.
 	keys := strings.Replace(string(must(os.ReadFile(filepath.Join(dir, "keys.json")))(t)), `"first"`, `"second"`, 1)
 	issuer := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.ServeContent(w, r, "keys.json", time.Time{}, strings.NewReader(keys))
@@ -64,6 +64,7 @@ func TestErrorsAboutTokens(t *testing.T) {
 	defer meridian(t, west, "issuer", "remove", "polled", "--yes", "--reason", "test")
 	meridian(t, west, "user", "create", "polled", "--key", "alias/demo", "--allow", "encrypt",
 		"--issuer", "polled", "--subject", "lasting")
+	issuer.Close()
 	failsAs[*types.IDPCommunicationErrorException](t, errorOf(root.exchange(t, role, token)))
 }
 

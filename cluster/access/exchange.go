@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,9 +28,11 @@ type ExchangeRequest struct {
 
 // ExchangeDenial is the error of an exchange that is not allowed. Its text is for operators, and not for the caller.
 type ExchangeDenial struct {
-	Reason error           // may match oidc.ErrExpired or oidc.ErrUnknownKey
-	Issuer *storepb.Issuer // nil if no issuer of the user fits the token
-	rank   denialRank
+	Reason error // may match oidc.ErrExpired or oidc.ErrUnknownKey
+	// Issuers is set with oidc.ErrUnknownKey. It lists the issuers that would fit the token if they had its key. There
+	// can be several, because clusters share one claim iss.
+	Issuers []*storepb.Issuer
+	rank    denialRank
 }
 
 // denialRank says how close a trust came to admitting a token. The closest trust explains the denial.
@@ -38,6 +41,7 @@ type denialRank uint8
 const (
 	otherIssuer denialRank = iota + 1
 	otherSubject
+	otherIssuerName
 	unknownKey
 	invalidToken
 	revoked
@@ -61,6 +65,7 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 		return cmp.Compare(b.Trust.MaxSessionSeconds, a.Trust.MaxSessionSeconds)
 	})
 	closest := &ExchangeDenial{Reason: fmt.Errorf("user %s trusts no workload", r.User)}
+	lackingKey := map[string]*storepb.Issuer{}
 	for _, k := range trusts {
 		parent, err := u.findKey(v, k.Id)
 		if err != nil {
@@ -70,9 +75,15 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 		if denial == nil {
 			return newSession(parent, r)
 		}
+		if denial.rank == unknownKey {
+			lackingKey[parent.trust.IssuerId] = parent.trust.issuer
+		}
 		if denial.rank > closest.rank {
 			closest = denial
 		}
+	}
+	if closest.rank == unknownKey {
+		closest.Issuers = slices.Collect(maps.Values(lackingKey))
 	}
 	return nil, closest
 }
@@ -93,12 +104,16 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	t := parent.trust
 	token := r.Token
 	deny := func(rank denialRank, format string, args ...any) *ExchangeDenial {
-		return &ExchangeDenial{fmt.Errorf(format, args...), t.issuer, rank}
+		return &ExchangeDenial{Reason: fmt.Errorf(format, args...), rank: rank}
 	}
 	switch {
 	case t.issuer == nil || t.issuer.Removed:
 		return deny(otherIssuer, "the issuer of the trust in %s was removed", t.Subject)
 	case r.Issuer != "" && r.Issuer != t.issuer.Name && r.Issuer != t.issuer.Id:
+		if token.Issuer == t.issuer.Url && trust.Match(t.Subject, token.Subject) {
+			return deny(otherIssuerName, "the request names the issuer %s, but the token fits the trust in %s: change or "+
+				"unset %s", r.Issuer, t.issuer.Name, protocol.EnvProviderARN)
+		}
 		return deny(otherIssuer, "the request names the issuer %s, but the user trusts %s", r.Issuer, t.issuer.Name)
 	case token.Issuer != t.issuer.Url:
 		return deny(otherIssuer, "the token's claim iss is %.200q, but that of the issuer %s is %q",

@@ -24,7 +24,7 @@ func newIssuers(cfg *Config) *issuers {
 		poller: oidc.NewPoller(cfg.Backend, cfg.Now, cfg.Logger),
 		unknownKeys: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "meridian_issuer_unknown_keys_total",
-			Help: "Tokens of a trusted subject that named a key which their issuer does not have, by issuer.",
+			Help: "Tokens of a trusted subject that were rejected because their issuer lacks their key, by issuer.",
 		}, []string{"issuer"}),
 	}
 }
@@ -37,9 +37,17 @@ func (i *issuers) start() {
 
 func (i *issuers) noteUnknownKey(issuer *storepb.Issuer) {
 	i.unknownKeys.WithLabelValues(issuer.Name).Inc()
-	if issuer.KeySet.Url != "" {
-		i.poller.Request(issuer.Id)
+}
+
+// countFailing returns the number of issuers whose keys this node cannot update. A skipped key raises no alert until
+// tokens use it, because only the issuer can remove it.
+func (i *issuers) countFailing() (count int) {
+	for _, problem := range i.poller.Problems() {
+		if !problem.OnlySkipsKeys {
+			count++
+		}
 	}
+	return count
 }
 
 func (i *issuers) close() {
@@ -47,5 +55,5 @@ func (i *issuers) close() {
 	i.running.Wait()
 }
 
-// IssuerProblems returns the issuers whose keys this node cannot update.
+// IssuerProblems returns the issuers whose keys this node cannot update, or partly skips.
 func (s *Server) IssuerProblems() []protocol.IssuerProblem { return s.issuers.poller.Problems() }

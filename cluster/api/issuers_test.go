@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
@@ -59,6 +58,19 @@ func (s *keyServer) source() []string {
 	return []string{"KeysUrl", s.URL + "/keys", "CA", string(ca)}
 }
 
+const unusableKey = `{"kty":"RSA","kid":"small","n":"AQAB","e":"AQAB"}`
+
+// withKey adds a key to a set that is not empty.
+func withKey(set, key string) string { return strings.Replace(set, "[", "["+key+",", 1) }
+
+// newPolledWorkload returns a workload whose issuer the region polls.
+func (h *harness) newPolledWorkload(t *testing.T) (*workload, *keyServer) {
+	w := h.newWorkload(t, podSubject)
+	server := newKeyServer(t, w.key)
+	h.ok(t, "UpdateIssuer", w.named(server.source()...))
+	return w, server
+}
+
 func TestCreateIssuerRejectsBadInput(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := oidctest.NewKey(t, "first")
@@ -76,6 +88,8 @@ func TestCreateIssuerRejectsBadInput(t *testing.T) {
 		{with(uploaded, "Discover", "true"), "exactly one"},
 		{with(uploaded, "CA", polled["CA"]), "CA"},
 		{with(uploaded, "Keys", `{"keys":[]}`), "no signing key"},
+		{with(uploaded, "Keys", `{"keys":[`+unusableKey+`]}`), "has 17 bits"},
+		{with(uploaded, "Keys", withKey(uploaded["Keys"], `{"kty":"oct","k":"AA"}`)), "secret key"},
 		{with(uploaded, "IssuerName", trust.IssuerIDPrefix+strings.Repeat("A", 20)), "id"},
 		{with(uploaded, "IssuerUrl", oidctest.URL+"\n"), "white space"},
 		{with(uploaded, "Audiences", "a, b"), "white space"},
@@ -134,8 +148,8 @@ func TestPollWritesOnlyChangesAndKeepsTheLastGoodKeys(t *testing.T) {
 	poll("")
 	server.keys.Store(nil)
 	poll("502")
-	server.publish(`{"keys":[]}`)
-	poll("no signing key")
+	server.publish(`{"error":"try later"}`)
+	poll("not a JSON Web Key Set")
 	w.newSession(t)
 	if h.Applied() != before {
 		t.Error("a poll without new keys has written to the log")
@@ -155,21 +169,87 @@ func TestPollWritesOnlyChangesAndKeepsTheLastGoodKeys(t *testing.T) {
 	}
 }
 
-func TestUnknownKeyCausesAnEarlyPoll(t *testing.T) {
+func TestUnusableKeyIsReportedAndStopsNoRotation(t *testing.T) {
 	h := newHarness(t, Limits{})
-	w := h.newWorkload(t, podSubject)
-	server := newKeyServer(t, w.key)
-	h.ok(t, "UpdateIssuer", w.named(server.source()...))
-	before := h.Applied()
+	w, server := h.newPolledWorkload(t)
+	withdrawn := w.token(t)
 	w.key = oidctest.NewKey(t, "second")
-	server.publish(oidctest.KeySet(t, w.key))
-	w.exchange(t, exchangeDenied, w.as(otherSubject).token(t)) // a stranger causes no poll
-	w.exchange(t, protocol.CodeServiceUnavailableTemporary, w.token(t))
-	for end := time.Now().Add(time.Minute); h.Applied() == before; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the node has not fetched the new key")
+	published := withKey(oidctest.KeySet(t, w.key), unusableKey)
+	server.publish(published)
+	h.server.issuers.poller.Poll(t.Context(), true)
+	problems := h.server.IssuerProblems()
+	if len(problems) != 1 || !strings.Contains(problems[0].Error, "small") || h.server.issuers.countFailing() != 0 {
+		t.Errorf("the problems are %v, want only the skipped key", problems)
+	}
+	w.newSession(t)
+	w.exchange(t, exchangeDenied, withdrawn)
+	for _, source := range [][]string{server.source(), {"Keys", published}} {
+		says(t, h.ok(t, "UpdateIssuer", w.named(source...)), `"KeyId":["second"]`, `"SkippedKey":["key 1`)
+	}
+}
+
+func TestSetWithoutAUsableKeyWithdrawsAllKeysInThePairAndAfterARestore(t *testing.T) {
+	for _, document := range []string{`{"keys":[]}`, `{"keys":[` + unusableKey + `]}`} {
+		p := newPairedWorld(t, 0)
+		w, server := p.a.newPolledWorkload(t)
+		p.requireReady()
+		backup := p.a.backUp()
+		server.publish(document)
+		p.a.server.issuers.poller.Poll(t.Context(), true)
+		p.requireReady()
+		wantNoKey := func(h *harness) {
+			t.Helper()
+			says(t, h.ok(t, "ListIssuers", nil), `"KeyId":[]`)
+			if h.server.issuers.countFailing() != 1 {
+				t.Errorf("the problems are %v, want one failure", h.server.IssuerProblems())
+			}
+		}
+		wantNoKey(p.a.harness)
+		wantNoKey(p.b.harness)
+		w.exchange(t, exchangeDenied, w.token(t))
+		w.in(p.b.harness).exchange(t, protocol.CodeServiceUnavailableTemporary, w.token(t)) // the partner cannot poll
+		p.a.fails(t, protocol.CodeInvalidParameter, "UpdateIssuer", w.named(server.source()...))
+		p.a.restore(backup, true)
+		wantNoKey(p.a.harness)
+	}
+}
+
+func TestTokenWithANewKeyWorksAtTheFirstTry(t *testing.T) {
+	h := newHarness(t, Limits{})
+	for _, ids := range []struct{ old, published, inToken string }{
+		{"a", "b", "b"}, {"a", "a", "a"}, {"", "", ""}, {"a", "b", ""}, {"", "", "b"},
+	} {
+		w, server := h.newPolledWorkload(t)
+		server.publish(oidctest.KeySet(t, oidctest.NewKey(t, ids.old)))
+		h.ok(t, "UpdateIssuer", w.named(server.source()...))
+		w.key = oidctest.NewKey(t, ids.published)
+		server.publish(oidctest.KeySet(t, w.key))
+		w.key.ID = ids.inToken
+		before := server.requests.Load()
+		w.exchange(t, exchangeDenied, w.as(otherSubject).token(t)) // a stranger causes no poll
+		w.newSession(t)
+		if polls := server.requests.Load() - before; polls != 1 {
+			t.Errorf("%+v: got %d polls, want 1", ids, polls)
 		}
 	}
+}
+
+func TestNewKeyIsSoughtAtEachIssuerThatFitsTheToken(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w, _ := h.newPolledWorkload(t)
+	twin, server := h.newPolledWorkload(t)
+	h.ok(t, "AddUserTrust", w.named("Issuer", twin.issuer))
+	w.key = oidctest.NewKey(t, "second")
+	server.publish(oidctest.KeySet(t, w.key))
+	w.newSession(t)
+}
+
+func TestUnknownKeyIsATemporaryErrorWhileTheIssuerIsDown(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w, server := h.newPolledWorkload(t)
+	server.keys.Store(nil)
+	token := oidctest.NewKey(t, "second").Sign(t, oidctest.Claims(podSubject, h.clock.now()))
+	w.exchange(t, protocol.CodeServiceUnavailableTemporary, token)
 	w.newSession(t)
 }
 

@@ -79,9 +79,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	for _, c := range []prometheus.Collector{
 		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport}, pairCollector{s},
 		s.issuers.unknownKeys,
-		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", func() int {
-			return len(s.IssuerProblems())
-		}),
+		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", s.issuers.countFailing),
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),

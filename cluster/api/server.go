@@ -82,6 +82,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Users:            users,
 		Replicas:         s.replication.service,
 		UnknownIssuerKey: s.issuers.noteUnknownKey,
+		RefreshIssuers:   s.issuers.poller.Refresh,
 		Audit:            cfg.Audit,
 		Now:              cfg.Now,
 		Logger:           cfg.Logger,

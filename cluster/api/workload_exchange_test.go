@@ -151,7 +151,7 @@ func TestExchangeRejectsBadTokens(t *testing.T) {
 		{"another subject", w.as(podSubject + "2").token(t), exchangeDenied, "but the user trusts", nil},
 		{"another issuer's key", twin.token(t), exchangeDenied, "signature", nil},
 		{
-			"another issuer by name", twin.token(t), exchangeDenied, "names the issuer",
+			"another issuer by name", twin.token(t), exchangeDenied, "unset " + protocol.EnvProviderARN,
 			[]string{"OIDCProviderArn", protocol.ProviderARN(h.account, twin.issuer)},
 		},
 		{"unknown key", oidctest.NewKey(t, "new").Sign(t, oidctest.Claims(podSubject, now)), exchangeDenied, "no key with", nil},

@@ -34,11 +34,11 @@ func TestForgedKeyOfAnIssuerWorksInNoRegion(t *testing.T) {
 	p := newPairedWorld(t, 0)
 	w := p.a.newWorkload(t, podSubject)
 	forged := oidctest.NewKey(t, "forged")
-	keys, err := oidc.ParseKeys([]byte(oidctest.KeySet(t, forged)))
+	set, err := oidc.ParseKeys([]byte(oidctest.KeySet(t, forged)))
 	p.must(err)
 	p.a.forgeIssuer(func(issuer *storepb.Issuer) {
-		keys[0].Mac = issuer.KeySet.Keys[0].Mac
-		issuer.KeySet.Keys = append(issuer.KeySet.Keys, keys[0])
+		set.Keys[0].Mac = issuer.KeySet.Keys[0].Mac
+		issuer.KeySet.Keys = append(issuer.KeySet.Keys, set.Keys[0])
 	})
 	p.requireReady()
 	far := &userTransfer{here: p.a.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}

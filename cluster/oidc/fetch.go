@@ -38,7 +38,7 @@ func CheckURL(text string) error {
 
 // Fetch returns the keys at the URL of an issuer's key set. It follows no redirect, and uses the HTTP proxy that the
 // environment names.
-func Fetch(ctx context.Context, issuer *storepb.Issuer) ([]*storepb.IssuerKey, error) {
+func Fetch(ctx context.Context, issuer *storepb.Issuer) (*KeySet, error) {
 	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
 	defer cancel()
 	set := issuer.KeySet

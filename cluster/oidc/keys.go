@@ -3,98 +3,112 @@ package oidc
 import (
 	"bytes"
 	"cmp"
-	"crypto/rsa"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/go-jose/go-jose/v4"
+	"strings"
 
 	"meridian/store/storepb"
 	"meridian/store/trust"
 )
 
-// minRSABits is the size of the smallest RSA key. The library limits the largest, and with it the cost of an exchange.
-const minRSABits = 2048
+// maxSkippedLines limits how many skipped keys are described, because a document can hold thousands.
+const maxSkippedLines = 10
 
-// publicMembers are the members of a JSON Web Key that define a public key. Certificates are left out, because nothing
-// relies on them.
-type publicMembers struct {
-	Type  string `json:"kty"`
-	Curve string `json:"crv,omitempty"`
-	N     string `json:"n,omitempty"`
-	E     string `json:"e,omitempty"`
-	X     string `json:"x,omitempty"`
-	Y     string `json:"y,omitempty"`
+// KeySet is the content of a well-formed JSON Web Key Set.
+type KeySet struct {
+	// Keys are the usable keys for RS256 and ES256, in a fixed order. There may be none.
+	Keys []*storepb.IssuerKey
+	// Skipped says which signing keys are unusable, and why. Keys for other purposes, such as encryption, are not
+	// listed.
+	Skipped []string
+
+	hasSecret bool
 }
 
-type webKey struct {
-	publicMembers
-	ID        string `json:"kid"`
-	Use       string `json:"use"`
-	Algorithm string `json:"alg"`
-	Private   string `json:"d"`
-	Symmetric string `json:"k"`
-}
-
-// ParseKeys returns the keys for RS256 and ES256 in a JSON Web Key Set, in a fixed order. It skips keys for other
-// algorithms, and fails if none is left. Its errors never quote the document, which may hold a secret by mistake.
-func ParseKeys(document []byte) (keys []*storepb.IssuerKey, _ error) {
-	var set struct {
-		Keys []webKey `json:"keys"`
+// ParseKeys reads a JSON Web Key Set. It skips the keys that it cannot use, as RFC 7517 advises in section 5, and
+// fails only if the document is no such set. It quotes nothing but key ids, because the document may hold a secret by
+// mistake.
+func ParseKeys(document []byte) (*KeySet, error) {
+	var listed struct {
+		Keys []json.RawMessage `json:"keys"`
 	}
-	if json.Unmarshal(document, &set) != nil || set.Keys == nil {
+	document = bytes.TrimPrefix(document, []byte("\uFEFF"))
+	if json.Unmarshal(document, &listed) != nil || listed.Keys == nil {
 		return nil, errors.New(`it is not a JSON Web Key Set, which has the form {"keys": [...]}`)
 	}
-	for i, k := range set.Keys {
+	set := new(KeySet)
+	unusable := 0
+	for i, text := range listed.Keys {
+		key, err := parseWebKey(text)
 		switch {
-		case k.Private != "" || k.Symmetric != "":
-			return nil, fmt.Errorf("its key %d is a secret key: use only public keys", i+1)
-		case !k.isSupported():
-			continue
+		case err == nil:
+			set.Keys = append(set.Keys, key)
+		case !errors.Is(err, errOtherPurpose):
+			set.hasSecret = set.hasSecret || errors.Is(err, errSecretKey)
+			unusable++
+			if unusable <= maxSkippedLines {
+				set.Skipped = append(set.Skipped, fmt.Sprintf("%s %v", keyLabel(i, key.Id), err))
+			}
 		}
-		public, err := k.encode()
-		if err != nil {
-			return nil, fmt.Errorf("its key %d %w", i+1, err)
-		}
-		keys = append(keys, &storepb.IssuerKey{Id: k.ID, Public: public})
 	}
+	if unusable > maxSkippedLines {
+		set.Skipped = append(set.Skipped, fmt.Sprintf("%d more cannot be used", unusable-maxSkippedLines))
+	}
+	slices.SortFunc(set.Keys, compareKeys)
+	return set, nil
+}
+
+// ParseUploadedKeys is like ParseKeys, but also rejects a set with a secret key, because the wrong file was uploaded.
+func ParseUploadedKeys(document []byte) (*KeySet, error) {
+	set, err := ParseKeys(document)
+	if err == nil && set.hasSecret {
+		return nil, errors.New("it contains a secret key: use only public keys")
+	}
+	return set, err
+}
+
+func keyLabel(index int, id string) string {
+	if id == "" {
+		return fmt.Sprintf("key %d", index+1)
+	}
+	return fmt.Sprintf("key %d (%.64q)", index+1, id)
+}
+
+func compareKeys(a, b *storepb.IssuerKey) int {
+	return cmp.Or(cmp.Compare(a.Id, b.Id), bytes.Compare(a.Public, b.Public))
+}
+
+// CheckCount returns an error if the set has no usable key, or more than an issuer can store.
+func (s *KeySet) CheckCount() error {
+	const none = "the set has no signing key for RS256 or ES256"
 	switch {
-	case len(keys) == 0:
-		return nil, errors.New("it has no signing key for RS256 or ES256")
-	case len(keys) > trust.MaxKeys:
-		return nil, fmt.Errorf("it has more than %d keys", trust.MaxKeys)
+	case len(s.Keys) > trust.MaxKeys:
+		return fmt.Errorf("the set has more than %d keys", trust.MaxKeys)
+	case len(s.Keys) > 0:
+		return nil
+	case len(s.Skipped) > 0:
+		return errors.New(none + ": " + strings.Join(s.Skipped, "; "))
 	}
-	slices.SortFunc(keys, func(a, b *storepb.IssuerKey) int {
-		return cmp.Or(cmp.Compare(a.Id, b.Id), bytes.Compare(a.Public, b.Public))
-	})
-	return keys, nil
+	return errors.New(none)
 }
 
-func (k *webKey) isSupported() bool {
-	algorithm := jose.RS256
-	if k.Type == "EC" && k.Curve == "P-256" {
-		algorithm = jose.ES256
-	} else if k.Type != "RSA" {
-		return false
+// limit skips the keys that an issuer cannot store. It prefers the keys that are stored already, which may be in use.
+func (s *KeySet) limit(stored []*storepb.IssuerKey) {
+	excess := len(s.Keys) - trust.MaxKeys
+	if excess <= 0 {
+		return
 	}
-	return (k.Use == "" || k.Use == "sig") && (k.Algorithm == "" || k.Algorithm == string(algorithm))
-}
-
-// encode returns the key as a DER SubjectPublicKeyInfo.
-func (k *webKey) encode() ([]byte, error) {
-	members, _ := json.Marshal(k.publicMembers) // cannot fail for strings
-	var parsed jose.JSONWebKey
-	if parsed.UnmarshalJSON(members) != nil || !parsed.Valid() {
-		return nil, fmt.Errorf("is malformed, or has more than %d bits", jose.MaxRSAModulusBits)
+	var known, added []*storepb.IssuerKey
+	for _, k := range s.Keys {
+		if slices.ContainsFunc(stored, func(other *storepb.IssuerKey) bool { return compareKeys(k, other) == 0 }) {
+			known = append(known, k)
+		} else {
+			added = append(added, k)
+		}
 	}
-	if key, ok := parsed.Key.(*rsa.PublicKey); ok && key.N.BitLen() < minRSABits {
-		return nil, fmt.Errorf("has %d bits, but must have at least %d", key.N.BitLen(), minRSABits)
-	}
-	if len(k.ID) > trust.MaxKeyIDBytes {
-		return nil, fmt.Errorf("has an id of more than %d bytes", trust.MaxKeyIDBytes)
-	}
-	return x509.MarshalPKIXPublicKey(parsed.Key)
+	s.Keys = slices.Concat(known, added)[:trust.MaxKeys]
+	slices.SortFunc(s.Keys, compareKeys)
+	s.Skipped = append(s.Skipped, fmt.Sprintf("the set exceeds the limit of %d keys by %d", trust.MaxKeys, excess))
 }

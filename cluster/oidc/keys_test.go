@@ -1,9 +1,12 @@
 package oidc
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
 	"crypto/x509"
 	"encoding/base64"
 	"fmt"
+	"math/big"
 	"slices"
 	"strings"
 	"testing"
@@ -21,43 +24,137 @@ func rsaKey(bits int, more string) string {
 
 func keySet(keys ...string) string { return `{"keys":[` + strings.Join(keys, ",") + `]}` }
 
-func TestParseKeys(t *testing.T) {
-	const secret = "c2VjcmV0IHZhbHVl"
-	good := rsaKey(minRSABits, "")
-	withID := func(size int) string { return rsaKey(minRSABits, `,"kid":"`+strings.Repeat("k", size)+`"`) }
-	skipped := []string{
-		rsaKey(minRSABits, `,"use":"enc"`),
-		rsaKey(minRSABits, `,"alg":"PS256"`),
-		`{"kty":"EC","crv":"P-384"}`,
-		`{"kty":"OKP","crv":"Ed25519"}`,
+// p256Point returns a point on P-256 whose x starts with a zero byte.
+func p256Point(t *testing.T) (x, y []byte) {
+	private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), big.NewInt(379).FillBytes(make([]byte, p256Bytes)))
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, tt := range []struct {
-		document string
-		count    int
-		problem  string
-	}{
-		{document: keySet(good, rsaKey(4096, "")), count: 2},
-		{document: keySet(rsaKey(minRSABits, `,"x5c":["not a certificate"]`)), count: 1},
-		{document: keySet(append(skipped, good)...), count: 1},
-		{document: keySet(withID(trust.MaxKeyIDBytes)), count: 1},
-		{document: keySet(slices.Repeat([]string{good}, trust.MaxKeys)...), count: trust.MaxKeys},
-		{document: keySet(slices.Repeat([]string{good}, trust.MaxKeys+1)...), problem: "more than 32 keys"},
-		{document: keySet(withID(trust.MaxKeyIDBytes + 1)), problem: "an id of more than"},
-		{document: keySet(skipped...), problem: "no signing key"},
-		{document: keySet(good, rsaKey(minRSABits-1, "")), problem: "key 2 has 2047 bits"},
-		{document: keySet(rsaKey(4097, "")), problem: "more than 4096 bits"},
-		{document: keySet(rsaKey(minRSABits, `,"d":"`+secret+`"`)), problem: "secret key"},
-		{document: keySet(good, `{"kty":"oct","k":"`+secret+`"}`), problem: "secret key"},
-		{document: keySet(`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`), problem: "malformed"},
-		{document: good, problem: "not a JSON Web Key Set"},
-		{document: secret, problem: "not a JSON Web Key Set"},
+	point, err := private.PublicKey.Bytes()
+	if err != nil || point[1] != 0 {
+		t.Fatalf("got the point %x and the error %v", point, err)
+	}
+	return point[1 : 1+p256Bytes], point[1+p256Bytes:]
+}
+
+func ecKey(encoding *base64.Encoding, x, y []byte, more string) string {
+	encode := encoding.EncodeToString
+	return fmt.Sprintf(`{"kty":"EC","crv":"P-256","x":%q,"y":%q%s}`, encode(x), encode(y), more)
+}
+
+func mustParse(t *testing.T, document string) *KeySet {
+	t.Helper()
+	set, err := ParseKeys([]byte(document))
+	if err != nil {
+		t.Fatalf("%.60s…: %v", document, err)
+	}
+	return set
+}
+
+func TestUnusableKeyIsSkippedAndReported(t *testing.T) {
+	const secret = "c2VjcmV0IHZhbHVl"
+	good := rsaKey(minRSABits, `,"kid":"`+strings.Repeat("k", trust.MaxKeyIDBytes)+`"`)
+	for key, want := range map[string]string{
+		rsaKey(minRSABits-1, `,"kid":"small"`):         `key 1 ("small") has 2047 bits`,
+		rsaKey(maxRSABits+1, ""):                       "key 1 has 4097 bits",
+		strings.Replace(good, "kkk", "kkkk", 1):        "an id of more than",
+		strings.Replace(good, "AQAB", "AQAA", 1):       "malformed",
+		strings.Replace(good, "AQAB", "AQ", 1):         "malformed",
+		strings.Replace(good, "AQAB", "gAAAAQ", 1):     "malformed",
+		strings.Replace(good, "AQAB", "?", 1):          "malformed",
+		rsaKey(minRSABits, `,"kid":7`):                 "malformed",
+		`{"kty":"RSA","x5c":["AA=="]}`:                 "malformed",
+		`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`: "malformed",
+		`"text"`:                                     "malformed",
+		`null`:                                       "not for RS256 or ES256",
+		rsaKey(minRSABits, `,"alg":"PS256"`):         "not for RS256 or ES256",
+		`{"kty":"EC","crv":"P-384"}`:                 "not for RS256 or ES256",
+		`{"kty":"OKP","crv":"Ed25519"}`:              "not for RS256 or ES256",
+		rsaKey(minRSABits, `,"d":"`+secret+`"`):      "secret key",
+		`{"kid":7,"kty":"oct","k":"` + secret + `"}`: "secret key",
 	} {
-		keys, err := ParseKeys([]byte(tt.document))
-		text := fmt.Sprint(err)
-		if len(keys) != tt.count || (err == nil) != (tt.problem == "") || !strings.Contains(text, tt.problem) ||
-			strings.Contains(text, secret) {
-			t.Errorf("%.60s…: got %d keys and the error %v; want %d and %q", tt.document, len(keys), err, tt.count, tt.problem)
+		document := keySet(key, good, rsaKey(maxRSABits, ""))
+		set := mustParse(t, document)
+		report := fmt.Sprint(set.Skipped)
+		if len(set.Keys) != 2 || len(set.Skipped) != 1 || !strings.Contains(report, want) || strings.Contains(report, secret) {
+			t.Errorf("%.60s…: got %d keys and the report %s; want 2 and %q", key, len(set.Keys), report, want)
 		}
+		if _, err := ParseUploadedKeys([]byte(document)); (err != nil) != (want == "secret key") {
+			t.Errorf("%.60s…: the upload has the error %v", key, err)
+		}
+		if err := mustParse(t, keySet(key)).CheckCount(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.60s…: alone, it has the error %v; want %q", key, err, want)
+		}
+	}
+	many := mustParse(t, keySet(slices.Repeat([]string{"0"}, 1000)...)).Skipped
+	if len(many) != maxSkippedLines+1 || !strings.HasPrefix(many[maxSkippedLines], "990 more") {
+		t.Errorf("1000 unusable keys have the report %q", many)
+	}
+}
+
+func TestOnlyAKeySetIsParsed(t *testing.T) {
+	for _, document := range []string{"", "{}", "[]", `{"keys":null}`, `{"keys":{}}`, `{"keys":[`, "<html>", rsaKey(2048, "")} {
+		if set, err := ParseKeys([]byte(document)); err == nil {
+			t.Errorf("%.60q: got %v, want an error", document, set)
+		}
+	}
+}
+
+func TestSetsAsIssuersPublishThem(t *testing.T) {
+	x, y := p256Point(t)
+	const certificate = `,"x5c":["TUlJQw=="],"x5t":"dGh1bWI=","x5t#S256":"dGh1bWI"`
+	for issuer, document := range map[string]string{
+		"Dex": keySet(rsaKey(2048, `,"use":"sig","kid":"a","alg":"RS256"`)),
+		"Keycloak": keySet(
+			rsaKey(2048, `,"kid":"b","alg":"RSA-OAEP","use":"enc"`+certificate),
+			rsaKey(2048, `,"kid":"a","alg":"RS256","use":"sig"`+certificate)),
+		"Entra": keySet(rsaKey(2048, `,"use":"sig","kid":"a"`+certificate+
+			`,"cloud_instance_name":"login.test","issuer":"https://login.test/{tenantid}/v2.0"`)),
+		"SPIRE's discovery provider": keySet(ecKey(base64.RawURLEncoding, x, y, `,"kid":"a","alg":"ES256"`)),
+		"SPIRE's bundle": `{"spiffe_sequence":3,` + keySet(
+			ecKey(base64.RawURLEncoding, x, y, `,"use":"x509-svid"`+certificate),
+			ecKey(base64.RawURLEncoding, x, y, `,"use":"jwt-svid","kid":"a"`))[1:],
+		"a file with a byte order mark": "\uFEFF" + keySet(rsaKey(2048, `,"kid":"a"`)),
+	} {
+		if set := mustParse(t, document); len(set.Keys) != 1 || set.Keys[0].Id != "a" || set.Skipped != nil {
+			t.Errorf("%s: got the keys %v and the report %q; want only the key a", issuer, set.Keys, set.Skipped)
+		}
+	}
+}
+
+func TestEncodingsOfANumberGiveTheSameKey(t *testing.T) {
+	x, y := p256Point(t)
+	modulus := slices.Repeat([]byte{0xff}, minRSABits/8)
+	want := mustParse(t, keySet(rsaKey(minRSABits, ""), ecKey(base64.RawURLEncoding, x, y, ""))).Keys
+	for _, encoding := range []*base64.Encoding{base64.URLEncoding, base64.StdEncoding, base64.RawStdEncoding} {
+		for _, zeros := range [][]byte{nil, {0}} {
+			set := mustParse(t, keySet(
+				fmt.Sprintf(`{"kty":"RSA","e":"AAEAAQ==","n":%q}`, encoding.EncodeToString(slices.Concat(zeros, modulus))),
+				ecKey(encoding, x[1:], slices.Concat(zeros, y), "")))
+			if len(want) != 2 || slices.CompareFunc(set.Keys, want, compareKeys) != 0 {
+				t.Errorf("got the keys %v and the report %q; want %v", set.Keys, set.Skipped, want)
+			}
+		}
+	}
+}
+
+func TestOversizedSetKeepsTheStoredKeysThatItStillHas(t *testing.T) {
+	var keys []string
+	for i := range trust.MaxKeys + 2 {
+		keys = append(keys, rsaKey(minRSABits, fmt.Sprintf(`,"kid":"%02d"`, i)))
+	}
+	full := mustParse(t, keySet(keys[2:]...))
+	full.limit(nil)
+	if err := full.CheckCount(); err != nil || full.Skipped != nil {
+		t.Errorf("a full set has the error %v and the report %q", err, full.Skipped)
+	}
+	set := mustParse(t, keySet(slices.Delete(keys, 2, 3)...))
+	if set.CheckCount() == nil {
+		t.Error("an oversized set can be uploaded")
+	}
+	set.limit(full.Keys)
+	if set.Keys[0].Id != "00" || slices.CompareFunc(set.Keys[1:], full.Keys[1:], compareKeys) != 0 || len(set.Skipped) != 1 {
+		t.Errorf("got the keys %v and the report %q; want 00, and 03 to 33", set.Keys, set.Skipped)
 	}
 }
 
@@ -65,9 +162,8 @@ func TestParseKeys(t *testing.T) {
 func TestParseKeysIgnoresTheOrder(t *testing.T) {
 	a := oidctest.NewKey(t, "a")
 	b := oidctest.NewKey(t, "b")
-	keys, err := ParseKeys([]byte(oidctest.KeySet(t, b, a)))
-	if err != nil || keys[0].Id != "a" || keys[1].Id != "b" {
-		t.Errorf("got %v and the error %v", keys, err)
+	if keys := mustParse(t, oidctest.KeySet(t, b, a)).Keys; keys[0].Id != "a" || keys[1].Id != "b" {
+		t.Errorf("got %v", keys)
 	}
 }
 
@@ -76,11 +172,15 @@ func FuzzParseKeys(f *testing.F) {
 	f.Add(keySet(rsaKey(minRSABits, `,"kid":"a","alg":"RS256","use":"sig"`)))
 	f.Add(keySet(`{"kty":"RSA","n":"","e":""}`))
 	f.Fuzz(func(t *testing.T, document string) {
-		keys, err := ParseKeys([]byte(document))
-		if (err == nil) != (len(keys) > 0) || len(keys) > trust.MaxKeys {
-			t.Fatalf("got %d keys and the error %v", len(keys), err)
+		set, err := ParseKeys([]byte(document))
+		if err != nil {
+			return
 		}
-		for _, k := range keys {
+		set.limit(nil)
+		if len(set.Keys) > trust.MaxKeys {
+			t.Fatalf("got %d keys", len(set.Keys))
+		}
+		for _, k := range set.Keys {
 			if _, err := x509.ParsePKIXPublicKey(k.Public); err != nil {
 				t.Errorf("an accepted key cannot be used: %v", err)
 			}

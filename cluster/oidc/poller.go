@@ -3,9 +3,12 @@ package oidc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,18 +16,17 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/fairshare"
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/trust"
 )
 
-const (
-	// PollInterval is the time between two polls of an issuer's keys.
-	PollInterval = time.Minute
-	// minPause separates the polls that unknown key ids cause, because anybody can send such a token.
-	minPause = 5 * time.Second
-)
+// PollInterval is the time between two polls of an issuer's keys.
+const PollInterval = time.Minute
+
+// errConflict means that root or another poll has changed an issuer during a poll.
+var errConflict = errors.New("the issuer was changed during the poll")
 
 // Region gives access to the region's state through one node. *cluster.Node implements it.
 type Region interface {
@@ -34,44 +36,64 @@ type Region interface {
 	LeaderTerm() context.Context
 }
 
-// Poller keeps the keys of the issuers that have a URL up to date. It writes only changes, and keeps the last keys after
-// a failure. The leader polls all issuers. Any node polls one after a token with an unknown key id, until that succeeds.
+// Poller keeps the keys of the issuers that have a URL up to date. It writes only changes, and keeps the last keys
+// after a failure. The leader polls all issuers. Any node polls one after a token with an unknown key, and continues
+// while it has a problem to report.
 type Poller struct {
 	region Region
 	now    func() time.Time
 	logger *slog.Logger
-	wake   chan struct{}
+	early  *earlyPolls
 
-	mu        sync.Mutex
-	requested map[string]bool    // by issuer id
-	failures  map[string]failure // likewise
+	mu       sync.Mutex
+	problems map[string]pollProblem // by issuer id
 }
 
-// failure is why the last polls of an issuer have failed.
-type failure struct {
-	revision uint64 // of the issuer; any later change is a success of root or of another node
-	since    time.Time
-	text     string
+// pollProblem is the problem of the last poll of an issuer.
+type pollProblem struct {
+	protocol.IssuerProblem
+	setMs    int64  // of the key set that was polled
+	revision uint64 // of the issuer if the poll has failed, and otherwise 0
+}
+
+// appliesTo reports whether the problem is still current. Root ends any problem by setting the keys or their URL, and a
+// change by another node also ends a failure.
+func (p pollProblem) appliesTo(issuer *storepb.Issuer) bool {
+	return p.Error != "" && p.setMs == issuer.KeySet.SetMs && (p.revision == 0 || p.revision == issuer.Revision)
 }
 
 // NewPoller returns a Poller that does nothing until Run or Poll is called.
 func NewPoller(region Region, now func() time.Time, logger *slog.Logger) *Poller {
-	return &Poller{region: region, now: now, logger: logger, wake: make(chan struct{}, 1), requested: map[string]bool{}}
+	p := &Poller{region: region, now: now, logger: logger, problems: map[string]pollProblem{}}
+	p.early = newEarlyPolls(p.pollIssuer)
+	return p
 }
 
-// Request asks for an early poll of an issuer. It does not block.
-func (p *Poller) Request(issuerID string) {
-	p.mu.Lock()
-	p.requested[issuerID] = true
-	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
+// Refresh waits for the next permitted poll of the issuers, on behalf of a client address. It reports whether the
+// region then has the current keys of all of them. It needs Run.
+func (p *Poller) Refresh(ctx context.Context, owner fairshare.Owner, issuers []*storepb.Issuer) bool {
+	var pair *storepb.Pair
+	err := p.region.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
+		pair, err = v.Pair()
+		return err
+	})
+	if err != nil { // the node reports that elsewhere
+		return false
 	}
+	var ids []string
+	for _, issuer := range issuers {
+		if trust.IsPolledIn(issuer, pair) {
+			ids = append(ids, issuer.Id)
+		}
+	}
+	return p.early.await(ctx, owner, ids) && len(ids) == len(issuers)
 }
 
 // Run polls until ctx is done.
 func (p *Poller) Run(ctx context.Context) {
+	var early sync.WaitGroup
+	defer early.Wait()
+	early.Go(func() { p.early.run(ctx) })
 	ticker := time.NewTicker(PollInterval)
 	defer ticker.Stop()
 	for {
@@ -80,58 +102,84 @@ func (p *Poller) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 			p.Poll(ctx, p.region.LeaderTerm() != nil)
-		case <-p.wake:
-			p.Poll(ctx, false)
-			_ = wait.Sleep(ctx, minPause, nil) // the loop checks ctx
 		}
 	}
 }
 
-// Poll polls all issuers, or only those that were requested or have failed. It does nothing while the node cannot read the
-// state. It must not be called concurrently.
+// Poll polls all issuers, or only those that had a problem. It does nothing while the node cannot read the state.
 func (p *Poller) Poll(ctx context.Context, all bool) {
 	issuers, pair, err := p.read(ctx, cluster.ReadOptions{AtOnce: true})
 	if err != nil { // the node reports that elsewhere
 		return
 	}
-	p.mu.Lock()
-	requested := maps.Clone(p.requested)
-	clear(p.requested)
-	earlier := p.failures
-	p.mu.Unlock()
-
-	results := make([]error, len(issuers))
+	isPolled := map[string]bool{}
+	for _, issuer := range issuers {
+		isPolled[issuer.Id] = trust.IsPolledIn(issuer, pair)
+	}
 	var polls sync.WaitGroup
-	for i, issuer := range issuers {
-		_, hasFailed := earlier[issuer.Id]
-		if trust.IsPolledIn(issuer, pair) && (all || hasFailed || requested[issuer.Id]) {
-			polls.Go(func() { results[i] = p.update(ctx, issuer) })
-		}
-	}
-	polls.Wait()
-
-	failures := map[string]failure{}
-	for i, issuer := range issuers {
-		if results[i] != nil && ctx.Err() == nil {
-			failures[issuer.Id] = p.noteFailure(issuer, earlier[issuer.Id], results[i])
-		}
-	}
+	defer polls.Wait()
 	p.mu.Lock()
-	p.failures = failures
-	p.mu.Unlock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.problems, func(id string, _ pollProblem) bool { return !isPolled[id] })
+	for _, issuer := range issuers {
+		_, hasProblem := p.problems[issuer.Id]
+		if isPolled[issuer.Id] && (all || hasProblem) {
+			polls.Go(func() { p.pollIssuer(ctx, issuer.Id) })
+		}
+	}
 }
 
-// noteFailure logs an error, unless it repeats the last one.
-func (p *Poller) noteFailure(issuer *storepb.Issuer, last failure, err error) failure {
-	if last.revision != issuer.Revision {
-		last = failure{revision: issuer.Revision, since: p.now()}
+// pollIssuer polls an issuer, and reports whether that has succeeded. If another poll stores its keys first, it polls
+// once more, because those keys may be the older ones.
+func (p *Poller) pollIssuer(ctx context.Context, id string) bool {
+	for range 2 {
+		issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
+		i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })
+		if err != nil || i < 0 || !trust.IsPolledIn(issuers[i], pair) {
+			return false
+		}
+		set, err := p.update(ctx, issuers[i])
+		if ctx.Err() == nil && !errors.Is(err, errConflict) {
+			p.noteResult(issuers[i], set, err)
+			return err == nil
+		}
 	}
-	if last.text != err.Error() {
-		last.text = err.Error()
+	return false
+}
+
+// noteResult keeps the problem of a poll, if it had one, and logs it unless it repeats the last one.
+func (p *Poller) noteResult(issuer *storepb.Issuer, set *KeySet, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	problem := pollProblem{setMs: issuer.KeySet.SetMs}
+	switch {
+	case err != nil:
+		problem.Error = err.Error()
+		problem.revision = issuer.Revision
+	case len(set.Keys) == 0:
+		problem.Error = set.CheckCount().Error()
+	case len(set.Skipped) > 0:
+		problem.Error = strings.Join(set.Skipped, "; ")
+		problem.OnlySkipsKeys = true
+	default:
+		delete(p.problems, issuer.Id)
+		return
+	}
+	last := p.problems[issuer.Id]
+	problem.Since = p.now()
+	if last.appliesTo(issuer) && last.OnlySkipsKeys == problem.OnlySkipsKeys {
+		problem.Since = last.Since
+	}
+	p.problems[issuer.Id] = problem
+	switch {
+	case last.appliesTo(issuer) && last.Error == problem.Error:
+	case problem.OnlySkipsKeys:
+		p.logger.Warn("some keys of an issuer are skipped",
+			"event", "issuer.keys_skipped", "issuer", issuer.Name, "error", problem.Error)
+	default:
 		p.logger.Warn("cannot update the keys of an issuer",
-			"event", "issuer.poll_failed", "issuer", issuer.Name, "error", last.text)
+			"event", "issuer.poll_failed", "issuer", issuer.Name, "error", problem.Error)
 	}
-	return last
 }
 
 func (p *Poller) read(
@@ -152,50 +200,55 @@ func (p *Poller) read(
 	return issuers, pair, nil
 }
 
-// update fetches an issuer's keys, and stores them if they have changed.
-func (p *Poller) update(ctx context.Context, old *storepb.Issuer) error {
-	keys, err := Fetch(ctx, old)
+// update fetches an issuer's keys, and stores them if they have changed, even if none is left.
+func (p *Poller) update(ctx context.Context, old *storepb.Issuer) (*KeySet, error) {
+	set, err := Fetch(ctx, old)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	set.limit(old.KeySet.Keys)
 	issuer := proto.CloneOf(old)
-	issuer.KeySet.Keys = keys
+	issuer.KeySet.Keys = set.Keys
 	if err := SetMACs(p.region, issuer); err != nil || proto.Equal(old, issuer) {
-		return err
+		return set, err
 	}
 	issuer.KeySet.FetchedMs = max(p.now().UnixMilli(), old.KeySet.FetchedMs+1)
-	set := &storepb.SetIssuer{Issuer: issuer}
-	result, err := p.region.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetIssuer{SetIssuer: set}})
+	body := &storepb.Command_SetIssuer{SetIssuer: &storepb.SetIssuer{Issuer: issuer}}
+	result, err := p.region.Propose(ctx, &storepb.Command{Body: body})
 	switch {
 	case err != nil:
-		return fmt.Errorf("storing the new keys: %w", err)
-	case result.Code == storepb.Code_OK:
-		p.logger.Info("the keys of an issuer have changed", "event", "issuer.keys_changed", "issuer", issuer.Name)
-	case result.Code != storepb.Code_OVERTAKEN: // root or another node came first
-		return fmt.Errorf("storing the new keys: %s %s", result.Code, result.What)
+		return nil, fmt.Errorf("storing the new keys: %w", err)
+	case result.Code == storepb.Code_OVERTAKEN:
+		return nil, errConflict
+	case result.Code != storepb.Code_OK:
+		return nil, fmt.Errorf("storing the new keys: %s %s", result.Code, result.What)
 	}
-	return nil
+	p.logger.Info("the keys of an issuer have changed", "event", "issuer.keys_changed", "issuer", issuer.Name)
+	return set, nil
 }
 
-// Problems returns the issuers whose keys this node cannot update, and those that have none. It needs no leader, and
-// returns nothing while the node has no state or is sealed.
+// Problems returns the issuers whose keys this node cannot update or partly skips, and those that have none. It needs
+// no leader, and returns nothing while the node has no state or is sealed.
 func (p *Poller) Problems() []protocol.IssuerProblem {
 	issuers, _, _ := p.read(context.Background(), cluster.ReadOptions{Stale: true})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var problems []protocol.IssuerProblem
 	for _, issuer := range issuers {
-		problem := protocol.IssuerProblem{ID: issuer.Id, Name: issuer.Name}
-		if f := p.failures[issuer.Id]; f.revision == issuer.Revision {
-			problem.Error = f.text
-			problem.Since = f.since
-		} else if issuer.KeySet.Suspended && issuer.KeySet.Url != "" {
+		var problem protocol.IssuerProblem
+		switch last := p.problems[issuer.Id]; {
+		case last.appliesTo(issuer):
+			problem = last.IssuerProblem
+		case issuer.KeySet.Suspended && issuer.KeySet.Url != "":
 			problem.Error = "its URL is not polled, because it was replaced after the backup that was restored"
-		} else if len(issuer.KeySet.Keys) == 0 {
-			problem.Error = "it has no key: a restore or a rejoin found different ones, or its record was forged"
-		} else {
+		case len(issuer.KeySet.Keys) == 0:
+			problem.Error = "it has no key: it publishes no usable one, a restore or a rejoin found different ones, or " +
+				"its record was forged"
+		default:
 			continue
 		}
+		problem.ID = issuer.Id
+		problem.Name = issuer.Name
 		problems = append(problems, problem)
 	}
 	return problems

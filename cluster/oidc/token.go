@@ -23,8 +23,9 @@ const (
 )
 
 var (
-	// ErrUnknownKey matches the error for a token that names a key which its issuer does not have.
-	ErrUnknownKey = errors.New("the issuer has no key with the token's key id")
+	// ErrUnknownKey matches the error for a token that no key of its issuer verifies. The token is forged, or has a new
+	// key: key ids are optional, and some issuers reuse them.
+	ErrUnknownKey = errors.New("the token's key is unknown")
 	// ErrExpired matches the error for a token that is authentic, but has expired.
 	ErrExpired = errors.New("the token has expired")
 )
@@ -88,7 +89,7 @@ func (t *Token) Verify(issuer *storepb.Issuer, now time.Time) error {
 // verifySignature tries the keys that have the token's key id, or all keys if the token has none.
 func (t *Token) verifySignature(keys []*storepb.IssuerKey) error {
 	id := t.signed.Headers[0].KeyID
-	failure := fmt.Errorf("%w, %.100q", ErrUnknownKey, id)
+	failure := fmt.Errorf("%w: the issuer has no key with the id %.100q", ErrUnknownKey, id)
 	for _, k := range keys {
 		if id != "" && k.Id != "" && k.Id != id {
 			continue
@@ -96,7 +97,7 @@ func (t *Token) verifySignature(keys []*storepb.IssuerKey) error {
 		if public, err := x509.ParsePKIXPublicKey(k.Public); err == nil && t.signed.Claims(public) == nil {
 			return nil
 		}
-		failure = errors.New("the token's signature does not match the issuer's key")
+		failure = fmt.Errorf("%w: its signature matches none of the issuer's keys", ErrUnknownKey)
 	}
 	return failure
 }

@@ -18,7 +18,8 @@ func issuerWith(tb testing.TB, keys ...*oidctest.Key) *storepb.Issuer {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return &storepb.Issuer{Url: oidctest.URL, Audiences: []string{oidctest.Audience}, KeySet: &storepb.KeySet{Keys: parsed}}
+	set := &storepb.KeySet{Keys: parsed.Keys}
+	return &storepb.Issuer{Url: oidctest.URL, Audiences: []string{oidctest.Audience}, KeySet: set}
 }
 
 func TestSizeLimitOfTokens(t *testing.T) {

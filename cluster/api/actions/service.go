@@ -52,7 +52,9 @@ type Config struct {
 	Logger            *slog.Logger
 	GenerateKey       func(crypto.Algorithm) (*crypto.PrivateKey, error)
 	Panicked          func()                // called for each recovered panic
-	UnknownIssuerKey  func(*storepb.Issuer) // called for each token that names a key which its issuer does not have
+	UnknownIssuerKey  func(*storepb.Issuer) // called for each token that is rejected because the issuer lacks its key
+	// RefreshIssuers waits for a poll of the issuers, and reports whether their keys are then current.
+	RefreshIssuers func(context.Context, fairshare.Owner, []*storepb.Issuer) bool
 }
 
 // Service runs the calls of one node.

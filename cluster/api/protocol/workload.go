@@ -65,10 +65,12 @@ const (
 	TrustWithoutIssuer = "NoIssuer"
 )
 
-// IssuerProblem says why a node cannot update the keys of an issuer.
+// IssuerProblem says why a node cannot update the keys of an issuer, or skips some of them.
 type IssuerProblem struct {
 	ID    string    `json:"id"`
 	Name  string    `json:"name"`
 	Error string    `json:"error"`
 	Since time.Time `json:"since,omitzero"`
+	// OnlySkipsKeys means that the keys are current, except for the unusable ones that Error names.
+	OnlySkipsKeys bool `json:"only_skips_keys,omitempty"`
 }

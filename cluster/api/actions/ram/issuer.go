@@ -3,6 +3,7 @@ package ram
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -53,18 +54,21 @@ var (
 		{Path: "KeysDate", Type: "timestamp", Note: "when the keys were last set, or changed by a poll"},
 		{Path: "CreateDate", Type: "timestamp"},
 	}
+	changedIssuerFields = nestFields("Issuer", append(slices.Clone(issuerFields), actions.ResponseField{
+		Path: "SkippedKeys.SkippedKey[]", Type: "string", Note: "which signing keys the region cannot use, and why",
+	}))
 )
 
 var createIssuerAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCreateIssuer,
-	Summary: "Adds an issuer of workloads' tokens. It fails if it cannot fetch the keys from their URL.",
+	Summary: "Adds an issuer of workloads' tokens. It fails unless it gets at least one usable key.",
 	Params: append([]actions.ParamSpec{
 		{Name: "IssuerName", Required: true, Max: issuerParam.Max, Punctuation: issuerParam.Punctuation},
 		{Name: "IssuerUrl", Required: true, Max: maxURLChars, Note: "the claim iss of its tokens"},
 		{Name: "Audiences", Required: true, Max: 1024, Note: "comma-separated; a token's claim aud must have one of them"},
 	}, keySourceParams...),
-	ResponseFields: nestFields("Issuer", issuerFields),
+	ResponseFields: changedIssuerFields,
 	Errors: []string{
 		protocol.CodeEntityAlreadyExistsIssuer, protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation,
 	},
@@ -82,7 +86,8 @@ func handleCreateIssuer(ctx context.Context, c *actions.Call) error {
 	if err := checkNewIssuer(issuer); err != nil {
 		return err
 	}
-	if err := setKeys(ctx, c, issuer); err != nil {
+	skipped, err := setKeys(ctx, c, issuer)
+	if err != nil {
 		return err
 	}
 	limitErr := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxIssuers, "issuers")
@@ -91,7 +96,7 @@ func handleCreateIssuer(ctx context.Context, c *actions.Call) error {
 		if len(named) > 0 {
 			return nil, wire.NewError(protocol.CodeEntityAlreadyExistsIssuer, issuer.Name)
 		}
-		writeIssuer(c, issuer)
+		writeIssuer(c, issuer, skipped)
 		return setIssuerCommand(issuer), err
 	})
 }
@@ -118,8 +123,9 @@ func checkNewIssuer(issuer *storepb.Issuer) error {
 	return nil
 }
 
-// setKeys gives an issuer the keys that the request has, or those at the URL that it names.
-func setKeys(ctx context.Context, c *actions.Call, issuer *storepb.Issuer) (err error) {
+// setKeys gives an issuer the keys that the request has, or those at the URL that it names. It describes the keys that
+// it skips, and fails if no key is left.
+func setKeys(ctx context.Context, c *actions.Call, issuer *storepb.Issuer) (skipped []string, err error) {
 	set := &storepb.KeySet{
 		Url:       c.Param(paramKeysURL),
 		Discovery: actions.IsTrue(c.Param(paramDiscover)),
@@ -132,22 +138,36 @@ func setKeys(ctx context.Context, c *actions.Call, issuer *storepb.Issuer) (err 
 	source := paramKeysURL
 	switch {
 	case countFunc([]bool{document != "", set.Url != "", set.Discovery}, func(isSet bool) bool { return isSet }) != 1:
-		return wire.Invalid(paramKeys, "send exactly one of Keys, KeysUrl and Discover")
+		return nil, wire.Invalid(paramKeys, "send exactly one of Keys, KeysUrl and Discover")
 	case len(set.Ca) > trust.MaxCABytes, document != "" && set.Ca != "":
-		return wire.Invalid(paramCA, "it must be PEM certificates for KeysUrl or Discover")
+		return nil, wire.Invalid(paramCA, "it must be PEM certificates for KeysUrl or Discover")
 	case document != "":
-		if set.Keys, err = oidc.ParseKeys([]byte(document)); err != nil {
-			return wire.Invalid(paramKeys, err.Error())
-		}
-		return oidc.SetMACs(c.Config().Backend, issuer)
+		source = paramKeys
 	case set.Discovery:
 		set.Url = oidc.DiscoveryURL(issuer.Url)
 		source = paramDiscover
 	}
-	if set.Keys, err = oidc.Fetch(ctx, issuer); err != nil {
-		return wire.Invalid(source, "the node cannot fetch the keys: "+err.Error())
+	found, err := loadKeys(ctx, issuer, document)
+	if err == nil {
+		err = found.CheckCount()
 	}
-	return oidc.SetMACs(c.Config().Backend, issuer)
+	if err != nil {
+		return nil, wire.Invalid(source, err.Error())
+	}
+	set.Keys = found.Keys
+	return found.Skipped, oidc.SetMACs(c.Config().Backend, issuer)
+}
+
+// loadKeys returns the keys in an uploaded document, or those at the issuer's URL if the document is empty.
+func loadKeys(ctx context.Context, issuer *storepb.Issuer, document string) (*oidc.KeySet, error) {
+	if document != "" {
+		return oidc.ParseUploadedKeys([]byte(document))
+	}
+	set, err := oidc.Fetch(ctx, issuer)
+	if err != nil {
+		return nil, fmt.Errorf("the node cannot fetch the keys: %w", err)
+	}
+	return set, nil
 }
 
 func setIssuerCommand(issuer *storepb.Issuer) *storepb.Command {
@@ -182,7 +202,7 @@ var updateIssuerAction = actions.Action{
 	Name:           protocol.ActionUpdateIssuer,
 	Summary:        "Replaces the keys of an issuer, or their URL. Existing sessions continue.",
 	Params:         append([]actions.ParamSpec{issuerParam}, keySourceParams...),
-	ResponseFields: nestFields("Issuer", issuerFields),
+	ResponseFields: changedIssuerFields,
 	Errors:         []string{protocol.CodeEntityNotExistIssuer},
 	Handle:         handleUpdateIssuer,
 }
@@ -202,10 +222,11 @@ func handleUpdateIssuer(ctx context.Context, c *actions.Call) error {
 	case authentic.KeySet.Mac == nil:
 		return wire.Invalid(actions.ParamIssuer, "its record was altered without the keyring: remove it, and add it again")
 	}
-	if err := setKeys(ctx, c, issuer); err != nil {
+	skipped, err := setKeys(ctx, c, issuer)
+	if err != nil {
 		return err
 	}
-	writeIssuer(c, issuer)
+	writeIssuer(c, issuer, skipped)
 	_, err = c.Propose(ctx, setIssuerCommand(issuer), actions.WriteSubject{})
 	return err
 }
@@ -243,9 +264,10 @@ func listIssuers(c *actions.Call, v *store.View) error {
 	return err
 }
 
-func writeIssuer(c *actions.Call, issuer *storepb.Issuer) {
+func writeIssuer(c *actions.Call, issuer *storepb.Issuer, skippedKeys []string) {
 	c.Response.Object("Issuer")
 	writeIssuerFields(c, issuer)
+	c.WriteStrings("SkippedKeys", "SkippedKey", skippedKeys)
 	c.Response.End()
 }
 

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/oidc"
 	"meridian/store"
+	"meridian/store/storepb"
 	"meridian/store/trust"
 )
 
@@ -18,7 +19,8 @@ var assumeRoleWithOIDCAction = actions.Action{
 	Version: protocol.STSVersion,
 	Name:    protocol.ActionAssumeRoleWithOIDC,
 	Summary: "Exchanges a workload's token for a session of a user that trusts the token's subject. The request needs " +
-		"TLS, but no signature. The region stores nothing.",
+		"TLS, but no signature. The region stores no session. If the token's key is new, the call waits up to 10 s for a " +
+		"poll of the issuer.",
 	Params: []actions.ParamSpec{
 		{Name: "RoleArn", Required: true, Max: 256, Note: "acs:ram::ACCOUNT:role/USERNAME; the account is not checked"},
 		{Name: "OIDCProviderArn", Max: 256, Note: "acs:ram::ACCOUNT:oidc-provider/ISSUER; default: any trusted issuer"},
@@ -57,19 +59,15 @@ func handleAssumeRoleWithOIDC(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	c.Record.AddParam(actions.ParamUserName, r.User)
-	var id *access.Identity
-	err = c.RunExchange(ctx, func() (err error) {
-		if r.Token, err = oidc.ParseToken(c.Param("OIDCToken")); err != nil {
-			c.ExchangeDenial = "the token is invalid: " + err.Error()
-			return wire.NewError(protocol.CodeOIDCTokenInvalid, err.Error())
-		}
-		return c.Read(ctx, func(v *store.View) (err error) {
-			id, err = c.Config().Users.Exchange(v, r)
-			return err
-		})
-	})
+	id, err := exchangeToken(ctx, c, r)
+	hasCurrentKeys := true
+	if polled := polledIssuersLackingKey(err); len(polled) > 0 {
+		// The call holds neither a slot of the queue nor a view while it waits.
+		hasCurrentKeys = c.Config().RefreshIssuers(ctx, c.Owner(), polled)
+		id, err = exchangeToken(ctx, c, r)
+	}
 	if denial, ok := errors.AsType[*access.ExchangeDenial](err); ok {
-		return denyExchange(c, r, denial)
+		return denyExchange(c, r, denial, hasCurrentKeys)
 	}
 	switch {
 	case err != nil:
@@ -83,6 +81,36 @@ func handleAssumeRoleWithOIDC(ctx context.Context, c *actions.Call) error {
 	c.RecordPrincipal(id)
 	writeSession(c, id, r.Token)
 	return nil
+}
+
+// exchangeToken sets the request's token, and returns the identity of a new session.
+func exchangeToken(ctx context.Context, c *actions.Call, r *access.ExchangeRequest) (id *access.Identity, _ error) {
+	err := c.RunExchange(ctx, func() (err error) {
+		if r.Token, err = oidc.ParseToken(c.Param("OIDCToken")); err != nil {
+			c.ExchangeDenial = "the token is invalid: " + err.Error()
+			return wire.NewError(protocol.CodeOIDCTokenInvalid, err.Error())
+		}
+		return c.Read(ctx, func(v *store.View) (err error) {
+			id, err = c.Config().Users.Exchange(v, r)
+			return err
+		})
+	})
+	return id, err
+}
+
+// polledIssuersLackingKey returns the issuers whose next poll may bring the key for an exchange that has failed with
+// err.
+func polledIssuersLackingKey(err error) (polled []*storepb.Issuer) {
+	denial, ok := errors.AsType[*access.ExchangeDenial](err)
+	if !ok {
+		return nil
+	}
+	for _, issuer := range denial.Issuers {
+		if issuer.KeySet.Url != "" && !issuer.KeySet.Suspended {
+			polled = append(polled, issuer)
+		}
+	}
+	return polled
 }
 
 // parseExchangeRequest returns the request without its token.
@@ -109,8 +137,11 @@ func parseExchangeRequest(c *actions.Call) (*access.ExchangeRequest, error) {
 	}, nil
 }
 
-// denyExchange keeps the reason of a denial for ExplainRefusal, and returns an error that does not reveal it.
-func denyExchange(c *actions.Call, r *access.ExchangeRequest, denial *access.ExchangeDenial) error {
+// denyExchange keeps the reason of a denial for ExplainRefusal, and returns an error that does not reveal it. An
+// unknown key is a temporary error while the region may lack the issuer's current keys.
+func denyExchange(
+	c *actions.Call, r *access.ExchangeRequest, denial *access.ExchangeDenial, hasCurrentKeys bool,
+) error {
 	c.ExchangeDenial = actions.Excerpt("user " + r.User + ": " + denial.Error())
 	c.Record.AddParam("ClaimedSubject", r.Token.Subject)
 	failure := wire.NewError(protocol.CodeExchangeDenied, r.User)
@@ -118,8 +149,10 @@ func denyExchange(c *actions.Call, r *access.ExchangeRequest, denial *access.Exc
 	case errors.Is(denial, oidc.ErrExpired):
 		return wire.NewError(protocol.CodeOIDCTokenExpired)
 	case errors.Is(denial, oidc.ErrUnknownKey):
-		c.Config().UnknownIssuerKey(denial.Issuer)
-		if set := denial.Issuer.KeySet; set.Url != "" && !set.Suspended {
+		for _, issuer := range denial.Issuers {
+			c.Config().UnknownIssuerKey(issuer)
+		}
+		if !hasCurrentKeys {
 			failure = wire.Unavailable("it has not fetched the key that signed the token", time.Second)
 			failure = failure.With(protocol.ErrorDetails{Reason: protocol.ReasonUnknownIssuerKey})
 		}

@@ -17,6 +17,8 @@ type Issuer struct {
 	KeysURL   string   `json:"keys_url,omitempty"` // empty if the keys were uploaded
 	KeysDate  string   `json:"keys_changed"`
 	Created   string   `json:"created" api:"CreateDate"`
+	// SkippedKeys describes the unusable keys that CreateIssuer or UpdateIssuer has found.
+	SkippedKeys []string `json:"skipped_keys,omitempty"`
 }
 
 // KeySource says where a region gets the public keys of an issuer. Exactly one of Keys, KeysURL and Discover is set.

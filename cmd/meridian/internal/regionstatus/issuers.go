@@ -8,8 +8,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// addIssuerProblems reports each issuer whose keys a member cannot update, once, with the oldest failure. That does not
-// change the region's state, because the last keys stay in use.
+// addIssuerProblems reports each issuer whose keys a member cannot update or partly skips, once, with the oldest
+// failure. That does not change the region's state, because the region itself works.
 func (r *Status) addIssuerProblems(members []*member) {
 	var ids []string
 	oldest := map[string]protocol.IssuerProblem{}
@@ -23,14 +23,22 @@ func (r *Status) addIssuerProblems(members []*member) {
 			if !isKnown {
 				ids = append(ids, p.ID)
 			}
-			if !isKnown || p.Since.Before(known.Since) {
+			if !isKnown || precedes(p, known) {
 				oldest[p.ID] = p
 			}
-			nodes[p.ID] = append(nodes[p.ID], m.ID)
+			if !p.OnlySkipsKeys {
+				nodes[p.ID] = append(nodes[p.ID], m.ID)
+			}
 		}
 	}
 	for _, id := range ids {
 		p := oldest[id]
+		if p.OnlySkipsKeys {
+			r.addProblem(runbookIssuerKeys, cliout.Printable(fmt.Sprintf(
+				"issuer %s publishes keys that the region skips: %s. Only tokens that are signed with those keys are rejected",
+				p.Name, p.Error)))
+			continue
+		}
 		since := ""
 		if !p.Since.IsZero() {
 			since = " since " + cliout.FormatTime(p.Since)
@@ -40,4 +48,12 @@ func (r *Status) addIssuerProblems(members []*member) {
 				"the cause, or give the region the keys with meridian issuer update %[2]s",
 			strings.Join(nodes[id], ", "), p.Name, since, p.Error)))
 	}
+}
+
+// precedes orders the problems of one issuer: failures before skipped keys, and then the oldest first.
+func precedes(a, b protocol.IssuerProblem) bool {
+	if a.OnlySkipsKeys != b.OnlySkipsKeys {
+		return b.OnlySkipsKeys
+	}
+	return a.Since.Before(b.Since)
 }

@@ -17,10 +17,15 @@ func TestFailingIssuerIsReportedOnceAndLeavesTheRegionHealthy(t *testing.T) {
 		{ID: "1", Name: "ci", Error: "status 404", Since: since},
 		{ID: "2", Name: "prod", Error: "it has no key"},
 	}
+	all[2].Status.Issuers = []protocol.IssuerProblem{
+		{ID: "1", Name: "ci", Error: "key 1 is malformed", OnlySkipsKeys: true},
+		{ID: "3", Name: "dev", Error: "key 2 is malformed", OnlySkipsKeys: true},
+	}
 	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 	want := []string{
 		"a, b cannot update the keys of issuer ci since 2026-01-02 03:04:05 UTC: status 404.",
 		"b cannot update the keys of issuer prod: it has no key.",
+		"issuer dev publishes keys that the region skips: key 2 is malformed.",
 	}
 	if view.State != StateOK || len(view.Problems) != len(want) {
 		t.Fatalf("got the state %s and the problems %q, want %s and %q", view.State, view.Problems, StateOK, want)

@@ -75,6 +75,14 @@ type issuerResult struct {
 
 func (r issuerResult) write(w io.Writer) { cliout.Fields(w, issuerFields(r.Issuer)...) }
 
+// print writes the result, and warns of each key that the region has skipped.
+func (r issuerResult) print(s *cli.Session) error {
+	for _, skipped := range r.SkippedKeys {
+		s.WarnAlways("the region skips unusable keys: %s", skipped)
+	}
+	return printResult(s, r, r.write)
+}
+
 // issuerFields returns the label and value pairs that describe an issuer.
 func issuerFields(i kms.Issuer) []string {
 	return []string{
@@ -125,7 +133,7 @@ configuration. ` + keySourceHelp,
 		if err != nil {
 			return requireWorkloadIdentity(err)
 		}
-		if err := printResult(s, result, result.write); err != nil {
+		if err := result.print(s); err != nil {
 			return err
 		}
 		s.Hint("Next: meridian user create USER --key KEY --allow encrypt,decrypt --issuer %s --subject SUBJECT", name)
@@ -158,7 +166,7 @@ also run "meridian user end-sessions".
 		if err != nil {
 			return requireWorkloadIdentity(err)
 		}
-		return printResult(s, result, result.write)
+		return result.print(s)
 	})
 }
 

@@ -13,9 +13,10 @@ import (
 	"meridian/store/textfile"
 )
 
-const keySourceHelp = `The region polls a URL every minute, and when a token names an
-unknown key. The command fails if the region cannot fetch the keys. Keys from
---jwks never change by themselves: upload a new key before the issuer uses it.`
+const keySourceHelp = `The region polls a URL every minute, and when a token has an
+unknown key. It skips keys that it cannot use, and the command fails if none is
+left. Keys from --jwks never change by themselves: upload a new key before the
+issuer uses it.`
 
 // keySourceFlags hold the flags that say where the region gets an issuer's public keys.
 type keySourceFlags struct {
@@ -70,11 +71,13 @@ func readKeySet(path string, stdin io.Reader) (string, error) {
 	if err != nil {
 		return "", clierr.UsageError("--jwks: %w", err)
 	}
-	var set struct{ Keys []struct{ D, K string } }
-	if json.Unmarshal(text, &set) != nil || len(set.Keys) == 0 {
+	var set struct{ Keys []json.RawMessage }
+	if json.Unmarshal(text, &set) != nil || set.Keys == nil {
 		return "", clierr.UsageError(`--jwks: %s is not a JSON Web Key Set, which has the form {"keys": [{...}]}`, path)
 	}
-	for _, k := range set.Keys {
+	for _, key := range set.Keys {
+		var k struct{ D, K string }
+		_ = json.Unmarshal(key, &k) // the region reports a malformed key
 		if k.D != "" || k.K != "" {
 			return "", clierr.UsageError("--jwks: %s contains a secret key: pass only public keys", path)
 		}

@@ -1,0 +1,78 @@
+package oidc
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/fairshare"
+)
+
+// startEarlyPolls runs polls that take the time given for their issuer, and counts them.
+func startEarlyPolls(t *testing.T, durations map[string]time.Duration) (*earlyPolls, *atomic.Int32) {
+	count := new(atomic.Int32)
+	e := newEarlyPolls(func(ctx context.Context, id string) bool {
+		count.Add(1)
+		select {
+		case <-time.After(durations[id]):
+		case <-ctx.Done():
+		}
+		return id != "broken"
+	})
+	var running sync.WaitGroup
+	running.Go(func() { e.run(t.Context()) })
+	t.Cleanup(running.Wait)
+	return e, count
+}
+
+func TestCallersWaitForTheNextPermittedPollOfTheirIssuer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, _ := startEarlyPolls(t, map[string]time.Duration{"slow": time.Second, "hung": time.Hour})
+		check := func(want bool, wantWait time.Duration, ids ...string) {
+			t.Helper()
+			start := time.Now()
+			if got := e.await(t.Context(), "caller", ids); got != want || time.Since(start) != wantWait {
+				t.Errorf("%v: got %t after %v, want %t after %v", ids, got, time.Since(start), want, wantWait)
+			}
+		}
+		check(false, maxPollWait, "hung")
+		check(true, 0, "fast")
+		check(true, minPause, "fast")
+		check(false, 0, "broken", "another")
+
+		e.request([]string{"slow"})
+		synctest.Wait()
+		check(true, minPause+time.Second, "slow") // the poll in progress may have missed the key
+	})
+}
+
+func TestFloodSharesOnePollAndLeavesRoomForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, polls := startEarlyPolls(t, nil)
+		ids := []string{"ci"}
+		e.await(t.Context(), "first", ids)
+		var callers sync.WaitGroup
+		var served atomic.Int32
+		call := func(owner fairshare.Owner) {
+			callers.Go(func() {
+				if e.await(t.Context(), owner, ids) {
+					served.Add(1)
+				}
+			})
+		}
+		for range 2 * maxPollWaiters {
+			call("flood")
+		}
+		synctest.Wait()
+		waiting := e.waiters.Used()
+		call("another")
+		callers.Wait()
+		if waiting >= maxPollWaiters || int(served.Load()) != waiting+1 || polls.Load() != 2 || e.waiters.Used() != 0 {
+			t.Errorf("%d of the flood waited, %d callers were served by %d polls, and %d still wait; want under %d, one "+
+				"more than that, 2 and 0", waiting, served.Load(), polls.Load(), e.waiters.Used(), maxPollWaiters)
+		}
+	})
+}
