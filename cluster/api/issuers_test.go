@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/replicate"
 	"meridian/store/trust"
 )
 
@@ -251,6 +252,27 @@ func TestUnknownKeyIsATemporaryErrorWhileTheIssuerIsDown(t *testing.T) {
 	token := oidctest.NewKey(t, "second").Sign(t, oidctest.Claims(podSubject, h.clock.now()))
 	w.exchange(t, protocol.CodeServiceUnavailableTemporary, token)
 	w.newSession(t)
+}
+
+func TestTokenWithANewKeyWorksAtTheFirstTryInThePartner(t *testing.T) {
+	f := newFailoverFixture(t)
+	w, server := f.lost.newPolledWorkload(t)
+	w.key = oidctest.NewKey(t, "second")
+	server.publish(oidctest.KeySet(t, w.key))
+	before := server.requests.Load()
+	if polled, err := f.partner.server.replication.service.RequestPoll(t.Context(), w.issuer); polled || err != nil {
+		t.Errorf("a request for a poll returns %t, %v before the partner's feature level is known", polled, err)
+	}
+	for _, m := range f.lost.takeMessages() {
+		if request, err := replicate.DecodeRequest(m.body, regionB); err != nil || request.PollIssuer != "" {
+			t.Errorf("a partner of an unknown feature level was sent %v (%v)", request, err)
+		}
+	}
+	f.partner.pairStatus(t)
+	w.in(f.partner.harness).newSession(t)
+	if polls := server.requests.Load() - before; polls != 1 {
+		t.Errorf("got %d polls, want 1", polls)
+	}
 }
 
 func TestOnlyTheRegionThatSetTheURLPollsWhileItIsReachable(t *testing.T) {

@@ -57,6 +57,7 @@ func newReplication(s *Server) *replication {
 			}
 			return cfg.Audit.RecordTransfer(peer, uses)
 		},
+		PollIssuer: func(ctx context.Context, id string) bool { return s.issuers.poller.RefreshForPartner(ctx, id) },
 		QueryNodes: s.queryProfiles,
 		Now:        cfg.Now,
 	}

@@ -60,6 +60,7 @@ func New(cfg Config) (_ *Server, err error) {
 	}
 	s.replication = newReplication(s)
 	s.issuers = newIssuers(&s.cfg)
+	s.issuers.poller.AskPartner = s.replication.service.RequestPoll
 	s.verifier.FindLink = s.replication.findLink
 	s.nonces, err = auth.OpenNonces(auth.NonceConfig{
 		Path: cfg.NonceFile, Process: cfg.Process, First: cfg.FirstStart, Restored: cfg.Restored,

@@ -40,6 +40,10 @@ type Region interface {
 // after a failure. The leader polls all issuers. Any node polls one after a token with an unknown key, and continues
 // while it has a problem to report.
 type Poller struct {
+	// AskPartner, unless nil, requests a poll of an issuer that the region's partner polls. It reports whether this region
+	// then has the current keys. It must be set before Run.
+	AskPartner func(ctx context.Context, issuerID string) (bool, error)
+
 	region Region
 	now    func() time.Time
 	logger *slog.Logger
@@ -65,28 +69,50 @@ func (p pollProblem) appliesTo(issuer *storepb.Issuer) bool {
 // NewPoller returns a Poller that does nothing until Run or Poll is called.
 func NewPoller(region Region, now func() time.Time, logger *slog.Logger) *Poller {
 	p := &Poller{region: region, now: now, logger: logger, problems: map[string]pollProblem{}}
-	p.early = newEarlyPolls(p.pollIssuer)
+	p.early = newEarlyPolls(p.pollEarly)
 	return p
 }
 
 // Refresh waits for the next permitted poll of the issuers, on behalf of a client address. It reports whether the
 // region then has the current keys of all of them. It needs Run.
 func (p *Poller) Refresh(ctx context.Context, owner fairshare.Owner, issuers []*storepb.Issuer) bool {
-	var pair *storepb.Pair
-	err := p.region.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
-		pair, err = v.Pair()
-		return err
-	})
-	if err != nil { // the node reports that elsewhere
-		return false
-	}
 	var ids []string
 	for _, issuer := range issuers {
-		if trust.IsPolledIn(issuer, pair) {
-			ids = append(ids, issuer.Id)
-		}
+		ids = append(ids, issuer.Id)
 	}
-	return p.early.await(ctx, owner, ids) && len(ids) == len(issuers)
+	return p.early.await(ctx, owner, ids)
+}
+
+// RefreshForPartner is like Refresh for a request of the region's partner. It fails unless this region polls the issuer,
+// so that the regions never ask each other.
+func (p *Poller) RefreshForPartner(ctx context.Context, id string) bool {
+	return p.findPolled(ctx, id) != nil && p.early.await(ctx, "partner", []string{id})
+}
+
+// findPolled returns the issuer with an id if this region polls it. It returns nil otherwise, or if the node cannot read
+// the state, which it reports elsewhere.
+func (p *Poller) findPolled(ctx context.Context, id string) *storepb.Issuer {
+	issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
+	i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })
+	if err != nil || i < 0 || !trust.IsPolledIn(issuers[i], pair) {
+		return nil
+	}
+	return issuers[i]
+}
+
+// pollEarly polls an issuer, or has the partner do so, and reports whether the region then has the current keys.
+func (p *Poller) pollEarly(ctx context.Context, id string) bool {
+	if p.AskPartner == nil || p.findPolled(ctx, id) != nil {
+		return p.pollIssuer(ctx, id)
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxPollWait)
+	defer cancel()
+	isCurrent, err := p.AskPartner(ctx, id)
+	if err != nil {
+		p.logger.Warn("the partner has not polled an issuer",
+			"event", "issuer.partner_poll_failed", "issuer_id", id, "error", err.Error())
+	}
+	return isCurrent
 }
 
 // Run polls until ctx is done.
@@ -133,14 +159,13 @@ func (p *Poller) Poll(ctx context.Context, all bool) {
 // once more, because those keys may be the older ones.
 func (p *Poller) pollIssuer(ctx context.Context, id string) bool {
 	for range 2 {
-		issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
-		i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })
-		if err != nil || i < 0 || !trust.IsPolledIn(issuers[i], pair) {
+		issuer := p.findPolled(ctx, id)
+		if issuer == nil {
 			return false
 		}
-		set, err := p.update(ctx, issuers[i])
+		set, err := p.update(ctx, issuer)
 		if ctx.Err() == nil && !errors.Is(err, errConflict) {
-			p.noteResult(issuers[i], set, err)
+			p.noteResult(issuer, set, err)
 			return err == nil
 		}
 	}

@@ -105,17 +105,24 @@ func (s *Service) askForProfile(ctx context.Context, partner string, own profile
 	if err != nil {
 		return theirs, err
 	}
-	secret, trusted, err := s.Secret(ctx, partner)
-	if err != nil {
-		return theirs, err
-	}
-	defer secret.Wipe()
-	d := &delivery{Service: s, peer: trusted, secret: secret}
-	response, err := d.roundTrip(ctx, &storepb.SyncRequest{Profile: encoded})
+	response, err := s.askPartner(ctx, partner, &storepb.SyncRequest{Profile: encoded})
 	if err != nil {
 		return theirs, err
 	}
 	return decodeProfile(response.Profile)
+}
+
+// askPartner sends a request that carries no change.
+func (s *Service) askPartner(
+	ctx context.Context, partner string, request *storepb.SyncRequest,
+) (*storepb.SyncResponse, error) {
+	secret, trusted, err := s.Secret(ctx, partner)
+	if err != nil {
+		return nil, err
+	}
+	defer secret.Wipe()
+	d := &delivery{Service: s, peer: trusted, secret: secret}
+	return d.roundTrip(ctx, request)
 }
 
 func decodeProfile(encoded []byte) (p profile, _ error) {

@@ -29,6 +29,8 @@ func (s *Service) Receive(
 	switch {
 	case len(request.Profile) > 0:
 		response.Profile, err = s.receiveProfile(ctx, from, request.Profile, propose)
+	case request.PollIssuer != "":
+		response.Polled, err = s.pollForPartner(ctx, from, request.PollIssuer)
 	case request.Pair != nil:
 		response.Pair, err = s.receivePair(ctx, from, request, propose)
 	default:

@@ -583,9 +583,12 @@ type SyncRequest struct {
 	Confirm          bool                   `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`                                           // the reports must be final on all nodes of the receiver
 	DryRun           bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                               // report what would happen if all key material were sent
 	Pair             *PairRequest           `protobuf:"bytes,7,opt,name=pair,proto3" json:"pair,omitempty"`                                                  // set between the regions of a pair; keys then belong to its changes
-	// If set, the request only asks for the receiver's profile, and this is the sender's. A profile is JSON, so that it
-	// can gain fields. Builds before feature level 9 reject the request.
-	Profile       []byte `protobuf:"bytes,8,opt,name=profile,proto3" json:"profile,omitempty"`
+	// If set, the request only asks for the receiver's profile, and this is the sender's. A profile is JSON, so that it can
+	// gain fields. Builds before feature level 9 reject the request.
+	Profile []byte `protobuf:"bytes,8,opt,name=profile,proto3" json:"profile,omitempty"`
+	// If set, the request only asks the receiver to poll the issuer with this id, and to send its keys. It needs feature
+	// level 9 in the receiver.
+	PollIssuer    string `protobuf:"bytes,9,opt,name=poll_issuer,json=pollIssuer,proto3" json:"poll_issuer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +677,13 @@ func (x *SyncRequest) GetProfile() []byte {
 		return x.Profile
 	}
 	return nil
+}
+
+func (x *SyncRequest) GetPollIssuer() string {
+	if x != nil {
+		return x.PollIssuer
+	}
+	return ""
 }
 
 type SyncMaterial struct {
@@ -787,6 +797,7 @@ type SyncResponse struct {
 	Keys          []*KeyReport           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
 	Pair          *PairReport            `protobuf:"bytes,2,opt,name=pair,proto3" json:"pair,omitempty"`       // the response to SyncRequest.pair; keys is then empty
 	Profile       []byte                 `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"` // the response to SyncRequest.profile
+	Polled        bool                   `protobuf:"varint,4,opt,name=polled,proto3" json:"polled,omitempty"`  // the sender of SyncRequest.poll_issuer now has the issuer's current keys
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +851,13 @@ func (x *SyncResponse) GetProfile() []byte {
 		return x.Profile
 	}
 	return nil
+}
+
+func (x *SyncResponse) GetPolled() bool {
+	if x != nil {
+		return x.Polled
+	}
+	return false
 }
 
 // KeyReport is the condition of a key in the region that has received a KeyShare.
@@ -1176,7 +1194,7 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"version_id\x18\x02 \x01(\fR\tversionId\x12\x1a\n" +
 	"\bmaterial\x18\x03 \x01(\fR\bmaterial\x12 \n" +
 	"\vfingerprint\x18\x04 \x01(\fR\vfingerprint\x12\x17\n" +
-	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\xad\x02\n" +
+	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\xce\x02\n" +
 	"\vSyncRequest\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12,\n" +
 	"\x04keys\x18\x02 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x12'\n" +
@@ -1185,17 +1203,20 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12/\n" +
 	"\x04pair\x18\a \x01(\v2\x1b.meridian.store.PairRequestR\x04pair\x12\x18\n" +
-	"\aprofile\x18\b \x01(\fR\aprofile\"\x83\x01\n" +
+	"\aprofile\x18\b \x01(\fR\aprofile\x12\x1f\n" +
+	"\vpoll_issuer\x18\t \x01(\tR\n" +
+	"pollIssuer\"\x83\x01\n" +
 	"\fSyncMaterial\x12;\n" +
 	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\x126\n" +
 	"\asecrets\x18\x02 \x03(\v2\x1c.meridian.store.AccessSecretR\asecrets\"6\n" +
 	"\fAccessSecret\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\fR\x06secret\"\x87\x01\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\"\x9f\x01\n" +
 	"\fSyncResponse\x12-\n" +
 	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\x12.\n" +
 	"\x04pair\x18\x02 \x01(\v2\x1a.meridian.store.PairReportR\x04pair\x12\x18\n" +
-	"\aprofile\x18\x03 \x01(\fR\aprofile\"\xce\x03\n" +
+	"\aprofile\x18\x03 \x01(\fR\aprofile\x12\x16\n" +
+	"\x06polled\x18\x04 \x01(\bR\x06polled\"\xce\x03\n" +
 	"\tKeyReport\x127\n" +
 	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12%\n" +
