@@ -179,8 +179,8 @@ func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
 	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
 }
 
-// simUse is a user's use of a key, with any access key. A new access key gets no more than the user's others have, so it
-// may arrive before a revocation of the key.
+// simUse is a user's use of a key, with any access key. A new access key gets no more than the user's others have, so
+// it may arrive before a revocation of the key.
 type simUse struct {
 	user *simUser
 	key  *simKey

@@ -40,8 +40,8 @@ type Region interface {
 // after a failure. The leader polls all issuers. Any node polls one after a token with an unknown key, and continues
 // while it has a problem to report.
 type Poller struct {
-	// AskPartner, unless nil, requests a poll of an issuer that the region's partner polls. It reports whether this region
-	// then has the current keys. It must be set before Run.
+	// AskPartner, unless nil, requests a poll of an issuer that the region's partner polls. It reports whether this
+	// region then has the current keys. It must be set before Run.
 	AskPartner func(ctx context.Context, issuerID string) (bool, error)
 
 	region Region
@@ -83,14 +83,14 @@ func (p *Poller) Refresh(ctx context.Context, owner fairshare.Owner, issuers []*
 	return p.early.await(ctx, owner, ids)
 }
 
-// RefreshForPartner is like Refresh for a request of the region's partner. It fails unless this region polls the issuer,
-// so that the regions never ask each other.
+// RefreshForPartner is like Refresh for a request of the region's partner. It fails unless this region polls the
+// issuer, so that the regions never ask each other.
 func (p *Poller) RefreshForPartner(ctx context.Context, id string) bool {
 	return p.findPolled(ctx, id) != nil && p.early.await(ctx, "partner", []string{id})
 }
 
-// findPolled returns the issuer with an id if this region polls it. It returns nil otherwise, or if the node cannot read
-// the state, which it reports elsewhere.
+// findPolled returns the issuer with an id if this region polls it. It returns nil otherwise, or if the node cannot
+// read the state, which it reports elsewhere.
 func (p *Poller) findPolled(ctx context.Context, id string) *storepb.Issuer {
 	issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
 	i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })

@@ -7,8 +7,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// Only one region of a pair polls an issuer's keys. This file lets the other one ask for a poll, when it gets a token with
-// a new key.
+// Only one region of a pair polls an issuer's keys. This file lets the other one ask for a poll, when it gets a token
+// with a new key.
 
 // RequestPoll asks the partner to poll an issuer, and reports whether this region then has the current keys. A partner
 // below feature level 9 is not asked, and sends new keys after its next regular poll.

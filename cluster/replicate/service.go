@@ -56,7 +56,8 @@ type Config struct {
 	ExportKeys, ExportToPartner func() bool
 	// RecordTransfer writes the audit record for key material that is about to be sent. After an error, none is sent.
 	RecordTransfer func(peer string, versions []VersionRef) error
-	// PollIssuer waits for the next permitted poll of an issuer that this region polls, and reports whether it succeeded.
+	// PollIssuer waits for the next permitted poll of an issuer that this region polls, and reports whether it
+	// succeeded.
 	PollIssuer func(ctx context.Context, issuerID string) bool
 	// QueryNodes returns the profiles of the region's nodes that respond, and whether those are all.
 	QueryNodes func(context.Context) (nodes []NodeProfile, isComplete bool)

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -92,15 +93,19 @@ func isDigestList(digest, name string) bool {
 		return err == nil
 	}
 	if name == "" { // one digest may be in several lines
-		first, _, hasMore := strings.Cut(digest, "\n")
-		return hasMore && isHex([]byte(first)) && isDigest(first)
+		lines := strings.Fields(digest)
+		isPart := func(line string) bool { return !isHex([]byte(line)) || !isDigest(line) }
+		return len(lines) > 1 && !slices.ContainsFunc(lines, isPart)
 	}
 	words := strings.Fields(name) // a shell joins the lines of an unquoted list
 	if len(words) > 0 && strings.HasPrefix(name, "  ") {
 		words = words[1:] // a file may be named after a digest
 	}
-	return strings.ContainsAny(digest+name, "\n\x00") || slices.ContainsFunc(words, isDigest)
+	return strings.ContainsAny(digest+name, "\n\x00") || slices.ContainsFunc(words, isDigest) || laterEntry.MatchString(name)
 }
+
+// laterEntry finds a digest that a file name follows, whatever separates it from the entry before.
+var laterEntry = regexp.MustCompile(`[0-9a-fA-F]{64}[ \t]+\S`)
 
 // isRawDigest reports whether a file holds a digest in binary. Encoded digests can have the same lengths: MD5 in hex
 // has 32 bytes, and SHA-384 in Base64 has 64.

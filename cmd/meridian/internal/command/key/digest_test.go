@@ -3,6 +3,7 @@ package key
 import (
 	"bytes"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ func TestDigestFileHoldsOneDigest(t *testing.T) {
 	fill := strings.NewReplacer("ONE", hex.EncodeToString(want[:]), "TWO", hex.EncodeToString(other[:])).Replace
 	for _, text := range []string{
 		"ONE  a b\n", "\nONE *a\r\n\r\n", "ONE\ta", "ONE  a\x00", `\ONE  a\\b`, "ONE  TWO\n", "ONE  caf\xe9\n",
+		"ONE  blobs/sha256/TWO", fill("ONE")[:32] + "\n" + fill("ONE")[32:],
 	} {
 		if got, err := parseDigestFile("sums", []byte(fill(text))); err != nil || !bytes.Equal(got, want[:]) {
 			t.Errorf("%q: got %x, %v; want the digest", text, got, err)
@@ -25,10 +27,19 @@ func TestDigestFileHoldsOneDigest(t *testing.T) {
 	}
 	for _, text := range []string{
 		"ONE  a\nTWO  b\n", "ONE  a\rTWO  b", "ONE  a\x00TWO  b\x00", "ONE\nTWO\n", "ONE\nTWO  b", "ONE a TWO b",
+		"ONE  a,TWO  b", "ONE  aTWO  b", `ONE  a\nTWO  b`,
 		"ONE TWO", "ONE  a\n\nother text", "SHA256 (a) = ONE\nSHA256 (b) = TWO\n",
 	} {
 		_, err := parseDigestFile("sums", []byte(fill(text)))
 		wantUsageError(t, fmt.Sprintf("%q", text), err, "more than one line or digest")
+	}
+}
+
+func TestLongDigestMayBeWrappedAtTheLengthOfAShortOne(t *testing.T) {
+	want := sha512.Sum384(nil)
+	text := fmt.Sprintf("%x\n%x\n", want[:32], want[32:])
+	if got, err := parseDigestFile("sum", []byte(text)); err != nil || !bytes.Equal(got, want[:]) {
+		t.Errorf("got %x, %v; want the digest", got, err)
 	}
 }
 

@@ -79,10 +79,8 @@ func (f proofFlag) read(stdin io.Reader, path string) ([]byte, error) {
 // malformed, which fails verification.
 func (f proofFlag) decode(data []byte) ([]byte, error) {
 	if _, isASCII := textfile.ASCII(data); !isASCII && !isText(data) {
-		for _, lineEnd := range []string{"", "\n", "\r\n"} { // echo and editors add one
-			if value := bytes.TrimSuffix(data, []byte(lineEnd)); f.isWellFormed(value) {
-				return value, nil
-			}
+		if value := f.withoutLineEnd(data); f.isWellFormed(value) {
+			return value, nil
 		}
 	}
 	text, err := textfile.Normalize(data)
@@ -98,7 +96,18 @@ func (f proofFlag) decode(data []byte) ([]byte, error) {
 			return twice, nil
 		}
 	}
-	return value, err
+	return f.withoutLineEnd(value), err
+}
+
+// withoutLineEnd removes the line end that echo and editors add to a binary value, if the value is well-formed only
+// then.
+func (f proofFlag) withoutLineEnd(data []byte) []byte {
+	for _, lineEnd := range []string{"", "\n", "\r\n"} {
+		if value := bytes.TrimSuffix(data, []byte(lineEnd)); f.isWellFormed(value) {
+			return value
+		}
+	}
+	return data
 }
 
 // minProofHexDigits is the length from which hex digits are not taken for Base64, whose alphabet includes them.
@@ -117,6 +126,10 @@ func (f proofFlag) decodeText(text []byte) ([]byte, error) {
 	hexDigits := strings.ReplaceAll(strings.Trim(string(digits), `"`), ":", "")
 	if value, err := hex.DecodeString(hexDigits); err == nil && len(hexDigits) >= minProofHexDigits {
 		return value, nil
+	}
+	first := bytes.Fields(textfile.StripCertutil(text))[0]
+	if value, err := hex.DecodeString(string(first)); err == nil && f.isWellFormed(value) { // it could pass for Base64
+		return nil, clierr.UsageError("%s: other text follows %s; pass only the hex digits", f.name, f.subject)
 	}
 	// Truncated Base64 can pass for Base64 without padding, so these forms count only for a well-formed value.
 	value, _, err := blobtext.Parse(digits, make([]byte, blobtext.MaxDecodedLen(len(digits))))

@@ -70,6 +70,13 @@ func TestUnreadableSignaturesAreNotCalledInvalid(t *testing.T) {
 		_, err := signatureFlag.decode([]byte(input))
 		wantUsageError(t, fmt.Sprintf("%q", input), err, want)
 	}
+	mac := bytes.Repeat([]byte{0xfb}, 32)
+	_, err := macFlag.decode(fmt.Appendf(nil, "%x  data\n", mac))
+	wantUsageError(t, "a MAC with a file name", err, "other text follows")
+	withLineEnd := base64.StdEncoding.EncodeToString(append(slices.Clone(mac), '\n'))
+	if got, err := macFlag.decode([]byte(withLineEnd)); err != nil || !bytes.Equal(got, mac) {
+		t.Errorf("Base64 of a MAC and a line end: got %x, %v; want the MAC", got, err)
+	}
 	for size, want := range map[int]string{31: "malformed", 32: "invalid", 33: "malformed"} {
 		err := macFlag.rejectedError(make([]byte, size), "reason")
 		if clierr.ExitCode(err) != clierr.ExitVerification || !strings.Contains(err.Error(), want) {
