@@ -29,7 +29,7 @@ type ExchangeRequest struct {
 // ExchangeDenial is the error of an exchange that is not allowed. Its text is for operators, and not for the caller.
 type ExchangeDenial struct {
 	Reason error // may match oidc.ErrExpired or oidc.ErrUnknownKey
-	// Issuers is set with oidc.ErrUnknownKey. It lists the issuers that would fit the token if they had its key. There
+	// Issuers lists the issuers that would fit the token if they had its key. There
 	// can be several, because clusters share one claim iss.
 	Issuers []*storepb.Issuer
 	rank    denialRank
@@ -82,9 +82,7 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 			closest = denial
 		}
 	}
-	if closest.rank == unknownKey {
-		closest.Issuers = slices.Collect(maps.Values(lackingKey))
-	}
+	closest.Issuers = slices.Collect(maps.Values(lackingKey))
 	return nil, closest
 }
 

@@ -208,7 +208,7 @@ func TestSetWithoutAUsableKeyWithdrawsAllKeysInThePairAndAfterARestore(t *testin
 		wantNoKey(p.a.harness)
 		wantNoKey(p.b.harness)
 		w.exchange(t, exchangeDenied, w.token(t))
-		w.in(p.b.harness).exchange(t, protocol.CodeServiceUnavailableTemporary, w.token(t)) // the partner cannot poll
+		w.in(p.b.harness).exchange(t, exchangeDenied, w.token(t))
 		p.a.fails(t, protocol.CodeInvalidParameter, "UpdateIssuer", w.named(server.source()...))
 		p.a.restore(backup, true)
 		wantNoKey(p.a.harness)
@@ -272,6 +272,18 @@ func TestTokenWithANewKeyWorksAtTheFirstTryInThePartner(t *testing.T) {
 	w.in(f.partner.harness).newSession(t)
 	if polls := server.requests.Load() - before; polls != 1 {
 		t.Errorf("got %d polls, want 1", polls)
+	}
+}
+
+func TestForgedTokenMakesNoRegionOfAPairWrite(t *testing.T) {
+	f := newFailoverFixture(t)
+	w, _ := f.lost.newPolledWorkload(t)
+	f.partner.pairStatus(t)
+	forged := oidctest.NewKey(t, "forged").Sign(t, oidctest.Claims(podSubject, f.partner.clock.now()))
+	before := f.lost.index + f.partner.index
+	w.in(f.partner.harness).exchange(t, exchangeDenied, forged)
+	if written := f.lost.index + f.partner.index - before; written != 0 {
+		t.Errorf("the regions have written %d commands", written)
 	}
 }
 

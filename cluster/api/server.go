@@ -122,7 +122,10 @@ func New(cfg Config) (_ *Server, err error) {
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 
 // Drain prepares the server for shutdown; see [actions.Service.Drain].
-func (s *Server) Drain() { s.service.Drain() }
+func (s *Server) Drain() {
+	s.service.Drain()
+	s.issuers.poller.Drain()
+}
 
 // Ready returns an error if a request that is dated now could be rejected as a replay, or if the audit log has failed.
 // It does not check the backend. If the reason is that the server has just started, it ends within a second.

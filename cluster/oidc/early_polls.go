@@ -15,8 +15,9 @@ const (
 	minPause = 5 * time.Second
 	// maxPollWait limits the wait for an early poll. Clients time out after 15 s.
 	maxPollWait = minPause + FetchTimeout
-	// maxPollWaiters limits the callers that wait. Client addresses share it.
-	maxPollWaiters = 1024
+	// maxPollWaiters limits the callers that wait. Client addresses share it. Each holds a request, whose memory the
+	// node may already count as evicted.
+	maxPollWaiters = 256
 )
 
 // earlyPolls runs the polls that tokens with an unknown key cause. Callers share a poll, and a slow issuer delays no
@@ -25,6 +26,9 @@ type earlyPolls struct {
 	poll    func(ctx context.Context, issuerID string) (succeeded bool)
 	waiters fairshare.Pool
 	wake    chan struct{}
+	// draining is done once callers must no longer wait.
+	draining context.Context
+	drain    context.CancelFunc
 
 	mu     sync.Mutex
 	next   map[string]*earlyPoll // by issuer id: the polls that have yet to start
@@ -37,12 +41,15 @@ type earlyPoll struct {
 }
 
 func newEarlyPolls(poll func(context.Context, string) bool) *earlyPolls {
+	draining, drain := context.WithCancel(context.Background())
 	return &earlyPolls{
-		poll:    poll,
-		waiters: fairshare.Pool{Size: maxPollWaiters},
-		wake:    make(chan struct{}, 1),
-		next:    map[string]*earlyPoll{},
-		isBusy:  map[string]bool{},
+		draining: draining,
+		drain:    drain,
+		poll:     poll,
+		waiters:  fairshare.Pool{Size: maxPollWaiters},
+		wake:     make(chan struct{}, 1),
+		next:     map[string]*earlyPoll{},
+		isBusy:   map[string]bool{},
 	}
 }
 
@@ -63,6 +70,8 @@ func (e *earlyPolls) await(ctx context.Context, owner fairshare.Owner, issuerIDs
 		case <-poll.done:
 			succeeded = succeeded && poll.succeeded
 		case <-ctx.Done():
+			return false
+		case <-e.draining.Done():
 			return false
 		}
 	}

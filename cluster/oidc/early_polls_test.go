@@ -76,3 +76,14 @@ func TestFloodSharesOnePollAndLeavesRoomForOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestCallersDoNotWaitForAPollDuringAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		polls := newEarlyPolls(func(context.Context, string) bool { return true })
+		time.AfterFunc(time.Second, polls.drain)
+		start := time.Now()
+		if polls.await(t.Context(), "client", []string{"issuer"}) || time.Since(start) != time.Second {
+			t.Errorf("the wait has succeeded, or has taken %v; want a failure after 1s", time.Since(start))
+		}
+	})
+}

@@ -35,11 +35,14 @@ func ParseKeys(document []byte) (*KeySet, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	document = bytes.TrimPrefix(document, []byte("\uFEFF"))
-	if json.Unmarshal(document, &listed) != nil || listed.Keys == nil {
+	isObject := func(entry json.RawMessage) bool { return entry[0] == '{' }
+	err := json.Unmarshal(document, &listed)
+	if err != nil || listed.Keys == nil || len(listed.Keys) > 0 && !slices.ContainsFunc(listed.Keys, isObject) {
 		return nil, errors.New(`it is not a JSON Web Key Set, which has the form {"keys": [...]}`)
 	}
 	set := new(KeySet)
 	unusable := 0
+	isExposed := map[string]bool{} // by public key
 	for i, text := range listed.Keys {
 		key, err := parseWebKey(text)
 		switch {
@@ -47,6 +50,7 @@ func ParseKeys(document []byte) (*KeySet, error) {
 			set.Keys = append(set.Keys, key)
 		case !errors.Is(err, errOtherPurpose):
 			set.hasSecret = set.hasSecret || errors.Is(err, errSecretKey)
+			isExposed[string(key.Public)] = true
 			unusable++
 			if unusable <= maxSkippedLines {
 				set.Skipped = append(set.Skipped, fmt.Sprintf("%s %v", keyLabel(i, key.Id), err))
@@ -56,6 +60,8 @@ func ParseKeys(document []byte) (*KeySet, error) {
 	if unusable > maxSkippedLines {
 		set.Skipped = append(set.Skipped, fmt.Sprintf("%d more cannot be used", unusable-maxSkippedLines))
 	}
+	// Anyone can sign with a key whose private part is published, even if the set lists it again without that part.
+	set.Keys = slices.DeleteFunc(set.Keys, func(k *storepb.IssuerKey) bool { return isExposed[string(k.Public)] })
 	slices.SortFunc(set.Keys, compareKeys)
 	return set, nil
 }

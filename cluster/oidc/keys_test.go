@@ -70,7 +70,7 @@ func TestUnusableKeyIsSkippedAndReported(t *testing.T) {
 		rsaKey(minRSABits, `,"alg":"PS256"`):         "not for RS256 or ES256",
 		`{"kty":"EC","crv":"P-384"}`:                 "not for RS256 or ES256",
 		`{"kty":"OKP","crv":"Ed25519"}`:              "not for RS256 or ES256",
-		rsaKey(minRSABits, `,"d":"`+secret+`"`):      "secret key",
+		rsaKey(minRSABits+1, `,"d":"`+secret+`"`):    "secret key",
 		`{"kid":7,"kty":"oct","k":"` + secret + `"}`: "secret key",
 	} {
 		document := keySet(key, good, rsaKey(maxRSABits, ""))
@@ -82,11 +82,11 @@ func TestUnusableKeyIsSkippedAndReported(t *testing.T) {
 		if _, err := ParseUploadedKeys([]byte(document)); (err != nil) != (want == "secret key") {
 			t.Errorf("%.60s…: the upload has the error %v", key, err)
 		}
-		if err := mustParse(t, keySet(key)).CheckCount(); !strings.Contains(fmt.Sprint(err), want) {
+		if err := mustParse(t, keySet(key, rsaKey(minRSABits, `,"use":"enc"`))).CheckCount(); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%.60s…: alone, it has the error %v; want %q", key, err, want)
 		}
 	}
-	many := mustParse(t, keySet(slices.Repeat([]string{"0"}, 1000)...)).Skipped
+	many := mustParse(t, keySet(slices.Repeat([]string{"{}"}, 1000)...)).Skipped
 	if len(many) != maxSkippedLines+1 || !strings.HasPrefix(many[maxSkippedLines], "990 more") {
 		t.Errorf("1000 unusable keys have the report %q", many)
 	}
@@ -186,4 +186,24 @@ func FuzzParseKeys(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestKeyWhosePrivatePartIsPublishedIsNeverUsed(t *testing.T) {
+	// This is the generator of P-256, whose private key is 1.
+	const public = `{"kty":"EC","crv":"P-256","x":"axfR8uEsQkf4vOblY6RA8ncDfYEt6zOg9KE5RdiYwpY",` +
+		`"y":"T-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU"}`
+	secret := strings.Replace(public, "{", `{"d":"AQ",`, 1)
+	for keys, want := range map[string]int{public: 1, public + "," + secret: 0, secret + "," + public: 0} {
+		if set, err := ParseKeys([]byte(`{"keys":[` + keys + `]}`)); err != nil || len(set.Keys) != want {
+			t.Errorf("%s: got %v, %v; want %d keys", keys, set, err, want)
+		}
+	}
+}
+
+func TestListOfOtherThingsIsNoKeySet(t *testing.T) {
+	for _, document := range []string{`{"keys":["a","b"]}`, `{"Keys":[1]}`, `{"keys":[null]}`} {
+		if set, err := ParseKeys([]byte(document)); err == nil {
+			t.Errorf("%s: got %v, which would withdraw all keys; want an error", document, set)
+		}
+	}
 }

@@ -83,6 +83,9 @@ func (p *Poller) Refresh(ctx context.Context, owner fairshare.Owner, issuers []*
 	return p.early.await(ctx, owner, ids)
 }
 
+// Drain makes Refresh fail at once from now on, so that no caller delays the node's shutdown.
+func (p *Poller) Drain() { p.early.drain() }
+
 // RefreshForPartner is like Refresh for a request of the region's partner. It fails unless this region polls the
 // issuer, so that the regions never ask each other.
 func (p *Poller) RefreshForPartner(ctx context.Context, id string) bool {

@@ -47,13 +47,16 @@ type webKey struct {
 	Symmetric string `json:"k"`
 }
 
-// parseWebKey returns a key for RS256 or ES256. With an error, it returns only the key's id, which may be empty.
+// parseWebKey returns a key for RS256 or ES256. With an error, it returns only the key's id, which may be empty, and
+// the public part of a secret key.
 func parseWebKey(text []byte) (*storepb.IssuerKey, error) {
 	var k webKey
 	syntaxErr := json.Unmarshal(text, &k) // fills the other fields even if one has the wrong type
 	key := &storepb.IssuerKey{Id: k.ID}
 	switch {
 	case k.Private != "" || k.Symmetric != "":
+		k.Algorithm = ""
+		key.Public, _ = k.encodePublicKey() // it may have none
 		return key, errSecretKey
 	case k.Use != "" && k.Use != "sig" && k.Use != "jwt-svid": // a SPIFFE bundle has the latter
 		return key, errOtherPurpose
@@ -62,11 +65,17 @@ func parseWebKey(text []byte) (*storepb.IssuerKey, error) {
 	case len(k.ID) > trust.MaxKeyIDBytes:
 		return key, fmt.Errorf("has an id of more than %d bytes", trust.MaxKeyIDBytes)
 	}
-	public, err := k.publicKey()
-	if err == nil {
-		key.Public, err = x509.MarshalPKIXPublicKey(public)
-	}
+	var err error
+	key.Public, err = k.encodePublicKey()
 	return key, err
+}
+
+func (k *webKey) encodePublicKey() ([]byte, error) {
+	public, err := k.publicKey()
+	if err != nil {
+		return nil, err
+	}
+	return x509.MarshalPKIXPublicKey(public)
 }
 
 func (k *webKey) publicKey() (any, error) {

@@ -27,6 +27,14 @@ func (s *Service) pollForPartner(ctx context.Context, from, issuerID string) (bo
 	if p.GetState() != storepb.Pair_ACTIVE || p.Partner != from || !s.cfg.PollIssuer(ctx, issuerID) {
 		return false, err
 	}
+	var hasChanges bool
+	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		_, hasChanges, err = v.InspectOutbox(s.partner.recall(p).cursor(p))
+		return err
+	})
+	if err != nil || !hasChanges { // a stranger's token must not make the partner write
+		return err == nil, err
+	}
 	pendingIn, err := s.Deliver(ctx, []*storepb.PairItem{{Kind: storepb.PairItem_ISSUER, Name: []byte(issuerID)}})
 	return err == nil && pendingIn == "", err
 }
