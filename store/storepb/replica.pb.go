@@ -583,11 +583,11 @@ type SyncRequest struct {
 	Confirm          bool                   `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`                                           // the reports must be final on all nodes of the receiver
 	DryRun           bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                               // report what would happen if all key material were sent
 	Pair             *PairRequest           `protobuf:"bytes,7,opt,name=pair,proto3" json:"pair,omitempty"`                                                  // set between the regions of a pair; keys then belong to its changes
-	// If set, the request only asks for the receiver's profile, and this is the sender's. A profile is JSON, so that it
-	// can gain fields. Builds before feature level 9 reject the request.
+	// If set, the request only asks for the receiver's profile, and this is the sender's. A profile is JSON, so that it can
+	// gain fields. Builds before feature level 9 reject the request.
 	Profile []byte `protobuf:"bytes,8,opt,name=profile,proto3" json:"profile,omitempty"`
-	// If set, the request only asks the receiver to poll the issuer with this id, and to send its keys. It needs
-	// feature level 9 in the receiver.
+	// If set, the request only asks the receiver to poll the issuer with this id, and to send its keys. It needs feature
+	// level 9 in the receiver.
 	PollIssuer    string `protobuf:"bytes,9,opt,name=poll_issuer,json=pollIssuer,proto3" json:"poll_issuer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
