@@ -381,24 +381,25 @@ func TestCallThatNamesItsOwnRegionPaysNothingForThePair(t *testing.T) {
 			},
 			func() *http.Request { return user.signV4(user.newAWSRequest("Encrypt", body), body, region.id, "kms") },
 		} {
-			const runs = 100
-			var requests []*http.Request
-			for range runs + 1 {
-				requests = append(requests, request())
-			}
 			w := &discardWriter{header: make(http.Header)}
 			var reads int
-			allocations := testing.AllocsPerRun(runs, func() {
-				backend.reads.Store(0)
-				w.reset()
-				user.server.ServeHTTP(w, requests[0])
-				requests = requests[1:]
-				reads = int(backend.reads.Load())
-			})
+			// The regions' background work adds to some counts, so the test takes their median.
+			var allocations []float64
+			for range 101 {
+				requests := []*http.Request{request(), request()} // the first is for the warm-up
+				allocations = append(allocations, testing.AllocsPerRun(1, func() {
+					backend.reads.Store(0)
+					w.reset()
+					user.server.ServeHTTP(w, requests[0])
+					requests = requests[1:]
+					reads = int(backend.reads.Load())
+				}))
+			}
 			if w.status != http.StatusOK {
 				t.Fatalf("Encrypt gets the status %d", w.status)
 			}
-			costs = append(costs, cost{int(allocations), reads})
+			slices.Sort(allocations)
+			costs = append(costs, cost{int(allocations[len(allocations)/2]), reads})
 		}
 		return costs
 	}
