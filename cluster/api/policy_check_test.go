@@ -186,3 +186,34 @@ func TestCheckAtItsLimits(t *testing.T) {
 		h.manyKeys(t, 1, old)
 	}
 }
+
+// The keys fall into more classes than the check holds at once, and most classes have two keys.
+func TestCheckCountsEachKeyOnce(t *testing.T) {
+	const (
+		tagCount = 13
+		classes  = 4200
+	)
+	h := newHarness(t, Limits{})
+	var statements []string
+	for bit := range tagCount {
+		statements = append(statements, allow("kms:Encrypt", "*", when("StringEquals", fmt.Sprint("kms:tag/", bit), "set")))
+	}
+	h.userNamed(t, "ann").may(t, statements...)
+	var commands []*storepb.Command
+	for i := range 2 * classes {
+		id := crypto.NewKeyID()
+		key := &storepb.CreateKey{
+			KeyId: id[:], Spec: "Aliyun_AES_256", Usage: "ENCRYPT/DECRYPT", Origin: "EXTERNAL", ProtectionLevel: "SOFTWARE",
+		}
+		for bit := range tagCount {
+			if i%classes>>bit&1 == 1 {
+				key.Tags = append(key.Tags, &storepb.Tag{Key: fmt.Sprint(bit), Value: "set"})
+			}
+		}
+		commands = append(commands, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: key}})
+	}
+	h.applyAll(t, commands)
+	const untagged = 2
+	h.check(t, params{"Change": "Detach", "PolicyName": "ann", "UserName": "ann"},
+		fmt.Sprintf("ann kms:Encrypt %d: always > never", 2*classes-untagged))
+}

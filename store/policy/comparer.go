@@ -7,12 +7,13 @@ import (
 )
 
 // Comparer finds the statements that apply to each of many users on each of many resources, before and after a change.
-// There can be ten million such pairs. So it matches each distinct scope once per resource, and identifies a set of
-// statements by a sum, under which the caller can cache the result of [Compare]. A Comparer is not safe for concurrent
-// use.
+// There can be a billion such pairs. So it groups the resources by [Class], matches each distinct scope at most once
+// per resource, and identifies a set of statements by a sum, under which the caller can cache the result of [Compare].
+// A Comparer is not safe for concurrent use.
 type Comparer struct {
-	scopes  []scope
-	indexOf map[string]int // maps Statement.scopeText to an index of scopes
+	scopes     []scope
+	indexOf    map[string]int // maps Statement.scopeText to an index of scopes
+	candidates scopeIndex
 
 	resource            Request
 	isLocal             bool
@@ -89,6 +90,7 @@ func (c *Comparer) appendScoped(all []scopedStatement, p *Policy) []scopedStatem
 			index = len(c.scopes)
 			c.indexOf[text] = index
 			c.scopes = append(c.scopes, scope{statement: s})
+			c.candidates.add(index, s)
 		}
 		all = append(all, scopedStatement{s, index})
 	}

@@ -284,6 +284,7 @@ func (pc *policyCheck) readAffectedUsers(v *store.View) error {
 		}
 	}
 	pc.users = nil
+	clear(pc.userIndex)
 	pc.comparer = policy.Comparer{}
 	for _, u := range users {
 		at := slices.Index(u.Policies, u.Attachment(named.GetName(), isSystem(named)))

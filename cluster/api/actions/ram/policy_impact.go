@@ -23,6 +23,7 @@ const maxExamples = 5
 type policyImpact struct {
 	call      *actions.Call
 	users     []affectedUser
+	userIndex map[string]int // maps a principal to an index of users
 	rows      map[impactRowKey]*impactRow
 	toEnforce []*boundKeyPolicy
 	truncated bool
@@ -30,7 +31,23 @@ type policyImpact struct {
 
 	comparer policy.Comparer
 	compared map[comparison][]policy.Difference // a cache, because most keys and many users are alike
+	classes  map[classKey]*resourceClass
 }
+
+// classKey identifies resources on which each user's permissions change alike.
+type classKey struct {
+	form  protocol.Resource
+	class policy.Class
+}
+
+// resourceClass counts such resources, so that only the first of them is compared for every user.
+type resourceClass struct {
+	rows []*impactRow
+	size int // the resources that the rows do not count yet
+}
+
+// maxClasses bounds policyImpact.classes.
+const maxClasses = 4096
 
 // affectedUser is a user with its policies before and after the change.
 type affectedUser struct {
@@ -51,6 +68,7 @@ func (im *policyImpact) addUser(user affectedUser) {
 	user.statements = im.comparer.AddSubject(comparedUser(im.call, user.user), user.before, user.after)
 	user.principal = policy.UserARN(im.call.Config().Account, user.user.Name)
 	user.rows = map[comparison][]*impactRow{}
+	im.userIndex[user.principal] = len(im.users)
 	im.users = append(im.users, user)
 }
 
@@ -87,10 +105,12 @@ type impactRow struct {
 
 func newPolicyImpact(c *actions.Call) policyImpact {
 	return policyImpact{
-		call:     c,
-		recent:   recentUses{Report: new(usage.Report)},
-		rows:     map[impactRowKey]*impactRow{},
-		compared: map[comparison][]policy.Difference{},
+		call:      c,
+		recent:    recentUses{Report: new(usage.Report)},
+		userIndex: map[string]int{},
+		classes:   map[classKey]*resourceClass{},
+		rows:      map[impactRowKey]*impactRow{},
+		compared:  map[comparison][]policy.Difference{},
 	}
 }
 
@@ -103,18 +123,9 @@ func (im *policyImpact) compareKeys(keys []checkedKey) {
 			return
 		}
 		arn := im.call.ARN(actions.KeyPrefix, k.id.String())
-		im.comparer.SetResource(policy.Resource{ARN: arn, Tags: k.tags, IsLocal: k.isLocal, Before: k.before, After: k.after})
-		uses := im.recent.byKey[k.id]
-		for i := range im.users {
-			user := &im.users[i]
-			for _, row := range im.changedRows(user, protocol.ResourceKey) {
-				row.addResource(arn)
-				row.keys++
-				if use, used := uses[user.principal]; used {
-					row.addUse(use)
-				}
-			}
-		}
+		resource := policy.Resource{ARN: arn, Tags: k.tags, IsLocal: k.isLocal, Before: k.before, After: k.after}
+		im.compareExisting(protocol.ResourceKey, resource)
+		im.addUses(k.id)
 		if k.bound != nil && !im.truncated { // a truncated result does not show all that the policy grants
 			im.toEnforce = append(im.toEnforce, k.bound)
 		}
@@ -130,13 +141,44 @@ type namedResource struct {
 // compareNamed adds each user's changed permissions on the resources to the result.
 func (im *policyImpact) compareNamed(resources []namedResource) {
 	for _, r := range resources {
-		im.comparer.SetResource(policy.Resource{ARN: r.arn})
+		im.compareExisting(r.form, policy.Resource{ARN: r.arn})
+	}
+}
+
+// compareExisting selects a resource in the comparer and adds it to its class. Rows count it after countClasses.
+func (im *policyImpact) compareExisting(form protocol.Resource, r policy.Resource) {
+	im.comparer.SetResource(r)
+	key := classKey{form, im.comparer.Class()}
+	class := im.classes[key]
+	if class == nil {
+		if len(im.classes) == maxClasses {
+			im.countClasses()
+		}
+		class = new(resourceClass)
 		for i := range im.users {
-			for _, row := range im.changedRows(&im.users[i], r.form) {
-				row.addResource(r.arn)
+			class.rows = append(class.rows, im.changedRows(&im.users[i], form)...)
+		}
+		im.classes[key] = class
+	}
+	class.size++
+	if class.size <= maxExamples {
+		for _, row := range class.rows {
+			row.addExample(r.ARN)
+		}
+	}
+}
+
+// countClasses adds the size of each class to its rows, and forgets the classes.
+func (im *policyImpact) countClasses() {
+	for key, class := range im.classes {
+		for _, row := range class.rows {
+			row.count += class.size
+			if key.form == protocol.ResourceKey {
+				row.keys += class.size
 			}
 		}
 	}
+	clear(im.classes)
 }
 
 // compareFutureResources compares resources that need not exist: the containers, key/*, and each name or pattern for
@@ -187,7 +229,8 @@ func (im *policyImpact) compareFuture(user *affectedUser, form protocol.Resource
 	im.comparer.SetResource(policy.Resource{ARN: resource})
 	for _, row := range im.changedRows(user, form) {
 		if !slices.Contains(row.resources, resource) { // otherwise it was already added as an existing resource
-			row.addResource(resource)
+			row.count++
+			row.addExample(resource)
 		}
 	}
 }
@@ -250,9 +293,8 @@ func (im *policyImpact) row(name impactRowKey) *impactRow {
 	return im.rows[name]
 }
 
-// addResource counts a resource, and keeps it only if it is among the first maxExamples.
-func (row *impactRow) addResource(resource string) {
-	row.count++
+// addExample keeps a resource if it is among the first maxExamples.
+func (row *impactRow) addExample(resource string) {
 	if len(row.resources) < maxExamples {
 		row.resources = append(row.resources, actions.Excerpt(resource))
 	}
@@ -260,6 +302,7 @@ func (row *impactRow) addResource(resource string) {
 
 // write writes the response of CheckPolicy, with its rows sorted by user and actions.
 func (im *policyImpact) write(v *store.View) (err error) {
+	im.countClasses()
 	c := im.call
 	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b impactRowKey) int {
 		return cmp.Or(

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
@@ -40,6 +41,19 @@ func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err 
 		im.recent.byKey[use.Key][use.Who] = use
 	}
 	return nil
+}
+
+// addUses adds the recent uses of a key to the rows of their users. The key must be selected in the comparer.
+func (im *policyImpact) addUses(id crypto.KeyID) {
+	for principal, use := range im.recent.byKey[id] {
+		i, isAffected := im.userIndex[principal]
+		if !isAffected {
+			continue
+		}
+		for _, row := range im.changedRows(&im.users[i], protocol.ResourceKey) {
+			row.addUse(use)
+		}
+	}
 }
 
 // addUse counts a used key in the row, and keeps the most recent uses.
