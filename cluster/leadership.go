@@ -163,6 +163,10 @@ func (l *leadership) newReconciler(t *openTerm) *membership.Reconciler {
 	return membership.NewReconciler(n.membership, cfg)
 }
 
+// backlogPauseFactor is how many times as long as a pass of the jobs the leader pauses before the next, while more keys
+// are due. That leaves most of the time to callers' writes, and adapts to a slow disk or network.
+const backlogPauseFactor = 3
+
 // runLeaderJobs creates the region if it does not exist yet. Then, until the term closes, it periodically checks the
 // disk, raises the feature level, and runs the rotations, expiries and deletions that are due.
 func (l *leadership) runLeaderJobs(t *openTerm) {
@@ -182,18 +186,31 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 	logError("failed to create the transport key", due.EnsureTransportKey())
 	ticker := time.NewTicker(n.cfg.Timing.Jobs)
 	defer ticker.Stop()
+	var backlog <-chan time.Time
 	for {
+		isTick := false
 		select {
 		case <-ticker.C:
+			isTick = true
+		case <-backlog:
 		case <-n.keys.Unsealed(): // work that needs the keyring, such as the first transport key, was postponed
 		case <-t.ctx.Done():
 			return
 		}
+		started := time.Now()
 		n.writer.stepDownIfDiskLow(t)
 		if !n.disk.Low() {
 			logError("failed to raise the feature level", n.raiseLevelIfSettled(t.ctx))
 		}
-		logError("failed to finish scheduled key operations", due.RunDue(t.clocks.AgreedTime()))
+		hasMore, err := due.RunDue(t.clocks.AgreedTime())
+		logError("failed to finish scheduled key operations", err)
+		backlog = nil
+		if hasMore {
+			backlog = time.After(backlogPauseFactor * time.Since(started))
+		}
+		if isTick {
+			logError("failed to count overdue keys", due.CountOverdue(n.cfg.Now()))
+		}
 	}
 }
 

@@ -130,6 +130,7 @@ func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	if t := n.leadership.current(); t != nil {
 		s.Commits = n.leases.layer.Live() && !s.IsStalled()
 		s.NoRoom = n.writer.blockingDisk(t)
+		s.OverdueKeys = n.metrics.jobs.OverdueKeys()
 	}
 	return s
 }

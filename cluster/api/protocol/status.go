@@ -118,7 +118,15 @@ type LeaderStatus struct {
 	CommitDelay *time.Duration `json:"commit_delay_ns,omitempty"`
 	// NoRoom names the node whose lack of free disk space causes writes to be rejected.
 	NoRoom string `json:"no_room,omitempty"`
+	// OverdueKeys counts up to MaxOverdueKeys keys whose rotation, expiry or deletion has been due for OverdueAfter.
+	OverdueKeys int `json:"overdue_keys,omitempty"`
 }
+
+// The limits of LeaderStatus.OverdueKeys.
+const (
+	OverdueAfter   = 10 * time.Minute
+	MaxOverdueKeys = 100_000
+)
 
 // MaxCommitDelay is the longest CommitDelay of a region that accepts writes. MeridianWritesStalled uses the same limit.
 const MaxCommitDelay = 3 * time.Second

@@ -5,7 +5,7 @@
 // full. A command that turns out to be too early or already done is not an error, because the next pass rereads the
 // state.
 //
-// The package may import keys and store. It knows nothing about Raft or other nodes.
+// The package may import keys, store and protocol. It knows nothing about Raft or other nodes.
 package jobs
 
 import (
@@ -56,18 +56,28 @@ func New(ctx context.Context, cfg Config) *Jobs { return &Jobs{Config: cfg, ctx:
 // RunDue runs one pass of all jobs. timeConfirmed says whether a quorum of voters has just agreed with now. If not, the
 // jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material. While the
 // disk is nearly full, RunDue only expires key material. It must not be called concurrently.
-func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) error {
+//
+// hasMore means that a job had a full batch and made progress on it, so the caller should soon run another pass.
+func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) (hasMore bool, err error) {
 	var errs []error
+	runBatch := func(job func(now time.Time) (hasMore bool, err error)) {
+		jobHasMore, err := job(now)
+		hasMore = hasMore || jobHasMore
+		errs = append(errs, err)
+	}
 	if timeConfirmed {
-		errs = append(errs, j.expireDue(now))
+		runBatch(j.expireDue)
 	}
 	if j.DiskLow() {
 		// Rotations would be rejected, and no key is permanently destroyed while the region is unhealthy.
-		return errors.Join(errs...)
+		return hasMore, errors.Join(errs...)
 	}
 	errs = append(errs, j.EnsureTransportKey(), j.finishAbandonedRotations())
 	if timeConfirmed {
-		errs = append(errs, j.rotateDue(now), j.deleteDue(now), j.purgeDue(now), j.refreshTimestamp(now))
+		runBatch(j.rotateDue)
+		runBatch(j.deleteDue)
+		runBatch(j.purgeDue)
+		errs = append(errs, j.refreshTimestamp(now))
 	}
-	return errors.Join(errs...)
+	return hasMore, errors.Join(errs...)
 }

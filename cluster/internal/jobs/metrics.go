@@ -1,20 +1,23 @@
 package jobs
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Metrics are the leader's metrics about key rotation.
+// Metrics are the leader's metrics about scheduled key operations.
 type Metrics struct {
 	rotationsHeld, versionsWaiting prometheus.Gauge
 	badVersions                    prometheus.Counter
+	overdueKeys                    atomic.Int64
 }
 
 // NewMetrics creates and registers the metrics.
 func NewMetrics(registerer prometheus.Registerer) *Metrics {
 	factory := promauto.With(registerer)
-	return &Metrics{
+	m := &Metrics{
 		rotationsHeld: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "meridian_cluster_rotations_held",
 			Help: "1 on a leader that has paused scheduled rotations because the versions remaining under " +
@@ -29,7 +32,16 @@ func NewMetrics(registerer prometheus.Registerer) *Metrics {
 			Help: "Key versions that failed the self-check on this node, as leader, before they were used.",
 		}),
 	}
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "meridian_cluster_overdue_keys",
+		Help: "Keys whose scheduled rotation, expiry or deletion is over 10 minutes late, up to 100,000; 0 except on " +
+			"the leader.",
+	}, func() float64 { return float64(m.OverdueKeys()) })
+	return m
 }
+
+// OverdueKeys returns the last result of [Jobs.CountOverdue].
+func (m *Metrics) OverdueKeys() int { return int(m.overdueKeys.Load()) }
 
 func (m *Metrics) setRotationsBlocked(blocked bool) {
 	m.rotationsHeld.Set(0)
@@ -42,4 +54,5 @@ func (m *Metrics) setRotationsBlocked(blocked bool) {
 func (m *Metrics) ResetLeaderGauges() {
 	m.rotationsHeld.Set(0)
 	m.versionsWaiting.Set(0)
+	m.overdueKeys.Store(0)
 }

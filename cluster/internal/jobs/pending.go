@@ -112,7 +112,10 @@ func (j *Jobs) finishRotation(v *pendingVersion) error {
 	if v.key.State != store.Enabled {
 		return nil
 	}
-	return j.rotate(v.key, v.version.ID)
+	if err := j.rotate(v.key, v.version.ID); !errors.Is(err, errKeyChanged) {
+		return err
+	}
+	return nil
 }
 
 // pendingVersions returns the pending versions and the index of the view that they were read from.

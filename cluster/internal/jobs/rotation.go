@@ -3,7 +3,7 @@ package jobs
 import (
 	"errors"
 	"fmt"
-	"math"
+	"sync"
 	"time"
 
 	"meridian/cluster/keys"
@@ -12,39 +12,58 @@ import (
 	"meridian/store/storepb"
 )
 
-// errVersionLimit means that the region has reached its limit on key versions.
-var errVersionLimit = errors.New("the region has reached its limit of key versions")
+var (
+	// errVersionLimit means that the region has reached its limit on key versions.
+	errVersionLimit = errors.New("the region has reached its limit of key versions")
+	// errKeyChanged means that a concurrent command has changed the key, which therefore got no new version.
+	errKeyChanged = errors.New("the key has changed")
+)
+
+// concurrentRotations bounds the rotations in progress. Concurrent proposals share a write to the disk.
+const concurrentRotations = 32
 
 // rotateDue gives up to BatchSize keys whose rotation is due a new primary version. On a sealed node it does nothing.
 // Reaching the limit on key versions is logged and is not an error.
-func (j *Jobs) rotateDue(now time.Time) error {
+func (j *Jobs) rotateDue(now time.Time) (hasMore bool, err error) {
 	if j.Keys.Sealed() {
-		return nil
+		return false, nil
 	}
 	due, err := j.dueRotations(now)
 	if err != nil {
-		return err
+		return false, err
 	}
 	var errs []error
 	if due.unsupported > 0 {
 		errs = append(errs, fmt.Errorf(
 			"%d keys due for rotation have a key spec that this node does not support in FIPS-only mode", due.unsupported))
 	}
-	for _, k := range due.keys {
-		err := j.rotate(k, crypto.VersionID{})
-		if errors.Is(err, errVersionLimit) {
+	for i, err := range j.rotateAll(due.keys) {
+		switch {
+		case err == nil:
+			hasMore = len(due.keys) == BatchSize
+		case errors.Is(err, errVersionLimit):
 			due.blocked = true
-			break
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("rotating key %s: %w", k.ID, err))
-		}
-		if j.ctx.Err() != nil {
-			break
+		case !errors.Is(err, errKeyChanged):
+			errs = append(errs, fmt.Errorf("rotating key %s: %w", due.keys[i].ID, err))
 		}
 	}
 	j.setRotationsBlocked(due.blocked)
-	return errors.Join(errs...)
+	return hasMore, errors.Join(errs...)
+}
+
+// rotateAll rotates the keys, and returns the result for each.
+func (j *Jobs) rotateAll(due []*store.Key) []error {
+	errs := make([]error, len(due))
+	var rotations sync.WaitGroup
+	for first := range min(concurrentRotations, len(due)) {
+		rotations.Go(func() {
+			for i := first; i < len(due); i += concurrentRotations {
+				errs[i] = j.rotate(due[i], crypto.VersionID{})
+			}
+		})
+	}
+	rotations.Wait()
+	return errs
 }
 
 // setRotationsBlocked updates the gauge for rotations that the limit on key versions blocks, and logs each change.
@@ -74,10 +93,21 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 		return due, err
 	}
 	defer v.Close()
-	ids, err := v.DueRotations(now, math.MaxInt)
-	if err != nil {
-		return due, err
+	// Skipped keys are rare, so most passes read only one batch of a backlog.
+	for limit := BatchSize; ; limit *= 4 {
+		ids, err := v.DueRotations(now, limit)
+		if err != nil {
+			return due, err
+		}
+		due, err = j.selectRotations(v, ids)
+		if err != nil || due.blocked || len(due.keys) == BatchSize || len(ids) < limit {
+			return due, err
+		}
 	}
+}
+
+// selectRotations returns the first BatchSize keys of ids that can be rotated.
+func (j *Jobs) selectRotations(v *store.View, ids []crypto.KeyID) (due dueKeys, err error) {
 	capacity := BatchSize
 	if j.KeyVersions > 0 {
 		capacity = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
@@ -104,8 +134,8 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 }
 
 // rotate adds a new version to a symmetric key and makes it primary. replaces is a pending version that failed its
-// self-check, or zero. It returns errVersionLimit if the region cannot hold another version, and nil without rotating
-// if a concurrent command has changed the key.
+// self-check, or zero. It returns errVersionLimit if the region cannot hold another version, and errKeyChanged if a
+// concurrent command has changed the key.
 func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
 	binding := crypto.MaterialBinding(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
 	wrapped, err := j.newMaterial(binding)
@@ -131,7 +161,7 @@ func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
 	case storepb.Code_OK:
 		return j.makePrimary(binding, wrapped)
 	case storepb.Code_PRIMARY_CHANGED, storepb.Code_KEY_STATE, storepb.Code_KEY_NOT_FOUND:
-		return nil // a concurrent command changed the key
+		return errKeyChanged
 	case storepb.Code_LIMIT:
 		return errVersionLimit
 	}

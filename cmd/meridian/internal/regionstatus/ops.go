@@ -199,6 +199,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addReplicationStatus(members, summary.leader)
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	view.addIssuerProblems(members)
+	view.addOverdueKeys(summary.leader)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
 			"%s of region %s is not a member of region %s: query nodes of one region at a time",

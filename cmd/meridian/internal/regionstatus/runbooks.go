@@ -40,6 +40,7 @@ const (
 	runbookNotReady       Runbook = "node-not-ready"
 	runbookOldDisk        Runbook = "old-disk"
 	runbookOtherPrimary   Runbook = "primary-region-differs"
+	runbookOverdueKeys    Runbook = "keys-overdue"
 	runbookPairIncomplete Runbook = "pair-incomplete"
 	runbookPairSplit      Runbook = "pair-split"
 	runbookPartnerDown    Runbook = "partner-unreachable"

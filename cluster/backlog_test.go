@@ -1,0 +1,92 @@
+package cluster_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/clustertest"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func createRotatingKeys(t *testing.T, n *cluster.Node, count int) (keys []crypto.KeyID) {
+	ctx := within(t, time.Minute)
+	for range count {
+		key, err := clustertest.CreateKeyWith(ctx, n, regionName, &storepb.CreateKey{
+			Algorithm: uint32(crypto.AlgorithmXAES256GCM), RotationIntervalMs: week.Milliseconds(),
+		})
+		must(t, err)
+		keys = append(keys, key)
+	}
+	return keys
+}
+
+// runOneTick lets the jobs' ticker fire once, after more than two batches of keys have become due. It returns the keys.
+func runOneTick(t *testing.T, prepare func(*cluster.Node, crypto.KeyID)) (*cluster.Node, []crypto.KeyID) {
+	const tick = 20 * time.Second
+	var clock shiftedClock
+	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+		c.Now = clock.now
+		c.Timing.Jobs = tick
+	}})
+	n := r.Node(0)
+	keys := createRotatingKeys(t, n, 3*cluster.JobBatch+1)
+	for _, key := range keys {
+		prepare(n, key)
+	}
+	clock.offset.Store(int64(week + time.Hour))
+	time.Sleep(tick + tick/2) // simulated time
+	return n, keys
+}
+
+func TestBacklogOfRotationsDoesNotWaitForTicks(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		n, keys := runOneTick(t, func(*cluster.Node, crypto.KeyID) {})
+		for _, key := range keys {
+			if _, versions, err := sealOn(t.Context(), n, key); err != nil || versions != 2 {
+				t.Fatalf("a key has %d versions (%v); want 2", versions, err)
+			}
+		}
+	})
+}
+
+func TestBacklogOfDeletionsDoesNotWaitForTicks(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		n, keys := runOneTick(t, func(n *cluster.Node, key crypto.KeyID) {
+			must(t, clustertest.ResultError(n.Propose(t.Context(), &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+				ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
+			}})))
+		})
+		for _, key := range keys {
+			if _, err := primaryOn(t.Context(), n, key); !errors.Is(err, store.ErrKeyNotFound) {
+				t.Fatalf("reading a key gives the error %v; want it deleted", err)
+			}
+		}
+	})
+}
+
+func TestLeaderCountsOverdueKeys(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var clock shiftedClock
+		r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+			c.Now = clock.now
+			c.KeyVersions = 4 // room for one rotation
+		}})
+		n := r.Node(0)
+		createRotatingKeys(t, n, 3)
+		for _, step := range []struct {
+			late time.Duration
+			want int
+		}{{protocol.OverdueAfter - time.Minute, 0}, {protocol.OverdueAfter + time.Minute, 2}} {
+			clock.offset.Store(int64(week + step.late))
+			time.Sleep(5 * time.Second) // simulated time
+			if got := n.Status().Leading.OverdueKeys; got != step.want {
+				t.Errorf("%v late: got %d overdue keys, want %d", step.late, got, step.want)
+			}
+		}
+	})
+}
