@@ -39,7 +39,7 @@ func (c *Comparer) Class() Class {
 	}
 }
 
-// encodeKeyStatements encodes what the statements decide, and for whom.
+// encodeKeyStatements encodes the sum and the users of each statement.
 func encodeKeyStatements(statements StatementSet) string {
 	var text []byte
 	for _, s := range statements {
