@@ -263,8 +263,10 @@ func TestLeaderStaysWithoutAHealthyMajority(t *testing.T) {
 			if err := stopReads(); err != nil {
 				t.Errorf("reads failed: %v", err)
 			}
-			if stopWrites() == nil {
-				t.Error("no write failed, so the fault proves nothing")
+			// A write that waits for only one slow sync is stalled, but still ends before its timeout.
+			leading := r.Node(r.leader).Status().Leading
+			if stopWrites() == nil && (leading == nil || !leading.IsStalled()) {
+				t.Error("no write failed or stalled, so the fault proves nothing")
 			}
 			if got := r.term(r.leader); got != term {
 				t.Errorf("the term rose from %d to %d; want no election", term, got)
