@@ -75,9 +75,9 @@ func (c *Client) checkConnection(ctx context.Context, target *url.URL) error {
 	return err
 }
 
-// answeredCheck reports whether the result of a check came from e, as opposed to a timeout, or to a router or a proxy
-// that cannot reach e. A refusal counts, because a node that shuts down still completes its calls.
-func (e *endpoint) answeredCheck(err error) bool {
+// respondedToCheck reports whether the result of a check came from e, as opposed to a timeout, or to a router or a
+// proxy that cannot reach e. A refused connection counts, because a node that shuts down still completes its calls.
+func (e *endpoint) respondedToCheck(err error) bool {
 	isRefused := errors.Is(err, syscall.ECONNREFUSED)
 	isReset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	isClosed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)

@@ -173,7 +173,7 @@ func (r *race) run(ctx context.Context) {
 		case result := <-results:
 			other := slices.Index(r.others, result.node)
 			switch {
-			case result.node == r.node && r.node.answeredCheck(result.err):
+			case result.node == r.node && r.node.respondedToCheck(result.err):
 				return
 			case result.node == r.node:
 				r.closeSilentPool()
@@ -182,7 +182,8 @@ func (r *race) run(ctx context.Context) {
 			case other >= 0:
 				failures[other] = result.node.connectionError(result.err)
 				pending--
-			case result.err == nil && areOutages(failures) && r.respondingOther() == nil: // a node of the fallback region
+			case result.err == nil && areOutages(failures) && r.respondingOther() == nil:
+				// The result is from a node of the fallback region.
 				if r.abandon(wasSent, r.fallback, result.node) {
 					r.failures = failures
 				}
