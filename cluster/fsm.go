@@ -172,7 +172,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	m.backups.abortIfDiskFills()
 	first := logs[0].Index
 	// The list of destroyed keys in the backup directory must follow these changes.
-	listIsOutdated := slices.ContainsFunc(results, store.ChangesKeyRevocations) ||
+	listIsOutdated := m.store.KeyRevocationsChangedSince(first) ||
 		slices.ContainsFunc(logs, changesInventory) ||
 		m.store.AccessChangedSince(first) ||
 		m.members.Index() >= first

@@ -107,6 +107,9 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 		return nil, fmt.Errorf("store: commit: %w", err)
 	}
 	s.accessIndex.Store(a.state.AccessIndex)
+	if a.changesList {
+		s.listIndex.Store(a.state.AppliedIndex)
+	}
 	return hashes, nil
 }
 
@@ -141,7 +144,8 @@ type applier struct {
 	ordersNonces bool              // true once the region is known to have orderedNonceLevel
 	rights       map[caller]uint64 // the results of rightsRevision
 
-	pairing pairContext
+	pairing     pairContext
+	changesList bool // the batch changes what the revocation list says about keys
 
 	err error // the first storage error; see fail
 }

@@ -24,6 +24,8 @@ type recordCaches struct {
 	policies   *recordCache[string, *policy.Policy]
 	issuers    *recordCache[string, *storepb.Issuer]
 
+	accessTotals *recordCache[uint64, AccessTotals] // by the state's AccessIndex, so it needs no invalidation
+
 	nonces *nonceIndex // used only by the store's writer; nil until it needs the index
 
 	// The following fields let a page of a list resume where the previous page ended.
@@ -31,6 +33,12 @@ type recordCaches struct {
 	cursors      cursorCache
 	changes      changeLog
 	rowsListed   atomic.Uint64 // number of rows that listings have read, a measure of their cost
+
+	// The following fields let the scheduler of backups follow the changes without reading all keys.
+	listedKeys        listedKeys
+	revocationChanges changeLog
+	newVersions       newVersions
+	versionChanges    changeLog
 }
 
 // versionRef identifies a key version.
@@ -56,6 +64,7 @@ func newRecordCaches() *recordCaches {
 		policies:   newRecordCache[string, *policy.Policy](cacheSlots),
 		issuers:    newRecordCache[string, *storepb.Issuer](cacheSlots),
 
+		accessTotals: newRecordCache[uint64, AccessTotals](1),
 		versionLists: newRecordCache[crypto.KeyID, []ListedVersion](versionListCacheSlots),
 	}
 }

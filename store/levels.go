@@ -32,7 +32,7 @@ import (
 //	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions; issuers
 //	   and trusts; nonces in order of time
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
-//	   partner's name; a region stores facts about its partner
+//	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -81,6 +81,10 @@ const (
 	// OneNameLevel is the first level at which a survivor keeps its partner's name beyond the rejoin, and a region
 	// stores facts about its partner.
 	OneNameLevel = 9
+	// CompactListLevel is the first level at which the revocation list omits the paired keys that are in use.
+	CompactListLevel = 9
+	// ConfirmedKeysLevel is the first level at which a region records that its partner has rejected a key.
+	ConfirmedKeysLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9
 )
@@ -394,6 +398,9 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Pair.partner_facts":      9,
 	"meridian.store.PartnerFacts":            9,
 	"meridian.store.RecordPartner":           9,
+
+	"meridian.store.Pair.partner_lacks_keys":              9,
+	"meridian.store.RecordPairContact.partner_lacks_keys": 9,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
@@ -453,6 +460,7 @@ func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Resu
 	}
 	r := a.regionRecord()
 	if c.Level > r.FeatureLevel {
+		defer a.logListScope(a.listScope())
 		r.FeatureLevel = c.Level
 		a.caches.region.invalidate(struct{}{}, a.index)
 		a.put(record.Region, record.RegionKey, r)

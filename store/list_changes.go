@@ -20,11 +20,12 @@ const maxRowChanges = 8192
 // A rowChange records that a row was added to or removed from a bucket that can be listed. A change to a key's
 // filterFields is recorded as a removal and an addition.
 type rowChange struct {
-	index  uint64 // log index of the change
-	bucket record.Bucket
-	row    []byte
-	delta  int          // 1 for an addition, -1 for a removal
-	fields filterFields // set only for rows of the Created bucket
+	index   uint64 // log index of the change
+	bucket  record.Bucket
+	row     []byte
+	delta   int          // 1 for an addition, -1 for a removal
+	fields  filterFields // set only for rows of the Created bucket
+	addedMs int64        // set only for versions
 }
 
 // filterFields are the fields of a key that a KeyFilter tests.
@@ -38,7 +39,7 @@ func filterFieldsOf(k *Key) filterFields {
 	return filterFields{k.State, k.Spec, k.Usage, k.ProtectionLevel, k.MaterialExpires}
 }
 
-// A changeLog holds the most recent row changes, so that a cached listCursor can be adjusted to another view. Changes
+// A changeLog holds the most recent row changes, so that a cached result can be adjusted to another view. Changes
 // are added before their transaction commits, so every change up to a view's index is logged before the view exists.
 type changeLog struct {
 	mu      sync.Mutex
@@ -68,7 +69,7 @@ func (l *changeLog) between(a, b uint64) ([]rowChange, bool) {
 	return l.changes[after(min(a, b)):after(max(a, b))], a == b || min(a, b) >= l.since
 }
 
-// logRowChange updates the change log, the cached version lists and the callers' revisions when any record is written
+// logRowChange updates the change logs, the cached version lists and the callers' revisions when any record is written
 // or removed. old and value are the stored values, including checksums; nil means that the record is absent.
 func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 	switch id {
@@ -77,8 +78,11 @@ func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 			a.caches.changes.add(rowChange{index: a.index, bucket: id, row: bytes.Clone(key), delta: delta})
 		}
 	case record.Keys: // every key has one row in Created, which Check verifies
-		removed := a.keyRowChange(key, old, -1)
-		added := a.keyRowChange(key, value, 1)
+		before := a.decodeStoredKey(key, old)
+		after := a.decodeStoredKey(key, value)
+		a.logKeyRevocation(crypto.KeyID(key), before, after)
+		removed := a.keyRowChange(key, before, -1)
+		added := a.keyRowChange(key, after, 1)
 		if removed.fields == added.fields && bytes.Equal(removed.row, added.row) {
 			return
 		}
@@ -89,20 +93,33 @@ func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 		}
 	case record.Region:
 		clear(a.rights)
+		a.changesList = a.changesList || changesListedRecord(key, value)
+	case record.Tombstones:
+		a.changesList = true
 	case record.Versions:
 		a.caches.versionLists.invalidate(crypto.KeyID(key), a.index)
+		a.logVersionChange(key, old, value)
 	}
 }
 
-// keyRowChange returns the change to the Created index that results from adding (delta 1) or removing (delta -1) a
-// stored key record. It returns the zero value if value is nil.
-func (a *applier) keyRowChange(id, value []byte, delta int) rowChange {
+// decodeStoredKey decodes a stored key record, which includes its checksum. It returns nil for nil.
+func (a *applier) decodeStoredKey(id, value []byte) *storepb.KeyRecord {
 	if value == nil {
-		return rowChange{}
+		return nil
 	}
 	r := new(storepb.KeyRecord)
 	a.fail(a.tables[record.Keys].decode(id, value[:len(value)-record.ChecksumBytes], r))
+	return r
+}
+
+// keyRowChange returns the change to the Created index that results from adding (delta 1) or removing (delta -1) a
+// key record. It returns the zero value if r is nil.
+func (a *applier) keyRowChange(id []byte, r *storepb.KeyRecord, delta int) rowChange {
+	if r == nil {
+		return rowChange{}
+	}
 	t := filterFields{KeyState(replica.State(r)), cmp.Or(r.Spec, defaultSpec), cmp.Or(r.Usage, defaultUsage),
 		cmp.Or(r.ProtectionLevel, defaultProtectionLevel), timeFromMs(r.MaterialExpiresMs)}
-	return rowChange{a.index, record.Created, record.CreatedKey(r.CreatedMs, crypto.KeyID(id)), delta, t}
+	row := record.CreatedKey(r.CreatedMs, crypto.KeyID(id))
+	return rowChange{index: a.index, bucket: record.Created, row: row, delta: delta, fields: t}
 }

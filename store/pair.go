@@ -52,6 +52,7 @@ func (a *applier) pair() *storepb.Pair {
 }
 
 func (a *applier) putPair(p *storepb.Pair) {
+	defer a.logListScope(a.listScope())
 	old := a.pair()
 	isConverted := old.GetConvertFrom() != nil && p.ConvertFrom == nil
 	// These decide which users are served, and what the revocation list says.
@@ -260,7 +261,7 @@ func (a *applier) convertKey(rawID []byte) {
 	a.offer(KeyItem(id), k.Pairing)
 }
 
-// recordPairContact stores whether the partner responds, and removes a batch of the outbox's acknowledged entries.
+// recordPairContact stores whether the partner responds and has all keys, and removes a batch of the outbox's acknowledged entries.
 func (a *applier) recordPairContact(c *storepb.RecordPairContact) (*storepb.Result, error) {
 	if !a.pair().Exists() || a.pair().Generation != c.Generation {
 		return okResult(), nil
@@ -272,6 +273,7 @@ func (a *applier) recordPairContact(c *storepb.RecordPairContact) (*storepb.Resu
 	case p.AwaySinceMs == 0:
 		p.AwaySinceMs = a.timestamp
 	}
+	p.PartnerLacksKeys = c.PartnerLacksKeys
 	// After a takeover the outbox remembers deletions until the rejoin.
 	if c.Acknowledged != nil && p.State == storepb.Pair_ACTIVE {
 		p.Acknowledged = pair.Later(p.Acknowledged, c.Acknowledged)

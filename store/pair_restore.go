@@ -29,6 +29,9 @@ type PairNote struct {
 	LocalKeys     []crypto.KeyID `json:"local_keys,omitempty"`
 	LocalUsers    []string       `json:"local_users,omitempty"`
 	LocalPolicies []string       `json:"local_policies,omitempty"`
+	// KeyRegions, if set, is the value of KeyRevocation.Regions for every key that is not in LocalKeys, and that
+	// [View.ListedKeyRevocations] omits.
+	KeyRegions string `json:"key_regions,omitempty"`
 }
 
 // PairNote returns the note on the region's pair, or nil if the region has no partner.
@@ -40,7 +43,7 @@ func (v *View) PairNote() (*PairNote, error) {
 	note := &PairNote{
 		Partner: p.Partner, Account: p.PartnerAccount, Generation: p.Generation, Takeover: timeFromMs(p.TakeoverMs),
 	}
-	if err := cmp.Or(v.noteLocal(note), v.noteRevoked(note)); err != nil {
+	if err := cmp.Or(v.noteLocal(note), v.noteRevoked(note), v.noteKeyRegions(note, p)); err != nil {
 		return nil, err
 	}
 	positions, err := v.readQueue(storepb.PairItem_USER, nil, math.MaxInt)
@@ -57,6 +60,20 @@ func (v *View) PairNote() (*PairNote, error) {
 		}
 	}
 	return note, err
+}
+
+// noteKeyRegions sets KeyRegions. While the keys are being converted they differ, and the note names the partner for all
+// of them, because a restore then errs on the side of waiting for it.
+func (v *View) noteKeyRegions(note *PairNote, p *storepb.Pair) error {
+	scope, err := v.listScope()
+	switch {
+	case scope.partner == "":
+	case p.State == storepb.Pair_SURVIVOR && p.ConvertFrom == nil:
+		note.KeyRegions = scope.region
+	default:
+		note.KeyRegions = min(scope.region, scope.partner) + "," + max(scope.region, scope.partner)
+	}
+	return err
 }
 
 func (v *View) noteLocal(note *PairNote) error {

@@ -38,11 +38,38 @@ const Destroyed = "Destroyed"
 // KeyRevocations returns a revocation for every key that is destroyed, soft-deleted or not enabled, except for new keys
 // that are still waiting for their first import, and for every key that has ever been replicated. It scans all
 // keys.
-func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
-	var (
-		tombstone storepb.Tombstone
-		k         storepb.KeyRecord
-	)
+func (v *View) KeyRevocations() ([]KeyRevocation, error) {
+	var live []KeyRevocation
+	var k storepb.KeyRecord
+	err := v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
+		if r, isListed := new(listScope).entry(id, &k); isListed {
+			live = append(live, r)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v.withRemovedKeys(live)
+}
+
+// liveKeyRevocation returns the revocation of a live key. Its State is empty if the key is in use.
+func liveKeyRevocation(id crypto.KeyID, k *storepb.KeyRecord) KeyRevocation {
+	r := KeyRevocation{Key: id, Regions: joinRegions(k.Replication)}
+	// A key that is not enabled and never changed its state has never had material.
+	state := replica.State(k)
+	if state == storepb.KeyState_ENABLED || k.StateChangedMs == 0 {
+		return r
+	}
+	r.State = KeyState(state).String()
+	r.NoMaterial = k.Versions == 0
+	r.Since = timeFromMs(k.StateChangedMs)
+	return r.withPair(k.Pairing, isOutOfUseHere(k))
+}
+
+// withRemovedKeys returns the revocations of the destroyed keys, the soft-deleted keys, the given live keys, and the
+// replicas that a restore has lost.
+func (v *View) withRemovedKeys(live []KeyRevocation) (all []KeyRevocation, err error) {
+	var tombstone storepb.Tombstone
 	err = v.forEachKeyRecord(record.Tombstones, &tombstone, func(id crypto.KeyID) {
 		if len(all) == 0 || all[len(all)-1].Key != id { // each version has its own tombstone
 			all = append(all, KeyRevocation{Key: id, State: Destroyed, Since: timeFromMs(tombstone.DestroyedMs)})
@@ -62,21 +89,8 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 		}
 		all = append(all, r.withPair(k.Pairing, false))
 	}
-	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
-		r := KeyRevocation{Key: id, Regions: joinRegions(k.Replication)}
-		// A key that is not enabled and never changed its state has never had material.
-		if state := replica.State(&k); state != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
-			r.State = KeyState(state).String()
-			r.NoMaterial = k.Versions == 0
-			r.Since = timeFromMs(k.StateChangedMs)
-			r = r.withPair(k.Pairing, isOutOfUseHere(&k))
-		}
-		if r.State != "" || r.Regions != "" {
-			all = append(all, r)
-		}
-	})
-	awaited, errAwaited := readGuarded(v.readAwaitedKeys)
-	return append(all, awaited...), cmp.Or(err, errAwaited)
+	awaited, err := readGuarded(v.readAwaitedKeys)
+	return slices.Concat(all, live, awaited), err
 }
 
 // joinRegions returns the value of KeyRevocation.Regions for a key. r may be nil.
@@ -128,7 +142,7 @@ func (v *View) forEachKeyRecord(bucket record.Bucket, m proto.Message, f func(cr
 }
 
 // ChangesKeyRevocations reports whether a command with this result may have changed the result of
-// [View.KeyRevocations].
+// [View.KeyRevocations]. [Store.KeyRevocationsChangedSince] is more precise.
 func ChangesKeyRevocations(r *storepb.Result) bool {
 	return r.GetKey().GetStateChangedMs() != 0 || r.GetKey().GetReplication() != nil ||
 		len(r.GetDestroyed())+len(r.GetExpired())+len(r.GetSynced()) > 0
@@ -221,19 +235,6 @@ func (a *applier) restoreReplication(r KeyRevocation) {
 		awaited := &storepb.AwaitedKey{NoMaterial: r.NoMaterial, Regions: r.Regions, SinceMs: r.Since.UnixMilli()}
 		a.put(record.Region, record.AwaitedKey(r.Key[:]), awaited)
 	}
-}
-
-// CountVersionsSince counts the versions of live keys that this region created or received between since and the
-// state's last timestamp, inclusive. It scans all versions.
-func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
-	var version storepb.VersionRecord
-	err = v.forEachKeyRecord(record.Versions, &version, func(crypto.KeyID) {
-		added := cmp.Or(version.ReceivedMs, version.CreatedMs)
-		if added >= since.UnixMilli() && added <= v.state.LastStampMs {
-			count++
-		}
-	})
-	return count, err
 }
 
 // KeyPolicies returns the policies of all live keys, whether or not they are enforced.

@@ -22,6 +22,7 @@ type Store struct {
 	applied atomic.Pointer[logPosition]
 
 	accessIndex atomic.Uint64 // the state's AccessIndex after the last applied batch
+	listIndex   atomic.Uint64 // the last index of the last batch that changed the keys' revocations
 
 	mu       sync.Mutex // guards the fields below
 	db       *bbolt.DB

@@ -130,6 +130,23 @@ func (a *applier) countRegionRecords(prefix []byte) uint64 {
 	return n
 }
 
+// AccessTotals holds the numbers of a region's users, named policies and issuers.
+type AccessTotals struct{ Users, Policies, Issuers uint64 }
+
+// AccessTotals counts the users, named policies and issuers. The result is cached until one of them changes.
+func (v *View) AccessTotals() (AccessTotals, error) {
+	return readCached(v, v.caches.accessTotals, v.AccessIndex(), func() (AccessTotals, error) {
+		t, err := v.table(record.Region)
+		if err != nil {
+			return AccessTotals{}, err
+		}
+		users, errUsers := t.count(record.UserKey(""))
+		policies, errPolicies := t.count(record.NamedPolicyKey(""))
+		issuers, errIssuers := v.Issuers()
+		return AccessTotals{users, policies, uint64(len(issuers))}, cmp.Or(errUsers, errPolicies, errIssuers)
+	})
+}
+
 // AccessIndex returns the log index of the last change to any user, named policy or issuer, or 0 if there was none.
 func (v *View) AccessIndex() uint64 { return v.state.AccessIndex }
 

@@ -27,7 +27,8 @@ type Changes struct {
 	// WithoutPrimary lists the replicated keys that have no primary region until a region is promoted. It omits paired
 	// keys, which get one from a rejoin or a takeover.
 	WithoutPrimary []crypto.KeyID `json:"without_primary,omitempty"`
-	// HeldElsewhere lists the keys that the restored state lacks, but that other regions hold.
+	// HeldElsewhere lists the keys that the restored state lacks, but that other regions hold. From
+	// store.CompactListLevel on, it omits the paired keys in use, which return with the rejoin.
 	HeldElsewhere []crypto.KeyID `json:"held_elsewhere,omitempty"`
 
 	keyCountDelta int                   // change in the number of keys that the API shows
@@ -47,7 +48,7 @@ type Deletion struct {
 
 // addKey adds the changes that a restore of the region makes to k, given the later revocations.
 func (c *Changes) addKey(k *store.Key, region string, later *Revocations) {
-	w := later.keys[k.ID]
+	w := later.resolve(k)
 	if w.Regions != "" {
 		if c.replicated == nil {
 			c.replicated = map[crypto.KeyID]bool{}

@@ -28,7 +28,7 @@ func CoverageOf(v *store.View) (protocol.BackupCoverage, error) {
 
 // CountMissingVersions returns the number of key versions in the state that backup m does not contain.
 func CountMissingVersions(m protocol.BackupInfo, v *store.View) (int, error) {
-	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Timestamp, m.Time))
+	versions, err := v.CountVersionsSince(m.CoveredUntil())
 	return max(0, versions-m.Covers.Versions), err
 }
 
@@ -56,8 +56,9 @@ func (d Dir) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
 		}
 		path := d.path(e.Name())
 		m, readErr := ReadManifest(path)
-		if readErr == nil && m.DataEpoch == origin.DataEpoch && path == d.backupPath(m.Origin) {
-			all = append(all, protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time})
+		info, infoErr := e.Info()
+		if readErr == nil && infoErr == nil && m.DataEpoch == origin.DataEpoch && path == d.backupPath(m.Origin) {
+			all = append(all, protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time, Bytes: info.Size()})
 		}
 	}
 	slices.SortFunc(all, func(a, b protocol.BackupInfo) int {

@@ -113,6 +113,9 @@ func TestWhoseTurn(t *testing.T) {
 		"knows one of other members": {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 6, Time: now}}, "b"},
 		"has new key material":       {protocol.BackupStatus{Every: every, Unbacked: 1, Tried: ago(minNewMaterialInterval), Newest: protocol.BackupInfo{Index: 7, Time: ago(minNewMaterialInterval)}}, "a"},
 		"has just backed some up":    {protocol.BackupStatus{Every: every, Unbacked: 1, Newest: protocol.BackupInfo{Index: 7, Time: ago(minNewMaterialInterval - 1)}}, ""},
+		"may wait with new material": {protocol.BackupStatus{Every: every, Unbacked: 1, UnbackedInterval: every / 2, Newest: protocol.BackupInfo{Index: 7, Time: ago(every/2 - 1)}}, ""},
+		"has waited with it":         {protocol.BackupStatus{Every: every, Unbacked: 1, UnbackedInterval: every / 2, Newest: protocol.BackupInfo{Index: 7, Time: ago(every / 2)}}, "a"},
+		"may wait beyond the period": {protocol.BackupStatus{Every: every, Unbacked: 1, UnbackedInterval: 2 * every, Newest: protocol.BackupInfo{Index: 7, Time: ago(every)}}, "a"},
 		"is at work":                 {protocol.BackupStatus{Every: every, Busy: ago(stallTimeout - 1)}, ""},
 		"hangs":                      {protocol.BackupStatus{Every: every, Busy: ago(stallTimeout)}, "b"},
 	} {

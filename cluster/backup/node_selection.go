@@ -12,6 +12,14 @@ const (
 	retryInterval = time.Minute
 	// minNewMaterialInterval is the minimum time between backups that new key material triggers.
 	minNewMaterialInterval = 30 * time.Second
+	// minDelay is the lowest and the default Schedule.MaxDelay. The part beyond minNewMaterialInterval is for noticing
+	// the material and writing the backup.
+	minDelay = time.Minute
+	// confirmationTimeout is how long new material may wait for the partner before it counts as having no other copy.
+	confirmationTimeout = 15 * time.Second
+	// intervalPerByte spaces the backups of material that the partner has confirmed. Writing and verifying a byte takes
+	// about 40 ns of CPU, so those backups use about 4% of a core.
+	intervalPerByte = time.Microsecond
 	// stallTimeout is how long a busy node may make no progress before the other nodes take over.
 	stallTimeout = time.Minute
 	// maxClockSkew is how far in the future a reported time may be. A later time comes from a wrong clock, and is
@@ -35,6 +43,16 @@ func Newest(nodes map[string]protocol.BackupStatus, now time.Time) (newest proto
 	return newest
 }
 
+// earlyInterval returns the time after the newest backup at which new key material makes the next one due. isConfirmed
+// says that the partner has all that material.
+func earlyInterval(schedule Schedule, newest protocol.BackupInfo, isConfirmed bool) time.Duration {
+	interval := minNewMaterialInterval + max(0, schedule.MaxDelay-minDelay)
+	if isConfirmed {
+		return max(interval, time.Duration(newest.Bytes)*intervalPerByte)
+	}
+	return interval
+}
+
 // nextBackupNode returns the node that should take a backup now, or "" if none is due or a node is busy. Among the
 // nodes that have a schedule and have not tried recently, it picks the oldest last attempt, then the lowest id.
 //
@@ -49,10 +67,10 @@ func nextBackupNode(nodes map[string]protocol.BackupStatus, membershipIndex uint
 		every := s.Every
 		retry := min(s.Every, retryInterval)
 		if s.Unbacked > 0 {
-			every = min(every, minNewMaterialInterval)
+			every = min(every, max(s.UnbackedInterval, minNewMaterialInterval))
 		}
 		if s.Unbacked > 0 && s.Error == "" {
-			retry = every
+			retry = min(every, minNewMaterialInterval)
 		}
 		switch {
 		case isWithin(stallTimeout, s.Busy, now):

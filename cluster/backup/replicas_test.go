@@ -66,7 +66,7 @@ func (r *region) restore(backup, list []byte) (*region, *Checked) {
 	r.ok(c.Load(r.Context(), bytes.NewReader(backup), next.state))
 	r.ok(next.state.ForceNewCluster(&store.NewClusterConfig{
 		DataEpoch: random(16), Index: 1 << 32, Term: 1, At: next.now, Roster: new(storepb.Roster),
-		Withdrawals: c.Sequel.Keys(), Cancelled: c.Changes.Cancelled,
+		Withdrawals: c.Sequel.Keys(), Cancelled: c.Changes.Cancelled, Pair: c.Sequel.Pair,
 	}))
 	r.ok(next.state.CheckRecords(r.Context()))
 	return &next, c

@@ -20,13 +20,15 @@ import (
 )
 
 // A RevocationList is stored as JSON lines: a header, one line for each key, and a trailer with the keyring's
-// fingerprint of the SHA-256 of those lines.
+// fingerprint of the SHA-256 of those lines. Format 2 omits the keys that [store.PairNote.KeyRegions] describes. It has
+// a new number because a build that ignored that field would restore those keys as its own.
 const (
-	listFormat  = "meridian-destroyed/1"
+	listFormat1 = "meridian-destroyed/1"
+	listFormat2 = "meridian-destroyed/2"
 	listTrailer = `{"fingerprint":"%x"}` + "\n"
 )
 
-// RevocationList names all keys of a state that are out of use or replicated, and all users with their access keys. It
+// RevocationList names the keys of a state that are out of use or replicated, and all users with their access keys. It
 // also names the members, which may have changed since the last backup.
 type RevocationList struct {
 	Origin
@@ -44,7 +46,7 @@ type RevocationList struct {
 
 // NewRevocationList returns the list for a view. The caller sets Members, KeyHolders and Writer.
 func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
-	all, err := v.KeyRevocations()
+	all, err := v.ListedKeyRevocations()
 	users, errUsers := v.UserStatuses()
 	inventory, errInventory := InventoryOf(v)
 	pair, errPair := v.PairNote()
@@ -63,11 +65,19 @@ type listHeader struct {
 	Earlier int `json:"earlier"` // number of older lists that follow in the file
 }
 
-// encodeAndSign sets the list's text and fingerprint. earlier is the number of lists that will follow it in the file.
-func (l *RevocationList) encodeAndSign(earlier int, ring keys.Ring) (err error) {
+// omitsKeys reports whether the list describes the paired keys in use without naming them.
+func (l *RevocationList) omitsKeys() bool { return l.Pair != nil && l.Pair.KeyRegions != "" }
+
+// encodeAndSign sets the list's text and fingerprint. earlier are the lists that will follow it in the file.
+func (l *RevocationList) encodeAndSign(earlier []*RevocationList, ring keys.Ring) (err error) {
+	format := listFormat1
+	// Older builds check only the format of a file's first list.
+	if l.omitsKeys() || slices.ContainsFunc(earlier, (*RevocationList).omitsKeys) {
+		format = listFormat2
+	}
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
-	errText := lines.Encode(listHeader{listFormat, l, len(l.Withdrawals), earlier})
+	errText := lines.Encode(listHeader{format, l, len(l.Withdrawals), len(earlier)})
 	for _, w := range l.Withdrawals {
 		errText = cmp.Or(errText, lines.Encode(w))
 	}
@@ -94,7 +104,7 @@ func (f *RevocationFile) write(w io.Writer, newest *RevocationList, ring keys.Ri
 	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
 		earlier = earlier[1:]
 	}
-	err := newest.encodeAndSign(len(earlier), ring)
+	err := newest.encodeAndSign(earlier, ring)
 	for _, l := range append([]*RevocationList{newest}, earlier...) {
 		if err == nil {
 			_, err = fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint)
@@ -138,7 +148,8 @@ func normalizeListFile(file []byte) ([]byte, error) {
 		return nil, InvalidFileError(err.Error())
 	}
 	text = bytes.TrimSpace(text)
-	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
+	hasFormat := func(format string) bool { return bytes.HasPrefix(text, []byte(`{"format":"`+format+`"`)) }
+	if !hasFormat(listFormat1) && !hasFormat(listFormat2) {
 		return nil, InvalidFileError(
 			"is corrupt or is not a list of destroyed keys: the list is the file REGION" + listSuffix +
 				" in the directory of scheduled backups")

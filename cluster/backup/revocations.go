@@ -30,10 +30,28 @@ type Revocations struct {
 	Trusts []*store.TrustNote
 
 	keys             map[crypto.KeyID]store.KeyRevocation
+	omitted          []omittedKeys // from the lists that omit keys
 	listCount        int
 	pendingDeletions map[scheduledDeletion]int // the number of lists that have each pending deletion
 	userLists        []userList                // from the lists that include users, oldest first
 	inventory        Inventory                 // from the newest list
+}
+
+// omittedKeys describes the paired keys in use that a list does not name.
+type omittedKeys struct {
+	regions string                // as in store.KeyRevocation
+	except  map[crypto.KeyID]bool // the local keys, and the keys that the list names
+}
+
+func omittedKeysOf(l *RevocationList) omittedKeys {
+	o := omittedKeys{regions: l.Pair.KeyRegions, except: map[crypto.KeyID]bool{}}
+	for _, id := range l.Pair.LocalKeys {
+		o.except[id] = true
+	}
+	for _, w := range l.Withdrawals {
+		o.except[w.Key] = true
+	}
+	return o
 }
 
 // scheduledDeletion identifies one scheduling of a key's deletion, by the key and the time of the request.
@@ -88,6 +106,9 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 	}
 	s.inventory = l.Inventory
 	s.Pair = mergePairNotes(s.Pair, l.Pair)
+	if l.omitsKeys() {
+		s.omitted = append(s.omitted, omittedKeysOf(l))
+	}
 	if l.Trust != nil {
 		s.Trusts = append(s.Trusts, l.Trust)
 	}
@@ -168,8 +189,22 @@ func mergeEntries(earlier, later store.KeyRevocation) store.KeyRevocation {
 	return merged
 }
 
+// resolve returns the entry for a key of the restored state, including the regions that the lists imply without naming
+// the key. If the key's own record lacks one of those regions, resolve also adds the entry to those of Keys.
+func (s *Revocations) resolve(k *store.Key) store.KeyRevocation {
+	for _, o := range s.omitted {
+		implied := store.KeyRevocation{Key: k.ID, Regions: o.regions}
+		isNew := func(region string) bool { return !slices.Contains(k.Replication.GetRegions(), region) }
+		if !o.except[k.ID] && slices.ContainsFunc(implied.RegionIDs(), isNew) {
+			s.keys[k.ID] = mergeEntries(s.keys[k.ID], implied)
+		}
+	}
+	return s.keys[k.ID]
+}
+
 // Keys returns the keys that any of the lists has out of use or replicated, sorted by id. The entry of a replicated key
-// that is in use has no State.
+// that is in use has no State. The keys that a list omits are included only after [Check] or [ChangesOf] has compared
+// the lists with the restored state, and only if that state lacks one of their regions.
 func (s *Revocations) Keys() []store.KeyRevocation {
 	return slices.SortedFunc(maps.Values(s.keys), func(a, b store.KeyRevocation) int {
 		return bytes.Compare(a.Key[:], b.Key[:])

@@ -48,6 +48,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 		File:   dir.backupPath(c.Origin),
 		Index:  c.Index,
 		Time:   c.Time,
+		Bytes:  c.Bytes,
 		Covers: covers,
 	}
 	if err := p.Commit(info.File); err != nil {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,6 +24,8 @@ type Schedule struct {
 	Every time.Duration // interval between backups; if 0, only the revocation list is written
 	Keep  int           // number of backups to keep
 	To    string        // the directory; if empty, nothing is written
+	// MaxDelay is how long new key material may wait for a backup. A value below a minute means a minute.
+	MaxDelay time.Duration
 }
 
 // Config connects a [Scheduler] to its node.
@@ -62,8 +63,6 @@ type Scheduler struct {
 	rescheduled, listChanged chan struct{}
 	writerID                 string // identifies the lists that this process writes
 	startTime                time.Time
-	counted                  unbackedInputs // as of the last count; used only by backupLoop
-	recount                  atomic.Bool    // forces the next countUnbacked to count
 
 	mu                 sync.Mutex
 	schedule           Schedule
@@ -110,7 +109,6 @@ func (s *Scheduler) currentSchedule() (schedule Schedule) {
 
 // NotifyRevocation tells the scheduler that the revocation list may have changed. It does not block.
 func (s *Scheduler) NotifyRevocation() {
-	s.recount.Store(true)
 	wait.Signal(s.listChanged)
 }
 
@@ -206,7 +204,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	if err != nil {
 		return retryInterval
 	}
-	// Building the list scans every key. Pause in proportion, so that a stream of changes cannot occupy a core.
+	// The list can be long. Pause in proportion, so that a stream of changes cannot occupy a core.
 	pause := min(20*s.cfg.Now().Sub(list.Time), 10*time.Second)
 	// Every change to a replicated key asks for a new list, and replicas are added by the thousand.
 	if slices.ContainsFunc(list.Withdrawals, func(w store.KeyRevocation) bool { return w.Regions != "" }) {
@@ -244,30 +242,26 @@ func (s *Scheduler) backupLoop(ctx context.Context) {
 	}
 }
 
-// unbackedInputs is the values on which the number of versions without a backup depends.
-type unbackedInputs struct {
-	newest   protocol.BackupInfo
-	versions uint64
-}
-
-// countUnbacked updates the status with the number of key versions that no backup contains. Counting scans every
-// version, so it is done only after a change.
+// countUnbacked updates the status with the number of key versions that no backup contains, and with how long they may
+// wait for one.
 func (s *Scheduler) countUnbacked() {
 	newest := s.Status().Newest
-	unbacked, err := store.FromView(s.cfg.State(), func(v *store.View) (int, error) {
-		inputs := unbackedInputs{newest, v.Totals().Versions}
-		if !s.recount.Swap(false) && inputs == s.counted {
-			return s.Status().Unbacked, nil
+	var isConfirmed bool
+	unbacked, err := store.FromView(s.cfg.State(), func(v *store.View) (_ int, err error) {
+		isConfirmed, err = v.PartnerHasVersionsSince(newest.CoveredUntil(), s.cfg.Now().Add(-confirmationTimeout))
+		if err != nil {
+			return 0, err
 		}
-		s.counted = inputs
 		return CountMissingVersions(newest, v)
 	})
 	if err != nil {
-		s.recount.Store(true)
 		s.cfg.Logger.Warn("cannot count the key versions that are not backed up", "error", err)
 		return
 	}
-	s.withLock(func() { s.status.Unbacked = unbacked })
+	s.withLock(func() {
+		s.status.Unbacked = unbacked
+		s.status.UnbackedInterval = earlyInterval(s.schedule, newest, isConfirmed)
+	})
 }
 
 // markProgress marks the node as busy now. If the time is not refreshed within stallTimeout, the node counts as

@@ -56,7 +56,7 @@ func (s *Service) RemainingCopies(
 func (s *Service) deletedKeys(ctx context.Context, from crypto.KeyID) (ids []crypto.KeyID, err error) {
 	var revocations []store.KeyRevocation
 	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
-		revocations, err = v.KeyRevocations()
+		revocations, err = v.ListedKeyRevocations()
 		return err
 	})
 	for _, r := range revocations {

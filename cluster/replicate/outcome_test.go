@@ -52,3 +52,24 @@ func TestRestoredRegionIsToldHowToRejoin(t *testing.T) {
 		}
 	}
 }
+
+func TestPartnerMayLackKeys(t *testing.T) {
+	problem := func(item storepb.PairItem_Kind, kind storepb.PairProblem_Kind) []*storepb.PairProblem {
+		return []*storepb.PairProblem{{Item: &storepb.PairItem{Kind: item}, Kind: kind}}
+	}
+	for name, c := range map[string]struct {
+		listed []*storepb.PairProblem
+		count  uint64
+		want   bool
+	}{
+		"no problem":           {nil, 0, false},
+		"no room for a key":    {problem(storepb.PairItem_KEY, storepb.PairProblem_NO_ROOM), 1, true},
+		"no room for a user":   {problem(storepb.PairItem_USER, storepb.PairProblem_NO_ROOM), 1, false},
+		"an alias is taken":    {problem(storepb.PairItem_KEY, storepb.PairProblem_ALIAS_TAKEN), 1, false},
+		"more than are listed": {problem(storepb.PairItem_KEY, storepb.PairProblem_ALIAS_TAKEN), 2, true},
+	} {
+		if got := mayLackKeys(&storepb.PairReport{Problems: c.listed, ProblemCount: c.count}); got != c.want {
+			t.Errorf("%s: got %t; want %t", name, got, c.want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"meridian/store"
@@ -51,11 +52,13 @@ type pairView struct {
 	index  uint64
 	// The outbox has entries that the partner is known to have, and entries that it may lack.
 	hasDelivered, hasPending bool
+	level                    uint32 // the region's feature level
 }
 
 func (y *PairSyncer) read(ctx context.Context) (view pairView, err error) {
 	err = y.service.cfg.Region.Read(ctx, func(v *store.View) (err error) {
-		view = pairView{index: v.Index()}
+		region, _ := v.Region()
+		view = pairView{index: v.Index(), level: region.FeatureLevel}
 		if view.pair, err = v.Pair(); !view.pair.Exists() {
 			return err
 		}
@@ -131,7 +134,7 @@ func (y *PairSyncer) call(ctx context.Context, call pairCall) *pairExchange {
 	return x
 }
 
-// check checks the link, records a change of the partner's reachability, and prunes the outbox.
+// check checks the link, records a change of the partner's condition, and prunes the outbox.
 func (y *PairSyncer) check(ctx context.Context) (pairView, error) {
 	s := y.service
 	y.call(ctx, pairCall{})
@@ -151,10 +154,14 @@ func (y *PairSyncer) check(ctx context.Context) (pairView, error) {
 			Generation: p.Generation,
 			Away:       view.memory.err != nil && (wasAway || now.Sub(y.lastContact) >= AwayAfter),
 		}
+		contact.PartnerLacksKeys = p.PartnerLacksKeys
+		if report := view.memory.report; report != nil && view.level >= store.ConfirmedKeysLevel {
+			contact.PartnerLacksKeys = mayLackKeys(report)
+		}
 		bothActive := p.State == storepb.Pair_ACTIVE && view.memory.report.GetState() == storepb.Pair_ACTIVE
 		if isDue && view.hasDelivered && bothActive {
 			contact.Acknowledged = view.memory.cursor(p)
-		} else if contact.Away == wasAway {
+		} else if contact.Away == wasAway && contact.PartnerLacksKeys == p.PartnerLacksKeys {
 			return view, nil
 		}
 		command := &storepb.Command{Body: &storepb.Command_RecordPairContact{RecordPairContact: contact}}
@@ -162,6 +169,15 @@ func (y *PairSyncer) check(ctx context.Context) (pairView, error) {
 			return view, err
 		}
 	}
+}
+
+// mayLackKeys reports whether the partner has a problem that may leave it without a key's material.
+func mayLackKeys(report *storepb.PairReport) bool {
+	concernsMaterial := func(p *storepb.PairProblem) bool {
+		hasMaterial := p.Kind == storepb.PairProblem_ALIAS_TAKEN || store.IsOwnProblem(p.Kind)
+		return p.Item.GetKind() == storepb.PairItem_KEY && !hasMaterial
+	}
+	return report.ProblemCount > uint64(len(report.Problems)) || slices.ContainsFunc(report.Problems, concernsMaterial)
 }
 
 // send sends the next part of the outbox, or else the next objects that the partner has not accepted. It reports whether

@@ -37,13 +37,18 @@ type Syncer struct {
 	cursor     store.ChangeCursor // every change up to here has been tried
 	compareEnd uint64             // while keys are being compared: the index up to which changes belong to that
 	compareDue time.Time
-	links      map[string][]byte // the wrapped secret of each link, as last seen
+	// A comparison skips the keys that have not changed since the index lastSeen, unless they are in toCompare. So the
+	// keys that only the partner shares are read once per term.
+	lastSeen  uint64
+	toCompare map[crypto.KeyID]bool
+	links     map[string][]byte // the wrapped secret of each link, as last seen
 
 	mu      sync.Mutex
 	peers   map[string]*peerState
 	pending map[crypto.KeyID]time.Time // the keys with a version that waits for other regions, with its creation time
-	// sources are the keys with replicas whose primary region is this one. A deleted key stays until the next comparison.
-	sources map[crypto.KeyID]bool
+	// shared has the keys with regions to ask, and says whether this is their primary region. A deleted key stays until
+	// the next comparison.
+	shared map[crypto.KeyID]bool
 }
 
 // peerState holds what is left to do for one region.
@@ -68,7 +73,7 @@ func (s *Service) NewSyncer() *Syncer {
 		links:   map[string][]byte{},
 		peers:   map[string]*peerState{},
 		pending: map[crypto.KeyID]time.Time{},
-		sources: map[crypto.KeyID]bool{},
+		shared:  map[crypto.KeyID]bool{},
 	}
 }
 
@@ -95,10 +100,14 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	if restart {
+		y.lastSeen = y.cursor.Index
 		y.cursor = cursor
 		y.compareEnd = index
 		y.compareDue = now.Add(CompareInterval)
-		y.locked(func() { clear(y.sources) })
+		y.locked(func() {
+			y.toCompare = y.shared
+			y.shared = map[crypto.KeyID]bool{}
+		})
 	}
 	if err := y.syncChanged(ctx, changed); err != nil {
 		return false, err
@@ -141,9 +150,11 @@ func (y *Syncer) syncChanged(ctx context.Context, changed []store.ChangeCursor) 
 	if len(changed) == 0 {
 		return nil
 	}
-	ids := make([]crypto.KeyID, len(changed))
-	for i, c := range changed {
-		ids[i] = c.Key
+	var ids []crypto.KeyID
+	for _, c := range changed {
+		if _, isShared := y.toCompare[c.Key]; isShared || c.Index >= y.lastSeen {
+			ids = append(ids, c.Key)
+		}
 	}
 	err := y.sync(ctx, ids, func(k *snapshot, peer string) bool {
 		return !replica.IsQuery(k.share) || k.Replication.GetChanged() <= y.compareEnd || y.hasProblem(peer, k.ID)
@@ -263,11 +274,11 @@ func (y *Syncer) note(ids []crypto.KeyID, keys []*snapshot, outcomes map[crypto.
 	for _, id := range ids {
 		var peers []string
 		delete(y.pending, id)
-		delete(y.sources, id)
+		delete(y.shared, id)
 		if i := slices.IndexFunc(keys, func(k *snapshot) bool { return k.ID == id }); i >= 0 {
 			peers = y.peersOf(keys[i])
-			if len(peers) > 0 && !replica.IsQuery(keys[i].share) {
-				y.sources[id] = true
+			if len(peers) > 0 {
+				y.shared[id] = !replica.IsQuery(keys[i].share)
 			}
 			if needsAcknowledgements(keys[i]) && !keys[i].NextVersion.IsZero() {
 				y.pending[id] = keys[i].LastRotation
@@ -352,7 +363,13 @@ type ProblemCount struct {
 func (y *Syncer) Status() Status {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	status := Status{PendingKeys: len(y.pending), HasReplicas: len(y.sources) > 0}
+	status := Status{PendingKeys: len(y.pending)}
+	for _, isPrimary := range y.shared {
+		if isPrimary {
+			status.HasReplicas = true
+			break
+		}
+	}
 	for _, since := range y.pending {
 		if status.OldestPending.IsZero() || since.Before(status.OldestPending) {
 			status.OldestPending = since

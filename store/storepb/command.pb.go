@@ -4551,12 +4551,13 @@ func (*ConvertPair) Descriptor() ([]byte, []int) {
 
 // RecordPairContact stores what the leader has learned about the partner. It does nothing in another generation.
 type RecordPairContact struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Generation    int64                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
-	Acknowledged  *PairCursor            `protobuf:"bytes,2,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // unset: unchanged
-	Away          bool                   `protobuf:"varint,3,opt,name=away,proto3" json:"away,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Generation       int64                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Acknowledged     *PairCursor            `protobuf:"bytes,2,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // unset: unchanged
+	Away             bool                   `protobuf:"varint,3,opt,name=away,proto3" json:"away,omitempty"`
+	PartnerLacksKeys bool                   `protobuf:"varint,4,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RecordPairContact) Reset() {
@@ -4606,6 +4607,13 @@ func (x *RecordPairContact) GetAcknowledged() *PairCursor {
 func (x *RecordPairContact) GetAway() bool {
 	if x != nil {
 		return x.Away
+	}
+	return false
+}
+
+func (x *RecordPairContact) GetPartnerLacksKeys() bool {
+	if x != nil {
+		return x.PartnerLacksKeys
 	}
 	return false
 }
@@ -5094,13 +5102,14 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\tleave_out\x18\x05 \x03(\v2\x18.meridian.store.PairItemR\bleaveOut\x12\x1f\n" +
 	"\vdefault_key\x18\x06 \x01(\fR\n" +
 	"defaultKey\"\r\n" +
-	"\vConvertPair\"\x87\x01\n" +
+	"\vConvertPair\"\xb5\x01\n" +
 	"\x11RecordPairContact\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +
 	"generation\x12>\n" +
 	"\facknowledged\x18\x02 \x01(\v2\x1a.meridian.store.PairCursorR\facknowledged\x12\x12\n" +
-	"\x04away\x18\x03 \x01(\bR\x04away\"c\n" +
+	"\x04away\x18\x03 \x01(\bR\x04away\x12,\n" +
+	"\x12partner_lacks_keys\x18\x04 \x01(\bR\x10partnerLacksKeys\"c\n" +
 	"\rRecordPartner\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +

@@ -314,6 +314,7 @@ type Pair struct {
 	KeepsName        bool          `protobuf:"varint,17,opt,name=keeps_name,json=keepsName,proto3" json:"keeps_name,omitempty"`
 	FormerDefaultKey []byte        `protobuf:"bytes,18,opt,name=former_default_key,json=formerDefaultKey,proto3" json:"former_default_key,omitempty"` // the id of the key that alias/default is going to name when this region has rejoined
 	PartnerFacts     *PartnerFacts `protobuf:"bytes,19,opt,name=partner_facts,json=partnerFacts,proto3" json:"partner_facts,omitempty"`
+	PartnerLacksKeys bool          `protobuf:"varint,20,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"` // the partner may lack material of a key that it has acknowledged
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -479,6 +480,13 @@ func (x *Pair) GetPartnerFacts() *PartnerFacts {
 		return x.PartnerFacts
 	}
 	return nil
+}
+
+func (x *Pair) GetPartnerLacksKeys() bool {
+	if x != nil {
+		return x.PartnerLacksKeys
+	}
+	return false
 }
 
 // PartnerFacts is what a region has learned about its partner, and must still know when that is unreachable.
@@ -1495,7 +1503,7 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xa6\a\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd4\a\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1521,7 +1529,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"keeps_name\x18\x11 \x01(\bR\tkeepsName\x12,\n" +
 	"\x12former_default_key\x18\x12 \x01(\fR\x10formerDefaultKey\x12A\n" +
-	"\rpartner_facts\x18\x13 \x01(\v2\x1c.meridian.store.PartnerFactsR\fpartnerFacts\"j\n" +
+	"\rpartner_facts\x18\x13 \x01(\v2\x1c.meridian.store.PartnerFactsR\fpartnerFacts\x12,\n" +
+	"\x12partner_lacks_keys\x18\x14 \x01(\bR\x10partnerLacksKeys\"j\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +

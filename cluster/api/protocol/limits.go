@@ -28,9 +28,32 @@ const (
 	DefaultMaxAliases = 20_000
 	// DefaultMaxKeyVersions limits the total number of key versions in a region.
 	DefaultMaxKeyVersions = 50_000
+	// DefaultMaxUsers limits the number of users in a region, as in RAM.
+	DefaultMaxUsers = 1000
+	// DefaultMaxPolicies limits the number of custom policies in a region, as in RAM.
+	DefaultMaxPolicies = 1500
 	// DefaultVersionInterval is the minimum age of a key's newest version before CreateKeyVersion may add another.
 	DefaultVersionInterval = 7 * 24 * time.Hour
 )
+
+// Fixed quotas of a region.
+const (
+	// MaxImportTokens bounds the region's import tokens, which take a kilobyte each.
+	MaxImportTokens = 10_000
+	// MaxTrustedRegions bounds the regions that a region trusts.
+	MaxTrustedRegions = 32
+)
+
+// LimitUsage says how much of one of its limits a region uses.
+type LimitUsage struct {
+	Resource string `json:"resource"`          // in the plural, for people
+	Setting  string `json:"setting,omitempty"` // empty for a fixed limit
+	Used     uint64 `json:"used"`
+	Max      uint64 `json:"max"` // zero for no limit
+}
+
+// IsNear reports whether at least 80% of the limit are used.
+func (u LimitUsage) IsNear() bool { return u.Max > 0 && u.Used*5 >= u.Max*4 }
 
 // MaxMessageBytes limits a message that a node signs or authenticates, as at AWS.
 const MaxMessageBytes = 4096

@@ -1,6 +1,9 @@
 package protocol
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // BackupStatus is a node's report on scheduled backups. The nodes use these reports to decide which of them makes the
 // next backup. Scheduling therefore needs no Raft write, and a failing directory on one host does not block the others.
@@ -13,6 +16,8 @@ type BackupStatus struct {
 
 	// Unbacked counts the key versions that Newest does not contain.
 	Unbacked int `json:"unbacked_versions,omitempty"`
+	// UnbackedInterval is the time after Newest at which those versions make a backup due. Earlier releases omit it.
+	UnbackedInterval time.Duration `json:"unbacked_interval_ns,omitempty"`
 	// Conflict is true if the list in the node's backup directory belongs to a second region of the same name, or
 	// shows that the region was rolled back.
 	Conflict bool `json:"conflict,omitempty"`
@@ -24,10 +29,14 @@ type BackupInfo struct {
 	File  string    `json:"file"`
 	Index uint64    `json:"index"`
 	Time  time.Time `json:"time"`
+	Bytes int64     `json:"bytes,omitempty"` // zero if an earlier release reports the backup
 
 	// Covers is zero if only the backup's file is known, or if an earlier release made the backup.
 	Covers BackupCoverage `json:"covers,omitzero"`
 }
+
+// CoveredUntil returns the time before which the backup contains every key version.
+func (b BackupInfo) CoveredUntil() time.Time { return cmp.Or(b.Covers.Timestamp, b.Time) }
 
 // BackupCoverage says which key versions a backup is certain to contain: all that were created before Timestamp, and a
 // number of those that were created exactly at Timestamp.

@@ -253,6 +253,8 @@ func (c *checker) checkLimits() {
 	c.checkRange("limits.keys", l.Keys, 1, 100_000_000)
 	c.checkRange("limits.aliases", l.Aliases, 1, 100_000_000)
 	c.checkRange("limits.key_versions", l.KeyVersions, 1, 1_000_000_000)
+	c.checkRange("limits.users", l.Users, 1, 100_000)
+	c.checkRange("limits.policies", l.Policies, 1, 100_000)
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; must be between 0s and 8784h", v)
 	}
@@ -325,8 +327,11 @@ func (c *checker) checkBackups() {
 		c.fail("backups.every", "is %s; must be at least 1s, or 0s to disable backups", b.Every)
 	}
 	c.checkRange("backups.keep", b.Keep, 1, 10_000)
+	if b.MaxDelay < time.Minute {
+		c.fail("backups.max_delay", "is %s; must be at least 1m", b.MaxDelay)
+	}
 	origins := c.l.origins
-	scheduleIsSet := origins["backups.every"] != "" || origins["backups.keep"] != ""
+	scheduleIsSet := origins["backups.every"] != "" || origins["backups.keep"] != "" || origins["backups.max_delay"] != ""
 	if scheduleIsSet && origins["backups.to"] == "" && b.Every != 0 {
 		c.require("backups.to", b.To, "the directory for backups")
 	}

@@ -212,6 +212,8 @@ type Limits struct {
 	Keys                  int  `key:"keys" help:"maximum number of keys in the region"`
 	Aliases               int  `key:"aliases" help:"maximum number of aliases in the region"`
 	KeyVersions           int  `key:"key_versions" help:"maximum number of key versions in the region, across all keys. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
+	Users                 int  `key:"users" help:"maximum number of users in the region"`
+	Policies              int  `key:"policies" help:"maximum number of custom policies in the region"`
 	Plaintext             int  `key:"plaintext" help:"maximum plaintext size for Encrypt in bytes, at most 6144"`
 	NoncesPerKey          int  `key:"nonces_per_key" help:"nonces that this node remembers per user or root access key; further requests are throttled"`
 	ConnectionsPerAddress int  `key:"connections_per_address" help:"maximum API connections from one address"`
@@ -269,6 +271,8 @@ type Backups struct {
 	Every time.Duration `key:"every" help:"interval between backups of the region, which its nodes take in rotation; with 0s, only the list of destroyed keys is written"`
 	Keep  int           `key:"keep" help:"number of backups to keep in the directory"`
 	To    string        `key:"to" kind:"path" help:"directory for backups and the list of destroyed keys, ideally on another machine; empty disables both"`
+
+	MaxDelay time.Duration `key:"max_delay" help:"how long new key material that no partner has confirmed may wait for a backup; at least 1m"`
 }
 
 // Audit configures the node's audit log.
@@ -354,6 +358,8 @@ func Defaults() Config {
 		Limits: Limits{
 			Keys:                  protocol.DefaultMaxKeys,
 			Aliases:               protocol.DefaultMaxAliases,
+			Users:                 protocol.DefaultMaxUsers,
+			Policies:              protocol.DefaultMaxPolicies,
 			Plaintext:             protocol.DefaultMaxPlaintextBytes,
 			NoncesPerKey:          protocol.DefaultNoncesPerKey,
 			ConnectionsPerAddress: protocol.DefaultConnectionsPerAddress,
@@ -362,7 +368,7 @@ func Defaults() Config {
 			VersionInterval:       protocol.DefaultVersionInterval,
 		},
 		Export:  Export{Allow: ExportPinned},
-		Backups: Backups{Every: time.Hour, Keep: 48},
+		Backups: Backups{Every: time.Hour, Keep: 48, MaxDelay: time.Minute},
 		Audit: Audit{
 			Trail: AuditOn,
 			Sync:  SyncAtCheckpoint,

@@ -10,7 +10,8 @@ import (
 
 // reloadableSettings are the settings that take effect on SIGHUP, without a restart.
 var reloadableSettings = []string{
-	"log.level", "peers", "export.allow", "export.keys", "backups.every", "backups.keep", "backups.to",
+	"log.level", "peers", "export.allow", "export.keys",
+	"backups.every", "backups.keep", "backups.to", "backups.max_delay",
 	"access.root.id", "access.root.secret", "access.root.min_signature",
 	"access.root.previous.id", "access.root.previous.secret", "access.root.previous.min_signature",
 }

@@ -1,0 +1,151 @@
+package backup
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func (r *region) raiseLevel(level uint32) {
+	body := &storepb.RaiseFeatureLevel{Level: level}
+	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: body}})
+}
+
+func (r *region) localKey(n byte) crypto.KeyID {
+	id := crypto.KeyID{n}
+	binding := crypto.MaterialBinding("r1", id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM)
+	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+		KeyId: id[:], VersionId: id[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Local: true,
+		Wrapped: must(r.ring.Wrap(binding, random(32))),
+	}}})
+	return id
+}
+
+func (r *region) enable(id crypto.KeyID) {
+	r.apply(&storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: id[:]}}})
+}
+
+// completeListFile returns a list that names every paired key, as below store.CompactListLevel.
+func (r *region) completeListFile() []byte {
+	l := r.list()
+	l.Withdrawals = must(store.FromView(r.state, (*store.View).KeyRevocations))
+	if l.Pair != nil {
+		l.Pair.KeyRegions = ""
+	}
+	var b bytes.Buffer
+	r.ok(new(RevocationFile).write(&b, l, r.ring))
+	return b.Bytes()
+}
+
+// describeKeys returns the state and the regions of each live key.
+func (r *region) describeKeys() (lines []string) {
+	v := must(r.state.View())
+	defer v.Close()
+	keys, _, err := v.Keys(0, 1000, nil)
+	r.ok(err)
+	for _, k := range keys {
+		lines = append(lines, fmt.Sprintln(k.ID, k.State, k.Replication != nil, k.Replication.GetPrimaryRegion(),
+			k.Replication.GetRegions(), k.Pairing.GetLocal(), k.Pairing.GetRevocations()))
+	}
+	return lines
+}
+
+func TestListOmitsPairedKeysFromItsLevelOn(t *testing.T) {
+	r := newLinkedRegion(t)
+	inUse := r.key(1, "r1")
+	disabled := r.key(2, "r1")
+	r.changePair(storepb.Pair_ACTIVE, 1)
+	r.disable(disabled)
+	expect := func(format string, ids ...crypto.KeyID) {
+		t.Helper()
+		var named []crypto.KeyID
+		for _, w := range r.list().Withdrawals {
+			named = append(named, w.Key)
+		}
+		r.wantIDs("named in the list", named, ids...)
+		if file := r.listFile(); !bytes.HasPrefix(file, []byte(`{"format":"`+format)) {
+			t.Errorf("the list starts with %.40s; want the format %s", file, format)
+		}
+	}
+	expect(listFormat1, inUse, disabled)
+	r.raiseLevel(store.CompactListLevel)
+	expect(listFormat2, disabled)
+	compact := must(parseRevocationFile("list", r.listFile()))
+	r.changePair(storepb.Pair_ENDED, 0)
+	expect(listFormat1, inUse, disabled)
+
+	// An older build must reject the file as long as any of its lists omits keys.
+	later := r.list()
+	later.DataEpoch = "another"
+	var file bytes.Buffer
+	r.ok(compact.write(&file, later, r.ring))
+	if !bytes.HasPrefix(file.Bytes(), []byte(`{"format":"`+listFormat2)) {
+		t.Errorf("the file starts with %.40s; want the format %s", &file, listFormat2)
+	}
+}
+
+// Each seed is a region's life: it is paired, takes over, and ends the pair, while its keys change.
+func TestCompactListRestoresLikeTheCompleteOne(t *testing.T) {
+	for seed := range uint64(3) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		r := newLinkedRegion(t)
+		r.raiseLevel(store.CompactListLevel)
+		var keys []crypto.KeyID
+		var backups [][]byte
+		for _, state := range []storepb.Pair_State{0, storepb.Pair_ACTIVE, storepb.Pair_SURVIVOR, storepb.Pair_ENDED} {
+			switch state {
+			case storepb.Pair_ACTIVE, storepb.Pair_SURVIVOR:
+				r.changePair(state, 1)
+			case storepb.Pair_ENDED:
+				r.changePair(state, 0)
+			}
+			keys = append(keys, r.localKey(byte(len(keys)+1)))
+			for range 12 {
+				before := r.list().Withdrawals
+				index, _ := r.state.Applied()
+				switch id := keys[random.IntN(len(keys))]; random.IntN(3) {
+				case 0:
+					keys = append(keys, r.key(byte(len(keys)+1), "r1"))
+				case 1:
+					r.disable(id)
+				case 2:
+					r.enable(id)
+				}
+				hasChanged := !slices.Equal(before, r.list().Withdrawals)
+				if got := r.state.KeyRevocationsChangedSince(index + 1); got != hasChanged {
+					t.Fatalf("seed %d, %v: the store reports a change of the list: %t; want %t", seed, state, got, hasChanged)
+				}
+			}
+			backups = append(backups, r.backup())
+			for i, backup := range backups {
+				got, _ := r.restore(backup, r.listFile())
+				want, _ := r.restore(backup, r.completeListFile())
+				if !slices.Equal(got.describeKeys(), want.describeKeys()) {
+					t.Fatalf("seed %d: backup %d with the list of %v gives\n%v\nwant\n%v",
+						seed, i, state, got.describeKeys(), want.describeKeys())
+				}
+			}
+		}
+	}
+}
+
+func TestRestoreFromBeforeThePairWaitsForThePartner(t *testing.T) {
+	r := newLinkedRegion(t)
+	r.raiseLevel(store.CompactListLevel)
+	paired := r.key(1, "r1")
+	local := r.localKey(2)
+	backup := r.backup()
+	r.changePair(storepb.Pair_ACTIVE, 1)
+	next, c := r.restore(backup, r.listFile())
+	next.wantKey(paired, store.Enabled, "")
+	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, paired)
+	if k := must(store.FromView(next.state, func(v *store.View) (*store.Key, error) { return v.Key(local) })); k.Replication != nil {
+		t.Errorf("the local key has the regions {%v}; want none", k.Replication)
+	}
+}
