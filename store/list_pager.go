@@ -210,9 +210,13 @@ func (p *pager) matchesFilter(t filterFields) bool {
 		return true
 	}
 	p.narrowValidity(p.filter.Now, t.materialExpires)
-	state := (&Key{State: t.state, MaterialExpires: t.materialExpires}).StateAt(p.filter.Now)
-	return isSelected(p.filter.States, state.String()) && isSelected(p.filter.Specs, t.spec) &&
-		isSelected(p.filter.Usages, t.usage) && isSelected(p.filter.ProtectionLevels, t.protectionLevel)
+	return p.filter.matches(t)
+}
+
+func (f *KeyFilter) matches(t filterFields) bool {
+	state := (&Key{State: t.state, MaterialExpires: t.materialExpires}).StateAt(f.Now)
+	return isSelected(f.States, state.String()) && isSelected(f.Specs, t.spec) &&
+		isSelected(f.Usages, t.usage) && isSelected(f.ProtectionLevels, t.protectionLevel)
 }
 
 // isSelected reports whether one list of a KeyFilter admits value. A nil list admits every value.

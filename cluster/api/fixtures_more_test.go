@@ -157,6 +157,7 @@ var moreFixtures = map[string]fixture{
 	"ListTrustedRegions":                  emptyFixture,
 	"DescribeCluster":                     emptyFixture,
 	"DescribeStatus":                      emptyFixture,
+	"ScanKeys":                            emptyFixture,
 	"SearchKeys":                          emptyFixture,
 	"ListKeyUsers":                        keyFixture("Enabled"),
 	"DescribeUsers":                       userFixture(),

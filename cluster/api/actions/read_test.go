@@ -25,7 +25,7 @@ func (laggingBackend) ReadWith(context.Context, cluster.ReadOptions, func(*store
 func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
 	s := actions.NewServiceWithoutSlots(laggingBackend{})
 	table := actions.NewTable(crypt.Actions(), key.Actions())
-	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys", "SearchKeys"} {
+	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys", "SearchKeys", "ScanKeys"} {
 		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
 			c := s.NewCall(new(wire.Response))
 			c.Identity = &access.Identity{AccessKeyID: "root", Principal: access.Principal{Kind: access.KindUser, Owner: "root"}}

@@ -149,6 +149,7 @@ const (
 	ActionRecordReport         = "RecordReport"
 	ActionCheckPermissions     = "CheckPermissions"
 	ActionDescribeStatus       = "DescribeStatus"
+	ActionScanKeys             = "ScanKeys"
 	ActionSearchKeys           = "SearchKeys"
 	ActionListKeyUsers         = "ListKeyUsers"
 

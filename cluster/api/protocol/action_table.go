@@ -239,6 +239,7 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"kms:ListKeys", ResourceKeys}, {"kms:DescribeKey", ResourceKey}},
 	},
 	{Name: ActionSearchKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
+	{Name: ActionScanKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
 	{
 		Name: ActionDescribeFeatureLevel, Kind: KindRead,
 		Permissions: []Permission{{"kms:DescribeFeatureLevel", ResourceAll}},

@@ -12,7 +12,7 @@ var probeActions = []string{
 	ActionDescribeKey, ActionDescribeKeys, ActionDescribeKeyReplicas, ActionDescribeKeyUse, ActionListAliases,
 	ActionListAliasesByKeyId, ActionDescribeRegions, ActionDescribeCluster, ActionGetUser, ActionListUsers,
 	ActionListAccessKeys, ActionGetAccessKeyLastUsed, ActionGetPolicy, ActionCheckPolicy, ActionGetTransportKey,
-	ActionListTrustedRegions, ActionDescribeStatus,
+	ActionListTrustedRegions, ActionDescribeStatus, ActionScanKeys,
 }
 
 // AcceptsProbe reports whether the named action takes the parameter ParamProbe.

@@ -25,6 +25,7 @@ func Actions() []actions.Action {
 		listKeysAction,
 		describeKeysAction,
 		searchKeysAction,
+		scanKeysAction,
 		getKeyPolicyAction,
 		setKeyPolicyAction,
 		setDeletionProtectionAction,

@@ -19,9 +19,6 @@ const (
 	importTokenTTL = 24 * time.Hour
 	// importTokenBytes is the length of a token, which is random.
 	importTokenBytes = 32
-	// maxImportTokens bounds the region's import tokens, which take a kilobyte each. A key has at most ten. At the
-	// limit, a key that already has tokens gets a new one in place of its oldest.
-	maxImportTokens = 10_000
 )
 
 // importTokenHash returns the hash under which a token is stored. The token itself is never stored.
@@ -99,7 +96,7 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 		Wrapped:   wrapped,
 		Scheme:    string(scheme),
 		TtlMs:     importTokenTTL.Milliseconds(),
-		Limit:     maxImportTokens,
+		Limit:     protocol.MaxImportTokens, // at the limit, a key that has tokens gets this one in place of its oldest
 	}}}
 	result, err := c.Propose(ctx, command, actions.WriteSubject{
 		Key: k.ID, Errors: actions.ResultErrors{storepb.Code_LIMIT: errTooManyTokens()},
@@ -126,7 +123,7 @@ func findKeyForToken(ctx context.Context, c *actions.Call) (found *store.Key, er
 		if err != nil {
 			return err
 		}
-		if found.ImportTokens == 0 && v.Totals().ImportTokens >= maxImportTokens {
+		if found.ImportTokens == 0 && v.Totals().ImportTokens >= protocol.MaxImportTokens {
 			return errTooManyTokens()
 		}
 		return nil

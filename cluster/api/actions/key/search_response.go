@@ -156,15 +156,24 @@ func (s *searchStep) shownAliases(k *store.Key) (names []string, total int, err 
 	if s.query.Text != "" {
 		limit = math.MaxInt
 	}
-	aliases, total, err := s.view.AliasesOf(k.ID, 0, limit)
+	aliases, total, err := s.aliasNames(k.ID, limit)
 	var matching, others []string
-	for _, alias := range aliases {
-		if s.query.MatchesAlias(alias.Name) {
-			matching = append(matching, alias.Name)
+	for _, name := range aliases {
+		if s.query.MatchesAlias(name) {
+			matching = append(matching, name)
 		} else {
-			others = append(others, alias.Name)
+			others = append(others, name)
 		}
 	}
 	names = slices.Concat(matching, others)
 	return names[:min(len(names), maxShownAliases)], total, err
+}
+
+// aliasNames returns the first aliases of a key, and the number of all its aliases.
+func (s *searchStep) aliasNames(id crypto.KeyID, limit int) (names []string, total int, err error) {
+	aliases, total, err := s.view.AliasesOf(id, 0, limit)
+	for _, alias := range aliases {
+		names = append(names, alias.Name)
+	}
+	return names, total, err
 }

@@ -129,7 +129,7 @@ func authorizeTagQuery(c *actions.Call, v *store.View, named []crypto.KeyID) err
 	return c.Authorize(v, action, c.ARN(actions.KeyPrefix, "*"))
 }
 
-// parseTagQuery builds the store's query from the parameters. A tag with an empty value matches any value.
+// parseTagQuery builds the store's query from the parameters.
 func parseTagQuery(ctx context.Context, c *actions.Call) (q store.TagQuery, err error) {
 	if err := checkResourceType(c); err != nil {
 		return q, err
@@ -138,14 +138,9 @@ func parseTagQuery(ctx context.Context, c *actions.Call) (q store.TagQuery, err 
 	if err != nil {
 		return q, err
 	}
-	tags, err := parseNumberedTags(c)
+	q.Have, err = parseTagMatches(c)
 	if err != nil {
 		return q, err
-	}
-	for _, tag := range tags {
-		q.Have = append(q.Have, store.TagMatch{
-			Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == "",
-		})
 	}
 	q.Keys, err = parseListedKeys(ctx, c)
 	if err != nil {
@@ -154,6 +149,15 @@ func parseTagQuery(ctx context.Context, c *actions.Call) (q store.TagQuery, err 
 	q.Limit = maxTagRows
 	q.Scan = maxScannedKeys
 	return q, nil
+}
+
+// parseTagMatches returns the conditions of the parameters Tag.N. A tag with an empty value matches any value.
+func parseTagMatches(c *actions.Call) (matches []store.TagMatch, _ error) {
+	tags, err := parseNumberedTags(c)
+	for _, tag := range tags {
+		matches = append(matches, store.TagMatch{Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == ""})
+	}
+	return matches, err
 }
 
 // parseListedKeys returns the keys that ResourceId.N names, or nil, meaning all keys, if the parameter is absent. An

@@ -38,7 +38,7 @@ const (
 // that it calls.
 var explained = []struct{ line, actions string }{
 	{"key create --alias alias/a --protect", "DescribeKey CreateKey CreateAlias SetDeletionProtection"},
-	{"key list", "DescribeKeys ListAliases"},
+	{"key list", "ScanKeys"},
 	{"key describe alias/a", "DescribeKey ListAliasesByKeyId DescribeKeyUse"},
 	{"key versions alias/a", "DescribeKey ListKeyVersions"},
 	{"key rotate alias/a", "CreateKeyVersion"},

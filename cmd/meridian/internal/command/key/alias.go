@@ -171,17 +171,12 @@ func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 				}
 				list = s.ListKeyAliases(ctx, id)
 			}
-			aliases, err := kms.Collect(list)
-			if err != nil {
-				return err
+			table := cliout.Stream[kms.Alias]{
+				Field:  "aliases",
+				Header: func([]kms.Alias) []string { return []string{"ALIAS", "KEY"} },
+				Row:    func(a kms.Alias) []string { return []string{a.Name, a.KeyID} },
 			}
-			if s.Explain {
-				return kms.ErrExplained
-			}
-			header := []string{"ALIAS", "KEY"}
-			return cliout.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a kms.Alias) []string {
-				return []string{a.Name, a.KeyID}
-			})
+			return table.Print(s.Printer, orExplained(s, list))
 		}),
 	}
 }

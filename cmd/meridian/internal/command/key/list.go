@@ -4,67 +4,211 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
+	"iter"
+	"slices"
+	"strings"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
-
-// describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys. If
-// the server rejects that action, it falls back to describeKeysOneByOne, whose result may have zero or partial entries.
-func describeAllKeys(ctx context.Context, s *cli.Session) ([]kms.Key, error) {
-	described, err := kms.Collect(s.Probe().DescribeKeys(ctx))
-	// Older nodes and other services use various error codes for an unknown action or API version, so every 4xx status
-	// except throttling triggers the fallback.
-	apiErr, ok := errors.AsType[*client.Error](err)
-	if ok && apiErr.Status/100 == 4 && apiErr.Status != http.StatusTooManyRequests {
-		return describeKeysOneByOne(ctx, s)
-	}
-	keys := []kms.Key{}
-	for _, k := range described {
-		keys = append(keys, k.Key)
-	}
-	return keys, err
-}
-
-// maxConcurrentDescribes bounds the concurrent calls of describeKeysOneByOne.
-const maxConcurrentDescribes = 8
-
-// describeKeysOneByOne lists the key ids and calls DescribeKey for each, using only the standard KMS API. A key that
-// was deleted in between yields a zero entry. A key that the caller may not describe has only its id and ARN.
-func describeKeysOneByOne(ctx context.Context, s *cli.Session) ([]kms.Key, error) {
-	listed, err := kms.Collect(s.ListKeys(ctx))
-	if err != nil {
-		return nil, err
-	}
-	keys := make([]kms.Key, len(listed))
-	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(maxConcurrentDescribes)
-	for i, k := range listed {
-		keys[i] = kms.Key{ID: k.ID, ARN: k.ARN, Aliases: []string{}}
-		group.Go(func() error {
-			k, err := s.Probe().Describe(groupCtx, keys[i].ID)
-			switch {
-			case err == nil:
-				keys[i] = k
-			case clierr.ExitCode(err) == clierr.ExitNotFound:
-				keys[i] = kms.Key{}
-			case !cli.IsPermissionDenied(err):
-				return err
-			}
-			return nil
-		})
-	}
-	err = group.Wait()
-	return keys, cmp.Or(context.Cause(ctx), err)
-}
 
 // keyList is the result of `meridian key list`.
 type keyList struct {
 	Keys  []kms.Key `json:"keys"`
 	Total int       `json:"total"`
+}
+
+var keyStates = []string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}
+
+// The permissions without which a list of keys is incomplete.
+const (
+	permissionListAliases = "kms:ListAliases"
+	permissionDescribeKey = "kms:DescribeKey"
+	permissionListTags    = "kms:ListResourceTags"
+)
+
+// keyLister holds the flags and the state of `meridian key list`.
+type keyLister struct {
+	states, tags []string
+	limit        int
+
+	withheld map[string]bool // the missing permissions
+}
+
+func newKeyListCommand(v *cli.APICommand) *cobra.Command {
+	l := &keyLister{withheld: map[string]bool{}}
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List keys",
+		Long: `Lists keys, oldest first. The region applies the filters, and the command prints
+a long list as it arrives. If it fails midway, its output is incomplete.`,
+		Example: `  meridian key list
+  meridian key list --state PendingDeletion --output json
+  meridian key list --tag tenant=acme --limit 1`,
+		Args: cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		if c.Flags().Changed("limit") && l.limit < 1 {
+			return clierr.UsageError("--limit %d: expected at least 1", l.limit)
+		}
+		return l.run(ctx, s)
+	})
+	c.Flags().StringSliceVar(&l.states, "state", nil, "list only keys in this `STATE`: "+strings.Join(keyStates, ", "))
+	c.Flags().StringArrayVar(&l.tags, "tag", nil,
+		"list only keys with this tag, as `NAME[=VALUE]` (repeatable; all must match)")
+	c.Flags().IntVar(&l.limit, "limit", 0, "stop after `N` keys")
+	return c
+}
+
+// run prints the keys with their aliases. A missing permission on a part of the list causes a warning, not an error.
+func (l *keyLister) run(ctx context.Context, s *cli.Session) error {
+	query, err := l.query()
+	if err != nil {
+		return err
+	}
+	table := cliout.Stream[kms.Key]{Field: "keys", Header: keyTableHeader, Row: keyTableRow}
+	if err := table.Print(s.Printer, l.shown(s, scanKeys(ctx, s, query))); err != nil {
+		return err
+	}
+	if l.withheld[permissionListAliases] {
+		s.Warn("Aliases are not shown: you lack %s.", permissionListAliases)
+	}
+	if l.withheld[permissionDescribeKey] {
+		s.Warn("The state of some keys is unknown: you lack %s on them.", permissionDescribeKey)
+	}
+	if l.withheld[permissionListTags] {
+		s.WarnAlways("keys on which you lack %s are not listed, even if they have the tags", permissionListTags)
+	}
+	return nil
+}
+
+func (l *keyLister) query() (kms.KeyScan, error) {
+	q := kms.KeyScan{
+		States:     slices.Compact(slices.Sorted(slices.Values(l.states))),
+		OnWithheld: func(permission string) { l.withheld[permission] = true },
+	}
+	for _, state := range l.states {
+		if !slices.Contains(keyStates, state) {
+			return q, clierr.UsageError("--state %q: expected Enabled, Disabled, PendingDeletion or PendingImport", state)
+		}
+	}
+	for _, tag := range l.tags {
+		name, value, hasValue := strings.Cut(tag, "=")
+		// An unset variable, as in tenant=$TENANT, must not select the keys of all tenants.
+		if name == "" || hasValue && value == "" {
+			return q, clierr.UsageError("--tag %q: expected NAME=VALUE, or NAME for any value", tag)
+		}
+		q.Tags = append(q.Tags, kms.Tag{Name: name, Value: value})
+	}
+	return q, nil
+}
+
+// shown returns the keys to print: those that are known to be in one of the states, up to the limit.
+func (l *keyLister) shown(s *cli.Session, keys iter.Seq2[kms.Key, error]) iter.Seq2[kms.Key, error] {
+	return orExplained(s, func(yield func(kms.Key, error) bool) {
+		count := 0
+		for k, err := range keys {
+			if err == nil && k.State == "" {
+				l.withheld[permissionDescribeKey] = true
+			}
+			if err == nil && len(l.states) > 0 && !slices.Contains(l.states, k.State) {
+				continue
+			}
+			count++
+			if !yield(k, err) || count == l.limit {
+				return
+			}
+		}
+	})
+}
+
+// orExplained returns the items of a list, followed by kms.ErrExplained if its requests were only printed.
+func orExplained[T any](s *cli.Session, list iter.Seq2[T, error]) iter.Seq2[T, error] {
+	if !s.Explain {
+		return list
+	}
+	return func(yield func(T, error) bool) {
+		_, err := kms.Collect(list)
+		yield(*new(T), cmp.Or(err, kms.ErrExplained))
+	}
+}
+
+// scanKeys lists keys with ScanKeys. If the server lacks that action, the result ignores the states of the query.
+func scanKeys(ctx context.Context, s *cli.Session, query kms.KeyScan) iter.Seq2[kms.Key, error] {
+	return func(yield func(kms.Key, error) bool) {
+		c := s
+		canFallBack := len(query.Tags) == 0
+		if canFallBack {
+			c = s.Probe()
+		}
+		for k, err := range c.ScanKeys(ctx, query) {
+			if canFallBack && mayBeUnknownAction(err) {
+				keys, err := collectKeys(ctx, s, query.OnWithheld)
+				yieldAll(keys, err, yield)
+				return
+			}
+			if kms.IsUnknownAction(err) {
+				err = errors.New("the node runs an earlier release, which cannot filter by tag or continue this list: " +
+					"upgrade it, or use another node")
+			}
+			canFallBack = false
+			if !yield(k, err) {
+				return
+			}
+		}
+	}
+}
+
+func yieldAll(keys []kms.Key, err error, yield func(kms.Key, error) bool) {
+	if err != nil {
+		yield(kms.Key{}, err)
+		return
+	}
+	for _, k := range keys {
+		if !yield(k, nil) {
+			return
+		}
+	}
+}
+
+func keyTableHeader(keys []kms.Key) []string {
+	header := []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}
+	if slices.ContainsFunc(keys, func(k kms.Key) bool { return k.MultiRegion != nil }) {
+		return append(header, "REGIONS")
+	}
+	return header
+}
+
+func keyTableRow(k kms.Key) []string {
+	return []string{
+		k.ID,
+		cmp.Or(k.State, "?"),
+		cmp.Or(k.Spec, "?"),
+		cmp.Or(cliout.FormatDate(k.Created), "?"),
+		joinShort(k.Aliases, 3),
+		cliout.Printable(truncate(k.Description, 40)),
+		regionsCell(k.MultiRegion),
+	}
+}
+
+// regionsCell describes a key's regions in a table, with its last global change and whether a version is pending.
+func regionsCell(r *kms.KeyRegions) string {
+	if r == nil {
+		return ""
+	}
+	text := r.String()
+	if r.Primary == "" {
+		text += "; no primary"
+	}
+	if r.LastOrder != "" {
+		text += "; last global change: " + r.LastOrder
+	}
+	if r.PendingVersion != "" {
+		text += "; a version is pending"
+	}
+	return text
 }

@@ -1,0 +1,134 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+func TestScanKeysMatches(t *testing.T) {
+	h := newHarness(t, Limits{})
+	pay := h.namedKey(t, "pay", "b", "a")
+	shop := h.namedKey(t, "shop")
+	old := h.namedKey(t, "pay")
+	h.ok(t, "DisableKey", params{"KeyId": old})
+	h.ok(t, "TagResource", params{"KeyId": old, "Tags": `[{"TagKey":"plan","TagValue":"free"}]`})
+	const disabled = `[{"Key":"KeyState","Values":["Disabled","PendingImport"]}]`
+	for _, c := range []struct {
+		query params
+		want  []string
+	}{
+		{nil, []string{pay, shop, old}},
+		{params{"Marker": pay}, []string{shop, old}},
+		{params{"Marker": old}, nil},
+		{params{"Filters": disabled}, []string{old}},
+		{params{"Tag.1.Key": "team", "Tag.1.Value": "pay"}, []string{pay, old}},
+		{params{"Tag.1.Key": "team", "Tag.1.Value": "pay", "Tag.2.Key": "plan"}, []string{old}},
+		{params{"Tag.1.Key": "team", "Tag.1.Value": "shop", "Filters": disabled}, nil},
+	} {
+		r := h.ok(t, "ScanKeys", c.query)
+		wantTexts(t, r, foundKeys, c.want...)
+		wantTexts(t, r, "Marker", "")
+	}
+	wantTexts(t, h.ok(t, "ScanKeys", nil), "Keys.Key[].Aliases.AliasName[]", "alias/a", "alias/b")
+	for _, marker := range []string{"x", crypto.NewKeyID().String()} {
+		h.fails(t, protocol.CodeInvalidParameter, "ScanKeys", params{"Marker": marker})
+	}
+}
+
+func TestScanKeysEndsPagesAtItsLimits(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.addKeys(t, 1000)
+	last := h.namedKey(t, "last")
+	pages := func(p params) (sizes []int) {
+		seen := map[any]bool{}
+		for {
+			r := h.ok(t, "ScanKeys", p)
+			ids := fieldsAt(r.body, strings.Split(foundKeys, "."))
+			for _, id := range ids {
+				if seen[id] {
+					t.Fatalf("%v lists %s twice", p, id)
+				}
+				seen[id] = true
+			}
+			sizes = append(sizes, len(ids))
+			if p["Marker"] = r.text("Marker"); p["Marker"] == "" {
+				return sizes
+			}
+		}
+	}
+	if got, want := pages(params{}), append(slices.Repeat([]int{100}, 10), 1); !slices.Equal(got, want) {
+		t.Errorf("the pages of all keys have the sizes %v; want %v", got, want)
+	}
+	if got := pages(params{"Tag.1.Key": "team", "Tag.1.Value": "last"}); !slices.Equal(got, []int{0, 1}) {
+		t.Errorf("the pages for a rare tag have the sizes %v; want 0 and 1", got)
+	}
+
+	var commands []*storepb.Command
+	var id crypto.KeyID
+	if err := id.UnmarshalText([]byte(last)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 1001 {
+		alias := &storepb.CreateAlias{KeyId: id[:], Name: fmt.Sprint("alias/more-", i)}
+		commands = append(commands, &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: alias}})
+	}
+	h.applyAll(t, commands)
+	h.namedKey(t, "last")
+	r := h.ok(t, "ScanKeys", params{"Tag.1.Key": "team", "Tag.1.Value": "last", "Marker": h.ok(t, "ScanKeys", nil).text("Marker")})
+	wantTexts(t, r, "Keys.Key[].AliasCount", "1001")
+	wantTexts(t, r, "Marker", last)
+	if got := strings.Count(r.raw, "alias/more-"); got != 1000 {
+		t.Errorf("the response has %d aliases; want 1000", got)
+	}
+}
+
+func TestScanKeysContinuesAfterADeletedKey(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t) // that feature level includes soft deletion
+	deleted := h.namedKey(t, "pay")
+	next := h.namedKey(t, "pay")
+	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": deleted, "PendingWindowInDays": "7"})
+	h.clock.advance(8 * 24 * time.Hour)
+	var id crypto.KeyID
+	if err := id.UnmarshalText([]byte(deleted)); err != nil {
+		t.Fatal(err)
+	}
+	destroy := &storepb.DestroyKeys{KeyIds: [][]byte{id[:]}}
+	h.applyAll(t, []*storepb.Command{{Body: &storepb.Command_DestroyKeys{DestroyKeys: destroy}}})
+	wantTexts(t, h.ok(t, "ScanKeys", nil), foundKeys, next)
+	wantTexts(t, h.ok(t, "ScanKeys", params{"Marker": deleted}), foundKeys, next)
+}
+
+func TestScanKeysRevealsNothingNew(t *testing.T) {
+	h := newHarness(t, Limits{})
+	open := h.namedKey(t, "blue", "open")
+	hidden := h.namedKey(t, "red", "hidden")
+	onlyBlue := allow("kms:DescribeKey kms:ListResourceTags", "*", when("StringEquals", "kms:tag/team", "blue"))
+	u := h.newUser(t, allow("kms:ListKeys", "*"), onlyBlue)
+	r := u.ok(t, "ScanKeys", nil)
+	wantTexts(t, r, foundKeys, open, hidden)
+	wantTexts(t, r, "Keys.Key[].KeyMetadata.KeyState", "Enabled")
+	wantTexts(t, r, "Keys.Key[].AliasCount", "0", "0")
+	wantTexts(t, r, "Withheld.Permission[]", "kms:ListAliases")
+
+	r = u.ok(t, "ScanKeys", params{"Tag.1.Key": "team"})
+	wantTexts(t, r, foundKeys, open)
+	wantTexts(t, r, "Withheld.Permission[]", "kms:ListAliases", "kms:ListResourceTags")
+	response := func(team string) string {
+		r := u.ok(t, "ScanKeys", params{"Tag.1.Key": "team", "Tag.1.Value": team})
+		return strings.Replace(r.raw, r.text("RequestId"), "", 1)
+	}
+	if response("red") != response("green") {
+		t.Errorf("a hidden tag gives %s, but an absent one %s", response("red"), response("green"))
+	}
+
+	u.may(t, allow("kms:ListKeys", "*"), allow("kms:ListAliases", "acs:kms:*:*:alias"))
+	wantTexts(t, u.ok(t, "ScanKeys", nil), "Keys.Key[].Aliases.AliasName[]", "alias/open", "alias/hidden")
+}

@@ -1,0 +1,71 @@
+package kms
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+
+	"meridian/cluster/api/protocol"
+)
+
+// KeyScan selects keys. A key must have one of the states, if there are any, and all the tags.
+type KeyScan struct {
+	States []string
+	Tags   []Tag // an empty value matches any
+	// OnWithheld is told of each permission that the caller lacks, in each response that it makes incomplete.
+	OnWithheld func(permission string)
+}
+
+func (q KeyScan) params() params {
+	p := params{}
+	if len(q.States) > 0 {
+		p["Filters"] = `[{"Key":"KeyState","Values":` + jsonParam(q.States) + `}]`
+	}
+	for i, tag := range q.Tags {
+		p.set(fmt.Sprintf("Tag.%d.Key", i+1), tag.Name).with(fmt.Sprintf("Tag.%d.Value", i+1), tag.Value)
+	}
+	return p
+}
+
+// ScanKeys lists the matching keys with their aliases. If the caller may not describe a key, its State is empty. Nodes
+// of earlier releases lack the action.
+func (c *Client) ScanKeys(ctx context.Context, q KeyScan) iter.Seq2[Key, error] {
+	type page struct {
+		Keys []struct {
+			Key          `api:"KeyMetadata"`
+			FirstAliases []string `api:"Aliases,always"`
+			AliasCount   int
+		}
+		Marker   string
+		Withheld []string
+	}
+	p := q.params()
+	return pages("", func(marker string) (keys []Key, next string, err error) {
+		body, err := get[page](ctx, c, protocol.ActionScanKeys, maps.Clone(p).with("Marker", marker))
+		for _, permission := range body.Withheld {
+			q.OnWithheld(permission)
+		}
+		for _, row := range body.Keys {
+			row.Aliases = row.FirstAliases
+			if err == nil && row.AliasCount > len(row.Aliases) {
+				row.Aliases, err = c.findAliases(ctx, row.ID)
+			}
+			keys = append(keys, row.Key)
+		}
+		return keys, body.Marker, err
+	})
+}
+
+// findAliases finds a key's aliases among all aliases, which needs the same permission as ScanKeys.
+func (c *Client) findAliases(ctx context.Context, id string) (names []string, _ error) {
+	for alias, err := range c.ListAliases(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if alias.KeyID == id {
+			names = append(names, alias.Name)
+		}
+	}
+	return names, nil
+}
