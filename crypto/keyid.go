@@ -2,6 +2,7 @@ package crypto
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 )
@@ -72,19 +73,31 @@ func newUUID() (id [16]byte) {
 }
 
 func appendUUID(dst []byte, id [16]byte) []byte {
-	const digits = "0123456789abcdef"
 	start := len(dst)
 	dst = append(dst, "00000000-0000-0000-0000-000000000000"...)
-	text := dst[start:]
-	for i, at := range &uuidOffsets {
-		text[at] = digits[id[i]>>4]
-		text[at+1] = digits[id[i]&15]
-	}
+	text := (*[uuidTextBytes]byte)(dst[start:])
+	middle := hexDigits(id[4:])
+	late := hexDigits(id[8:])
+	binary.BigEndian.PutUint64(text[0:], hexDigits(id[0:]))
+	binary.BigEndian.PutUint32(text[9:], uint32(middle>>32))
+	binary.BigEndian.PutUint32(text[14:], uint32(middle))
+	binary.BigEndian.PutUint32(text[19:], uint32(late>>32))
+	binary.BigEndian.PutUint32(text[24:], uint32(late))
+	binary.BigEndian.PutUint64(text[28:], hexDigits(id[12:]))
 	return dst
 }
 
-// uuidOffsets has the position of each byte in the text of a UUID.
-var uuidOffsets = [16]int{0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34}
+// hexDigits returns the eight lower-case hex digits of the first four bytes of b, in big-endian order. Each item of a
+// batch has two UUIDs in its response, so it computes all digits at once.
+func hexDigits(b []byte) uint64 {
+	const ones = 0x0101010101010101
+	w := uint64(binary.BigEndian.Uint32(b))
+	w = (w | w<<16) & 0x0000ffff0000ffff
+	w = (w | w<<8) & 0x00ff00ff00ff00ff
+	w = (w | w<<4) & 0x0f0f0f0f0f0f0f0f // each byte now holds one digit's value
+	letters := (w + ones*6) >> 4 & ones
+	return w + ones*'0' + letters*('a'-'0'-10)
+}
 
 // parseUUID parses only the 8-4-4-4-12 form. It rejects braces, a urn prefix, and digits without hyphens.
 func parseUUID(text string) (id [16]byte, ok bool) {

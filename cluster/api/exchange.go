@@ -43,6 +43,7 @@ func newExchange(s *Server) *exchange {
 // aborts the response.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
+	growStack(0)
 	s.metrics.inFlight.Inc()
 	x := s.exchanges.Get().(*exchange)
 	x.account.begin(w, r, x.call.Size()+cap(x.response.Bytes()))
@@ -60,6 +61,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	x.write(w, r, &out)
+}
+
+// growStack enlarges a new connection's stack in one step, while it has few frames to copy. Otherwise the runtime
+// does that several times, deep in the handler. The index keeps the compiler from removing the frame.
+//
+//go:noinline
+func growStack(index int) byte {
+	var frame [12 << 10]byte
+	return frame[index]
 }
 
 // run parses, authenticates and handles a request. It leaves the finished response in x.response, or returns the error

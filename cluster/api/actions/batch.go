@@ -85,9 +85,12 @@ func handleBatch(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	b := &batchRun{Call: c, item: c.service.NewCall(new(wire.Response)), items: items}
-	defer b.item.Response.Wipe()
-	defer b.wipeItem()
+	b := &batchRun{Call: c, item: c.service.newItemCall(), items: items}
+	defer func() {
+		b.wipeItem()
+		b.item.Response.Wipe()
+		c.service.itemCalls.Put(b.item)
+	}()
 	b.params.setDefaults(c.Action.Single, c.Params)
 	if err := cmp.Or(b.params.checkDefaultContexts(len(items)), b.reserveMemory()); err != nil {
 		return err
@@ -110,6 +113,14 @@ func handleBatch(ctx context.Context, c *Call) error {
 		b.Record.ResetItems(0)
 	}
 	return err
+}
+
+// newItemCall returns a wiped call with a response of its own.
+func (s *Service) newItemCall() *Call {
+	if c, found := s.itemCalls.Get().(*Call); found {
+		return c
+	}
+	return s.NewCall(new(wire.Response))
 }
 
 // runQueuedItems runs a batch with private key operations. The items of a user's batches take turns, so without a limit

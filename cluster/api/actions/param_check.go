@@ -2,6 +2,7 @@ package actions
 
 import (
 	"cmp"
+	"encoding/binary"
 	"math"
 	"slices"
 	"strings"
@@ -115,14 +116,27 @@ const MaxKeyIDChars = 1024
 // TextProblem returns why a string is invalid, or "". It rejects control characters other than tab, CR and LF, code
 // points that XML cannot represent, and more than limit characters (0 for no limit).
 func TextProblem(value string, limit int64) string {
-	chars := int64(0)
-	for _, r := range value {
+	chars := printablePrefixLen(value)
+	for _, r := range value[chars:] {
 		chars++
 		if r < ' ' && r != '\t' && r != '\r' && r != '\n' || r == 0x7f || r == 0xfffe || r == 0xffff {
 			return "it contains a control character"
 		}
 	}
-	return lengthProblem(int(chars), limit, "characters")
+	return lengthProblem(chars, limit, "characters")
+}
+
+// printablePrefixLen returns a number of bytes at the start of text that are printable ASCII. It tests eight at a time.
+func printablePrefixLen(text string) (n int) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(text); n += 8 {
+		w := binary.LittleEndian.Uint64(wire.UnsafeBytes(text)[n:])
+		// Subtracting a space sets the high bit of a control character, and adding one sets that of DEL.
+		if (w|(w-ones*' ')|(w+ones))&highs != 0 {
+			break
+		}
+	}
+	return n
 }
 
 // lengthProblem returns the reason for rejecting a length n above limit, or "" if n is allowed. A limit of 0 allows any

@@ -67,6 +67,7 @@ type Service struct {
 	permissions                 map[protocol.Resource][]string
 	pairs                       *keyPairPool
 	backups                     fairshare.Pool // one slot for each backup that is being sent
+	itemCalls                   sync.Pool      // of *Call, for the items of batches
 	slowBatches                 fairshare.Pool // one slot for each running batch that has private key operations
 }
 

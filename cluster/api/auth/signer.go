@@ -2,19 +2,38 @@ package auth
 
 import (
 	"encoding/hex"
+	"fmt"
 	"hash"
 )
 
-// unreserved is true for the bytes that percent-encoding leaves unchanged: A-Z a-z 0-9 - _ . ~ (RFC 3986 §2.3).
-var unreserved = func() (t [256]bool) {
-	for c := range t {
-		alphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-		t[c] = alphanumeric || c == '-' || c == '_' || c == '.' || c == '~'
+// isUnreserved reports whether percent-encoding leaves a byte unchanged (RFC 3986 §2.3).
+func isUnreserved(c byte) bool {
+	alphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+	return alphanumeric || c == '-' || c == '_' || c == '.' || c == '~'
+}
+
+// An escapeTable has the encoded form of each byte, padded with zeros, and its length.
+type escapeTable struct {
+	text   [256][8]byte
+	length [256]uint8
+}
+
+func newEscapeTable(prefix string) *escapeTable {
+	t := new(escapeTable)
+	for c := range len(t.text) {
+		encoded := fmt.Sprintf("%s%02X", prefix, c)
+		if isUnreserved(byte(c)) {
+			encoded = string(rune(c))
+		}
+		t.length[c] = uint8(copy(t.text[c][:], encoded))
 	}
 	return t
-}()
+}
 
-const hexUpper = "0123456789ABCDEF"
+var (
+	escapedOnce  = newEscapeTable("%")
+	escapedTwice = newEscapeTable("%25")
+)
 
 // signer streams a request's string to sign into a hash. It buffers the output so that the hash gets large writes.
 // Signers are pooled, and are wiped after use because the string may contain a plaintext.
@@ -79,32 +98,26 @@ func (e *signer) writeHex(b []byte) {
 }
 
 // writeEscaped writes s percent-encoded, with upper-case hex digits.
-func (e *signer) writeEscaped(s string) { e.encode(s, "%") }
+func (e *signer) writeEscaped(s string) { e.encode(s, escapedOnce) }
 
 // writeEscapedTwice writes s percent-encoded twice, so that each percent sign of the first pass becomes %25.
-func (e *signer) writeEscapedTwice(s string) { e.encode(s, "%25") }
+func (e *signer) writeEscapedTwice(s string) { e.encode(s, escapedTwice) }
 
-// encode writes s, replacing each reserved byte with escapePrefix and two hex digits. It copies runs of unreserved
-// bytes in one step.
-func (e *signer) encode(s, escapePrefix string) {
-	const longest = len("%25XX")
-	for i := 0; i < len(s); {
-		start := i
-		for i < len(s) && unreserved[s[i]] {
-			i++
+// encode writes each byte of s in its encoded form. Base64 and JSON mix reserved and unreserved bytes unpredictably, so
+// the loop does not branch on them.
+func (e *signer) encode(s string, table *escapeTable) {
+	const width = len(table.text[0])
+	for len(s) > 0 {
+		if len(e.buf)-e.n < len(e.buf)/4 {
+			e.flush()
 		}
-		if i > start {
-			e.writeRaw(s[start:i])
+		part := s[:min(len(s), (len(e.buf)-e.n)/width)]
+		n := e.n
+		for _, c := range []byte(part) {
+			*(*[width]byte)(e.buf[n:]) = table.text[c]
+			n += int(table.length[c])
 		}
-		for i < len(s) && !unreserved[s[i]] {
-			if e.n+longest > len(e.buf) {
-				e.flush()
-			}
-			e.n += copy(e.buf[e.n:], escapePrefix)
-			e.buf[e.n] = hexUpper[s[i]>>4]
-			e.buf[e.n+1] = hexUpper[s[i]&15]
-			e.n += 2
-			i++
-		}
+		e.n = n
+		s = s[len(part):]
 	}
 }

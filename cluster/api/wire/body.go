@@ -111,7 +111,7 @@ func errBodyOver(limit int) *Error {
 }
 
 // growBody enlarges the body buffer if it is full, and wipes the old one. The buffer doubles as bytes arrive, so a
-// large Content-Length alone allocates nothing. It grows to the body's length plus one byte, which lets the last read
+// large Content-Length alone allocates nothing. It grows to at least the body's length plus one byte, which lets the last read
 // see EOF.
 func (x *Request) growBody(limit int, reserve ReserveFunc) *Error {
 	capacity := cap(x.Body)
@@ -121,12 +121,12 @@ func (x *Request) growBody(limit int, reserve ReserveFunc) *Error {
 	if declared := x.HTTP.ContentLength; declared >= 0 {
 		limit = int(declared)
 	}
-	size := max(initialBodyBytes, min(2*capacity, limit+1), capacity+1)
+	size := bufferCapacity(max(initialBodyBytes, min(2*capacity, limit+1), capacity+1))
 	if err := reserve(x.Size() + size - capacity); err != nil {
 		return err
 	}
-	larger := append(make([]byte, 0, size), x.Body...)
-	clear(x.Body)
+	larger := append(newBuffer(size), x.Body...)
+	Wipe(&x.Body)
 	x.Body = larger
 	return nil
 }

@@ -130,7 +130,9 @@ func (x *Request) readParams(reserve ReserveFunc) *Error {
 	if x.Rows || bodyErr != nil {
 		form = nil
 	}
-	x.decoded = slices.Grow(x.decoded, len(query)+len(form))
+	if size := len(query) + len(form); cap(x.decoded) < size {
+		x.decoded = newBuffer(size)
+	}
 	if err := cmp.Or(bodyErr, x.decodeParams(UnsafeBytes(query), false)); err != nil {
 		return err
 	}

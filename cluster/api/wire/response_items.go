@@ -39,8 +39,9 @@ func (r *Response) reserve(n int) {
 	if cap(r.buf)-len(r.buf) >= n {
 		return
 	}
-	larger := append(make([]byte, 0, max(2*cap(r.buf), len(r.buf)+n)), r.buf...)
-	clear(r.buf[:cap(r.buf)])
+	larger := append(newBuffer(max(2*cap(r.buf), len(r.buf)+n)), r.buf...)
+	r.buf = r.buf[:max(r.highWater, len(r.buf))]
+	Wipe(&r.buf)
 	r.buf = larger
 	r.highWater = 0
 }

@@ -29,6 +29,8 @@ type Config struct {
 	// Roaming groups the connections into callers that each have one connection per endpoint and use them round-robin.
 	// Otherwise every connection is a caller.
 	Roaming bool
+	// Reconnect opens a new connection for each call.
+	Reconnect bool
 	// The run ends after Duration or after Count calls, whichever comes first. Zero disables a limit.
 	Duration time.Duration
 	Count    int64
@@ -300,12 +302,12 @@ func (w *worker) call(ctx context.Context, i int) error {
 		request = w.request
 	}
 	status, body, err := w.conn.Do(request, w.cfg.Timeout)
-	if err != nil {
-		_ = w.conn.Close() // the error of the call says more
+	if err != nil || w.cfg.Reconnect {
+		_ = w.conn.Close() // the result of the call says more
 		w.conn = nil
-		if !errors.Is(err, errClosing) {
-			return err
-		}
+	}
+	if err != nil && !errors.Is(err, errClosing) {
+		return err
 	}
 	if status != 200 {
 		return &apiError{errorCode(status, body)}

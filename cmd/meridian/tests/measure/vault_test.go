@@ -29,6 +29,8 @@ var vaultWorkloads = []workload{
 	{items: vaultBatchSize},
 	{items: vaultBatchSize, decrypt: true},
 	{items: vaultBatchSize, decrypt: true, unrelated: true},
+	{items: vaultBatchSize, lone: true},
+	{items: vaultBatchSize, lone: true, decrypt: true},
 	{items: vaultBatchSize, ownContexts: true},
 	{items: vaultBatchSize, ownContexts: true, decrypt: true},
 }
@@ -46,9 +48,9 @@ func BenchmarkVault(b *testing.B) {
 	settle(u.regions)
 	var rows []comparison
 	for _, w := range vaultWorkloads {
-		loads := []func() measured{continuousLoad(b, node.HTTP, pid, w.meridianCase(u, node.HTTP))}
+		loads := []func() measured{continuousLoad(b, w.round(node.HTTP), pid, w.meridianCase(u, node.HTTP))}
 		for _, v := range vaults {
-			loads = append(loads, continuousLoad(b, v.address, v.pid, w.vaultCase(v)))
+			loads = append(loads, continuousLoad(b, w.round(v.address), v.pid, w.vaultCase(v)))
 		}
 		results := alternate(loads...)
 		if b.Failed() {
@@ -72,9 +74,7 @@ func BenchmarkVault(b *testing.B) {
 
 // continuousLoad returns a function that runs one round. A round is charged all CPU that the server has used since its
 // previous round, so that deferred work counts, such as garbage collection and compressing the audit log.
-func continuousLoad(b *testing.B, address string, pid int, c loadgen.Case) func() measured {
-	cfg := vaultRound
-	cfg.Endpoints = []loadgen.Endpoint{{Address: address}}
+func continuousLoad(b *testing.B, cfg loadgen.Config, pid int, c loadgen.Case) func() measured {
 	charged := cpuOf(b, pid)
 	return func() measured {
 		result := runRound(b, cfg, c, func() time.Duration { return cpuOf(b, pid) })

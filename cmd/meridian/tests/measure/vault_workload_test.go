@@ -23,6 +23,7 @@ type workload struct {
 	items       int  // 1 means a single call
 	ownContexts bool // every item has its own encryption context, or associated data
 	unrelated   bool // the ciphertexts to decrypt come from separate calls, so Meridian's share no subkey
+	lone        bool // there is one caller, like a script: it connects for each call, and signs with V1
 }
 
 func (w workload) operation() string {
@@ -36,12 +37,25 @@ func (w workload) shape() string {
 	switch {
 	case w.items == 1:
 		return "single calls"
+	case w.lone:
+		return fmt.Sprintf("batches of %d, one caller that reconnects", w.items)
 	case w.unrelated:
 		return fmt.Sprintf("batches of %d, from single calls", w.items)
 	case w.ownContexts:
 		return fmt.Sprintf("batches of %d, a context per item", w.items)
 	}
 	return fmt.Sprintf("batches of %d", w.items)
+}
+
+// round returns the callers of one round.
+func (w workload) round(address string) loadgen.Config {
+	cfg := vaultRound
+	cfg.Endpoints = []loadgen.Endpoint{{Address: address}}
+	if w.lone {
+		cfg.Connections = 1
+		cfg.Reconnect = true
+	}
+	return cfg
 }
 
 // plaintexts returns a random plaintext for each item, in Base64.
@@ -98,7 +112,7 @@ func (r *meridianResponse) results() (all []itemResult) {
 	return all
 }
 
-// meridianCase returns the workload as calls of a user to an address, signed with V3 like those of the Go client.
+// meridianCase returns the workload as calls of a user to an address, normally signed with V3 like those of the Go client.
 func (w workload) meridianCase(u *user, address string) loadgen.Case {
 	build := func(action, param string, values []string, defaults map[string]string) loadgen.Call {
 		if w.items == 1 {
@@ -128,7 +142,9 @@ func (w workload) meridianCase(u *user, address string) loadgen.Case {
 		call = build(protocol.ActionDecrypt, "CiphertextBlob", u.ciphertextsOf(calls), map[string]string{})
 	}
 	key := u.accessKey
-	key.Signature = client.V3
+	if !w.lone {
+		key.Signature = client.V3
+	}
 	return loadgen.Case{
 		Signers: []*loadgen.Signer{loadgen.NewSigner(address, key, call)},
 		Check: w.checker(plaintexts, func(body []byte) ([]itemResult, error) {
