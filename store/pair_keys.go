@@ -1,6 +1,8 @@
 package store
 
 import (
+	"cmp"
+
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/pair"
@@ -208,6 +210,18 @@ func (a *applier) enableKey(c *storepb.EnableKey) (*storepb.Result, error) {
 
 func (a *applier) hasThirdRegion(k *storepb.KeyRecord) bool {
 	return pair.HasThirdRegion(k.Replication, a.pair(), a.regionID())
+}
+
+// IsOnlyPaired reports whether a live key is paired, has no third region, and is not pending deletion. A takeover
+// converts such a key without the operator. The method adds nothing to the cache of keys.
+func (v *View) IsOnlyPaired(id crypto.KeyID) (bool, error) {
+	p, errPair := v.Pair()
+	k, errKey := readGuarded(func() (*Key, error) { return v.peekKey(id) })
+	if err := cmp.Or(errPair, errKey); err != nil {
+		return false, err
+	}
+	region, _ := v.Region()
+	return k.Pairing.IsPaired() && k.State != PendingDeletion && !pair.HasThirdRegion(k.Replication, p, region.Region), nil
 }
 
 // deleteKey schedules a key's deletion. For a paired key, that is a global change, unless the command is only for this

@@ -33,6 +33,11 @@ func TestPairsNeedTheirFeatureLevel(t *testing.T) {
 func pairedPeers(t *testing.T) (a, b *peer) {
 	a = newPeer(t, regionA, Limits{})
 	b = asPeer(t, newHarnessOf(t, Limits{}, regionB, "6543210987654321"))
+	pairPeers(t, a, b)
+	return a, b
+}
+
+func pairPeers(t *testing.T, a, b *peer) {
 	link(t, a, b)
 	a.ok(t, "PairRegion", params{"Region": b.id, "Account": b.account, "Generation": "1"})
 	b.ok(t, "PairRegion", params{"Region": a.id, "Account": a.account, "Generation": "1"})
@@ -41,7 +46,6 @@ func pairedPeers(t *testing.T) (a, b *peer) {
 			t.Fatal(err)
 		}
 	}
-	return a, b
 }
 
 func hasChanges(r *storepb.SyncRequest) bool { return len(r.Pair.GetChanges()) > 0 }
@@ -160,4 +164,43 @@ func FuzzPartnerRequest(f *testing.F) {
 		s.b.takeOver()
 		s.must(s.b.store.Check(t.Context()))
 	})
+}
+
+// A key that the partner has acknowledged but not stored must not count as having a second copy.
+func TestRegionRecordsThatItsPartnerLacksAKey(t *testing.T) {
+	a := newPeer(t, regionA, Limits{})
+	b := asPeer(t, newHarnessOf(t, Limits{Keys: 1}, regionB, "6543210987654321"))
+	pairPeers(t, a, b)
+	syncer := a.server.replication.service.NewPairSyncer()
+	for keys, want := range []bool{false, true} {
+		a.ok(t, "CreateKey", nil)
+		for range 2 {
+			a.clock.advance(replicate.CheckInterval)
+			b.clock.advance(replicate.CheckInterval)
+			if _, err := syncer.Step(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var p *storepb.Pair
+		err := a.ReadWith(t.Context(), cluster.ReadOptions{}, func(v *store.View) (err error) {
+			p, err = v.Pair()
+			return err
+		})
+		if err != nil || p.PartnerLacksKeys != want {
+			t.Errorf("with %d keys the pair is {%v}, %v; want partner_lacks_keys = %t", keys+1, p, err, want)
+		}
+	}
+}
+
+func TestListReplicatedKeysSkipsOrdinaryPairedKeys(t *testing.T) {
+	a, _ := pairedPeers(t)
+	a.addKeys(t, 100)
+	leaving := a.ok(t, "CreateKey", nil).text("KeyMetadata.KeyId")
+	a.ok(t, "ScheduleKeyDeletion", params{"KeyId": leaving, "PendingWindowInDays": "7"})
+	r := a.ok(t, "ListReplicatedKeys", params{"SkipPaired": "true"})
+	wantTexts(t, r, "Keys.Key[].KeyId", leaving)
+	wantTexts(t, r, "Marker", "")
+	if r = a.ok(t, "ListReplicatedKeys", nil); r.text("Marker") == "" {
+		t.Errorf("the whole list fits into one page: %s", r.raw)
+	}
 }

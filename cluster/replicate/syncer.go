@@ -239,30 +239,41 @@ func (y *Syncer) peersOf(k *snapshot) []string {
 // finish switches to the pending versions and confirms the deletions that all regions have acknowledged.
 func (y *Syncer) finish(ctx context.Context, waiting []*snapshot, outcomes map[crypto.KeyID][]Outcome) error {
 	s := y.service
-	var toSwitch []*snapshot
-	var errs []error
+	var toSwitch, toConfirm []*snapshot
 	for _, k := range waiting {
 		if !k.NextVersion.IsZero() && firstReason(outcomes[k.ID], (*Outcome).holdsAllVersions) == "" {
 			toSwitch = append(toSwitch, k)
 		}
 		isDeletion := k.share.Order.GetKind() == storepb.Order_DELETE && !k.Replication.DeletionDelivered
 		if isDeletion && firstReason(outcomes[k.ID], (*Outcome).acknowledgesDeletion) == "" {
-			body := &storepb.ConfirmDeletion{KeyId: k.ID[:], Revision: k.share.Revision}
-			_, err := s.cfg.Region.Propose(ctx, &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}})
-			errs = append(errs, err)
+			toConfirm = append(toConfirm, k)
 		}
 	}
+	errConfirm := writeEach(toConfirm, func(k *snapshot) error {
+		body := &storepb.ConfirmDeletion{KeyId: k.ID[:], Revision: k.share.Revision}
+		_, err := s.cfg.Region.Propose(ctx, &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}})
+		return err
+	})
 	if len(toSwitch) == 0 {
-		return errors.Join(errs...)
+		return errConfirm
 	}
 	// This node may have read a version that another node of its own region has not applied yet.
 	barrier := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
 	if _, err := s.cfg.Region.Propose(ctx, barrier); err != nil {
 		return err
 	}
-	for _, k := range toSwitch {
-		errs = append(errs, s.switchVersion(ctx, k, s.cfg.Region.Propose))
+	errSwitch := writeEach(toSwitch, func(k *snapshot) error { return s.switchVersion(ctx, k, s.cfg.Region.Propose) })
+	return errors.Join(errConfirm, errSwitch)
+}
+
+// writeEach calls write for a batch of keys concurrently, so that their commands share a write to the disk.
+func writeEach(keys []*snapshot, write func(*snapshot) error) error {
+	errs := make([]error, len(keys))
+	var writes sync.WaitGroup
+	for i, k := range keys {
+		writes.Go(func() { errs[i] = write(k) })
 	}
+	writes.Wait()
 	return errors.Join(errs...)
 }
 

@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -96,6 +95,10 @@ var listReplicatedKeysAction = actions.Action{
 			Name: "Live", Type: actions.TypeBoolean, Default: "false",
 			Note: "ask the other regions too, to fill in Replicas",
 		},
+		{
+			Name: "SkipPaired", Type: actions.TypeBoolean, Default: "false",
+			Note: "leave out the paired keys that have no third region and are not pending deletion",
+		},
 	},
 	ResponseFields: append(comparisonFields("Keys.Key[]."),
 		actions.ResponseField{Path: "Marker", Type: "string", Note: "empty after the last page"}),
@@ -108,18 +111,10 @@ func handleListReplicatedKeys(ctx context.Context, c *actions.Call) error {
 	if !ok {
 		return wire.Invalid("Marker", "it must come from the previous response")
 	}
-	var page []store.ChangeCursor
 	var ids []crypto.KeyID
+	var marker string
 	err := c.Read(ctx, func(v *store.View) (err error) {
-		ids = nil
-		page, err = v.ReplicatedKeys(after, replicate.MaxKeysPerRequest)
-		for _, entry := range page {
-			allowed, errAllowed := c.IsAllowedOnKey(v, describeKeyPermission, entry.Key)
-			if allowed {
-				ids = append(ids, entry.Key)
-			}
-			err = cmp.Or(err, errAllowed)
-		}
+		ids, marker, err = readReplicatedPage(c, v, after)
 		return err
 	})
 	if err != nil {
@@ -130,13 +125,42 @@ func handleListReplicatedKeys(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	actions.WriteList(c, "Keys", "Key", comparisons, func(k replicate.Comparison) { writeComparison(c, k) })
-	marker := ""
-	if len(page) == replicate.MaxKeysPerRequest {
-		last := page[len(page)-1]
-		marker = fmt.Sprint(last.Index, "/", last.Key)
-	}
 	c.Response.Text("Marker", marker)
 	return nil
+}
+
+// maxSkippedKeys bounds the keys that one request with SkipPaired examines.
+const maxSkippedKeys = 4096
+
+// readReplicatedPage returns the keys of a page of ListReplicatedKeys, and its marker.
+func readReplicatedPage(
+	c *actions.Call, v *store.View, after store.ChangeCursor,
+) (ids []crypto.KeyID, marker string, _ error) {
+	skipsPaired := actions.IsTrue(c.Param("SkipPaired"))
+	limit := replicate.MaxKeysPerRequest
+	if skipsPaired {
+		limit = maxSkippedKeys
+	}
+	page, err := v.ReplicatedKeys(after, limit)
+	examined := 0 // without the skipped keys, which are cheap
+	for i := 0; i < len(page) && err == nil; i++ {
+		entry := page[i]
+		var isSkipped, isAllowed bool
+		if skipsPaired {
+			isSkipped, err = v.IsOnlyPaired(entry.Key)
+		}
+		if err == nil && !isSkipped {
+			examined++
+			isAllowed, err = c.IsAllowedOnKey(v, describeKeyPermission, entry.Key)
+		}
+		if isAllowed {
+			ids = append(ids, entry.Key)
+		}
+		if examined == replicate.MaxKeysPerRequest || i+1 == limit {
+			return ids, fmt.Sprint(entry.Index, "/", entry.Key), err
+		}
+	}
+	return ids, "", err
 }
 
 const describeKeyPermission = "kms:DescribeKey"

@@ -33,12 +33,21 @@ func (c *Client) DescribeReplicas(ctx context.Context, ref string) (ReplicatedKe
 	return call[ReplicatedKey](ctx, c, protocol.ActionDescribeKeyReplicas, params{"KeyId": ref})
 }
 
-// ReplicatedKeys returns the region's keys that have ever been replicated. If live is set, the region also asks each
-// key's other regions.
-func (c *Client) ReplicatedKeys(ctx context.Context, live bool) (keys []ReplicatedKey, last ResponseInfo, _ error) {
+// ReplicaQuery holds the options of ReplicatedKeys.
+type ReplicaQuery struct {
+	Live bool // the region also asks each key's other regions
+	// SkipPaired lets the region leave out the paired keys that have no third region and are not pending deletion.
+	// Earlier releases ignore it.
+	SkipPaired bool `param:"optional"`
+}
+
+// ReplicatedKeys returns the region's keys that have ever been replicated.
+func (c *Client) ReplicatedKeys(
+	ctx context.Context, q ReplicaQuery,
+) (keys []ReplicatedKey, last ResponseInfo, _ error) {
 	position := map[string]int{} // a key that changes during the listing appears twice
 	for k, err := range pages("", func(marker string) ([]ReplicatedKey, string, error) {
-		p := params{"Live": strconv.FormatBool(live)}.with("Marker", marker)
+		p := encode(q).with("Marker", marker)
 		body, info, err := call[listBody[ReplicatedKey]](ctx, c, protocol.ActionListReplicatedKeys, p)
 		last = info
 		return body.Keys, body.Marker, err

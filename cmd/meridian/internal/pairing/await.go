@@ -14,7 +14,10 @@ import (
 )
 
 const (
-	pollInterval = 100 * time.Millisecond
+	// A region counts its whole backlog for each check, so the pause after a check is ten times its duration, within
+	// these bounds.
+	pollInterval    = 100 * time.Millisecond
+	maxPollInterval = 2 * time.Second
 	// stallTimeout is how long a wait goes on without progress. It covers an election, and a region's first check of a
 	// partner that was away.
 	stallTimeout = 30 * time.Second
@@ -150,6 +153,7 @@ const (
 func poll(ctx context.Context, timeout time.Duration, check func() (pollResult, error)) error {
 	lastProgress := time.Now()
 	for {
+		began := time.Now()
 		result, err := check()
 		if result == advancing {
 			lastProgress = time.Now()
@@ -157,7 +161,8 @@ func poll(ctx context.Context, timeout time.Duration, check func() (pollResult, 
 		if result == finished || result == stalled && time.Since(lastProgress) >= timeout {
 			return err
 		}
-		if err := wait.Sleep(ctx, pollInterval, nil); err != nil {
+		pause := min(max(10*time.Since(began), pollInterval), maxPollInterval)
+		if err := wait.Sleep(ctx, pause, nil); err != nil {
 			return err
 		}
 	}

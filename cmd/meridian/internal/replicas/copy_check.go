@@ -75,7 +75,7 @@ func (c *CopyCheck) WarnOfOtherKeys(ctx context.Context, region string, added []
 	if err != nil {
 		return err
 	}
-	keys, _, err := other.ReplicatedKeys(ctx, true)
+	keys, _, err := other.ReplicatedKeys(ctx, kms.ReplicaQuery{Live: true})
 	isAdded := map[string]bool{}
 	for _, k := range added {
 		isAdded[k.ID] = true

@@ -20,8 +20,8 @@ const maxConcurrentKeys = 8
 
 // List returns the replicated keys that match, with only their id, state, regions and pairing. Under
 // --explain-api, it returns one placeholder.
-func List(ctx context.Context, s *cli.Session, match func(kms.Key) bool) ([]kms.Key, error) {
-	all, info, err := s.ReplicatedKeys(ctx, false)
+func List(ctx context.Context, s *cli.Session, q kms.ReplicaQuery, match func(kms.Key) bool) ([]kms.Key, error) {
+	all, info, err := s.ReplicatedKeys(ctx, q)
 	if s.Explain {
 		return []kms.Key{{ID: kms.Placeholder("KeyId", protocol.ActionListReplicatedKeys)}}, err
 	}

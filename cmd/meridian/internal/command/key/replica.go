@@ -73,7 +73,7 @@ func compareReplicas(
 	ctx context.Context, s *cli.Session, args []string,
 ) ([]kms.ReplicatedKey, kms.ResponseInfo, error) {
 	if len(args) == 0 {
-		return s.ReplicatedKeys(ctx, true)
+		return s.ReplicatedKeys(ctx, kms.ReplicaQuery{Live: true})
 	}
 	ref, err := s.KeyRef(ctx, args[0])
 	if err != nil {

@@ -31,7 +31,7 @@ func selectKeys(ctx context.Context, s *cli.Session, args []string, match func(k
 		_, k, err := s.Find(ctx, args[0])
 		return []kms.Key{k}, err
 	}
-	return replicas.List(ctx, s, match)
+	return replicas.List(ctx, s, kms.ReplicaQuery{}, match)
 }
 
 // printEach prints the result of a command that has used replicas.ForEach, and returns that function's error, failure. It

@@ -153,7 +153,7 @@ func (t takeover) run(ctx context.Context) (remainingKeys, error) {
 // findInheritedDeletions returns the ids of the lost region's keys that are pending deletion. It only warns if it
 // cannot list them, because that must not hold up a takeover.
 func (t takeover) findInheritedDeletions(ctx context.Context) (ids []string) {
-	keys, err := replicas.List(ctx, t.session, func(k kms.Key) bool {
+	keys, err := replicas.List(ctx, t.session, kms.ReplicaQuery{SkipPaired: true}, func(k kms.Key) bool {
 		isInherited := k.Pairing.IsPaired() && (k.MultiRegion.Primary == t.lost || k.MultiRegion.Primary == "")
 		return isInherited && k.State == "PendingDeletion" && k.MultiRegion.LastOrder == "delete"
 	})
@@ -209,7 +209,7 @@ func (t takeover) promoteRemainingKeys(ctx context.Context, dryRun bool) (result
 // other keys whose primary region is the lost one.
 func (t takeover) findRemainingKeys(ctx context.Context) (keys []kms.Key, unpaired []string, _ error) {
 	s := t.session
-	listed, err := replicas.List(ctx, s, func(k kms.Key) bool {
+	listed, err := replicas.List(ctx, s, kms.ReplicaQuery{SkipPaired: true}, func(k kms.Key) bool {
 		r := k.MultiRegion
 		return (r.Primary == t.lost || r.Primary == "") && r.Has(k.Region)
 	})

@@ -47,7 +47,7 @@ func linkPins(ctx context.Context, pins []trustPin) error {
 
 // keysSharedWith returns the ids of the keys that the session's region shares with another region.
 func keysSharedWith(ctx context.Context, s *cli.Session, region string) ([]string, error) {
-	keys, _, err := s.ReplicatedKeys(ctx, false)
+	keys, _, err := s.ReplicatedKeys(ctx, kms.ReplicaQuery{})
 	var ids []string
 	for _, k := range keys {
 		if k.MultiRegion.Has(region) {
