@@ -56,7 +56,13 @@ func StartRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 // PrepareRegions is like StartRegions, but does not start the servers.
 func PrepareRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	t.Helper()
-	layout, err := devregion.Prepare(devregion.Options{Dir: t.TempDir(), Regions: count, Nodes: nodes})
+	return PrepareRegionsIn(t, t.TempDir(), count, nodes, set...)
+}
+
+// PrepareRegionsIn is like PrepareRegions for a given directory, which may hold the regions of an earlier run.
+func PrepareRegionsIn(t testing.TB, dir string, count, nodes int, set ...string) *Regions {
+	t.Helper()
+	layout, err := devregion.Prepare(devregion.Options{Dir: dir, Regions: count, Nodes: nodes})
 	if err != nil {
 		t.Fatal(err)
 	}

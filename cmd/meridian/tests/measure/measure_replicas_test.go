@@ -76,8 +76,14 @@ func BenchmarkReplicaCalls(b *testing.B) {
 // countAllocations returns the number of heap allocations since a node's start.
 func countAllocations(r *harness.Regions, n *devregion.Node) float64 {
 	r.T.Helper()
+	return metricOf(r, n, "go_memstats_mallocs_total")
+}
+
+// metricOf returns the value of a node's metric without labels.
+func metricOf(r *harness.Regions, n *devregion.Node, name string) float64 {
+	r.T.Helper()
 	_, metrics := r.Get(n, "/metrics")
-	_, rest, _ := strings.Cut(metrics, "\ngo_memstats_mallocs_total ")
+	_, rest, _ := strings.Cut(metrics, "\n"+name+" ")
 	value, _, _ := strings.Cut(rest, "\n")
 	count, err := strconv.ParseFloat(value, 64)
 	if err != nil {

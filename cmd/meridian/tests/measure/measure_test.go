@@ -88,8 +88,13 @@ func runRound(t testing.TB, cfg loadgen.Config, c loadgen.Case, serverCPU func()
 // settle waits until the regions are idle.
 func settle(r *harness.Regions) {
 	r.T.Helper()
+	settleWithin(r, 2*time.Minute)
+}
+
+func settleWithin(r *harness.Regions, timeout time.Duration) {
+	r.T.Helper()
 	const rest = 2 * time.Second
-	for limit, before := time.Now().Add(2*time.Minute), cpuOfAll(r); ; {
+	for limit, before := time.Now().Add(timeout), cpuOfAll(r); ; {
 		time.Sleep(rest)
 		used := cpuOfAll(r) - before
 		if before += used; used < rest/5 {

@@ -198,9 +198,12 @@ func loadManyKeys(b *testing.B, c *client.Client) {
 
 // anonymousMemory is RssAnon of a process in bytes: without the page cache that
 // the state file is mapped from. It is 0 once the process has ended.
-func anonymousMemory(pid int) int64 {
+func anonymousMemory(pid int) int64 { return memoryOf(pid, "RssAnon") }
+
+// memoryOf returns a field of a process's status in bytes, or 0 once the process has ended.
+func memoryOf(pid int, field string) int64 {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, _ := strings.Cut(string(text), "RssAnon:")
+	_, rest, _ := strings.Cut(string(text), field+":")
 	var kb int64
 	_, _ = fmt.Sscan(rest, &kb)
 	return kb * 1024

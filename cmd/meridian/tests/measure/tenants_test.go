@@ -1,0 +1,253 @@
+//go:build measure
+
+package measure
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/loadgen"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storetest"
+)
+
+// BenchmarkTenants measures a pair that has a key for each tenant. Each row starts from a copy of a saved state, which
+// is grown first if -tenants.dir lacks it. So the rows can run separately:
+//
+//	go test -tags measure -run '^$' -bench Tenants/SignUps -benchtime 1x -timeout 0 ./cmd/meridian/tests/measure \
+//		-tenants.keys 1000000 -tenants.dir /var/tmp/tenants
+func BenchmarkTenants(b *testing.B) {
+	states := tenantStates{dir: *tenantDir}
+	if states.dir == "" {
+		states.dir = b.TempDir()
+	}
+	if err := os.MkdirAll(states.dir, 0o700); err != nil {
+		b.Fatal(err)
+	}
+	for _, row := range []struct {
+		name    string
+		measure func(b *testing.B, states tenantStates, keys int)
+	}{
+		{"Pair", measurePairing},
+		{"SignUps", measureSignUps},
+		{"Calls", measureTenantCalls},
+		{"Commands", measureTenantCommands},
+		{"Rotations", measureRotations},
+		{"Rejoin", measureRejoin},
+		{"Users", measureManyUsers},
+	} {
+		b.Run(row.name, func(b *testing.B) {
+			b.ReportMetric(0, "ns/op")
+			row.measure(b, states, *tenantKeys)
+		})
+	}
+}
+
+// reportGrowth reports the cost of a command with all keys, and its ratios to the cost with a tenth of them.
+func reportGrowth(b *testing.B, name string, all, tenth commandCost) {
+	b.ReportMetric(all.took.Seconds(), name+"-s")
+	b.ReportMetric(all.took.Seconds()/tenth.took.Seconds(), name+"-time/tenth")
+	b.ReportMetric(all.cpu.Seconds()/tenth.cpu.Seconds(), name+"-cpu/tenth")
+	b.ReportMetric(float64(all.nodeMemory)/1e6, name+"-node-MB")
+	b.Logf("%s: %+v; with a tenth of the keys: %+v", name, all, tenth)
+}
+
+func measurePairing(b *testing.B, states tenantStates, keys int) {
+	pair := func(keys int) commandCost {
+		t := states.unpaired(b, keys).run()
+		cost := t.command(t.home, "", "region", "pair", t.RegionsFile())
+		t.requireKeys(t.partner)
+		states.save(t, "paired")
+		return cost
+	}
+	tenth := pair(keys / 10)
+	reportGrowth(b, "pair", pair(keys), tenth)
+}
+
+func measureRejoin(b *testing.B, states tenantStates, keys int) {
+	loseHome := func(keys int) (takeover, rejoin commandCost) {
+		t := states.paired(b, keys).run()
+		lost := t.home.Nodes[0]
+		t.Kill(lost)
+		delete(t.Running, lost)
+		takeover = t.command(t.partner, "", "region", "takeover", "--lost", t.home.ID, "--yes", "--reason", "benchmark")
+		t.Start(lost)
+		t.WaitReady(lost)
+		rejoin = t.command(t.partner, "", "region", "rejoin", t.RegionsFile(), "--yes", "--reason", "benchmark")
+		t.requireKeys(t.home)
+		t.Stop(t.Layout.Nodes()...)
+		return takeover, rejoin
+	}
+	takeoverTenth, rejoinTenth := loseHome(keys / 10)
+	takeover, rejoin := loseHome(keys)
+	reportGrowth(b, "takeover", takeover, takeoverTenth)
+	reportGrowth(b, "rejoin", rejoin, rejoinTenth)
+}
+
+// measureSignUps creates one key a second. It reports the share of a core of the busier node, from the end of one of its
+// backups to the end of the next.
+func measureSignUps(b *testing.B, states tenantStates, keys int) {
+	t := states.paired(b, keys).run()
+	c := t.Client(t.home)
+	type backupEnd struct {
+		file string
+		at   time.Time
+		cpu  time.Duration
+	}
+	ends := make([][]backupEnd, len(t.Layout.Regions))
+	var memory int64
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	// The first entry is the saved backup, whose end was not seen.
+	for tenant := keys; len(ends[0]) < 3 || len(ends[1]) < 3; tenant++ {
+		<-ticker.C
+		if _, err := t.createKey(c, tenant); err != nil {
+			b.Fatal(err)
+		}
+		memory = max(memory, t.nodeMemory())
+		for i, region := range t.Layout.Regions {
+			file := t.nodeStatus(region).Backups.Newest.File
+			if len(ends[i]) == 0 || ends[i][len(ends[i])-1].file != file {
+				ends[i] = append(ends[i], backupEnd{file, time.Now(), cpu(t.Regions, region.Nodes[0])})
+			}
+		}
+	}
+	var share float64
+	for _, e := range ends {
+		share = max(share, (e[2].cpu-e[1].cpu).Seconds()/e[2].at.Sub(e[1].at).Seconds())
+	}
+	b.ReportMetric(100*share, "%-of-a-core")
+	b.ReportMetric(ends[0][2].at.Sub(ends[0][1].at).Seconds(), "s-between-backups")
+	b.ReportMetric(float64(t.nodeStatus(t.home).Backups.Newest.Bytes)/1e6, "backup-MB")
+	b.ReportMetric(float64(memory)/1e6, "node-MB")
+}
+
+// measureTenantCalls compares the CPU of calls with that in a pair of 10,000 keys, in alternating rounds. Backups are
+// part of the row SignUps, and would fall into only a few rounds here, so none is due.
+func measureTenantCalls(b *testing.B, states tenantStates, keys int) {
+	var encrypts, creates []func() measured
+	for _, keys := range []int{keys, 10_000} {
+		t := states.paired(b, keys)
+		t.Launcher.Args = append(t.Launcher.Args, "--set", "backups.max_delay=24h", "--set", "backups.every=8760h")
+		c := t.run().Client(t.home)
+		round := func(calls int, call func(int) error) func() measured {
+			return func() measured {
+				before := t.cpu()
+				t.concurrently(calls, call)
+				return measured{cpu: (t.cpu() - before) / time.Duration(calls)}
+			}
+		}
+		encrypts = append(encrypts, round(5000, func(int) error { return t.encrypt(c, rand.IntN(keys)) }))
+		creates = append(creates, round(200, func(i int) error {
+			_, err := t.createKey(c, keys+i)
+			return err
+		}))
+	}
+	results := alternate(encrypts...)
+	reportRatio(b, "Encrypt/10000", cpuMicroseconds, results[0], results[1])
+	results = alternate(creates...)
+	reportRatio(b, "CreateKey/10000", cpuMicroseconds, results[0], results[1])
+}
+
+// measureTenantCommands measures the lists, and compares `policy put` with a search that reads every key's record and
+// finds none.
+func measureTenantCommands(b *testing.B, states tenantStates, keys int) {
+	t := states.paired(b, keys).run()
+	c := t.Client(t.home)
+	var puts, scans []float64
+	for round := range 3 {
+		before := t.cpu()
+		harness.MustMeridian[struct{}](b, c, protocol.ActionSearchKeys, map[string]string{"Description": "absent"})
+		scans = append(scans, (t.cpu() - before).Seconds())
+		added := []string{`,"kms:GenerateDataKey"`, ""}[round%2]
+		put := t.command(t.home, fmt.Sprintf(tenantPolicy, added), "policy", "put", "use", "--yes", "--reason", "benchmark")
+		puts = append(puts, put.cpu.Seconds())
+	}
+	b.ReportMetric(middle(puts), "policy-put-cpu-s")
+	b.ReportMetric(medianRatio(puts, scans), "policy-put/scan")
+	for _, noun := range []string{"key", "alias"} {
+		list := t.command(t.home, "", noun, "list", "--output", "json")
+		if list.outputLines < keys {
+			b.Errorf("%s list printed %d lines for %d keys", noun, list.outputLines, keys)
+		}
+		b.ReportMetric(list.took.Seconds(), noun+"-list-s")
+		b.ReportMetric(float64(list.ownMemory)/1e6, noun+"-list-MB")
+	}
+}
+
+// measureRotations makes 100,000 rotations due at once, or all if there are fewer keys. It reports how long the pair takes
+// until all new versions are primary, and the latency of 200 calls of Encrypt a second meanwhile and afterwards.
+func measureRotations(b *testing.B, states tenantStates, keys int) {
+	due := min(keys, 100_000)
+	t := states.paired(b, keys)
+	node := t.home.Nodes[0]
+	if err := storetest.MakeRotationsDue(filepath.Join(node.DataDir, "state.db"), due); err != nil {
+		b.Fatal(err)
+	}
+	t.Start(t.Layout.Nodes()...)
+	t.WaitReady(t.Layout.Nodes()...)
+	c := t.Client(t.home)
+	var memory int64
+	p99Until := func(isDone func() bool) (ms float64) {
+		var latency loadgen.Histogram
+		ticker := time.NewTicker(5 * time.Millisecond)
+		defer ticker.Stop()
+		for calls := 1; calls%200 != 0 || !isDone(); calls++ {
+			<-ticker.C
+			began := time.Now()
+			if err := t.encrypt(c, rand.IntN(keys)); err != nil {
+				b.Fatal(err)
+			}
+			latency.Record(time.Since(began))
+		}
+		return latency.Quantile(0.99).Seconds() * 1e3
+	}
+	began := time.Now()
+	during := p99Until(func() bool {
+		memory = max(memory, t.nodeMemory())
+		hasAllVersions := metricOf(t.Regions, node, "meridian_cluster_key_versions") == float64(keys+due)
+		replication := t.nodeStatus(t.home).Replication
+		return hasAllVersions && (replication == nil || replication.Pending == 0) &&
+			metricOf(t.Regions, t.partner.Nodes[0], "meridian_cluster_key_versions") == float64(keys+due)
+	})
+	ended := time.Now()
+	after := p99Until(func() bool { return time.Since(ended) > 20*time.Second })
+	b.ReportMetric(ended.Sub(began).Seconds(), "s")
+	b.ReportMetric(during, "p99-ms-during")
+	b.ReportMetric(after, "p99-ms-after")
+	b.ReportMetric(float64(memory)/1e6, "node-MB")
+}
+
+// measureManyUsers runs the commands that read all users, in a region with 20,000 users and few keys.
+func measureManyUsers(b *testing.B, states tenantStates, _ int) {
+	const users = 20_000
+	t := states.prepare(b, 100, "", fmt.Sprint("limits.users=", users)).run()
+	t.addKeys(0, t.keys)
+	began := time.Now()
+	t.addUsers(users)
+	b.ReportMetric(time.Since(began).Seconds(), "create-s")
+	var memory int64
+	run := func(name string, region *devregion.Region, stdin string, args ...string) commandCost {
+		cost := t.command(region, stdin, args...)
+		b.ReportMetric(cost.took.Seconds(), name+"-s")
+		memory = max(memory, cost.nodeMemory)
+		return cost
+	}
+	const yes, reason = "--yes", "--reason=benchmark"
+	run("pair", t.home, "", "region", "pair", t.RegionsFile())
+	if list := run("user-list", t.partner, "", "user", "list", "--quiet"); list.outputLines != users {
+		b.Errorf("the partner lists %d users; want %d", list.outputLines, users)
+	}
+	run("policy-put", t.home, fmt.Sprintf(tenantPolicy, `,"kms:GenerateDataKey"`), "policy", "put", "use", yes, reason)
+	run("user-disable", t.home, "", "user", "disable", "u7", yes, reason)
+	run("key-disable", t.home, "", "key", "disable", tenantAlias(7), yes, reason)
+	run("takeover", t.partner, "", "region", "takeover", "--lost", t.home.ID, yes, reason)
+	run("rejoin", t.partner, "", "region", "rejoin", t.RegionsFile(), yes, reason)
+	b.ReportMetric(float64(memory)/1e6, "node-MB")
+}
