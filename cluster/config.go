@@ -59,6 +59,8 @@ type Config struct {
 	Pair func() *protocol.PairStatus
 	// IssuerProblems is like Replication, for the issuers whose keys the node cannot update.
 	IssuerProblems func() []protocol.IssuerProblem
+	// AuditHistory, unless nil, returns the value of protocol.NodeStatus.AuditHistory. It must not block.
+	AuditHistory func() time.Duration
 	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot
 	// be rotated. The node does not close it.
 	NodeKey *seal.NodeKey
@@ -93,6 +95,8 @@ type Config struct {
 	// Keys limits the number of keys in the region. Automatic rotation leaves enough versions for the keys that can
 	// still be created.
 	Keys int
+	// Aliases, Users and Policies are limits that the API enforces. The node only reports in its status when one is near.
+	Aliases, Users, Policies int
 	// Ciphers was the size of the cache of unwrapped key versions.
 	//
 	// Deprecated: The size is fixed at 10,000, the former default. Validate rejects any other value except zero.

@@ -51,6 +51,9 @@ func (n *Node) Status() protocol.NodeStatus {
 	if n.cfg.IssuerProblems != nil {
 		s.Issuers = n.cfg.IssuerProblems()
 	}
+	if n.cfg.AuditHistory != nil {
+		s.AuditHistory = n.cfg.AuditHistory()
+	}
 	if n.cfg.Replication != nil {
 		s.Replication = n.cfg.Replication()
 	}
@@ -148,6 +151,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.ClusterID = hex.EncodeToString(region.ClusterID)
 		s.FeatureLevel = region.FeatureLevel
 	}
+	s.NearLimits, _ = r.nearLimits() // reads and writes report an unreadable state
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)
 	s.LeaderAddress = n.members.AddressOf(string(id))

@@ -206,9 +206,15 @@ func (t table) names(from, prefix []byte, limit int) (names [][]byte, _ error) {
 func (t table) count(prefix []byte) (n uint64, err error) {
 	c := t.b.Cursor()
 	key, _, err := t.seek(c, prefix)
-	for ; key != nil && bytes.HasPrefix(key, prefix); key, _, err = move(c.Next) {
-		n++
+	if err != nil {
+		return 0, err
 	}
+	err = catchCorruption(func() error {
+		for ; key != nil && bytes.HasPrefix(key, prefix); key, _ = c.Next() {
+			n++
+		}
+		return nil
+	})
 	return n, err
 }
 

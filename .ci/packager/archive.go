@@ -38,7 +38,8 @@ func below(prefix string, list []file) []file {
 func writeArchive(w io.Writer, b *build) error {
 	pluginUnit, unitErr := b.readDeployFile("systemd/meridian-k8s-plugin.service")
 	pod, podErr := b.readDeployFile("kubernetes/meridian-k8s-plugin.yaml")
-	if err := errors.Join(unitErr, podErr); err != nil {
+	auditUnit, auditErr := b.readDeployFile("systemd/meridian-audit@.service")
+	if err := errors.Join(unitErr, podErr, auditErr); err != nil {
 		return err
 	}
 	list := []file{
@@ -46,6 +47,7 @@ func writeArchive(w io.Writer, b *build) error {
 		{path: agePlugin, mode: 0o777, link: "meridian"},
 		{path: "LICENSE", mode: 0o644, content: b.license},
 		{path: "THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
+		{path: "meridian-audit@.service", mode: 0o644, content: auditUnit},
 		{path: "meridian-k8s-plugin.service", mode: 0o644, content: pluginUnit},
 		{path: "meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 	}

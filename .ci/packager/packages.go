@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -74,25 +73,24 @@ func writePackage(w io.Writer, b *build, format nfpm.Packager, useradd string, o
 // packageFiles returns the files that both formats have. The package internal/install recognizes a package by the
 // paths of the binary and the unit.
 func packageFiles(b *build) ([]file, error) {
-	unit, unitErr := b.readDeployFile("systemd/meridian@.service")
-	pluginUnit, pluginErr := b.readDeployFile("systemd/meridian-k8s-plugin.service")
-	pod, podErr := b.readDeployFile("kubernetes/meridian-k8s-plugin.yaml")
-	if err := errors.Join(unitErr, pluginErr, podErr); err != nil {
+	pod, err := b.readDeployFile("kubernetes/meridian-k8s-plugin.yaml")
+	if err != nil {
 		return nil, err
 	}
 	list := []file{
 		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
 		{path: "usr/bin/" + agePlugin, mode: 0o777, link: "meridian"},
-		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: withPackagedBinary(unit)},
-		{
-			path:    "usr/lib/systemd/system/meridian-k8s-plugin.service",
-			mode:    0o644,
-			content: withPackagedBinary(pluginUnit),
-		},
 		{path: "usr/share/meridian/", mode: 0o755},
 		{path: "usr/share/meridian/meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 		{path: "usr/share/bash-completion/completions/meridian", mode: 0o644, content: b.completions["bash"]},
 		{path: "usr/share/fish/vendor_completions.d/meridian.fish", mode: 0o644, content: b.completions["fish"]},
+	}
+	for _, name := range []string{"meridian@.service", "meridian-audit@.service", "meridian-k8s-plugin.service"} {
+		unit, err := b.readDeployFile("systemd/" + name)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, file{path: "usr/lib/systemd/system/" + name, mode: 0o644, content: withPackagedBinary(unit)})
 	}
 	return append(list, below("usr/share/man/man1/", b.manPages)...), nil
 }

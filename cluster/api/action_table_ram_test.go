@@ -45,7 +45,7 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 		}
 	}
 	for name, limit := range map[string]float64{
-		"users": ram.MaxUsers, "access_keys_per_user": protocol.MaxAccessKeys, "custom_policies": ram.MaxPolicies, "versions_per_policy": ram.MaxPolicyVersions,
+		"users": protocol.DefaultMaxUsers, "access_keys_per_user": protocol.MaxAccessKeys, "custom_policies": protocol.DefaultMaxPolicies, "versions_per_policy": ram.MaxPolicyVersions,
 		"custom_policies_per_user": protocol.MaxUserPolicies, "policy_document_bytes": protocol.MaxPolicyBytes,
 	} {
 		if d.Limits[name] != limit {

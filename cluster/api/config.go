@@ -21,6 +21,8 @@ import (
 type Limits struct {
 	Keys                  int // keys in the region
 	Aliases               int // aliases in the region
+	Users                 int // users in the region
+	Policies              int // custom policies in the region
 	Plaintext             int // bytes that Encrypt accepts, at most protocol.MaxPlaintextBytes
 	KeyVersions           int // key versions in the region
 	NoncesPerKey          int // live nonces of one access key on this node
@@ -37,6 +39,8 @@ func (l *Limits) setDefaults() {
 	l.Keys = cmp.Or(l.Keys, protocol.DefaultMaxKeys)
 	l.Aliases = cmp.Or(l.Aliases, protocol.DefaultMaxAliases)
 	l.KeyVersions = cmp.Or(l.KeyVersions, protocol.DefaultMaxKeyVersions)
+	l.Users = cmp.Or(l.Users, protocol.DefaultMaxUsers)
+	l.Policies = cmp.Or(l.Policies, protocol.DefaultMaxPolicies)
 	l.Plaintext = cmp.Or(l.Plaintext, protocol.DefaultMaxPlaintextBytes)
 	l.NoncesPerKey = cmp.Or(l.NoncesPerKey, protocol.DefaultNoncesPerKey)
 	l.Nonces = cmp.Or(l.Nonces, max(protocol.DefaultNoncesPerKey, l.NoncesPerKey)/5*6)
@@ -104,6 +108,8 @@ func (cfg *Config) check() error {
 	need(cfg.Identities != nil, "no identities")
 	need(cfg.Limits.Keys > 0, "key limit must be positive, got %d", cfg.Limits.Keys)
 	need(cfg.Limits.Aliases > 0, "alias limit must be positive, got %d", cfg.Limits.Aliases)
+	need(cfg.Limits.Users > 0, "user limit must be positive, got %d", cfg.Limits.Users)
+	need(cfg.Limits.Policies > 0, "policy limit must be positive, got %d", cfg.Limits.Policies)
 	need(cfg.Limits.KeyVersions > 0, "key version limit must be positive, got %d", cfg.Limits.KeyVersions)
 	need(
 		cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintextBytes,

@@ -23,6 +23,8 @@ func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
 			"limits.keys":         int64(limits.Keys),
 			"limits.key_versions": int64(limits.KeyVersions),
 			"limits.aliases":      int64(limits.Aliases),
+			"limits.users":        int64(limits.Users),
+			"limits.policies":     int64(limits.Policies),
 			"limits.plaintext":    int64(limits.Plaintext),
 		},
 	})

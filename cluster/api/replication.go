@@ -10,7 +10,6 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/actions/ram"
 	"meridian/cluster/audit"
 	"meridian/cluster/replicate"
 	"meridian/cluster/wait"
@@ -46,8 +45,8 @@ func newReplication(s *Server) *replication {
 		MaxKeys:         cfg.Limits.Keys,
 		MaxVersions:     cfg.Limits.KeyVersions,
 		MaxAliases:      cfg.Limits.Aliases,
-		MaxUsers:        ram.MaxUsers,
-		MaxPolicies:     ram.MaxPolicies,
+		MaxUsers:        cfg.Limits.Users,
+		MaxPolicies:     cfg.Limits.Policies,
 		ExportToPartner: func() bool { return !s.service.Peers().ExportOff },
 		ExportKeys:      func() bool { return s.service.Peers().ExportKeys },
 		RecordTransfer: func(peer string, versions []replicate.VersionRef) error {

@@ -92,6 +92,8 @@ func New(cfg Config) (_ *Server, err error) {
 			Keys:            l.Keys,
 			Aliases:         l.Aliases,
 			KeyVersions:     l.KeyVersions,
+			Users:           l.Users,
+			Policies:        l.Policies,
 			Plaintext:       l.Plaintext,
 			VersionInterval: l.VersionInterval,
 		},

@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/audit/auditlog"
@@ -48,4 +50,16 @@ func (m collector) Collect(to chan<- prometheus.Metric) {
 	}
 	evictions := m.recorder.log.Stats(auditlog.Uses).EvictedDiskFull
 	to <- prometheus.MustNewConstMetric(diskFullEvictionsDesc, prometheus.CounterValue, float64(evictions))
+}
+
+// History returns the age of the oldest record of a use, or 0 if this process has not evicted any.
+func (r *Recorder) History() time.Duration {
+	if !r.isOpen.Load() { // a node reports its status while it starts
+		return 0
+	}
+	uses := r.log.Stats(auditlog.Uses)
+	if uses.Evicted == 0 {
+		return 0
+	}
+	return max(uses.OldestAge, time.Second)
 }

@@ -58,6 +58,7 @@ type Recorder struct {
 	cfg        Config
 	node       Node
 	log        *auditlog.Log
+	isOpen     atomic.Bool // log is set
 	cachedKeys atomic.Pointer[derivedKeys]
 	sampler    *sampler
 	inDoubt    inDoubtWrites
@@ -116,6 +117,7 @@ func (r *Recorder) Start(n Node) (err error) {
 	if err != nil {
 		return errors.Join(fmt.Errorf("audit log: %w", err), r.log.Abort())
 	}
+	r.isOpen.Store(true)
 	r.logError(r.log.Maintain())
 	n.HandlePeerQuery(topicCheckpoints, r.handleCheckpoints)
 	r.registerReadHandlers()

@@ -118,8 +118,8 @@ func (s *Service) checkRoom(v *store.View, page *storepb.PairContents, users int
 		{"keys", "raise limits.keys", ours.Keys, theirs.Keys, s.cfg.MaxKeys},
 		{"key versions", "raise limits.key_versions", ours.Versions, theirs.Versions, s.cfg.MaxVersions},
 		{"aliases", "raise limits.aliases", ours.Aliases, theirs.Aliases, s.cfg.MaxAliases},
-		{"users", "delete some, or leave some out", uint64(users), theirs.Users, s.cfg.MaxUsers},
-		{"policies", "delete some, or leave some out", uint64(len(policies)), theirs.Policies, s.cfg.MaxPolicies},
+		{"users", "raise limits.users", uint64(users), theirs.Users, s.cfg.MaxUsers},
+		{"policies", "raise limits.policies", uint64(len(policies)), theirs.Policies, s.cfg.MaxPolicies},
 	} {
 		if resource.limit > 0 && resource.added > 0 && count(resource.held)+count(resource.added) > resource.limit {
 			return reject("%s has %d %s and room for %d, but %s would add %d: %s", s.cfg.RegionID, resource.held,

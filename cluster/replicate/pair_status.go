@@ -236,10 +236,8 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 		return fmt.Sprintf("the policy has no equivalent in %s, so it denies everything there: write its resources with "+
 			"a whole region and account, or with * for them", in)
 	case storepb.PairProblem_NO_ROOM:
-		if !strings.HasPrefix(detail, "limits.") {
-			return fmt.Sprintf("%s has as many %s as a region can have: delete some", in, detail)
-		}
-		return fmt.Sprintf("%s has no room for it: raise %s there", in, detail)
+		// The stored problems of users and policies name their setting without its section.
+		return fmt.Sprintf("%s has no room for it: raise limits.%s there", in, strings.TrimPrefix(detail, "limits."))
 	case storepb.PairProblem_LACKS_MATERIAL:
 		return fmt.Sprintf("%s still lacks key material or a secret of it: if that lasts, check export.keys in %s", in, other)
 	case storepb.PairProblem_OTHER_KEY:

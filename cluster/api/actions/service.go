@@ -23,8 +23,8 @@ import (
 
 // Limits bounds the region's contents and the size of a plaintext. The fields are described at api.Limits.
 type Limits struct {
-	Keys, Aliases, KeyVersions, Plaintext int
-	VersionInterval                       time.Duration
+	Keys, Aliases, KeyVersions, Users, Policies, Plaintext int
+	VersionInterval                                        time.Duration
 }
 
 // Peers lists the other regions in the node's configuration, and says where data keys may be exported to.

@@ -96,6 +96,9 @@ type NodeStatus struct {
 	Pair         *PairStatus        `json:"pair,omitempty"`        // nil unless the region is paired; complete on the leader
 	Issuers      []IssuerProblem    `json:"issuer_problems,omitempty"`
 	Keyring      *KeyringStatus     `json:"keyring,omitempty"` // nil while the node is sealed
+	NearLimits   []LimitUsage       `json:"near_limits,omitempty"`
+	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
+	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
 	// keyed, so it reveals nothing about those access keys.
 	RootKeys string `json:"root_keys,omitempty"`

@@ -13,6 +13,7 @@ audit.trail: switch
 aws.enabled: boolean
 backups.every: duration
 backups.keep: integer
+backups.max_delay: duration
 backups.to: string
 bootstrap.voters: list
 cluster.dial: map
@@ -31,7 +32,9 @@ limits.key_versions: integer
 limits.keys: integer
 limits.nonces_per_key: integer
 limits.plaintext: integer
+limits.policies: integer
 limits.request_memory: size
+limits.users: integer
 limits.version_interval: duration
 listen.api.address: string
 listen.api.advertise: string

@@ -92,7 +92,6 @@ func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
 
 // Limits of the trusted regions, which are all stored in one record.
 const (
-	maxTrustedRegions   = 32
 	maxTrustedEndpoints = 4096     // characters of one region's list
 	maxTrustedCA        = 16 << 10 // characters
 )
@@ -106,7 +105,7 @@ var trustRegionAction = actions.Action{
 	Name:    protocol.ActionTrustRegion,
 	DryRun:  true,
 	Summary: "Allows data keys to be exported to another region and stores that region's endpoints, replacing any " +
-		"earlier entry. At most " + actions.Decimal(maxTrustedRegions) + " regions can be trusted.",
+		"earlier entry. At most " + actions.Decimal(protocol.MaxTrustedRegions) + " regions can be trusted.",
 	Params: []actions.ParamSpec{
 		otherRegionParam,
 		{Name: "Fingerprint", Required: true, Note: "fingerprint of the region's transport key, as returned by GetTransportKey"},
@@ -138,7 +137,7 @@ func handleTrustRegion(ctx context.Context, c *actions.Call) error {
 	if c.IsDryRun() {
 		return c.Read(ctx, func(v *store.View) error { return dryRunTrustRegion(c, v, region) })
 	}
-	body := &storepb.TrustRegion{Region: region, Limit: maxTrustedRegions}
+	body := &storepb.TrustRegion{Region: region, Limit: protocol.MaxTrustedRegions}
 	command := &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}
 	_, err = c.Propose(ctx, command, actions.WriteSubject{})
 	return err
@@ -157,8 +156,8 @@ func dryRunTrustRegion(c *actions.Call, v *store.View, region *storepb.TrustedRe
 	if old.GetLink() != nil && !bytes.Equal(old.TransportKey, region.TransportKey) {
 		return &replicate.RejectedError{Text: replicate.Explain(storepb.Rejection_LINK_IN_USE, c.Config().RegionID, "")}
 	}
-	if len(trusted) >= maxTrustedRegions && old == nil {
-		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
+	if len(trusted) >= protocol.MaxTrustedRegions && old == nil {
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, protocol.MaxTrustedRegions, "trusted regions")
 	}
 	return actions.ErrDryRun()
 }

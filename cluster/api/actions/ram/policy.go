@@ -109,7 +109,8 @@ var createPolicyAction = actions.Action{
 
 func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 	now := c.Arrived.UnixMilli()
-	limitErr := wire.NewError(protocol.CodeLimitExceededPolicy, MaxPolicies)
+	limit := c.Config().Limits.Policies
+	limitErr := wire.NewError(protocol.CodeLimitExceededPolicy, limit)
 	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
 		pairing, err := newPairing(c, v)
 		if err != nil {
@@ -134,7 +135,7 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 		c.Response.End()
 		return &storepb.Command{
 			Body: &storepb.Command_SetNamedPolicy{
-				SetNamedPolicy: &storepb.SetNamedPolicy{Name: p.Name, Policy: p, Limit: MaxPolicies},
+				SetNamedPolicy: &storepb.SetNamedPolicy{Name: p.Name, Policy: p, Limit: uint64(limit)},
 			},
 		}, nil
 	})

@@ -7,10 +7,9 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Limits of users and policies. The first three are RAM's.
+// Limits of policies.
 const (
-	MaxUsers          = 1000
-	MaxPolicies       = 1500
+	// MaxPolicyVersions is RAM's limit.
 	MaxPolicyVersions = 5
 	// MaxDetachedPolicies is how many detached policies of a user a region remembers, so that no import attaches them.
 	MaxDetachedPolicies = 200

@@ -97,13 +97,14 @@ func handleCreateUser(ctx context.Context, c *actions.Call) error {
 	now := c.Arrived.UnixMilli()
 	u := &storepb.User{Id: newUserID(), Name: c.UserName(), CreatedMs: now, UpdatedMs: now}
 	copyUserProfile(c, u, "")
-	limitErr := wire.NewError(protocol.CodeLimitExceededUser, MaxUsers)
+	limit := c.Config().Limits.Users
+	limitErr := wire.NewError(protocol.CodeLimitExceededUser, limit)
 	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (_ *storepb.Command, err error) {
 		if u.Pairing, err = newPairing(c, v); err != nil {
 			return nil, err
 		}
 		writeUser(c, u)
-		set := &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}
+		set := &storepb.SetUser{Name: u.Name, User: u, Limit: uint64(limit)}
 		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}}, checkNameAvailable(v, u.Name)
 	})
 }

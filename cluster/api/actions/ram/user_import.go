@@ -237,7 +237,8 @@ func (imp *importPlan) plan() error {
 	}
 	if !proto.Equal(before, imp.user) {
 		imp.user.UpdatedMs = imp.Arrived.UnixMilli()
-		set := &storepb.SetUser{Name: imp.user.Name, Revision: imp.user.Revision, User: imp.user, Limit: MaxUsers}
+		limit := uint64(imp.Config().Limits.Users)
+		set := &storepb.SetUser{Name: imp.user.Name, Revision: imp.user.Revision, User: imp.user, Limit: limit}
 		imp.commands = append(imp.commands, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}})
 	}
 	return nil

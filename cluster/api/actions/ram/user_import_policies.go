@@ -275,7 +275,8 @@ func (imp *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
 	if actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
 		p.ImportedRevision = exported.Revision
 	}
-	set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p, Limit: MaxPolicies}
+	limit := uint64(imp.Config().Limits.Policies)
+	set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p, Limit: limit}
 	imp.commands = append(imp.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
 }
 

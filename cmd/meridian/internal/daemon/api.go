@@ -75,6 +75,8 @@ func (s *server) openAPI() (err error) {
 		Limits: api.Limits{
 			Keys:                  cfg.Limits.Keys,
 			Aliases:               cfg.Limits.Aliases,
+			Users:                 cfg.Limits.Users,
+			Policies:              cfg.Limits.Policies,
 			Plaintext:             cfg.Limits.Plaintext,
 			NoncesPerKey:          cfg.Limits.NoncesPerKey,
 			ConnectionsPerAddress: cfg.Limits.ConnectionsPerAddress,

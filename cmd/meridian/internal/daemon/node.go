@@ -60,6 +60,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Listening = func(n *cluster.Node) { s.ops.setStatusNode(n) }
 	if s.audit != nil {
 		c.Recorder = s.audit
+		c.AuditHistory = s.audit.History
 	}
 	if s.certificate != nil {
 		c.Certificates.Renewed = s.certificate.Reload

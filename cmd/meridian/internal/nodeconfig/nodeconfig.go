@@ -66,5 +66,8 @@ func setLimits(c *config.Config, m *cluster.Config) {
 	}
 	m.Keys = c.Limits.Keys
 	m.KeyVersions = c.Limits.KeyVersions
+	m.Aliases = c.Limits.Aliases
+	m.Users = c.Limits.Users
+	m.Policies = c.Limits.Policies
 	m.Backups = backup.Schedule(c.Backups)
 }

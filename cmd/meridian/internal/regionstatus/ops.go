@@ -200,6 +200,8 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	view.addIssuerProblems(members)
 	view.addOverdueKeys(summary.leader)
+	view.addNearLimits(members)
+	view.addShortAuditLogs(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
 			"%s of region %s is not a member of region %s: query nodes of one region at a time",

@@ -21,6 +21,7 @@ type Runbook string
 // The runbooks of the problems that this package reports.
 const (
 	runbookAliasConflict  Runbook = "alias-conflict"
+	runbookAudit          Runbook = "audit-trail"
 	runbookBackups        Runbook = "backups-fail"
 	runbookCertificate    Runbook = "certificate-ends"
 	runbookDiskLow        Runbook = "disk-low"
@@ -28,6 +29,7 @@ const (
 	runbookForeignNode    Runbook = "foreign-node"
 	runbookIssuerKeys     Runbook = "issuer-keys"
 	runbookKeyOnHost      Runbook = "key-left-on-host"
+	runbookNearLimit      Runbook = "limit-near"
 	runbookNoLeader       Runbook = "no-leader"
 	runbookNoLease        Runbook = "no-lease"
 	runbookNodeBehind     Runbook = "node-behind"

@@ -8,7 +8,7 @@ import (
 )
 
 // streamBlock is the number of items that a Stream holds. A shorter list is printed only if it is complete.
-const streamBlock = 1000
+const streamBlock = 250
 
 // A Stream prints a list of any length in constant memory. Its output is that of [Rows] for an object with the fields
 // Field and "total", except that the columns of a long table are aligned in blocks.

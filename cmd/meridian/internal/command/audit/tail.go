@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,6 +39,7 @@ func newTailCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	filter := &filterFlags{}
 	after := ""
+	outDir := ""
 	follow := false
 	c := &cobra.Command{
 		Use:   "tail",
@@ -56,24 +58,40 @@ were removed before they were read. --follow keeps running while nodes are down,
 and exits with code 0 on Ctrl-C, SIGTERM or a closed pipe. Without --follow, the
 exit codes are those of "audit search". Requires meridian:SearchAuditTrail.
 
+--out-dir appends the records to one file per hour, and resumes after the last
+record there, also after a crash. Use one directory per region and set of filters.
+You may compress or remove all files but the newest.
+
 The command reads one region, so run it for each region of a pair.`,
 		Example: `  meridian audit tail --follow --key alias/payments
+  meridian audit tail --follow --out-dir audit-copy
   touch audit.jsonl; meridian audit tail --follow --after "$(tail -n 1 audit.jsonl)" >> audit.jsonl`,
 		Args: cobra.NoArgs,
 	}
-	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		query, err := filter.query(ctx, s)
 		if err != nil {
 			return err
 		}
 		t := &tailRun{Session: s, follow: follow, after: time.After}
-		if c.Flags().Changed("after") {
+		switch {
+		case outDir != "" && c.Flags().Changed("after"):
+			return clierr.UsageError("--out-dir resumes by itself: leave out --after")
+		case outDir != "" && !s.Explain:
+			files, cursor, errOpen := openHourlyFiles(outDir, time.Now)
+			if errOpen != nil {
+				return errOpen
+			}
+			defer func() { err = cmp.Or(err, files.Close()) }()
+			s.Out = files
+			query.Cursor = &cursor
+		case c.Flags().Changed("after"):
 			cursor, err := parseAfterFlag(after, s.In)
 			if err != nil {
 				return err
 			}
 			query.Cursor = &cursor
-		} else if filter.since == "" {
+		case filter.since == "":
 			query.Last = defaultTailLines
 			t.firstPageLimit = defaultTailLines
 		}
@@ -89,6 +107,7 @@ The command reads one region, so run it for each region of a pair.`,
 	c.Flags().StringVar(&after, "after", "",
 		"resume after the last `LINE` that this command printed, or its cursor; - reads it from stdin")
 	cli.AllowEmpty(c, "after")
+	c.Flags().StringVar(&outDir, "out-dir", "", "append to hourly files in `DIR`, and resume from them")
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep running and print new records")
 	return c
 }
@@ -105,19 +124,10 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 	}
 	after = strings.TrimSpace(after)
 	if strings.HasPrefix(after, "{") {
-		var l struct{ Cursor string }
-		if json.Unmarshal([]byte(after), &l) != nil {
-			return "", clierr.UsageError(
-				"--after: the value is not one complete line. If the last line was truncated, " +
-					"remove it and pass the previous line",
-			)
-		}
-		after = l.Cursor
-		if after == "" {
-			return "", clierr.UsageError(
-				"--after: the record has no \"cursor\" field. Pass a record that meridian audit tail printed, " +
-					"or start with --since",
-			)
+		var err error
+		after, err = cursorOfRecord([]byte(after))
+		if err != nil {
+			return "", clierr.UsageError("--after: %w", err)
 		}
 	}
 	if _, err := auditsearch.ParseCursor(after); err != nil {
@@ -126,6 +136,20 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 		)
 	}
 	return after, nil
+}
+
+// cursorOfRecord returns the cursor of a line that tail printed.
+func cursorOfRecord(line []byte) (string, error) {
+	var record struct{ Cursor string }
+	switch {
+	case json.Unmarshal(line, &record) != nil:
+		return "", errors.New("the value is not one complete line. If the last line was truncated, " +
+			"remove it and use the previous line")
+	case record.Cursor == "":
+		return "", errors.New(`the record has no "cursor" field. Use a record that meridian audit tail printed, ` +
+			"or start with --since")
+	}
+	return record.Cursor, nil
 }
 
 // tailRun is the state of one run of `meridian audit tail`.

@@ -1,0 +1,51 @@
+package regionstatus
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// The warnings of this file do not change the region's state, because callers are not affected yet.
+
+// addNearLimits reports each limit that is nearly reached. If the members differ, it reports the lowest limit.
+func (r *Status) addNearLimits(members []*member) {
+	var near []protocol.LimitUsage
+	for _, m := range members {
+		if m.Status == nil {
+			continue
+		}
+		for _, limit := range m.Status.NearLimits {
+			i := slices.IndexFunc(near, func(other protocol.LimitUsage) bool { return other.Resource == limit.Resource })
+			switch {
+			case i < 0:
+				near = append(near, limit)
+			case limit.Max < near[i].Max:
+				near[i] = limit
+			}
+		}
+	}
+	for _, limit := range near {
+		advice := "That limit is fixed"
+		if limit.Setting != "" {
+			advice = "Raise " + limit.Setting + " on every node"
+		}
+		r.addProblem(runbookNearLimit, fmt.Sprintf("the region has %s of at most %s %s. %s",
+			cliout.FormatNumber(limit.Used), cliout.FormatNumber(limit.Max), limit.Resource, advice))
+	}
+}
+
+// addShortAuditLogs reports the members that evict audit records within a day.
+func (r *Status) addShortAuditLogs(members []*member) {
+	for _, m := range members {
+		if m.Status == nil || m.Status.AuditHistory == 0 || m.Status.AuditHistory >= 24*time.Hour {
+			continue
+		}
+		r.addProblem(runbookAudit, fmt.Sprintf(
+			"the audit log of %s reaches back only %v for uses of keys. Raise audit.keep.uses, or ship the records",
+			m.ID, m.Status.AuditHistory.Round(time.Second)))
+	}
+}

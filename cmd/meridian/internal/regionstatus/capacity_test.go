@@ -1,0 +1,29 @@
+package regionstatus
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func TestCapacityWarningsLeaveTheRegionHealthy(t *testing.T) {
+	all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
+	keys := protocol.LimitUsage{Resource: "keys", Setting: "limits.keys", Used: 8000, Max: 10_000}
+	all[0].Status.NearLimits = []protocol.LimitUsage{keys, {Resource: "issuers", Used: 40, Max: 50}}
+	keys.Max = 9000
+	all[1].Status.NearLimits = []protocol.LimitUsage{keys}
+	all[1].Status.AuditHistory = 24 * time.Hour
+	all[2].Status.AuditHistory = 29 * time.Minute
+	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+	want := []Problem{
+		{"the region has 8 000 of at most 9 000 keys. Raise limits.keys on every node", runbookNearLimit},
+		{"the region has 40 of at most 50 issuers. That limit is fixed", runbookNearLimit},
+		{"the audit log of c reaches back only 29m0s for uses of keys. Raise audit.keep.uses, or ship the records", runbookAudit},
+	}
+	if view.State != StateOK || fmt.Sprint(view.Problems) != fmt.Sprint(want) {
+		t.Errorf("got the state %s and the problems %v; want %s and %v", view.State, view.Problems, StateOK, want)
+	}
+}
