@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -307,12 +308,9 @@ func isHeld(u *storepb.User, p *storepb.Pair, findPolicy func(name string) *stor
 	if !p.GetCatchingUp() || u.Pairing.GetHome() != p.Partner {
 		return false
 	}
-	for _, attached := range u.Policies {
-		if !attached.System && findPolicy(attached.Name).GetPairing().GetCatchUp() == p.CatchUp {
-			return true
-		}
-	}
-	return u.Pairing.CatchUp == p.CatchUp
+	return u.Pairing.CatchUp == p.CatchUp || slices.ContainsFunc(u.Policies, func(attached *storepb.Attachment) bool {
+		return !attached.System && findPolicy(attached.Name).GetPairing().GetCatchUp() == p.CatchUp
+	})
 }
 
 // IsHeld reports whether a user must not be served until a transfer from the partner is complete.

@@ -86,7 +86,9 @@ func (s snapshot) hasOnlyProblems() bool {
 
 func (s snapshot) isAheadOf(before snapshot) bool {
 	for i, status := range s {
-		if status.Converting || status.State != before[i].State {
+		// A user that has arrived counts as pending until the whole transfer is complete.
+		hasReceivedUsers := len(status.HeldUsers) > len(before[i].HeldUsers)
+		if status.Converting || status.State != before[i].State || hasReceivedUsers {
 			return true
 		}
 	}

@@ -73,6 +73,12 @@ func TestAwait(t *testing.T) {
 	pending := func(keys int) *protocol.PairStatus {
 		return connected(func(s *protocol.PairStatus) { s.MissingThere.Pending.Keys = keys })
 	}
+	holding := func(users ...string) *protocol.PairStatus {
+		return connected(func(s *protocol.PairStatus) {
+			s.HeldUsers = users
+			s.MissingHere.Pending.Users = len(users)
+		})
+	}
 	conflict := connected(func(s *protocol.PairStatus) {
 		user := protocol.PairObject{Kind: protocol.PairUser, Name: "app"}
 		s.MissingHere = protocol.PairBacklog{Problems: 3, Examples: []protocol.PairProblem{{PairObject: user, Text: "taken"}}}
@@ -87,6 +93,8 @@ func TestAwait(t *testing.T) {
 	}{
 		{"progress outlasts the timeout", statuses{converting, converting, pending(0)}, 0, 0, ""},
 		{"a shrinking backlog", statuses{pending(3), pending(2), pending(1), ready}, 0, 0, ""},
+		{"users that arrive", statuses{holding("a"), holding("a", "b"), holding("a", "b", "c"), ready}, 0, 0, ""},
+		{"users that stay held", statuses{holding("a")}, 0, clierr.ExitFailed, "the pair is not ready"},
 		{"a short outage", statuses{nil, cutOff, ready}, time.Minute, 0, ""},
 		{"a problem that passes", statuses{conflict, conflict, conflict, ready}, time.Minute, 0, ""},
 		{"only problems", statuses{conflict}, time.Hour, clierr.ExitFailed, "user app in west: taken; 2 more problems in west"},

@@ -169,18 +169,15 @@ func (t *tenants) addUsers(count int) {
 	if err := call(protocol.ActionCreatePolicy, policy); err != nil {
 		t.b.Fatal(err)
 	}
-	for i := range count {
+	t.concurrently(count, func(i int) error {
 		user := map[string]string{"UserName": fmt.Sprint("u", i)}
 		attachment := map[string]string{"UserName": user["UserName"], "PolicyName": "use", "PolicyType": "Custom"}
-		err := errors.Join(
+		return errors.Join(
 			call(protocol.ActionCreateUser, user),
 			call(protocol.ActionAttachPolicyToUser, attachment),
 			call(protocol.ActionCreateAccessKey, user),
 		)
-		if err != nil {
-			t.b.Fatal(err)
-		}
-	}
+	})
 }
 
 // concurrently makes count calls with 100 callers.

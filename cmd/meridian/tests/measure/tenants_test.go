@@ -227,11 +227,15 @@ func measureRotations(b *testing.B, states tenantStates, keys int) {
 // measureManyUsers runs the commands that read all users, in a region with 20,000 users and few keys.
 func measureManyUsers(b *testing.B, states tenantStates, _ int) {
 	const users = 20_000
-	t := states.prepare(b, 100, "", fmt.Sprint("limits.users=", users)).run()
-	t.addKeys(0, t.keys)
-	began := time.Now()
-	t.addUsers(users)
-	b.ReportMetric(time.Since(began).Seconds(), "create-s")
+	const keys = 100
+	limit := fmt.Sprint("limits.users=", users)
+	if !states.has(b, keys, "users") {
+		t := states.prepare(b, keys, "", limit).run()
+		t.addKeys(0, keys)
+		t.addUsers(users)
+		states.save(t, "users")
+	}
+	t := states.prepare(b, keys, "users", limit).run()
 	var memory int64
 	run := func(name string, region *devregion.Region, stdin string, args ...string) commandCost {
 		cost := t.command(region, stdin, args...)
