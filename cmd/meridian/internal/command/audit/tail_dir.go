@@ -25,7 +25,7 @@ type hourlyFiles struct {
 	now  func() time.Time
 	lock *disk.LockedFile
 	name string   // of the newest file
-	file *os.File // that file; nil until the first Write
+	file *os.File // that file, or nil if it is not open
 }
 
 // openHourlyFiles locks a directory, and returns the cursor of its last record, or "" if it has none. It removes an
@@ -103,26 +103,33 @@ func trimToLastLine(path string) (line []byte, err error) {
 }
 
 // Write appends whole records. It never returns to an earlier file, even if the clock does.
-func (f *hourlyFiles) Write(records []byte) (int, error) {
-	if name := max(f.name, f.now().UTC().Format(hourlyFileLayout)); name != f.name || f.file == nil {
-		if err := f.switchTo(name); err != nil {
+func (f *hourlyFiles) Write(records []byte) (n int, err error) {
+	if name := f.now().UTC().Format(hourlyFileLayout); name > f.name {
+		if err := f.startFile(name, records); err != nil {
+			return 0, err
+		}
+		return len(records), nil
+	}
+	if f.file == nil {
+		f.file, err = os.OpenFile(filepath.Join(f.dir, f.name), os.O_WRONLY|os.O_APPEND, 0)
+		if err != nil {
 			return 0, err
 		}
 	}
 	return f.file.Write(records)
 }
 
-// switchTo opens another file. It first syncs the last one, so that a power failure cannot leave a gap between them.
-func (f *hourlyFiles) switchTo(name string) (err error) {
+// startFile creates a file together with its first records, so that the newest file always has a cursor. It first syncs
+// the last file, so that a power failure cannot leave a gap between them.
+func (f *hourlyFiles) startFile(name string, records []byte) error {
 	if err := f.closeFile(); err != nil {
 		return err
 	}
-	f.file, err = os.OpenFile(filepath.Join(f.dir, name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
+	if err := durable.WriteFile(filepath.Join(f.dir, name), records, 0o600); err != nil {
 		return err
 	}
 	f.name = name
-	return durable.SyncDir(f.dir)
+	return nil
 }
 
 func (f *hourlyFiles) closeFile() error {
