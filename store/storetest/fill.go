@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -30,6 +31,17 @@ const randomInsertFill = 0.69
 // Checksums, counters and the state hash are correct, and pages are as full as random ids would leave them. The applied
 // index does not change, so all nodes of a region need a copy of the same file.
 func Fill(path string, n int, wrap func(crypto.Binding, []byte) ([]byte, error)) error {
+	return FillNamed(path, n, wrap, nil)
+}
+
+// Names gives the aliases and tags of keys by their position in the order of creation.
+type Names interface {
+	Alias(i int) string
+	Tags(i int) []*storepb.Tag
+}
+
+// FillNamed is like [Fill], but each key also gets an alias and tags, unless names is nil.
+func FillNamed(path string, n int, wrap func(crypto.Binding, []byte) ([]byte, error), names Names) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
 		Timeout:         time.Second,
 		FreelistType:    bbolt.FreelistMapType,
@@ -38,12 +50,15 @@ func Fill(path string, n int, wrap func(crypto.Binding, []byte) ([]byte, error))
 	if err != nil {
 		return fmt.Errorf("storetest: %w", err)
 	}
-	f := &filler{db: db, wrap: wrap, ids: make([]crypto.KeyID, n), sorted: make([]int32, n)}
+	f := &filler{db: db, wrap: wrap, names: names, ids: make([]crypto.KeyID, n), sorted: make([]int32, n)}
 	for i := range f.ids {
 		f.ids[i] = crypto.NewKeyID()
 		f.sorted[i] = int32(i)
 	}
 	slices.SortFunc(f.sorted, func(a, b int32) int { return bytes.Compare(f.ids[a][:], f.ids[b][:]) })
+	if names != nil {
+		f.byAlias = sortByAlias(names, n)
+	}
 	for from := 0; from < n; from += chunkKeys {
 		to := min(from+chunkKeys, n)
 		if err := db.Update(func(tx *bbolt.Tx) error { return f.writeChunk(tx, from, to) }); err != nil {
@@ -59,6 +74,9 @@ type filler struct {
 	wrap   func(crypto.Binding, []byte) ([]byte, error)
 	ids    []crypto.KeyID
 	sorted []int32
+
+	names   Names   // may be nil
+	byAlias []int32 // the indexes of ids in alias order
 
 	region         string
 	firstCreatedMs int64 // creation time of the first key
@@ -88,6 +106,10 @@ func (f *filler) writeChunk(tx *bbolt.Tx, from, to int) error {
 		if err != nil {
 			return err
 		}
+		var tags []*storepb.Tag
+		if f.names != nil {
+			tags = f.names.Tags(int(i))
+		}
 		err = errors.Join(
 			f.put(record.Keys, keys, id[:], &storepb.KeyRecord{
 				State:          storepb.KeyState_ENABLED,
@@ -95,6 +117,7 @@ func (f *filler) writeChunk(tx *bbolt.Tx, from, to int) error {
 				CreatedMs:      createdMs,
 				PrimaryVersion: version[:],
 				Versions:       1,
+				Tags:           uint32(len(tags)),
 			}),
 			f.put(record.Versions, versions, record.VersionKey(id, version), &storepb.VersionRecord{
 				CreatedMs: createdMs,
@@ -111,11 +134,50 @@ func (f *filler) writeChunk(tx *bbolt.Tx, from, to int) error {
 			return err
 		}
 	}
+	if f.names != nil {
+		if err := f.writeNames(tx, state, from, to); err != nil {
+			return err
+		}
+	}
 	n := uint64(to - from)
 	state.Keys += n
 	state.Versions += n
 	state.Records += 3 * n
 	return f.saveState(tx, state)
+}
+
+func sortByAlias(names Names, n int) []int32 {
+	aliases := make([]string, n)
+	order := make([]int32, n)
+	for i := range n {
+		aliases[i] = names.Alias(i)
+		order[i] = int32(i)
+	}
+	slices.SortFunc(order, func(a, b int32) int { return strings.Compare(aliases[a], aliases[b]) })
+	return order
+}
+
+// writeNames writes the tags and aliases of a chunk, again in the order of each bucket.
+func (f *filler) writeNames(tx *bbolt.Tx, state *storepb.StateRecord, from, to int) (err error) {
+	put := func(id record.Bucket, key []byte, m proto.Message) {
+		b := bucket(tx, id)
+		b.FillPercent = randomInsertFill
+		err = errors.Join(err, f.put(id, b, key, m))
+		state.Records++
+	}
+	for _, i := range f.sorted[from:to] {
+		for _, tag := range f.names.Tags(int(i)) {
+			put(record.Tags, record.ChildKey(f.ids[i], tag.Key), &storepb.TagRecord{Value: tag.Value})
+		}
+		put(record.KeyAliases, record.ChildKey(f.ids[i], f.names.Alias(int(i))), nil)
+	}
+	for _, i := range f.byAlias[from:to] {
+		name := []byte(f.names.Alias(int(i)))
+		put(record.Aliases, name, &storepb.AliasRecord{KeyId: f.ids[i][:], CreatedMs: f.firstCreatedMs + int64(i)})
+		put(record.AliasNames, record.AliasNameKey(name), nil)
+		state.Aliases++
+	}
+	return err
 }
 
 // loadState reads the state record. For the first chunk it also initializes the filler's region, hash and first

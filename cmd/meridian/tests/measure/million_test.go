@@ -108,6 +108,12 @@ func firstEncrypt(r *harness.Regions, b *testing.B, n *devregion.Node, key strin
 // fillState adds keys to a stopped server's state, sealed as it would.
 func fillState(b *testing.B, rootKey, state string, keys int) {
 	b.Helper()
+	fillNamed(b, rootKey, state, keys, nil)
+}
+
+// fillNamed is like fillState, but the keys have aliases and tags.
+func fillNamed(b *testing.B, rootKey, state string, keys int, names storetest.Names) {
+	b.Helper()
 	s, err := store.Open(store.Config{Path: state})
 	if err != nil {
 		b.Fatal(err)
@@ -139,7 +145,7 @@ func fillState(b *testing.B, rootKey, state string, keys int) {
 	}
 	defer ring.Close()
 	began := time.Now()
-	if err := storetest.Fill(state, keys, ring.Wrap); err != nil {
+	if err := storetest.FillNamed(state, keys, ring.Wrap, names); err != nil {
 		b.Fatal(err)
 	}
 	b.Logf("%d keys filled in %v", keys, time.Since(began))

@@ -4,6 +4,7 @@ package measure
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -22,6 +23,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storepb"
 )
 
 // This file grows, saves and starts the regions of BenchmarkTenants.
@@ -78,6 +80,10 @@ func (s tenantStates) prepare(b *testing.B, keys int, stage string, set ...strin
 		b.Fatal(err)
 	}
 	b.Cleanup(func() {
+		if b.Failed() {
+			b.Logf("the state remains in %s", dir)
+			return
+		}
 		if err := os.RemoveAll(dir); err != nil {
 			b.Error(err)
 		}
@@ -94,15 +100,25 @@ func (s tenantStates) prepare(b *testing.B, keys int, stage string, set ...strin
 
 // run starts both regions, and waits until they are idle.
 func (t *tenants) run() *tenants {
-	t.Start(t.Layout.Nodes()...)
-	t.WaitReady(t.Layout.Nodes()...)
+	t.start(t.Layout.Nodes()...)
 	t.awaitBackups()
 	return t
 }
 
-// save stops the regions, and keeps their state with a current backup of each, unless that stage is saved already.
+// start waits longer than the harness does, because a node may first compact a large state file.
+func (t *tenants) start(nodes ...*devregion.Node) {
+	t.Start(nodes...)
+	ctx, cancel := context.WithTimeout(t.b.Context(), 20*time.Minute)
+	defer cancel()
+	for _, n := range nodes {
+		if err := devregion.WaitReady(ctx, []*devregion.Process{t.Running[n]}); err != nil {
+			t.b.Fatal(err)
+		}
+	}
+}
+
+// save keeps the state of stopped regions with a current backup of each, unless that stage is saved already.
 func (s tenantStates) save(t *tenants, stage string) {
-	t.Stop(t.Layout.Nodes()...)
 	if s.has(t.b, t.keys, stage) {
 		return
 	}
@@ -119,9 +135,9 @@ func (s tenantStates) save(t *tenants, stage string) {
 // unpaired prepares two regions, of which the first has the keys and the users.
 func (s tenantStates) unpaired(b *testing.B, keys int) *tenants {
 	if !s.has(b, keys, "unpaired") {
-		t := s.prepare(b, keys, "", "backups.max_delay=10m").run() // as the manual advises for a bulk load
+		t := s.prepare(b, keys, "").run()
 		t.addUsers(tenantUsers)
-		t.addKeys(0, keys)
+		t.addKeys()
 		s.save(t, "unpaired")
 	}
 	return s.prepare(b, keys, "unpaired")
@@ -132,23 +148,26 @@ func (s tenantStates) paired(b *testing.B, keys int) *tenants {
 	if !s.has(b, keys, "paired") {
 		t := s.unpaired(b, keys).run()
 		pairRegions(t.Regions)
+		t.Stop(t.Layout.Nodes()...)
 		s.save(t, "paired")
 	}
 	return s.prepare(b, keys, "paired")
 }
 
-// addKeys gives each of some tenants a key with two tags and an alias.
-func (t *tenants) addKeys(first, end int) {
-	c := t.Client(t.home)
-	t.concurrently(end-first, func(i int) error {
-		id, err := t.createKey(c, first+i)
-		if err != nil {
-			return err
-		}
-		params := map[string]string{"KeyId": id, "AliasName": tenantAlias(first + i)}
-		_, err = c.Call(t.b.Context(), protocol.ActionCreateAlias, params, nil)
-		return err
-	})
+// addKeys stops the regions, and gives each tenant a key with two tags and an alias. It writes the state file directly,
+// because a million keys take 40 minutes through the API.
+func (t *tenants) addKeys() {
+	t.Stop(t.Layout.Nodes()...)
+	state := filepath.Join(t.home.Nodes[0].DataDir, "state.db")
+	fillNamed(t.b, filepath.Join(t.home.Dir, "root.key"), state, t.keys, tenantNames{})
+}
+
+type tenantNames struct{}
+
+func (tenantNames) Alias(tenant int) string { return tenantAlias(tenant) }
+
+func (tenantNames) Tags(tenant int) []*storepb.Tag {
+	return []*storepb.Tag{{Key: "plan", Value: fmt.Sprint("p", tenant%3)}, {Key: "tenant", Value: fmt.Sprint("t", tenant)}}
 }
 
 func (t *tenants) createKey(c *client.Client, tenant int) (id string, _ error) {

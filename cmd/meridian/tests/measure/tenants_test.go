@@ -63,6 +63,7 @@ func measurePairing(b *testing.B, states tenantStates, keys int) {
 		t := states.unpaired(b, keys).run()
 		cost := t.command(t.home, "", "region", "pair", t.RegionsFile())
 		t.requireKeys(t.partner)
+		t.Stop(t.Layout.Nodes()...)
 		states.save(t, "paired")
 		return cost
 	}
@@ -77,8 +78,7 @@ func measureRejoin(b *testing.B, states tenantStates, keys int) {
 		t.Kill(lost)
 		delete(t.Running, lost)
 		takeover = t.command(t.partner, "", "region", "takeover", "--lost", t.home.ID, "--yes", "--reason", "benchmark")
-		t.Start(lost)
-		t.WaitReady(lost)
+		t.start(lost)
 		rejoin = t.command(t.partner, "", "region", "rejoin", t.RegionsFile(), "--yes", "--reason", "benchmark")
 		t.requireKeys(t.home)
 		t.Stop(t.Layout.Nodes()...)
@@ -90,8 +90,8 @@ func measureRejoin(b *testing.B, states tenantStates, keys int) {
 	reportGrowth(b, "rejoin", rejoin, rejoinTenth)
 }
 
-// measureSignUps creates one key a second. It reports the share of a core of the busier node, from the end of one of its
-// backups to the end of the next.
+// measureSignUps creates one key a second. It reports the share of a core of the busier node, from the end of one of
+// its backups to the end of the next.
 func measureSignUps(b *testing.B, states tenantStates, keys int) {
 	t := states.paired(b, keys).run()
 	c := t.Client(t.home)
@@ -181,8 +181,8 @@ func measureTenantCommands(b *testing.B, states tenantStates, keys int) {
 	}
 }
 
-// measureRotations makes 100,000 rotations due at once, or all if there are fewer keys. It reports how long the pair takes
-// until all new versions are primary, and the latency of 200 calls of Encrypt a second meanwhile and afterwards.
+// measureRotations makes 100,000 rotations due at once, or all if there are fewer keys. It reports how long the pair
+// takes until all new versions are primary, and the latency of 200 calls of Encrypt a second meanwhile and afterwards.
 func measureRotations(b *testing.B, states tenantStates, keys int) {
 	due := min(keys, 100_000)
 	t := states.paired(b, keys)
@@ -190,8 +190,7 @@ func measureRotations(b *testing.B, states tenantStates, keys int) {
 	if err := storetest.MakeRotationsDue(filepath.Join(node.DataDir, "state.db"), due); err != nil {
 		b.Fatal(err)
 	}
-	t.Start(t.Layout.Nodes()...)
-	t.WaitReady(t.Layout.Nodes()...)
+	t.start(t.Layout.Nodes()...)
 	c := t.Client(t.home)
 	var memory int64
 	p99Until := func(isDone func() bool) (ms float64) {
@@ -231,8 +230,8 @@ func measureManyUsers(b *testing.B, states tenantStates, _ int) {
 	limit := fmt.Sprint("limits.users=", users)
 	if !states.has(b, keys, "users") {
 		t := states.prepare(b, keys, "", limit).run()
-		t.addKeys(0, keys)
 		t.addUsers(users)
+		t.addKeys()
 		states.save(t, "users")
 	}
 	t := states.prepare(b, keys, "users", limit).run()

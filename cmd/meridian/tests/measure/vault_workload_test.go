@@ -112,7 +112,8 @@ func (r *meridianResponse) results() (all []itemResult) {
 	return all
 }
 
-// meridianCase returns the workload as calls of a user to an address, normally signed with V3 like those of the Go client.
+// meridianCase returns the workload as calls of a user to an address, normally signed with V3 like those of the Go
+// client.
 func (w workload) meridianCase(u *user, address string) loadgen.Case {
 	build := func(action, param string, values []string, defaults map[string]string) loadgen.Call {
 		if w.items == 1 {
