@@ -95,7 +95,8 @@ type Config struct {
 	// Keys limits the number of keys in the region. Automatic rotation leaves enough versions for the keys that can
 	// still be created.
 	Keys int
-	// Aliases, Users and Policies are limits that the API enforces. The node only reports in its status when one is near.
+	// Aliases, Users and Policies are limits that the API enforces. The node only reports in its status when one is
+	// near.
 	Aliases, Users, Policies int
 	// Ciphers was the size of the cache of unwrapped key versions.
 	//

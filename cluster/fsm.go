@@ -125,7 +125,7 @@ func setsKeyring(entry *raft.Log) bool { return hasBody(entry, "set_keyring") }
 
 // changesInventory reports whether an entry changes a backup.Inventory, apart from users and their policies.
 func changesInventory(entry *raft.Log) bool {
-	return hasBody(entry, "trust_region", "untrust_region", "link_region", "change_pair", "set_key_policy", "set_roster")
+	return hasBody(entry, "trust_region", "untrust_region", "link_region", "change_pair", "set_roster")
 }
 
 // apply writes a batch to the store, and then updates the key caches, the peer list, the applied index and the backup

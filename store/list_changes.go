@@ -81,6 +81,9 @@ func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 		before := a.decodeStoredKey(key, old)
 		after := a.decodeStoredKey(key, value)
 		a.logKeyRevocation(crypto.KeyID(key), before, after)
+		if before == nil {
+			a.newestKey = crypto.KeyID(key)
+		}
 		removed := a.keyRowChange(key, before, -1)
 		added := a.keyRowChange(key, after, 1)
 		if removed.fields == added.fields && bytes.Equal(removed.row, added.row) {
@@ -94,6 +97,8 @@ func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 	case record.Region:
 		clear(a.rights)
 		a.changesList = a.changesList || changesListedRecord(key, value)
+	case record.Policies: // a key that this batch creates is in no backup, so its policy needs no new list
+		a.changesList = a.changesList || crypto.KeyID(key) != a.newestKey && a.has(record.Keys, key)
 	case record.Tombstones:
 		a.changesList = true
 	case record.Versions:

@@ -20,7 +20,8 @@ type newVersions struct {
 	index   uint64
 	sinceMs int64
 	count   int
-	// hasUnpaired is set if one of the versions belongs to a key that is not paired. It stays set if that key is deleted.
+	// hasUnpaired is set if one of the versions belongs to a key that is not paired. It stays set if that key is
+	// deleted.
 	hasUnpaired bool
 }
 

@@ -185,6 +185,9 @@ func (a *applier) resetCluster(c *NewClusterConfig) {
 	// Joining needs MembershipLevel, and the new cluster has no node with an older build to wait for.
 	region.DataEpoch = c.DataEpoch
 	region.RestoredMs = c.At.UnixMilli()
+	if region.FeatureLevel >= CompactListLevel {
+		region.Restores = append(region.Restores, &storepb.Restore{FromMs: a.state.LastStampMs, AtMs: region.RestoredMs})
+	}
 	region.FeatureLevel = max(region.FeatureLevel, MembershipLevel)
 	a.put(record.Region, record.RegionKey, region)
 	if c.Keyring != nil {

@@ -262,7 +262,8 @@ func (a *applier) convertKey(rawID []byte) {
 	a.offer(KeyItem(id), k.Pairing)
 }
 
-// recordPairContact stores whether the partner responds and has all keys, and removes a batch of the outbox's acknowledged entries.
+// recordPairContact stores whether the partner responds and has all keys, and removes a batch of the outbox's
+// acknowledged entries.
 func (a *applier) recordPairContact(c *storepb.RecordPairContact) (*storepb.Result, error) {
 	if !a.pair().Exists() || a.pair().Generation != c.Generation {
 		return okResult(), nil

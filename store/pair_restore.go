@@ -32,6 +32,14 @@ type PairNote struct {
 	// KeyRegions, if set, is the value of KeyRevocation.Regions for every key that is not in LocalKeys, and that
 	// [View.ListedKeyRevocations] omits.
 	KeyRegions string `json:"key_regions,omitempty"`
+	// Restores tells which keys of earlier data epochs the region lacks, so that KeyRegions does not apply to them.
+	Restores []RestoreNote `json:"restores,omitempty"`
+}
+
+// A RestoreNote says that the region went back to its state of the time From.
+type RestoreNote struct {
+	From time.Time `json:"from"`
+	At   time.Time `json:"at"`
 }
 
 // PairNote returns the note on the region's pair, or nil if the region has no partner.
@@ -62,16 +70,21 @@ func (v *View) PairNote() (*PairNote, error) {
 	return note, err
 }
 
-// noteKeyRegions sets KeyRegions. While the keys are being converted they differ, and the note names the partner for all
-// of them, because a restore then errs on the side of waiting for it.
+// noteKeyRegions sets KeyRegions. While the keys are being converted they differ, and the note names the partner for
+// all of them, because a restore then errs on the side of waiting for it.
 func (v *View) noteKeyRegions(note *PairNote, p *storepb.Pair) error {
 	scope, err := v.listScope()
 	switch {
 	case scope.partner == "":
+		return err
 	case p.State == storepb.Pair_SURVIVOR && p.ConvertFrom == nil:
 		note.KeyRegions = scope.region
 	default:
 		note.KeyRegions = min(scope.region, scope.partner) + "," + max(scope.region, scope.partner)
+	}
+	region, err := loadRegionRecord[storepb.RegionRecord](v, record.RegionKey)
+	for _, r := range region.GetRestores() {
+		note.Restores = append(note.Restores, RestoreNote{From: timeFromMs(r.FromMs), At: timeFromMs(r.AtMs)})
 	}
 	return err
 }

@@ -144,5 +144,6 @@ var (
 )
 
 // KeyRevocationsChangedSince reports whether an entry with an index of at least from may have changed the result of
-// [View.ListedKeyRevocations], or has adopted a local object. It knows only the entries that were applied since Open.
+// [View.ListedKeyRevocations] or a key's policy, or has adopted a local object. It knows only the entries that were
+// applied since Open.
 func (s *Store) KeyRevocationsChangedSince(from uint64) bool { return s.listIndex.Load() >= from }

@@ -50,8 +50,8 @@ func (v *View) ScanKeys(q KeyScan, visit func(*Key) (more bool, _ error)) (next 
 	return next, err
 }
 
-// positionAfter returns the lowest row of the Created index that follows a live or soft-deleted key, or nil for the zero
-// id.
+// positionAfter returns the lowest row of the Created index that follows a live or soft-deleted key, or nil for the
+// zero id.
 func (v *View) positionAfter(id crypto.KeyID) ([]byte, error) {
 	if id == (crypto.KeyID{}) {
 		return nil, nil

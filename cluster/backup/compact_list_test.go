@@ -149,3 +149,37 @@ func TestRestoreFromBeforeThePairWaitsForThePartner(t *testing.T) {
 		t.Errorf("the local key has the regions {%v}; want none", k.Replication)
 	}
 }
+
+// The operator restores the wrong backup first, and then the right one.
+func TestListOfALaterEpochSaysNothingAboutTheKeysThatItLost(t *testing.T) {
+	r := newLinkedRegion(t)
+	r.raiseLevel(store.CompactListLevel)
+	kept := r.key(1, "r1")
+	older := r.backup()
+	r.key(2, "r1")
+	r.localKey(3)
+	newer := r.backup()
+	lists := r.listFile()
+
+	mistaken, _ := r.restore(older, lists)
+	mistaken.link("r2")
+	mistaken.changePair(storepb.Pair_ACTIVE, 1)
+	var file bytes.Buffer
+	r.ok(must(parseRevocationFile("list", lists)).write(&file, mistaken.list(), r.ring))
+	_, c := r.restore(newer, file.Bytes())
+	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, kept)
+}
+
+// The store reports the change whichever command makes it, so a policy from the partner counts too.
+func TestListFollowsAKeyPolicy(t *testing.T) {
+	r := newLinkedRegion(t)
+	id := r.key(1, "r1")
+	for _, policy := range []string{"{}", `{"Version":"1"}`, ""} {
+		index, _ := r.state.Applied()
+		body := &storepb.SetKeyPolicy{KeyId: id[:], Policy: policy}
+		r.apply(&storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}})
+		if !r.state.KeyRevocationsChangedSince(index + 1) {
+			t.Errorf("the store reports no change of the list for the policy %q", policy)
+		}
+	}
+}

@@ -41,10 +41,23 @@ type Revocations struct {
 type omittedKeys struct {
 	regions string                // as in store.KeyRevocation
 	except  map[crypto.KeyID]bool // the local keys, and the keys that the list names
+	// If until is set, a restore has lost the keys that the state created after that time, so the list is not about
+	// them.
+	until time.Time
 }
 
-func omittedKeysOf(l *RevocationList) omittedKeys {
+func (o omittedKeys) includes(k *store.Key) bool {
+	return !o.except[k.ID] && (o.until.IsZero() || !k.Created.After(o.until))
+}
+
+func omittedKeysOf(l *RevocationList, state Origin) omittedKeys {
 	o := omittedKeys{regions: l.Pair.KeyRegions, except: map[crypto.KeyID]bool{}}
+	for _, restore := range l.Pair.Restores {
+		if restore.At.After(state.Began) {
+			o.until = restore.From
+			break
+		}
+	}
 	for _, id := range l.Pair.LocalKeys {
 		o.except[id] = true
 	}
@@ -107,7 +120,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 	s.inventory = l.Inventory
 	s.Pair = mergePairNotes(s.Pair, l.Pair)
 	if l.omitsKeys() {
-		s.omitted = append(s.omitted, omittedKeysOf(l))
+		s.omitted = append(s.omitted, omittedKeysOf(l, state))
 	}
 	if l.Trust != nil {
 		s.Trusts = append(s.Trusts, l.Trust)
@@ -195,7 +208,7 @@ func (s *Revocations) resolve(k *store.Key) store.KeyRevocation {
 	for _, o := range s.omitted {
 		implied := store.KeyRevocation{Key: k.ID, Regions: o.regions}
 		isNew := func(region string) bool { return !slices.Contains(k.Replication.GetRegions(), region) }
-		if !o.except[k.ID] && slices.ContainsFunc(implied.RegionIDs(), isNew) {
+		if o.includes(k) && slices.ContainsFunc(implied.RegionIDs(), isNew) {
 			s.keys[k.ID] = mergeEntries(s.keys[k.ID], implied)
 		}
 	}

@@ -237,7 +237,7 @@ func (x Seat_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Seat_Role.Descriptor instead.
 func (Seat_Role) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{20, 0}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21, 0}
 }
 
 // KeyRecord holds a key's metadata. Its versions, tags and policy are separate records.
@@ -1405,6 +1405,7 @@ type RegionRecord struct {
 	// If it is set, the keyring has format 2, and keyrings holds each key holder's copy of the root key.
 	Keyring           *KeyringRecord `protobuf:"bytes,10,opt,name=keyring,proto3" json:"keyring,omitempty"`
 	BackupNeededIndex uint64         `protobuf:"varint,11,opt,name=backup_needed_index,json=backupNeededIndex,proto3" json:"backup_needed_index,omitempty"` // log index of the last change of the keyring that calls for a new backup
+	Restores          []*Restore     `protobuf:"bytes,12,rep,name=restores,proto3" json:"restores,omitempty"`                                               // those from feature level 9 on, oldest first
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1516,6 +1517,66 @@ func (x *RegionRecord) GetBackupNeededIndex() uint64 {
 	return 0
 }
 
+func (x *RegionRecord) GetRestores() []*Restore {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+// Restore is the start of a data epoch. The region lost what it had written between the two times.
+type Restore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromMs        int64                  `protobuf:"varint,1,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"` // the timestamp of the last write in the restored state
+	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restore) Reset() {
+	*x = Restore{}
+	mi := &file_store_storepb_record_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restore) ProtoMessage() {}
+
+func (x *Restore) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restore.ProtoReflect.Descriptor instead.
+func (*Restore) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Restore) GetFromMs() int64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *Restore) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
 // KeyringRecord is a KeyringContent, encrypted with a root key that is new in each generation.
 type KeyringRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1528,7 +1589,7 @@ type KeyringRecord struct {
 
 func (x *KeyringRecord) Reset() {
 	*x = KeyringRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1601,7 @@ func (x *KeyringRecord) String() string {
 func (*KeyringRecord) ProtoMessage() {}
 
 func (x *KeyringRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1614,7 @@ func (x *KeyringRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRecord.ProtoReflect.Descriptor instead.
 func (*KeyringRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KeyringRecord) GetGeneration() uint64 {
@@ -1587,7 +1648,7 @@ type TransportKeysRecord struct {
 
 func (x *TransportKeysRecord) Reset() {
 	*x = TransportKeysRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1660,7 @@ func (x *TransportKeysRecord) String() string {
 func (*TransportKeysRecord) ProtoMessage() {}
 
 func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1673,7 @@ func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeysRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeysRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TransportKeysRecord) GetKeys() []*TransportKeyRecord {
@@ -1634,7 +1695,7 @@ type TransportKeyRecord struct {
 
 func (x *TransportKeyRecord) Reset() {
 	*x = TransportKeyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1707,7 @@ func (x *TransportKeyRecord) String() string {
 func (*TransportKeyRecord) ProtoMessage() {}
 
 func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1720,7 @@ func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeyRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TransportKeyRecord) GetVersion() uint32 {
@@ -1700,7 +1761,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1773,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1786,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeRecord) GetIncarnation() []byte {
@@ -1761,7 +1822,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1834,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1847,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Roster) GetRevision() uint64 {
@@ -1856,7 +1917,7 @@ type Seat struct {
 
 func (x *Seat) Reset() {
 	*x = Seat{}
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1929,7 @@ func (x *Seat) String() string {
 func (*Seat) ProtoMessage() {}
 
 func (x *Seat) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1942,7 @@ func (x *Seat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seat.ProtoReflect.Descriptor instead.
 func (*Seat) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Seat) GetId() string {
@@ -1946,7 +2007,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2019,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2032,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -2012,7 +2073,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2085,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2037,7 +2098,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TokenUse) GetKey() []byte {
@@ -2068,7 +2129,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2141,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2154,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Authority) GetChain() []byte {
@@ -2142,7 +2203,7 @@ type NonceRecord struct {
 
 func (x *NonceRecord) Reset() {
 	*x = NonceRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2215,7 @@ func (x *NonceRecord) String() string {
 func (*NonceRecord) ProtoMessage() {}
 
 func (x *NonceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2228,7 @@ func (x *NonceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NonceRecord.ProtoReflect.Descriptor instead.
 func (*NonceRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NonceRecord) GetCommandId() []byte {
@@ -2197,7 +2258,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2270,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2283,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResultRecord) GetResult() []byte {
@@ -2277,7 +2338,7 @@ type StateRecord struct {
 
 func (x *StateRecord) Reset() {
 	*x = StateRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2350,7 @@ func (x *StateRecord) String() string {
 func (*StateRecord) ProtoMessage() {}
 
 func (x *StateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2363,7 @@ func (x *StateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRecord.ProtoReflect.Descriptor instead.
 func (*StateRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StateRecord) GetFormat() uint32 {
@@ -2421,7 +2482,7 @@ type ConfigurationRecord struct {
 
 func (x *ConfigurationRecord) Reset() {
 	*x = ConfigurationRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2494,7 @@ func (x *ConfigurationRecord) String() string {
 func (*ConfigurationRecord) ProtoMessage() {}
 
 func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2507,7 @@ func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRecord.ProtoReflect.Descriptor instead.
 func (*ConfigurationRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConfigurationRecord) GetIndex() uint64 {
@@ -2479,7 +2540,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2552,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2565,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SnapshotTrailer) GetAppliedIndex() uint64 {
@@ -2566,7 +2627,7 @@ type TrustRecord struct {
 
 func (x *TrustRecord) Reset() {
 	*x = TrustRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2639,7 @@ func (x *TrustRecord) String() string {
 func (*TrustRecord) ProtoMessage() {}
 
 func (x *TrustRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2652,7 @@ func (x *TrustRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRecord.ProtoReflect.Descriptor instead.
 func (*TrustRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrustRecord) GetRegions() []*TrustedRegion {
@@ -2615,7 +2676,7 @@ type TrustedRegion struct {
 
 func (x *TrustedRegion) Reset() {
 	*x = TrustedRegion{}
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2688,7 @@ func (x *TrustedRegion) String() string {
 func (*TrustedRegion) ProtoMessage() {}
 
 func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2701,7 @@ func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedRegion.ProtoReflect.Descriptor instead.
 func (*TrustedRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TrustedRegion) GetId() string {
@@ -2690,7 +2751,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2763,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2776,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Link) GetTransportKey() []byte {
@@ -2770,7 +2831,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2843,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2856,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *User) GetId() string {
@@ -2936,7 +2997,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3009,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3022,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Transfer) GetRegion() string {
@@ -2989,7 +3050,7 @@ type DeletedUser struct {
 
 func (x *DeletedUser) Reset() {
 	*x = DeletedUser{}
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3062,7 @@ func (x *DeletedUser) String() string {
 func (*DeletedUser) ProtoMessage() {}
 
 func (x *DeletedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3075,7 @@ func (x *DeletedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
 func (*DeletedUser) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeletedUser) GetTransfers() []*Transfer {
@@ -3044,7 +3105,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3117,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3130,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AccessKey) GetId() string {
@@ -3164,7 +3225,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3237,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3250,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Trust) GetIssuerId() string {
@@ -3244,7 +3305,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3317,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3330,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Issuer) GetId() string {
@@ -3347,7 +3408,7 @@ type KeySet struct {
 
 func (x *KeySet) Reset() {
 	*x = KeySet{}
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3420,7 @@ func (x *KeySet) String() string {
 func (*KeySet) ProtoMessage() {}
 
 func (x *KeySet) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3433,7 @@ func (x *KeySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySet.ProtoReflect.Descriptor instead.
 func (*KeySet) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *KeySet) GetKeys() []*IssuerKey {
@@ -3449,7 +3510,7 @@ type IssuerKey struct {
 
 func (x *IssuerKey) Reset() {
 	*x = IssuerKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3522,7 @@ func (x *IssuerKey) String() string {
 func (*IssuerKey) ProtoMessage() {}
 
 func (x *IssuerKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3535,7 @@ func (x *IssuerKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerKey.ProtoReflect.Descriptor instead.
 func (*IssuerKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *IssuerKey) GetId() string {
@@ -3508,7 +3569,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3581,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3594,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -3556,7 +3617,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[41]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3629,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[41]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3642,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{41}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Attachment) GetName() string {
@@ -3625,7 +3686,7 @@ type Rates struct {
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[42]
+	mi := &file_store_storepb_record_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3698,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[42]
+	mi := &file_store_storepb_record_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3711,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{42}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -3701,7 +3762,7 @@ type NamedPolicy struct {
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[43]
+	mi := &file_store_storepb_record_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3774,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[43]
+	mi := &file_store_storepb_record_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3787,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{43}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -3811,7 +3872,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[44]
+	mi := &file_store_storepb_record_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3884,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[44]
+	mi := &file_store_storepb_record_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3897,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{44}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -3877,7 +3938,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[45]
+	mi := &file_store_storepb_record_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3889,7 +3950,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[45]
+	mi := &file_store_storepb_record_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3902,7 +3963,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{45}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -3922,7 +3983,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[46]
+	mi := &file_store_storepb_record_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +3995,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[46]
+	mi := &file_store_storepb_record_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +4008,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{46}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Principal) GetName() string {
@@ -4084,7 +4145,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06key_id\x18\x02 \x01(\tR\x05keyId\x12\x1e\n" +
 	"\n" +
 	"ciphertext\x18\x03 \x01(\fR\n" +
-	"ciphertext\"\xa0\x03\n" +
+	"ciphertext\"\xd5\x03\n" +
 	"\fRegionRecord\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12\x1d\n" +
@@ -4101,7 +4162,11 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"restoredMs\x127\n" +
 	"\akeyring\x18\n" +
 	" \x01(\v2\x1d.meridian.store.KeyringRecordR\akeyring\x12.\n" +
-	"\x13backup_needed_index\x18\v \x01(\x04R\x11backupNeededIndex\"e\n" +
+	"\x13backup_needed_index\x18\v \x01(\x04R\x11backupNeededIndex\x123\n" +
+	"\brestores\x18\f \x03(\v2\x17.meridian.store.RestoreR\brestores\"7\n" +
+	"\aRestore\x12\x17\n" +
+	"\afrom_ms\x18\x01 \x01(\x03R\x06fromMs\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\"e\n" +
 	"\rKeyringRecord\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -4362,7 +4427,7 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(RotationType)(0),           // 1: meridian.store.RotationType
@@ -4383,38 +4448,39 @@ var file_store_storepb_record_proto_goTypes = []any{
 	(*ImportTokenRecord)(nil),   // 16: meridian.store.ImportTokenRecord
 	(*WrappedKeyring)(nil),      // 17: meridian.store.WrappedKeyring
 	(*RegionRecord)(nil),        // 18: meridian.store.RegionRecord
-	(*KeyringRecord)(nil),       // 19: meridian.store.KeyringRecord
-	(*TransportKeysRecord)(nil), // 20: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 21: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 22: meridian.store.NodeRecord
-	(*Roster)(nil),              // 23: meridian.store.Roster
-	(*Seat)(nil),                // 24: meridian.store.Seat
-	(*JoinToken)(nil),           // 25: meridian.store.JoinToken
-	(*TokenUse)(nil),            // 26: meridian.store.TokenUse
-	(*Authority)(nil),           // 27: meridian.store.Authority
-	(*NonceRecord)(nil),         // 28: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 29: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 30: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 31: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 32: meridian.store.SnapshotTrailer
-	(*TrustRecord)(nil),         // 33: meridian.store.TrustRecord
-	(*TrustedRegion)(nil),       // 34: meridian.store.TrustedRegion
-	(*Link)(nil),                // 35: meridian.store.Link
-	(*User)(nil),                // 36: meridian.store.User
-	(*Transfer)(nil),            // 37: meridian.store.Transfer
-	(*DeletedUser)(nil),         // 38: meridian.store.DeletedUser
-	(*AccessKey)(nil),           // 39: meridian.store.AccessKey
-	(*Trust)(nil),               // 40: meridian.store.Trust
-	(*Issuer)(nil),              // 41: meridian.store.Issuer
-	(*KeySet)(nil),              // 42: meridian.store.KeySet
-	(*IssuerKey)(nil),           // 43: meridian.store.IssuerKey
-	(*AccessKeyOwner)(nil),      // 44: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 45: meridian.store.Attachment
-	(*Rates)(nil),               // 46: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 47: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 48: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 49: meridian.store.Principals
-	(*Principal)(nil),           // 50: meridian.store.Principal
+	(*Restore)(nil),             // 19: meridian.store.Restore
+	(*KeyringRecord)(nil),       // 20: meridian.store.KeyringRecord
+	(*TransportKeysRecord)(nil), // 21: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 22: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 23: meridian.store.NodeRecord
+	(*Roster)(nil),              // 24: meridian.store.Roster
+	(*Seat)(nil),                // 25: meridian.store.Seat
+	(*JoinToken)(nil),           // 26: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 27: meridian.store.TokenUse
+	(*Authority)(nil),           // 28: meridian.store.Authority
+	(*NonceRecord)(nil),         // 29: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 30: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 31: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 32: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 33: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 34: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 35: meridian.store.TrustedRegion
+	(*Link)(nil),                // 36: meridian.store.Link
+	(*User)(nil),                // 37: meridian.store.User
+	(*Transfer)(nil),            // 38: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 39: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 40: meridian.store.AccessKey
+	(*Trust)(nil),               // 41: meridian.store.Trust
+	(*Issuer)(nil),              // 42: meridian.store.Issuer
+	(*KeySet)(nil),              // 43: meridian.store.KeySet
+	(*IssuerKey)(nil),           // 44: meridian.store.IssuerKey
+	(*AccessKeyOwner)(nil),      // 45: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 46: meridian.store.Attachment
+	(*Rates)(nil),               // 47: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 48: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 49: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 50: meridian.store.Principals
+	(*Principal)(nil),           // 51: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
@@ -4426,37 +4492,38 @@ var file_store_storepb_record_proto_depIdxs = []int32{
 	2,  // 6: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
 	6,  // 7: meridian.store.AwaitedKey.revocations:type_name -> meridian.store.Revocation
 	1,  // 8: meridian.store.VersionRecord.rotation_type:type_name -> meridian.store.RotationType
-	49, // 9: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	50, // 9: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
 	17, // 10: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	19, // 11: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
-	21, // 12: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	24, // 13: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	25, // 14: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	27, // 15: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	27, // 16: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	3,  // 17: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	26, // 18: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	34, // 19: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	35, // 20: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
-	39, // 21: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	45, // 22: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	46, // 23: meridian.store.User.rates:type_name -> meridian.store.Rates
-	37, // 24: meridian.store.User.transfers:type_name -> meridian.store.Transfer
-	45, // 25: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	5,  // 26: meridian.store.User.pairing:type_name -> meridian.store.Pairing
-	37, // 27: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
-	6,  // 28: meridian.store.AccessKey.revocations:type_name -> meridian.store.Revocation
-	40, // 29: meridian.store.AccessKey.trust:type_name -> meridian.store.Trust
-	42, // 30: meridian.store.Issuer.key_set:type_name -> meridian.store.KeySet
-	43, // 31: meridian.store.KeySet.keys:type_name -> meridian.store.IssuerKey
-	48, // 32: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	5,  // 33: meridian.store.NamedPolicy.pairing:type_name -> meridian.store.Pairing
-	50, // 34: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	20, // 11: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
+	19, // 12: meridian.store.RegionRecord.restores:type_name -> meridian.store.Restore
+	22, // 13: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	25, // 14: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	26, // 15: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	28, // 16: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	28, // 17: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	3,  // 18: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	27, // 19: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	35, // 20: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	36, // 21: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
+	40, // 22: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	46, // 23: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	47, // 24: meridian.store.User.rates:type_name -> meridian.store.Rates
+	38, // 25: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	46, // 26: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	5,  // 27: meridian.store.User.pairing:type_name -> meridian.store.Pairing
+	38, // 28: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	6,  // 29: meridian.store.AccessKey.revocations:type_name -> meridian.store.Revocation
+	41, // 30: meridian.store.AccessKey.trust:type_name -> meridian.store.Trust
+	43, // 31: meridian.store.Issuer.key_set:type_name -> meridian.store.KeySet
+	44, // 32: meridian.store.KeySet.keys:type_name -> meridian.store.IssuerKey
+	49, // 33: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	5,  // 34: meridian.store.NamedPolicy.pairing:type_name -> meridian.store.Pairing
+	51, // 35: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -4470,7 +4537,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -111,8 +111,8 @@ func errBodyOver(limit int) *Error {
 }
 
 // growBody enlarges the body buffer if it is full, and wipes the old one. The buffer doubles as bytes arrive, so a
-// large Content-Length alone allocates nothing. It grows to at least the body's length plus one byte, which lets the last read
-// see EOF.
+// large Content-Length alone allocates nothing. It grows to at least the body's length plus one byte, which lets the
+// last read see EOF.
 func (x *Request) growBody(limit int, reserve ReserveFunc) *Error {
 	capacity := cap(x.Body)
 	if len(x.Body) < capacity {

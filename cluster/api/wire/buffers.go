@@ -44,8 +44,8 @@ func newBuffer(size int) []byte {
 	return make([]byte, 0, capacity)
 }
 
-// Wipe zeroes a buffer up to its length and truncates it. It releases a buffer that is larger than MaxPooledBuffer, which
-// another request may then use.
+// Wipe zeroes a buffer up to its length and truncates it. It releases a buffer that is larger than MaxPooledBuffer,
+// which another request may then use.
 func Wipe(b *[]byte) {
 	clear(*b)
 	*b = (*b)[:0]
