@@ -145,7 +145,7 @@ type applier struct {
 	rights       map[caller]uint64 // the results of rightsRevision
 
 	pairing     pairContext
-	changesList bool         // the batch changes what the revocation list says about keys
+	changesList bool         // the batch changes the revocation list's entries for keys
 	newestKey   crypto.KeyID // the last key that the batch has added
 
 	err error // the first storage error; see fail

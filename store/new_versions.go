@@ -103,7 +103,8 @@ func (a *applier) logVersionChange(key, old, value []byte) {
 func (v *View) PartnerHasVersionsSince(since, awaitedSince time.Time) (bool, error) {
 	p, err := v.Pair()
 	region, _ := v.Region()
-	isHealthy := p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom == nil && p.AwaySinceMs == 0 && !p.PartnerLacksKeys
+	isActive := p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom == nil
+	isHealthy := isActive && p.AwaySinceMs == 0 && !p.PartnerLacksKeys
 	if !isHealthy || region.FeatureLevel < ConfirmedKeysLevel {
 		return false, err
 	}

@@ -186,7 +186,8 @@ func (a *applier) resetCluster(c *NewClusterConfig) {
 	region.DataEpoch = c.DataEpoch
 	region.RestoredMs = c.At.UnixMilli()
 	if region.FeatureLevel >= CompactListLevel {
-		region.Restores = append(region.Restores, &storepb.Restore{FromMs: a.state.LastStampMs, AtMs: region.RestoredMs})
+		restore := &storepb.Restore{FromMs: a.state.LastStampMs, AtMs: region.RestoredMs}
+		region.Restores = append(region.Restores, restore)
 	}
 	region.FeatureLevel = max(region.FeatureLevel, MembershipLevel)
 	a.put(record.Region, record.RegionKey, region)

@@ -221,7 +221,8 @@ func (v *View) IsOnlyPaired(id crypto.KeyID) (bool, error) {
 		return false, err
 	}
 	region, _ := v.Region()
-	return k.Pairing.IsPaired() && k.State != PendingDeletion && !pair.HasThirdRegion(k.Replication, p, region.Region), nil
+	hasThirdRegion := pair.HasThirdRegion(k.Replication, p, region.Region)
+	return k.Pairing.IsPaired() && k.State != PendingDeletion && !hasThirdRegion, nil
 }
 
 // deleteKey schedules a key's deletion. For a paired key, that is a global change, unless the command is only for this

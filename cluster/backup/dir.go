@@ -58,7 +58,8 @@ func (d Dir) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
 		m, readErr := ReadManifest(path)
 		info, infoErr := e.Info()
 		if readErr == nil && infoErr == nil && m.DataEpoch == origin.DataEpoch && path == d.backupPath(m.Origin) {
-			all = append(all, protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time, Bytes: info.Size()})
+			found := protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time, Bytes: info.Size()}
+			all = append(all, found)
 		}
 	}
 	slices.SortFunc(all, func(a, b protocol.BackupInfo) int {

@@ -251,7 +251,8 @@ func (y *Syncer) finish(ctx context.Context, waiting []*snapshot, outcomes map[c
 	}
 	errConfirm := writeEach(toConfirm, func(k *snapshot) error {
 		body := &storepb.ConfirmDeletion{KeyId: k.ID[:], Revision: k.share.Revision}
-		_, err := s.cfg.Region.Propose(ctx, &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}})
+		command := &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}}
+		_, err := s.cfg.Region.Propose(ctx, command)
 		return err
 	})
 	if len(toSwitch) == 0 {

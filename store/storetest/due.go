@@ -41,7 +41,10 @@ func MakeRotationsDue(path string, n int) error {
 			k.RotationIntervalMs = (365 * 24 * time.Hour).Milliseconds()
 			k.NextRotationMs = state.LastStampMs
 			due := record.TimedKey(record.DueRotation, k.NextRotationMs, id)
-			err := errors.Join(f.put(record.Keys, keys, bytes.Clone(id[:]), k), f.put(record.Due, bucket(tx, record.Due), due, nil))
+			err := errors.Join(
+				f.put(record.Keys, keys, bytes.Clone(id[:]), k),
+				f.put(record.Due, bucket(tx, record.Due), due, nil),
+			)
 			if err != nil {
 				return err
 			}

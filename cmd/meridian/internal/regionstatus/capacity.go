@@ -19,7 +19,7 @@ func (r *Status) addNearLimits(members []*member) {
 			continue
 		}
 		for _, limit := range m.Status.NearLimits {
-			i := slices.IndexFunc(near, func(other protocol.LimitUsage) bool { return other.Resource == limit.Resource })
+			i := slices.IndexFunc(near, func(u protocol.LimitUsage) bool { return u.Resource == limit.Resource })
 			switch {
 			case i < 0:
 				near = append(near, limit)
