@@ -9,12 +9,13 @@
 //	benchmark          figure                                                   limit     goal
 //	Calls              small call ÷ baseline                                    1.4       1.25
 //	                   call with 4,096 bytes ÷ baseline                         1.4       1.2
-//	RegionTrail        with the audit log ÷ without                             1.25      1.15
+//	RegionTrail        with the audit log ÷ without                             1.25      1.12
 //	AWS                AWS API ÷ native call                                    1.2
 //	OtherBuild         native call ÷ the same in the build of -other.binary     1.0
 //	Sessions           cached session ÷ access key                              1.1
 //	Vault              items of a batch per CPU second ÷ Vault                  8         12
 //	                   the same with a context per item                         5         8
+//	                   the same for one caller that reconnects                  6         9
 //	VaultSigning       call ÷ (primitive + Encrypt)                             1.15
 //	                   call ÷ Vault                                             1
 //	RegionReads        three nodes ÷ one node                                   1.2       1.1
@@ -26,6 +27,12 @@
 //	                   disk                                                     1.3 GiB   1 GiB
 //	                   p99 during a snapshot, backup or rotation ÷ normal       3         1.5
 //	                   added to the longest write by snapshots                  100 ms    20 ms
+//	Tenants            share of a core at one new key a second                  10%
+//	                   Encrypt and CreateKey ÷ the same at 10,000 keys          1.5
+//	                   policy put ÷ a scan of all keys                          3
+//	                   memory of key list, and of a node                        60 MB, 500 MB
+//	                   pair, takeover and rejoin ÷ with a tenth of the keys     15
+//	                   time for 100,000 rotations that are due                            15 min
 //	RegionMigrate      native rows per CPU second                               60,000    120,000
 //	                   standard rows ÷ bare RSA decryptions                     0.85      0.95
 //	                   client memory                                            200 MiB
