@@ -401,6 +401,8 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 
 	"meridian.store.Pair.partner_lacks_keys":              9,
 	"meridian.store.RecordPairContact.partner_lacks_keys": 9,
+	"meridian.store.RegionRecord.restores":                9,
+	"meridian.store.Restore":                              9,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
