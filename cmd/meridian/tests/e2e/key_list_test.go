@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -32,21 +33,23 @@ func TestKeyListCallsOnceForAPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	list, calls := keyListWithout(t, region, "nothing")
-	if keys := strings.Count(list, `"key_id"`); calls != 3 || keys != 101 || !strings.Contains(list, "alias/demo") {
-		t.Errorf("%d calls for %d keys, want two for them and one for the aliases:\n%.2000s", calls, keys, list)
+	list, calls := keyListWithout(t, region)
+	if keys := strings.Count(list, `"key_id"`); calls != 2 || keys != 101 || !strings.Contains(list, "alias/demo") {
+		t.Errorf("%d calls for %d keys, want one for each of two pages:\n%.2000s", calls, keys, list)
 	}
-	if older, _ := keyListWithout(t, region, "DescribeKeys"); older != list {
-		t.Errorf("of an older node:\n%s\nof this one:\n%s", older, list)
+	for _, unknown := range [][]string{{"ScanKeys"}, {"ScanKeys", "DescribeKeys"}} {
+		if older, _ := keyListWithout(t, region, unknown...); older != list {
+			t.Errorf("of a node without %v:\n%s\nof this one:\n%s", unknown, older, list)
+		}
 	}
 }
 
-// keyListWithout lists the keys of a node as if it did not know an action, and counts the calls.
-func keyListWithout(t *testing.T, region cli.ReadyRegion, action string) (string, int32) {
+// keyListWithout lists the keys of a node as if it did not know some actions, and counts the calls.
+func keyListWithout(t *testing.T, region cli.ReadyRegion, actions ...string) (string, int32) {
 	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: strings.TrimPrefix(region.HTTPEndpoints[0], "http://")})
 	var calls atomic.Int32
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if calls.Add(1); r.Header.Get("X-Acs-Action") == action {
+		if calls.Add(1); slices.Contains(actions, r.Header.Get("X-Acs-Action")) {
 			http.Error(w, `{"Code":"InvalidAction.NotFound"}`, http.StatusNotFound)
 			return
 		}
