@@ -4,6 +4,7 @@
 //
 //   - standard or URL-safe Base64, with or without padding
 //   - hexadecimal: bare (at least 64 digits), PostgreSQL's \x..., MySQL's and SQL Server's 0x..., and SQLite's X'...'
+//   - Vault's vault:v1:..., which is returned as it is, and replaced with standard Base64
 //   - any of these split into lines, in double quotes, or surrounded by whitespace
 //
 // [Parse] reads a single value. [ParseFile] reads a file that holds one ciphertext, which may also be binary or UTF-16.

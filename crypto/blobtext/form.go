@@ -83,6 +83,8 @@ func (f *Form) parse(text, buf []byte) ([]byte, error) {
 		return nil, ErrForm
 	case prefix != "" || isHex(digits):
 		return f.parseHex(digits, buf)
+	case IsVault(digits):
+		return bytes.Clone(digits), nil // too long for buf
 	}
 	return f.parseBase64(digits, buf)
 }

@@ -146,7 +146,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		blob, form, err := ParseFile(text)
-		if err != nil {
+		if err != nil || IsVault(blob) { // Vault's form is read, but never written
 			return
 		}
 		again := form.Append(nil, blob)

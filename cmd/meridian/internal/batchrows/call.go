@@ -27,7 +27,7 @@ func encryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemResu
 	var request client.BatchEncryptRequest
 	for _, r := range rows {
 		request.Items = append(request.Items,
-			client.EncryptRequest{KeyID: r.key, Plaintext: r.data, EncryptionContext: contextPairs(r.context)})
+			client.EncryptRequest{KeyID: r.key, Plaintext: r.data, EncryptionContext: rowfile.ContextMap(r.context)})
 	}
 	resp, err := c.BatchEncrypt(ctx, request)
 	if err != nil {
@@ -40,7 +40,7 @@ func decryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemResu
 	var request client.BatchDecryptRequest
 	for _, r := range rows {
 		request.Items = append(request.Items,
-			client.DecryptRequest{CiphertextBlob: r.data, EncryptionContext: contextPairs(r.context)})
+			client.DecryptRequest{CiphertextBlob: r.data, EncryptionContext: rowfile.ContextMap(r.context)})
 	}
 	resp, err := c.BatchDecrypt(ctx, request)
 	if err != nil {
@@ -54,9 +54,9 @@ func reencryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemRe
 	for _, r := range rows {
 		request.Items = append(request.Items, client.ReEncryptRequest{
 			CiphertextBlob:               r.data,
-			SourceEncryptionContext:      contextPairs(r.context),
+			SourceEncryptionContext:      rowfile.ContextMap(r.context),
 			DestinationKeyID:             r.key,
-			DestinationEncryptionContext: contextPairs(r.toContext),
+			DestinationEncryptionContext: rowfile.ContextMap(r.toContext),
 		})
 	}
 	resp, err := c.BatchReEncrypt(ctx, request)
@@ -75,18 +75,6 @@ func itemResults[T any](resp *client.BatchResponse[T], data func(*T) []byte) []i
 		}
 	}
 	return results
-}
-
-// contextPairs returns an encryption context in the client's form, which is nil for the empty context.
-func contextPairs(c crypto.Context) map[string]string {
-	var pairs map[string]string
-	for _, pair := range c.Pairs() {
-		if pairs == nil {
-			pairs = map[string]string{}
-		}
-		pairs[pair.Name] = pair.Value
-	}
-	return pairs
 }
 
 const (

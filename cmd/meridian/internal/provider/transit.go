@@ -1,19 +1,18 @@
 package provider
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
+	"path"
 	"strings"
 	"syscall"
 
+	"meridian/cmd/meridian/internal/transit"
 	"meridian/crypto"
 	"meridian/crypto/seal"
 	"meridian/store/bounded"
@@ -34,85 +33,55 @@ type Transit struct {
 	Sources []string
 }
 
-// transitData has the fields of both requests and of their responses. JSON has Plaintext in Base64.
-type transitData struct {
-	Plaintext  []byte `json:"plaintext,omitempty"`
-	Ciphertext string `json:"ciphertext,omitempty"`
-}
-
 // Name implements [seal.Protector].
 func (Transit) Name() string { return "transit" }
 
 // Protect implements [seal.Protector].
 func (t Transit) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
-	data, err := t.call(ctx, "encrypt", transitData{Plaintext: key})
-	return []byte(data.Ciphertext), err
+	c, err := t.newClient()
+	if err != nil {
+		return nil, err
+	}
+	ciphertext, err := c.Encrypt(ctx, t.Key, key)
+	return []byte(ciphertext), t.callError(ctx, "encrypt", err)
 }
 
 // Unprotect implements [seal.Protector].
 func (t Transit) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
-	data, err := t.call(ctx, "decrypt", transitData{Ciphertext: string(protected)})
-	return data.Plaintext, err
+	c, err := t.newClient()
+	if err != nil {
+		return nil, err
+	}
+	key, err := c.Decrypt(ctx, t.Key, string(protected))
+	return key, t.callError(ctx, "decrypt", err)
 }
 
-func (t Transit) call(ctx context.Context, operation string, input transitData) (transitData, error) {
+func (t Transit) newClient() (*transit.Client, error) {
 	token, errToken := t.readToken()
 	transport, errTransport := t.newTransport()
-	endpoint, errURL := url.JoinPath(t.Address, "v1", t.Mount, operation, t.Key)
-	body, errBody := json.Marshal(input)
-	defer clear(body)
-	if err := errors.Join(errToken, errTransport, errURL, errBody); err != nil {
-		return transitData{}, err
+	c := &transit.Client{
+		Address:          t.Address,
+		Mount:            t.Mount,
+		Namespace:        t.Namespace,
+		Token:            token,
+		Transport:        transport,
+		MaxResponseBytes: 2 * seal.MaxProtectedBytes,
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(body))
-	if err != nil {
-		return transitData{}, err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set("X-Vault-Request", "true") // Vault Proxy can require it
-	request.Header.Set("X-Vault-Token", token)
-	if t.Namespace != "" {
-		request.Header.Set("X-Vault-Namespace", t.Namespace)
-	}
-	var data transitData
-	response, err := transport.RoundTrip(request)
-	if err == nil {
-		defer response.Body.Close()
-		var text []byte
-		text, err = bounded.Read(response.Body, "the response", 2*seal.MaxProtectedBytes)
-		defer clear(text)
-		if err == nil {
-			data, err = parseTransitResponse(response.StatusCode, text, token)
-		}
-	}
-	if err != nil && ctx.Err() != nil {
-		err = interrupted(ctx)
-	}
-	if err != nil {
-		return transitData{}, fmt.Errorf("%s: %w", endpoint, err)
-	}
-	return data, nil
+	return c, errors.Join(errToken, errTransport)
 }
 
-// parseTransitResponse returns the data of a response, or the server's error without the token.
-func parseTransitResponse(status int, body []byte, token string) (transitData, error) {
-	var response struct {
-		Data   transitData `json:"data"`
-		Errors []string    `json:"errors"`
-	}
-	err := json.Unmarshal(body, &response)
+// callError adds the endpoint to the error of a call, and removes from the server's message whatever might be a key.
+func (t Transit) callError(ctx context.Context, operation string, err error) error {
+	rejection, isRejection := errors.AsType[*transit.Error](err)
 	switch {
-	case status/100 == 3:
-		return transitData{}, fmt.Errorf("HTTP status %d: redirects are not followed; use the active server's address",
-			status)
-	case status != http.StatusOK:
-		reason := strings.ReplaceAll(strings.Join(response.Errors, "; "), token, redacted)
-		return transitData{}, fmt.Errorf("HTTP status %d%s", status, diagnostic([]byte(reason)))
-	case err != nil || len(response.Data.Plaintext) == 0 && response.Data.Ciphertext == "":
-		clear(response.Data.Plaintext)
-		return transitData{}, errors.New("the response is not that of a transit secrets engine") // err may quote it
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		err = interrupted(ctx)
+	case isRejection:
+		err = fmt.Errorf("HTTP status %d%s", rejection.Status, diagnostic([]byte(rejection.Reason)))
 	}
-	return response.Data, nil
+	return fmt.Errorf("%s/%s: %w", strings.TrimRight(t.Address, "/"), path.Join("v1", t.Mount, operation, t.Key), err)
 }
 
 func (t Transit) readToken() (string, error) {

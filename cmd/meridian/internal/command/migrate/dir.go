@@ -69,7 +69,7 @@ func checkNoDirFlags(c *cobra.Command) error {
 func (f *dirFlags) check(c *cobra.Command) error {
 	fileFlags := []string{
 		"format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to", "col-context-to",
-		"map-context",
+		"col-source-key", "col-associated-data", "map-context",
 	}
 	for _, name := range fileFlags {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {

@@ -1,8 +1,10 @@
 package migrate
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -23,7 +25,16 @@ import (
 func (f *regionFlags) callError(err error) error {
 	var noResponse *remote.NoResponseError
 	var regionErr *remote.RegionError
+	var sourceErr *remote.SourceError
 	switch {
+	case errors.As(err, &noResponse) && remote.IsExternal(noResponse.Region):
+		return clierr.Fail(clierr.ExitUnavailable, noResponse)
+	case errors.As(err, &sourceErr) && sourceErr.Status == http.StatusForbidden:
+		return clierr.Fail(clierr.ExitDenied, err)
+	case errors.As(err, &sourceErr) && sourceErr.Status == http.StatusNotFound:
+		return clierr.Fail(clierr.ExitNotFound, err)
+	case errors.As(err, &regionErr) && remote.IsExternal(regionErr.Region) && !errors.Is(err, context.Canceled):
+		return clierr.Fail(clierr.ExitFailed, err)
 	case errors.As(err, &noResponse):
 		hint := ""
 		if noResponse.Last != nil {
@@ -50,7 +61,7 @@ func warnUnresponsive(p *cliout.Printer) func(*remote.NoResponseError) {
 			reason = ": " + noResponse.Last.Error()
 		}
 		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
-			"region %s is not responding, retrying%s", noResponse.Region, reason,
+			"%s is not responding, retrying%s", noResponse.Subject(), reason,
 		)))
 	}
 }

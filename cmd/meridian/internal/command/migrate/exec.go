@@ -14,7 +14,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/program"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/crypto"
 )
 
 // execFlags name a user-supplied program that reads and writes the rows instead of files.
@@ -33,7 +32,7 @@ func (f *execFlags) addTo(c *cobra.Command) {
 	c.Flags().StringSliceVar(
 		&f.pass, "exec-env", nil,
 		"`NAMES` of environment variables to pass to the program besides PATH, HOME and LANG (default: all except "+
-			"those that hold an access key secret or a database URL with a password)",
+			"those with the credentials of either side, or a database URL with a password)",
 	)
 	cli.AllowEmpty(c, "exec-env") // only the variables in alwaysPassed
 }
@@ -41,9 +40,9 @@ func (f *execFlags) addTo(c *cobra.Command) {
 // newStore returns the row store for the program, without starting it, and remembers it for kill. It warns about
 // environment variables that are withheld.
 func (f *execFlags) newStore(
-	c *cobra.Command, p *cliout.Printer, columns rowfile.Columns, secrets []crypto.Secret,
+	c *cobra.Command, p *cliout.Printer, columns rowfile.Columns, sides *regionFlags,
 ) (*program.Exec, error) {
-	env, withheld, err := f.environment(os.Environ(), secrets)
+	env, withheld, err := f.environment(os.Environ(), sides)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,8 @@ var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 
 // environment returns the program's environment. With --exec-env that is the named variables, which must be set and may
 // hold secrets, plus alwaysPassed. Otherwise it is all variables that hold no secret, and withheld names the others.
-// The program never needs Meridian's credentials.
-func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
+// The program never needs the credentials of the source or the destination.
+func (f *execFlags) environment(all []string, sides *regionFlags) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {
 			return nil, nil, clierr.UsageError("--exec-env: environment variable %s is not set", name)
@@ -28,7 +28,7 @@ func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, wit
 		name, value, _ := strings.Cut(variable, "=")
 		switch {
 		case f.pass != nil && !slices.Contains(f.pass, name) && !slices.Contains(alwaysPassed, name):
-		case f.pass == nil && holdsSecret(name, value, secrets):
+		case f.pass == nil && sides.holdsSecret(name, value):
 			withheld = append(withheld, name)
 		default:
 			env = append(env, variable)
@@ -37,12 +37,15 @@ func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, wit
 	return env, withheld, nil
 }
 
-// holdsSecret reports whether a variable holds an access key's secret, going by its name or by a value that this
-// command uses. A database URL also counts if it has a password or cannot be parsed.
-func holdsSecret(name, value string, secrets []crypto.Secret) bool {
+// holdsSecret reports whether a variable holds an access key's secret or an external source's credentials, going by
+// its name or by a value that this command uses. A database URL also counts if it has a password or cannot be parsed.
+func (f *regionFlags) holdsSecret(name, value string) bool {
+	if f.isCredential != nil && f.isCredential(name, value) {
+		return true
+	}
 	value = strings.TrimRight(value, "\r\n")
 	equalsValue := func(s crypto.Secret) bool { return value == string(s) && value != "" }
-	if cli.IsSecretVariable(name) || slices.ContainsFunc(secrets, equalsValue) {
+	if cli.IsSecretVariable(name) || slices.ContainsFunc(f.secrets, equalsValue) {
 		return true
 	}
 	return table.IsURL(value) && table.HasPassword(value)

@@ -27,7 +27,7 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 		{[]string{"DB", "ROWS"}, "PATH HOME LANG ROWS DB", ""},
 	} {
 		f := execFlags{pass: c.pass}
-		env, withheld, err := f.environment(all, []crypto.Secret{nil, crypto.Secret("s3cret")})
+		env, withheld, err := f.environment(all, &regionFlags{secrets: []crypto.Secret{nil, crypto.Secret("s3cret")}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,12 +44,12 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 		}
 	}
 	f := execFlags{} // nil would be all of this process
-	if env, _, err := f.environment([]string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET=s3cret"}, nil); err != nil || env == nil || len(env) != 0 {
+	if env, _, err := f.environment([]string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET=s3cret"}, &regionFlags{}); err != nil || env == nil || len(env) != 0 {
 		t.Errorf("where only a secret is there the program gets %#v, %v; "+
 			"want env != nil, env to be empty and no error", env, err)
 	}
 	f = execFlags{pass: []string{"NOT_THERE"}}
-	if _, _, err := f.environment(all, nil); err == nil || !strings.Contains(err.Error(), "NOT_THERE") {
+	if _, _, err := f.environment(all, &regionFlags{}); err == nil || !strings.Contains(err.Error(), "NOT_THERE") {
 		t.Errorf("a variable that is not there: %v", err)
 	}
 }

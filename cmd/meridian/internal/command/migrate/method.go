@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,19 +25,22 @@ type plannableMethod interface {
 	CountNeedSource(ctx context.Context, rows []*rowfile.Row) (int64, error)
 }
 
-// transfer is an open transfer method with its two regions and the rules for the rows.
+// transfer is an open transfer method with its two sides and the rules for the rows.
 type transfer struct {
 	plannableMethod
-	name     string // as recorded in journals
-	from, to *remote.Region
-	rules    migrate.Rules
-	options  map[string]string // settings that affect the output, for the journal's header
+	name    string // as recorded in journals
+	from    *remote.Service
+	to      *remote.Region
+	rules   migrate.Rules
+	options map[string]string // settings that affect the output, for the journal's header
+	closers []func()
 }
 
-// Close closes the connections to both regions.
+// Close closes the connections to both sides.
 func (w *transfer) Close() {
-	w.from.Close()
-	w.to.Close()
+	for _, closeSide := range w.closers {
+		closeSide()
+	}
 }
 
 // methodFlags select the regions, the transfer method, and the rules for the rows.
@@ -50,6 +52,7 @@ type methodFlags struct {
 	allowPlaintext bool
 	contexts       []string
 	skip           []string
+	rate           int
 }
 
 func (f *methodFlags) addTo(c *cobra.Command) {
@@ -62,7 +65,7 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	fl.StringArrayVar(
 		&f.mapping, "map", nil,
 		"`RULE` FROM => TO that maps a source key to a destination key, by alias, id or ARN; * matches any text "+
-			"(default: alias/* => alias/*)",
+			"(default: alias/* => alias/*, and * => alias/* for the keys of Vault)",
 	)
 	fl.StringVar(
 		&f.name, "way", "",
@@ -71,13 +74,14 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	)
 	fl.BoolVar(
 		&f.allowPlaintext, "allow-plaintext", false,
-		"allow data keys to be in plaintext in this process's memory, one at a time",
+		"allow data keys to be in plaintext in this process's memory",
 	)
 	fl.StringArrayVar(
 		&f.contexts, "map-context", nil,
 		"rule for the encryption context of every new ciphertext: `NAME=VALUE` sets an entry, NAME removes it",
 	)
 	fl.StringArrayVar(&f.skip, "skip-key", nil, "source `KEY` whose rows are left unchanged")
+	fl.IntVar(&f.rate, "rate", 0, "most `ROWS` per second that the source is asked to decrypt; 0 means no limit")
 	cli.CompleteFlag(c, "way", methodNames)
 }
 
@@ -89,7 +93,7 @@ func (f *methodFlags) chosen() string {
 	switch {
 	case f.name != "":
 		return f.name
-	case f.allowPlaintext:
+	case f.allowPlaintext, remote.IsExternal(f.regions.from):
 		return journal.MethodPlaintext
 	case f.transport != "":
 		return journal.MethodStandard
@@ -100,7 +104,18 @@ func (f *methodFlags) chosen() string {
 // check rejects flags that do not fit the method. moves is true if the command will move data keys; only then does
 // --way plaintext need --allow-plaintext.
 func (f *methodFlags) check(moves bool) error {
+	isExternal := remote.IsExternal(f.regions.from)
 	switch method := f.chosen(); {
+	case f.rate < 0:
+		return clierr.UsageError("--rate must be 0 or more")
+	case isExternal && method != journal.MethodPlaintext:
+		return clierr.UsageError("--way %s applies only if the source is a region", method)
+	case isExternal && !f.allowPlaintext:
+		return clierr.UsageError(
+			"%s can only decrypt, so the plaintexts pass through this process's memory; pass --allow-plaintext to allow "+
+				"that",
+			f.regions.from,
+		)
 	case method != "" && !slices.Contains(methodNames, method):
 		return clierr.UsageError("--way %q: want native, standard or plaintext", method)
 	case method == journal.MethodPlaintext && !f.allowPlaintext && moves:
@@ -124,46 +139,32 @@ func (f *methodFlags) check(moves bool) error {
 	return nil
 }
 
-// open connects to both regions and sets up the transfer method and the rules.
+// open connects to both sides and sets up the transfer method and the rules.
 func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Printer) (*transfer, error) {
-	mapping, err := remote.ParseMapping(f.mapping)
-	if err == nil && f.regions.from != "" {
-		err = mapping.CheckSource(f.regions.from)
-	}
+	mapping, err := f.parseMapping()
 	if err != nil {
 		return nil, clierr.UsageError("--map: %w", err)
 	}
-	contexts, err := migrate.ParseContextRules(f.contexts)
+	w := &transfer{name: f.chosen(), options: map[string]string{"mapping": strings.Join(f.mapping, "; ")}}
+	w.rules.Contexts, err = migrate.ParseContextRules(f.contexts)
 	if err != nil {
 		return nil, clierr.UsageError("--map-context: %w", err)
 	}
-	from, to, err := f.regions.open(ctx, c)
-	if err != nil {
+	if err := f.regions.check(c); err != nil {
 		return nil, err
 	}
-	warn := warnUnresponsive(p)
-	from.OnUnresponsive = warn
-	to.OnUnresponsive = warn
-	w := &transfer{
-		name: f.chosen(), from: from, to: to, options: map[string]string{"mapping": strings.Join(f.mapping, "; ")},
+	connect := f.connectRegions
+	if remote.IsExternal(f.regions.from) {
+		connect = f.connectExternal
 	}
-	startCtx, cancel := context.WithTimeout(ctx, cmp.Or(f.regions.startTimeout, remote.DefaultStartTimeout))
-	defer cancel()
-	err = f.identify(startCtx, w)
-	if err == nil {
-		err = f.connect(startCtx, w, mapping)
-	}
-	if err != nil {
+	if err := connect(ctx, c, p, w, mapping); err != nil {
 		w.Close()
 		return nil, err
 	}
-	skip, err := from.KeyIDs(startCtx, f.skip)
-	if err != nil {
-		w.Close()
-		return nil, clierr.Wrap(f.regions.callError(err), "--skip-key: ")
+	if f.rate > 0 {
+		w.from.LimitRate(f.rate)
 	}
-	w.rules = migrate.Rules{Skip: skip, Contexts: contexts}
-	if len(contexts) > 0 {
+	if len(f.contexts) > 0 {
 		w.options["contexts"] = journal.RedactValues(f.contexts)
 	}
 	if len(f.skip) > 0 {
@@ -172,30 +173,57 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 	return w, nil
 }
 
-// identify detects which regions run Meridian, and checks that they have the ids that the user gave.
-func (f *methodFlags) identify(ctx context.Context, w *transfer) error {
-	for _, r := range []*remote.Region{w.from, w.to} {
-		switch err := r.Identify(ctx); {
-		case errors.Is(err, remote.ErrAnotherRegion):
-			return clierr.UsageError("%w", err)
-		case err != nil:
-			return f.regions.callError(err)
-		}
+// parseMapping parses --map. Vault has no aliases, so by default each of its keys maps to the alias of its name.
+func (f *methodFlags) parseMapping() (remote.Mapping, error) {
+	rules := f.mapping
+	if len(rules) == 0 && f.regions.fromVault() {
+		rules = []string{"* => alias/*"}
+	}
+	mapping, err := remote.ParseMapping(rules)
+	if err == nil && f.regions.from != "" {
+		err = mapping.CheckSource(f.regions.from)
+	}
+	return mapping, err
+}
+
+// connectRegions opens both regions, and stores them, their method and the skipped keys in w.
+func (f *methodFlags) connectRegions(
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, w *transfer, mapping remote.Mapping,
+) error {
+	regions, err := f.regions.open(ctx, c, p, f.regions.from, f.regions.to)
+	if err != nil {
+		return err
+	}
+	from := regions[0]
+	w.from = from.Service
+	w.to = regions[1]
+	w.closers = []func(){from.Close, w.to.Close}
+	ctx, cancel := f.regions.startContext(ctx)
+	defer cancel()
+	if err := f.regions.identify(ctx, regions...); err != nil {
+		return err
+	}
+	if err := f.connect(ctx, from, w, mapping); err != nil {
+		return err
+	}
+	w.rules.Skip, err = from.KeyIDs(ctx, f.skip)
+	if err != nil {
+		return clierr.Wrap(f.regions.callError(err), "--skip-key: ")
 	}
 	return nil
 }
 
 // connect creates the transfer method that w.name selects, native by default, and stores it in w. The standard method
 // adds its transport key to w.options.
-func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.Mapping) error {
+func (f *methodFlags) connect(ctx context.Context, from *remote.Region, w *transfer, mapping remote.Mapping) error {
 	if w.name == journal.MethodPlaintext {
-		plaintext := remote.NewPlaintext(w.from, w.to, mapping)
+		plaintext := remote.NewPlaintext(from, w.to, mapping)
 		plaintext.PlanDecrypts = f.allowPlaintext
 		w.plannableMethod = plaintext
 		return nil
 	}
 	if w.name != journal.MethodStandard {
-		return f.connectNative(ctx, w, mapping)
+		return f.connectNative(ctx, from, w, mapping)
 	}
 	transport, err := remote.FindTransport(ctx, w.to, f.transport)
 	if errors.Is(err, remote.ErrNoTransportKey) {
@@ -204,15 +232,15 @@ func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.M
 	if err != nil {
 		return clierr.Wrap(f.regions.callError(err), "transport key: ")
 	}
-	w.plannableMethod = remote.NewStandard(w.from, w.to, transport, mapping)
+	w.plannableMethod = remote.NewStandard(from, w.to, transport, mapping)
 	w.options["transport key"] = transport.Key
 	return nil
 }
 
 // connectNative creates the native method and stores it and its name in w. If that was only the default and a region
 // lacks it, the error explains what the standard method needs.
-func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping remote.Mapping) error {
-	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
+func (f *methodFlags) connectNative(ctx context.Context, from *remote.Region, w *transfer, mapping remote.Mapping) error {
+	native, err := remote.NewNative(ctx, from, w.to, mapping)
 	switch {
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
 		return clierr.UsageError(

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/crypto"
 )
@@ -18,14 +20,14 @@ import (
 func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
-		Short: "Move wrapped data keys from one region to another, in bulk",
+		Short: "Move wrapped data keys in bulk, from another region, Vault or AWS KMS",
 		Long: `Moves data keys in bulk. The source region decrypts each ciphertext, and the
 destination region encrypts it again. In transit, data keys are encrypted under
 a transport key of the destination, so the migration client never sees one in
 plaintext unless you pass --allow-plaintext or verify --open.
 
 A run keeps a journal next to its output. If a run is killed at any point, run
-the same command again to resume it. No row is lost or duplicated.`,
+the same command again to resume it. No row is lost or duplicated.` + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2`,
@@ -39,11 +41,14 @@ the same command again to resume it. No row is lost or duplicated.`,
 
 // regionFlags name the source and destination region and say how to reach them.
 type regionFlags struct {
-	regionsFile string
-	from, to    string
-	signature   string
-	timeout     time.Duration
+	regionsFile      string
+	from, to         string
+	signature        string
+	timeout          time.Duration
+	instanceMetadata bool
 
+	// isCredential recognizes the variables of an external source, to withhold them from a program. It may be nil.
+	isCredential func(name, value string) bool
 	keySources   map[string]string // region id -> origin of its access key, for error messages
 	secrets      []crypto.Secret   // of both access keys, or the path of a token, to withhold them from a program
 	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
@@ -51,7 +56,7 @@ type regionFlags struct {
 
 func (f *regionFlags) addTo(c *cobra.Command) {
 	f.addAccessTo(c)
-	c.Flags().StringVar(&f.from, "from", "", "`ID` of the source region")
+	c.Flags().StringVar(&f.from, "from", "", "`ID` of the source region, or vault:MOUNT/KEY, or aws:REGION")
 	c.Flags().StringVar(&f.to, "to", "", "`ID` of the destination region")
 }
 
@@ -65,36 +70,63 @@ func (f *regionFlags) addAccessTo(c *cobra.Command) {
 	)
 	fl.StringVar(&f.signature, "signature", "v3", "request signature `SCHEME`: v3, v1 or v1-sha256")
 	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "timeout for each attempt on a node")
+	fl.BoolVar(
+		&f.instanceMetadata, "aws-instance-metadata", false,
+		"ask EC2's instance metadata service for the credentials of a source aws:REGION, if there are no others",
+	)
 }
 
-// open returns the clients for both regions.
-func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
+// check rejects a missing source or destination, and the flags that do not fit the source.
+func (f *regionFlags) check(c *cobra.Command) error {
 	switch {
 	case f.from == "" || f.to == "":
-		return nil, nil, clierr.UsageError("both regions are required: --from ID --to ID")
+		return clierr.UsageError("both regions are required: --from ID --to ID")
 	case f.from == f.to:
-		return nil, nil, clierr.UsageError("--from and --to must be different regions")
+		return clierr.UsageError("--from and --to must be different regions")
 	}
-	targets, err := f.targets(ctx, c, f.from, f.to)
-	if errors.Is(err, cli.ErrNoEndpoint) {
-		return nil, nil, clierr.UsageError(
-			"run this command on a host of a region that trusts the other one (meridian region " +
-				"trust), pass --regions " +
+	return f.checkExternal(c)
+}
+
+// open returns a client for each of the regions. A client holds no connection before its first call.
+func (f *regionFlags) open(
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, ids ...string,
+) ([]*remote.Region, error) {
+	targets, err := f.targets(ctx, c, ids...)
+	if errors.Is(err, cli.ErrNoEndpoint) && len(ids) > 1 {
+		return nil, clierr.UsageError(
+			"run this command on a host of a region that trusts the other one (meridian region trust), pass --regions " +
 				"FILE that describes both, or start a dev instance that runs them",
 		)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	from, err = f.newRegion(f.from, targets[0])
-	if err != nil {
-		return nil, nil, err
+	regions := make([]*remote.Region, len(ids))
+	for i, id := range ids {
+		regions[i], err = f.newRegion(id, targets[i], p)
+		if err != nil {
+			return nil, err
+		}
 	}
-	to, err = f.newRegion(f.to, targets[1])
-	if err != nil {
-		from.Close()
+	return regions, nil
+}
+
+// startContext limits the calls before the first row.
+func (f *regionFlags) startContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, cmp.Or(f.startTimeout, remote.DefaultStartTimeout))
+}
+
+// identify detects which regions run Meridian, and checks that they have the ids that the user gave.
+func (f *regionFlags) identify(ctx context.Context, regions ...*remote.Region) error {
+	for _, r := range regions {
+		switch err := r.Identify(ctx); {
+		case errors.Is(err, remote.ErrAnotherRegion):
+			return clierr.UsageError("%w", err)
+		case err != nil:
+			return f.callError(err)
+		}
 	}
-	return from, to, err
+	return nil
 }
 
 // targets finds the endpoints and credentials of regions.
@@ -104,7 +136,7 @@ func (f *regionFlags) targets(ctx context.Context, c *cobra.Command, ids ...stri
 }
 
 // newRegion returns the client for one region and remembers its credentials.
-func (f *regionFlags) newRegion(id string, t *cli.Target) (*remote.Region, error) {
+func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*remote.Region, error) {
 	if f.keySources == nil {
 		f.keySources = map[string]string{}
 	}
@@ -117,8 +149,12 @@ func (f *regionFlags) newRegion(id string, t *cli.Target) (*remote.Region, error
 	if err != nil {
 		return nil, clierr.UsageError("%w", err)
 	}
-	if f.startTimeout > 0 {
-		r.StartTimeout = f.startTimeout
-	}
+	f.setUp(r.Service, p)
 	return r, nil
+}
+
+// setUp gives one side of a migration its timeout and its warning.
+func (f *regionFlags) setUp(s *remote.Service, p *cliout.Printer) {
+	s.StartTimeout = cmp.Or(f.startTimeout, remote.DefaultStartTimeout)
+	s.OnUnresponsive = warnUnresponsive(p)
 }

@@ -25,6 +25,8 @@ type planView struct {
 	Input  string `json:"input"`
 	Method string `json:"way"`
 	remote.Plan
+
+	from string // the source
 }
 
 // planFlags are the flags of `meridian migrate plan`.
@@ -48,7 +50,7 @@ the source also decrypts a few rows of each key. Nothing is written.
 With --db it also checks that the table is writable, and that the new
 ciphertexts fit the column.
 
-Exits with code 7 if any row would fail.`,
+Exits with code 7 if any row would fail.` + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
 		Args: f.args,
@@ -71,6 +73,7 @@ Exits with code 7 if any row would fail.`,
 // run implements "migrate plan": it reads the rows and prints what a run would do with them. It fails with
 // ExitFailedRows if any row would fail.
 func (f *planFlags) run(c *cobra.Command, args []string) error {
+	f.dropUnusedColumns(&f.method.regions)
 	if err := errors.Join(f.check(c), f.method.check(false), f.output.Check(c)); err != nil {
 		return err
 	}
@@ -109,7 +112,10 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if transfer.name == journal.MethodPlaintext && !f.method.allowPlaintext {
 		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")
 	}
-	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan}
+	if f.method.rate > 0 {
+		plan.LimitRate(f.method.rate)
+	}
+	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan, from: f.method.regions.from}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
@@ -127,7 +133,7 @@ func (f *planFlags) openRows(
 		return f.table.openForPlan(ctx, f.output.Printer(c), w)
 	}
 	if f.program.given() {
-		e, err := f.program.newStore(c, f.output.Printer(c), f.columns, f.method.regions.secrets)
+		e, err := f.program.newStore(c, f.output.Printer(c), f.columns, &f.method.regions)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -178,9 +184,13 @@ func (v planView) table(w io.Writer) {
 	p := &cliout.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
+		check := "ok"
+		if g.Source == "" && remote.IsExternal(v.from) {
+			check = "not checked: only a sample was decrypted, and nothing else reveals a row's key"
+		}
 		cells = append(cells, []string{
-			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cliout.FormatNumber(uint64(g.Rows)), g.State, g.To,
-			cmp.Or(cliout.Printable(g.Problem), "ok"),
+			cmp.Or(summarizeNames(g.Names), g.Source, "unknown"), g.Version, cliout.FormatNumber(uint64(g.Rows)), g.State, g.To,
+			cmp.Or(cliout.Printable(g.Problem), check),
 		})
 	}
 	if v.Others > 0 {

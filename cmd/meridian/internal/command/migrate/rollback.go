@@ -35,9 +35,9 @@ place, from the undo file next to the run's journal (FILE.undo). A row is
 restored only if it still holds the run's new ciphertext. Rows that another
 writer has changed since are left unchanged and counted.
 
-The command first asks the source region whether each old key version is still
-usable, and refuses otherwise. If no source region is configured, or the caller
-may not ask, it warns and continues.
+The command first asks the source whether each old key version is still usable,
+and refuses otherwise. If the source is not configured, or the caller may not
+ask, it warns and continues.
 
 You can roll back a finished or an unfinished run, but you cannot resume the run
 afterwards. To resume an interrupted rollback, run it again. --dry-run changes
@@ -93,6 +93,9 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	}
 	defer end()
 	f.regions.from = header.From
+	if err := f.regions.checkExternal(c); err != nil {
+		return err
+	}
 	if err := f.checkOldKeys(ctx, c, p, undoLog, history.Groups); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/external"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -32,9 +33,12 @@ func (f *rollbackFlags) checkOldKeys(
 		warn("--force is set")
 		return nil
 	}
-	targets, err := f.regions.targets(ctx, c, f.regions.from)
+	check, err := f.openSource(ctx, c, p)
 	switch {
-	case f.regions.regionsFile == "" && isNotConfigured(err):
+	case errors.Is(err, external.ErrNotConfigured):
+		warn(err.Error())
+		return nil
+	case !remote.IsExternal(f.regions.from) && f.regions.regionsFile == "" && isNotConfigured(err):
 		warn(fmt.Sprintf("%v. To check it, pass --regions FILE.", err))
 		return nil
 	case err != nil:
@@ -44,7 +48,9 @@ func (f *rollbackFlags) checkOldKeys(
 	if err != nil || len(keys) == 0 {
 		return err
 	}
-	switch err := f.askSource(ctx, p, targets[0], keys); {
+	switch err := f.regions.callError(check(keys)); {
+	case ctx.Err() != nil:
+		return sourceError(clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted")))
 	case f.regions.regionsFile == "" && clierr.ExitCode(err) == clierr.ExitDenied:
 		warn(err.Error())
 		return nil
@@ -53,10 +59,15 @@ func (f *rollbackFlags) checkOldKeys(
 	}
 	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return k.Unusable == "" })
 	if len(unusable) > 0 {
+		commands := " (meridian key undelete, meridian key enable)"
+		if remote.IsExternal(f.regions.from) {
+			commands = ""
+		}
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"nothing was restored, because %s cannot decrypt under %d of the %d old key versions, such as %s: %s. Make "+
-				"them usable again (meridian key undelete, meridian key enable), or %s",
-			f.regions.from, len(unusable), len(keys), describeOldKey(unusable[0]), unusable[0].Unusable, forceAdvice,
+				"them usable again%s, or %s",
+			f.regions.from, len(unusable), len(keys), describeOldKey(unusable[0]), unusable[0].Unusable, commands,
+			forceAdvice,
 		))
 	}
 	if at := slices.IndexFunc(keys, func(k *remote.OldKey) bool { return k.Unchecked != "" }); at >= 0 {
@@ -72,27 +83,29 @@ func isNotConfigured(err error) bool {
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
-// askSource has the source region check the keys.
-func (f *rollbackFlags) askSource(ctx context.Context, p *cliout.Printer, t *cli.Target, keys []*remote.OldKey) error {
-	source, err := f.regions.newRegion(f.regions.from, t)
-	if err != nil {
-		return err
+// openSource returns a function that has the source of the run check keys, and then closes the connections.
+func (f *rollbackFlags) openSource(
+	ctx context.Context, c *cobra.Command, p *cliout.Printer,
+) (check func([]*remote.OldKey) error, err error) {
+	if remote.IsExternal(f.regions.from) {
+		source, err := f.regions.openExternal(ctx, p)
+		return func(keys []*remote.OldKey) error {
+			defer source.Close()
+			return remote.CheckSourceKeys(ctx, source, keys)
+		}, err
 	}
-	defer source.Close()
-	source.OnUnresponsive = warnUnresponsive(p)
-	err = source.Identify(ctx)
-	if err == nil {
-		err = source.CheckKeys(ctx, keys)
-	}
-	switch {
-	case err == nil:
-		return nil
-	case ctx.Err() != nil:
-		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
-	case errors.Is(err, remote.ErrAnotherRegion):
-		return clierr.UsageError("%w", err)
-	}
-	return f.regions.callError(err)
+	targets, err := f.regions.targets(ctx, c, f.regions.from)
+	return func(keys []*remote.OldKey) error {
+		region, err := f.regions.newRegion(f.regions.from, targets[0], p)
+		if err != nil {
+			return err
+		}
+		defer region.Close()
+		if err := f.regions.identify(ctx, region); err != nil {
+			return err
+		}
+		return region.CheckKeys(ctx, keys)
+	}, err
 }
 
 // sourceError explains an error that has kept the old keys from being checked.

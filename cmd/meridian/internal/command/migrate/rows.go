@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
@@ -50,12 +51,36 @@ func (f *rowFlags) addTo(c *cobra.Command) {
 	cli.AllowEmpty(c, "col-id", "col-context", "col-context-to", "col-to") // the rows have no such column
 }
 
+// addExternalTo declares the columns that only the rows of an external source have.
+func (f *rowFlags) addExternalTo(c *cobra.Command) {
+	c.Flags().StringVar(
+		&f.columns.SourceKey, "col-source-key", "source_key",
+		"`NAME` of the field or column with the row's key in Vault or AWS KMS",
+	)
+	c.Flags().StringVar(
+		&f.columns.AssociatedData, "col-associated-data", "associated_data",
+		"`NAME` of the field or column with Vault's associated_data, in Base64",
+	)
+	cli.AllowEmpty(c, "col-source-key")
+}
+
+// dropUnusedColumns leaves the columns of external sources to the application if the source is of another kind.
+func (f *rowFlags) dropUnusedColumns(sides *regionFlags) {
+	if !remote.IsExternal(sides.from) {
+		f.columns.SourceKey = ""
+	}
+	if !sides.fromVault() {
+		f.columns.AssociatedData = ""
+	}
+}
+
 // columnFlags maps the name of each --col flag to its value.
 func (f *rowFlags) columnFlags() map[string]*string {
 	return map[string]*string{
 		"col-ciphertext": &f.columns.Blob, "col-id": &f.columns.ID, "col-context": &f.columns.Context,
 		"col-context-to": &f.columns.ContextTo,
 		"col-to":         &f.columns.To,
+		"col-source-key": &f.columns.SourceKey, "col-associated-data": &f.columns.AssociatedData,
 	}
 }
 

@@ -97,11 +97,12 @@ repeats that check, unless you pass --restart to start over. With --shard I/N,
 several machines share one input: each reads all of it and writes its own part,
 chosen by a hash of the row ids.
 
-Exits with code 7 if any row failed.`,
+Exits with code 7 if any row failed.` + externalHelp,
 		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   zcat keys.csv.gz | meridian migrate run - --format csv --out keys2.csv.zst --from cn-local-1 --to cn-local-2
   meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --journal keys.journal --from cn-local-1 --to cn-local-2
-  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-hangzhou --to cn-local-2 --regions both.yaml --transport-key alias/transport`,
+  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-hangzhou --to cn-local-2 --regions both.yaml --transport-key alias/transport
+  meridian migrate run keys.jsonl --out keys2.jsonl --from vault:transit/orders --to cn-local-1 --allow-plaintext`,
 		Args: f.args,
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, f.input(args)) },
 	}
@@ -151,6 +152,7 @@ func runMemory() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 2
 // run implements "migrate run": it opens the regions and the rows (a table, a program, a directory or the file at
 // path), starts or resumes the migration, and prints the result. If the rows go to stdout, the result goes to stderr.
 func (f *runFlags) run(c *cobra.Command, path string) error {
+	f.dropUnusedColumns(&f.method.regions)
 	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
 		return err
 	}
@@ -306,7 +308,7 @@ func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, 
 
 // newExecStore returns the row store for --exec. The store sets f.read when it starts the program.
 func (f *runFlags) newExecStore(c *cobra.Command, p *cliout.Printer, shard migrate.Shard) (migrate.RowStore, error) {
-	e, err := f.program.newStore(c, p, f.columns, f.method.regions.secrets)
+	e, err := f.program.newStore(c, p, f.columns, &f.method.regions)
 	if err != nil {
 		return nil, err
 	}

@@ -27,6 +27,8 @@ func (f *sourceFlags) addTo(c *cobra.Command) {
 	f.rowFlags.addTo(c)
 	f.table.addTo(c)
 	f.table.addContextTo(c)
+	f.rowFlags.addExternalTo(c)
+	f.table.addExternalTo(c)
 }
 
 // check validates the flags for files, tables and programs.

@@ -26,6 +26,7 @@ type tableFlags struct {
 	key       []string // --key; each may name several columns
 	entries   []string // --context-from
 	constants []string // --context
+	vault     struct{ context, associatedData string }
 	spec      table.Spec
 }
 
@@ -54,6 +55,20 @@ func (f *tableFlags) addContextTo(c *cobra.Command) {
 		&f.entries, "context-from", nil,
 		"`NAME=COLUMN`: an entry of the encryption context whose value is a text, integer or UUID column of the row",
 	)
+}
+
+// addExternalTo declares the flags for the rows of an external source.
+func (f *tableFlags) addExternalTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.spec.SourceKey, "source-key-column", "", "`COLUMN` with the row's key in Vault or AWS KMS")
+	fl.StringVar(
+		&f.vault.context, "vault-context", "", "column or `SQL` expression with Vault's context, before Base64 encoding",
+	)
+	fl.StringVar(
+		&f.vault.associatedData, "vault-associated-data", "",
+		"column or `SQL` expression with Vault's associated_data, before Base64 encoding",
+	)
+	cli.OnlyOnce(c, "source-key-column", "vault-context", "vault-associated-data")
 }
 
 // given reports whether --db is set.
@@ -91,6 +106,14 @@ func (f *tableFlags) completeSpec() (err error) {
 		}
 		f.spec.Entries = append(f.spec.Entries, table.ContextEntry{Name: name, Column: column})
 	}
+	for _, e := range []table.ContextEntry{
+		{Name: rowfile.VaultContext, Column: f.vault.context, Base64: true},
+		{Name: rowfile.VaultAssociatedData, Column: f.vault.associatedData, Base64: true},
+	} {
+		if e.Column != "" {
+			f.spec.Entries = append(f.spec.Entries, e)
+		}
+	}
 	if err := f.spec.Check(); err != nil {
 		return clierr.UsageError("%w", err)
 	}
@@ -109,7 +132,7 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	}
 	otherFlags := []string{
 		"out", "exec", "format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to",
-		"col-context-to",
+		"col-context-to", "col-source-key", "col-associated-data",
 	}
 	for _, name := range otherFlags {
 		if c.Flags().Changed(name) {

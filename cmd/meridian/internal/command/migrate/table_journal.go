@@ -38,6 +38,9 @@ func (f *tableFlags) recorded() []recordedFlag {
 		text("context-column", "context column", &f.spec.Context),
 		list("context-from", "context from columns", &f.entries, "\n"),
 		text("to-column", "to column", &f.spec.To),
+		text("source-key-column", "source key column", &f.spec.SourceKey),
+		text("vault-context", "Vault's context", &f.vault.context),
+		text("vault-associated-data", "Vault's associated data", &f.vault.associatedData),
 		text("where", "where", &f.spec.Where),
 	}
 }

@@ -65,7 +65,7 @@ replaced the files in place, they are compared with the undo file of --journal
 (default: DIR.journal).
 
 Exits with code 6 if the run is not done, or if a moved row holds its old
-ciphertext, an unreadable one, or another data key.`,
+ciphertext, an unreadable one, or another data key.` + externalHelp,
 		Example: `  meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate verify --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2
   meridian migrate verify --db env://DB --journal keys.journal --from cn-local-1 --to cn-local-2`,
@@ -100,9 +100,10 @@ ciphertext, an unreadable one, or another data key.`,
 }
 
 // run implements "migrate verify": it compares the data keys of all rows, or of a sample, before and after a run, and
-// prints the result. The standard method exposes data keys in plaintext, so it requires --open and first tries to
-// record the exposure in the journal.
+// prints the result. All methods but the native one expose data keys in plaintext, so they need the user's consent and
+// first try to record the exposure in the journal.
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
+	f.dropUnusedColumns(&f.method.regions)
 	if err := f.check(c); err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer end()
-	if transfer.name == journal.MethodStandard {
+	if transfer.name != journal.MethodNative {
 		if err := f.recordExposure(f.output.Printer(c)); err != nil {
 			return err
 		}

@@ -70,7 +70,7 @@ func (m *lookupCache[T]) lookup(key string, fetch func() (T, error)) (T, *rowfil
 			return a, nil
 		}
 		value, err := fetch()
-		rowErr, err := splitRowError(err)
+		rowErr, err := SplitRowError(err)
 		a := lookupResult[T]{value, rowErr}
 		if err == nil {
 			m.put(key, a)

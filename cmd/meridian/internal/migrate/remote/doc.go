@@ -1,15 +1,16 @@
 // Package remote makes a migration's calls to the source and the destination region.
 //
-// A [Region] spreads calls over a region's nodes and retries them through outages and throttling. Three implementations
-// of [migrate.Method] transfer data keys between two regions:
+// A [Service] spreads calls over the nodes of one side and retries them through outages and throttling. A [Region] is a
+// Service with Meridian's API. Four implementations of [migrate.Method] transfer data keys:
 //
 //   - [Native] works between two Meridian regions, in batches, and checks every new blob.
 //   - [Standard] uses only the public KMS API and an RSA transport key, so either side may be another service.
 //   - [Plaintext] decrypts in the source and encrypts in the destination.
+//   - [MoveIn] does so in batches for a [Source] with another API, and checks every new blob.
 //
 // Each method picks a row's target key from the row itself or from a [Mapping], and can predict a run as a [Plan].
-// Native and Standard also implement [Verifier]. A data key is in this process's memory only with Plaintext and during
-// [Standard.Verify].
+// All but Plaintext also implement [Verifier]. A data key is in this process's memory only with Plaintext and MoveIn,
+// and during [Standard.Verify].
 //
 // [Region.CheckKeys] tells a rollback whether the old blobs would still open.
 //

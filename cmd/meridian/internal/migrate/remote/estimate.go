@@ -47,6 +47,15 @@ func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
 	return e
 }
 
+// LimitRate lengthens the estimate to what a run takes that decrypts at most that many rows in a second.
+func (p *Plan) LimitRate(rows int) {
+	p.Estimate.Seconds = max(p.Estimate.Seconds, float64(p.rowsToMove())/float64(rows))
+	p.Estimate.Duration = time.Duration(p.Estimate.Seconds * float64(time.Second))
+}
+
+// rowsToMove includes the rows in Others, because a run attempts them too.
+func (p *Plan) rowsToMove() int64 { return p.Rows - p.Kept - p.Skipped - p.Failing }
+
 func (s *Standard) estimate(rows int64, trip time.Duration) Estimate {
 	return estimate(rows, 1, trip, rsaTime, len(s.to.clients), 0)
 }

@@ -6,6 +6,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // A foreign ciphertext, one created by another service, has no Meridian header, so its key is known only when that
@@ -22,12 +23,17 @@ func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *ro
 			rowfile.CodeNoBlob, "the ciphertext is Base64-encoded twice; decode it once",
 		), nil
 	}
+	if blobtext.IsVault(row.Blob) {
+		return route{}, rowfile.RowErrorf(
+			rowfile.CodeNoBlob, "the value is a ciphertext of Vault; move it with --from vault:MOUNT/KEY",
+		), nil
+	}
 	if r.headersOnly || r.from.isMeridian && r.to.isMeridian {
 		return route{}, rowErr, nil
 	}
 	hint, hinted := migrate.ForeignKeyHint(row.Blob)
 	if hinted && !r.to.isMeridian {
-		key, unknown, err := r.resolveTarget(ctx, hint)
+		key, unknown, err := r.targets.resolve(ctx, hint)
 		if err != nil {
 			return route{}, nil, err
 		}

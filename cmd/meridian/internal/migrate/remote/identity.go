@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // ErrAnotherRegion means that the endpoints configured for a region belong to a different region.
@@ -32,12 +34,17 @@ func (r *Region) Identify(ctx context.Context) error {
 	return err
 }
 
-// NewBlobBytes predicts the size of the blob that the region would give a row. Another service's blob does not reveal
-// the size of its data key, so the result is then a lower bound. It is 0 if the region is another service.
+// NewBlobBytes predicts the size of the blob that the region would give a row. Most other services' blobs do not reveal
+// the size of their data keys, so the result is then a lower bound. It is 0 if the region is another service.
 func (r *Region) NewBlobBytes(row *rowfile.Row) int {
 	const minDataKeyBytes = 16
 	if !r.isMeridian {
 		return 0
+	}
+	// A ciphertext of Vault has a nonce and a tag, unless it has the size of an RSA key.
+	const vaultOverhead = 12 + 16
+	if v, ok := blobtext.ParseVault(row.Blob); ok && !slices.Contains([]int{256, 384, 512}, v.Bytes) {
+		return crypto.BlobBytes(r.ID, max(v.Bytes-vaultOverhead, 0))
 	}
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil {

@@ -91,7 +91,7 @@ func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) 
 }
 
 // BatchSize returns the maximum number of rows in one call.
-func (n *Native) BatchSize() int { return wire.MaxRows }
+func (n *Native) BatchSize() int { return n.from.batchSize(wire.MaxRows) }
 
 // Move transfers the rows in as few calls as their size allows, and returns an outcome for each. All of its calls
 // together must finish within ten minutes.
@@ -267,6 +267,9 @@ func (t nativeTransport) params(side, region string) map[string]string {
 func (n *Native) export(
 	ctx context.Context, transport nativeTransport, rows []*rowfile.Row, results []*rowfile.Outcome, carries string,
 ) (message []byte, tags [][]byte, err error) {
+	if err := n.from.AwaitRate(ctx, len(rows)); err != nil {
+		return nil, nil, err
+	}
 	size := 2 + crypto.TransportPublicBytes
 	for _, row := range rows {
 		size += rowBytes(row)

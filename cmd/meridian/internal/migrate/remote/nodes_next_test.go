@@ -34,10 +34,9 @@ func TestNextNodeAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := testRegion(t, time.Second, "http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3")
 			var asked []int
-			err := r.tryNodes(t.Context(), func(node *client.Client) (client.Response, error) {
-				at := slices.Index(r.clients, node)
-				asked = append(asked, at)
-				return client.Response{}, c.answers[at]
+			err := r.tryNodes(t.Context(), func(node int) (string, error) {
+				asked = append(asked, node)
+				return "", c.answers[node]
 			})
 			if want := []int{0, 1, 2}[:c.asked]; !slices.Equal(asked, want) {
 				t.Errorf("asked are %v, want %v", asked, want)

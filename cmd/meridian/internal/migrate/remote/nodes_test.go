@@ -192,8 +192,8 @@ func TestNoTimeToComeLater(t *testing.T) {
 		defer cancel()
 		c.refuse = func(string, int, map[string]string) (int, string) { cancel(); return answer.status, answer.code }
 		err := testRegion(t, time.Minute, c.servers[0].URL).Call(ctx, "DescribeKey", nil, nil)
-		if rowErr, rest := splitRowError(err); rowErr != nil || !errors.Is(rest, context.Canceled) {
-			t.Errorf("%v: splitRowError() returned %v, %v; want context.Canceled and no error", answer, rowErr, rest)
+		if rowErr, rest := SplitRowError(err); rowErr != nil || !errors.Is(rest, context.Canceled) {
+			t.Errorf("%v: SplitRowError() returned %v, %v; want context.Canceled and no error", answer, rowErr, rest)
 		}
 	}
 }

@@ -67,10 +67,36 @@ func OldKeys(log undo.File, groups []journal.GroupCount) ([]*OldKey, error) {
 // CheckKeys asks the region whether it would decrypt under each key version, and stores the result in Unusable or
 // Unchecked. It decrypts nothing. An error means that the region did not respond, or does not accept the access key.
 func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
+	return checkKeys(ctx, keys, r.checkKey)
+}
+
+// CheckSourceKeys is [Region.CheckKeys] for an external source.
+func CheckSourceKeys(ctx context.Context, source Source, keys []*OldKey) error {
+	return checkKeys(ctx, keys, func(ctx context.Context, k *OldKey) error {
+		return source.CheckKey(ctx, SourceKey{Name: k.Key, Version: k.Version})
+	})
+}
+
+// checkKeys calls check for each key that is known, and stores an error that concerns only that key in the key.
+func checkKeys(ctx context.Context, keys []*OldKey, check func(context.Context, *OldKey) error) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(migrate.DefaultParallel)
 	for _, k := range keys {
-		calls.Go(func() error { return r.checkKey(ctx, k) })
+		if k.Key == "" {
+			k.Unchecked = "the source has not revealed the key"
+			continue
+		}
+		calls.Go(func() error {
+			rowErr, err := SplitRowError(check(ctx, k))
+			switch {
+			case rowErr == nil:
+			case isDenied(rowErr):
+				k.Unchecked = rowErr.Error()
+			default:
+				k.Unusable = rowErr.Error()
+			}
+			return err
+		})
 	}
 	return calls.Wait()
 }
@@ -78,10 +104,6 @@ func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
 // checkKey prefers a dry run of Decrypt, which makes all checks of the real call. A caller that may not decrypt gets
 // the descriptions of the key and its version instead. So does another service, which might ignore DryRun.
 func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
-	if k.Key == "" {
-		k.Unchecked = "the source has not revealed the key"
-		return nil
-	}
 	var err error
 	canTry := r.isMeridian && k.blob != nil
 	if canTry {
@@ -89,14 +111,6 @@ func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
 	}
 	if !canTry || isForbidden(err) {
 		err = r.describeOldKey(ctx, k)
-	}
-	rowErr, err := splitRowError(err)
-	switch {
-	case rowErr == nil:
-	case kms.IsPermissionCode(rowErr.Code):
-		k.Unchecked = rowErr.Error()
-	default:
-		k.Unusable = rowErr.Error()
 	}
 	return err
 }
@@ -121,6 +135,11 @@ func (r *Region) describeOldKey(ctx context.Context, k *OldKey) error {
 
 // isForbidden reports whether the caller lacks a permission.
 func isForbidden(err error) bool {
-	rowErr, _ := splitRowError(err)
-	return rowErr != nil && kms.IsPermissionCode(rowErr.Code)
+	rowErr, _ := SplitRowError(err)
+	return rowErr != nil && isDenied(rowErr)
+}
+
+// isDenied reports whether a row has failed because the caller lacks a permission.
+func isDenied(rowErr *rowfile.RowError) bool {
+	return rowErr.Code == CodeDenied || kms.IsPermissionCode(rowErr.Code)
 }

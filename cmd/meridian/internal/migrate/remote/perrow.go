@@ -64,6 +64,9 @@ func moveOne(
 		o.Status = rowfile.Kept
 		return o, nil, nil
 	}
+	if err := router.from.AwaitRate(ctx, 1); err != nil {
+		return o, nil, err
+	}
 	exported, rowErr, err := m.exportKey(ctx, row)
 	defer exported.plaintext.Wipe()
 	if rowErr != nil || err != nil {

@@ -46,7 +46,7 @@ func (p *Plaintext) exportKey(ctx context.Context, row *rowfile.Row) (exportedKe
 		KeyId, KeyVersionId string
 	}
 	err := p.from.Call(ctx, protocol.ActionDecrypt, decryptParams(row), &decrypted)
-	rowErr, err := splitRowError(err)
+	rowErr, err := SplitRowError(err)
 	if err == nil && rowErr == nil && len(decrypted.Plaintext) == 0 {
 		err = fmt.Errorf("%s: Decrypt returned no plaintext", p.from.ID)
 	}
@@ -80,7 +80,7 @@ func (p *Plaintext) wrapKey(
 	err := p.to.callSecret(
 		ctx, protocol.ActionEncrypt, encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp,
 	)
-	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+	if rowErr, err := SplitRowError(err); rowErr != nil || err != nil {
 		return wrappedKey{}, rowErr, err
 	}
 	if len(resp.CiphertextBlob) == 0 {

@@ -41,7 +41,7 @@ type Plan struct {
 	Estimate Estimate `json:"estimate"` // for moving the remaining rows
 
 	method             planner
-	routes             *router
+	routes             planRoutes
 	groups             map[string]*Group
 	samples            map[sampleKey]*sample
 	trip               time.Duration               // the longest pair of dry runs
@@ -74,6 +74,15 @@ type planner interface {
 	estimate(rows int64, trip time.Duration) Estimate
 }
 
+// planRoutes finds the routes of rows for a plan.
+type planRoutes interface {
+	routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupResult[route], error)
+	// describeSource describes a key of the source. Its errors are for [SplitRowError].
+	describeSource(ctx context.Context, key string) (Key, error)
+	// lookupCount approximates the calls made to find the routes so far.
+	lookupCount() int64
+}
+
 // Plan groups the rows by source and target key, and checks each group with a dry run in both regions. If each is not
 // nil, it receives the failures and the plan lists none. The rows of a group with a Problem are only counted: each does
 // not receive them. An error from each stops the planning.
@@ -83,7 +92,7 @@ func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(jour
 
 // planRows implements Plan for all transfer methods.
 func planRows(
-	ctx context.Context, method planner, router *router, rows rowfile.Format, each func(journal.Failure) error,
+	ctx context.Context, method planner, router planRoutes, rows rowfile.Format, each func(journal.Failure) error,
 ) (*Plan, error) {
 	p := &Plan{
 		method: method, routes: router, groups: map[string]*Group{}, samples: map[sampleKey]*sample{}, each: each,
@@ -107,9 +116,7 @@ func planRows(
 		p.trip = max(p.trip, g.trip)
 		p.Groups = append(p.Groups, *g)
 	}
-	// The estimate includes the rows in Others, because a run attempts them too.
-	toMove := p.Rows - p.Kept - p.Skipped - p.Failing
-	p.Estimate = method.estimate(toMove, p.trip).withLookups(router.lookupCount(), p.trip)
+	p.Estimate = method.estimate(p.rowsToMove(), p.trip).withLookups(router.lookupCount(), p.trip)
 	return p, nil
 }
 
@@ -248,7 +255,7 @@ func (p *Plan) checkGroup(ctx context.Context, g *Group, row *rowfile.Row, rt ro
 	g.Target = rt.target
 	g.To = rt.name
 	if g.Source != "" {
-		k, err := p.routes.from.Key(ctx, g.Source)
+		k, err := p.routes.describeSource(ctx, g.Source)
 		if err != nil {
 			return g.reject(err)
 		}
@@ -270,7 +277,7 @@ func (p *Plan) checkGroup(ctx context.Context, g *Group, row *rowfile.Row, rt ro
 
 // reject records a row error as the problem of the whole group. Any other error is returned and stops the planning.
 func (g *Group) reject(err error) error {
-	rowErr, err := splitRowError(err)
+	rowErr, err := SplitRowError(err)
 	if rowErr != nil {
 		g.Problem = rowErr.Error()
 		g.rowErr = rowErr

@@ -9,11 +9,16 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto/blobtext"
 )
 
 // sampleKey identifies the rows of a group whose encryption contexts have the same names. A missing or wrong context
 // normally affects all of them alike.
-type sampleKey struct{ group, names string }
+type sampleKey struct {
+	group, names string
+	// size is that of a ciphertext of Vault. It tells the plaintexts apart that are empty or too large.
+	size int
+}
 
 // sample is the result of decrypting the first rows with one sampleKey.
 type sample struct {
@@ -62,6 +67,9 @@ func (p *Plan) sampleOf(row *rowfile.Row, found lookupResult[route]) *sample {
 	for _, pair := range row.Context.Pairs() {
 		key.names += pair.Name + "\x00"
 	}
+	if v, ok := blobtext.ParseVault(row.Blob); ok {
+		key.size = v.Bytes
+	}
 	if p.samples[key] == nil && len(p.samples) < journal.MaxGroups {
 		p.samples[key] = &sample{}
 	}
@@ -79,6 +87,10 @@ func (p *Plan) addToSample(ctx context.Context, s *sample, row *rowfile.Row) err
 		return err
 	}
 	s.failures++
+	if rowErr.Code == rowfile.CodeEmpty || rowErr.Code == rowfile.CodeTooLarge {
+		s.rowErr = rowErr
+		return nil
+	}
 	hint := "check the row's encryption context"
 	if row.Context.Empty() {
 		hint = "the row has no encryption context, and may need one"
@@ -88,7 +100,7 @@ func (p *Plan) addToSample(ctx context.Context, s *sample, row *rowfile.Row) err
 }
 
 func (n *Native) tryDecrypt(ctx context.Context, row *rowfile.Row) (*rowfile.RowError, error) {
-	rejected, err := n.decrypt(ctx, n.from, []*rowfile.Row{row})
+	rejected, err := n.decrypt(ctx, sideSource, []*rowfile.Row{row})
 	if err != nil {
 		return nil, err
 	}

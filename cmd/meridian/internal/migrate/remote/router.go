@@ -19,6 +19,7 @@ import (
 type router struct {
 	from, to *Region
 	mapping  Mapping
+	targets  targetKeys
 	// headersOnly rejects blobs that have no Meridian header.
 	headersOnly bool
 	// allowsText accepts blobs that hold a text rather than a data key. No region exports those; only Decrypt returns
@@ -27,13 +28,12 @@ type router struct {
 
 	cache   boundedCache[routeKey, lookupResult[route]]
 	sources lookupCache[string]   // source key id -> target name from the mapping; empty if no rule matches
-	targets lookupCache[string]   // target name -> destination key id
 	hints   lookupCache[struct{}] // key ids found at the start of foreign blobs
 	shared  lookupCache[bool]     // key id of another region's blob -> whether the source holds that key too
 }
 
 func newRouter(from, to *Region, mapping Mapping) *router {
-	return &router{from: from, to: to, mapping: mapping}
+	return &router{from: from, to: to, mapping: mapping, targets: targetKeys{region: to}}
 }
 
 // lookupCount returns the number of cached lookups, which approximates the calls made to find the routes so far.
@@ -223,13 +223,7 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 			return found, rowErr, err
 		}
 	}
-	if len(name) > maxKeyNameBytes {
-		return found, rowfile.RowErrorf(
-			rowfile.CodeNoTarget,
-			"the destination key name is invalid: a key name has at most %d bytes", maxKeyNameBytes,
-		), nil
-	}
-	target, rowErr, err := r.resolveTarget(ctx, name)
+	target, rowErr, err := r.targets.resolve(ctx, name)
 	if rowErr != nil || err != nil {
 		return found, rowErr, err
 	}
@@ -291,31 +285,53 @@ func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (str
 		if ref.region == r.to.ID {
 			return ref.key, nil, nil
 		}
-		rowErr = rowfile.RowErrorf(
-			rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s", ref.key,
-		)
+		rowErr = errUnmapped(ref.key)
 	}
 	return name, rowErr, err
 }
 
-// resolveTarget returns the id of the destination key with the given name.
-func (r *router) resolveTarget(ctx context.Context, name string) (string, *rowfile.RowError, error) {
-	find := func() (string, error) {
-		k, err := r.to.describeKey(ctx, name)
-		return k.ID, err
-	}
-	if len(name) > maxCachedNameBytes {
-		id, err := find()
-		rowErr, err := splitRowError(err)
-		return id, rowErr, err
-	}
-	return r.targets.lookup(name, find)
+// errUnmapped returns the error of a row that has no destination key.
+func errUnmapped(key string) *rowfile.RowError {
+	return rowfile.RowErrorf(rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s", key)
 }
 
-// splitRowError separates an API error that concerns one row from an error that must stop the run. Status 400, 403, 404
+// targetKeys looks up the keys of the destination.
+type targetKeys struct {
+	region              *Region
+	lookupCache[string] // name -> key id
+}
+
+// resolve returns the id of the destination key with the given name.
+func (t *targetKeys) resolve(ctx context.Context, name string) (string, *rowfile.RowError, error) {
+	find := func() (string, error) {
+		k, err := t.region.describeKey(ctx, name)
+		return k.ID, err
+	}
+	switch {
+	case len(name) > maxKeyNameBytes:
+		return "", rowfile.RowErrorf(
+			rowfile.CodeNoTarget, "the destination key name is invalid: a key name has at most %d bytes", maxKeyNameBytes,
+		), nil
+	case len(name) > maxCachedNameBytes:
+		id, err := find()
+		rowErr, err := SplitRowError(err)
+		return id, rowErr, err
+	}
+	return t.lookup(name, find)
+}
+
+// describeSource implements [planRoutes].
+func (r *router) describeSource(ctx context.Context, key string) (Key, error) {
+	return r.from.Key(ctx, key)
+}
+
+// SplitRowError separates an API error that concerns one row from an error that must stop the run. Status 400, 403, 404
 // and 409 fail only the row, even for a missing permission. The exceptions are errors that every row would get: a bad
 // access key, token, signature or timestamp, an unknown action, and a region that does not allow exports.
-func splitRowError(err error) (*rowfile.RowError, error) {
+func SplitRowError(err error) (*rowfile.RowError, error) {
+	if rowErr, ok := errors.AsType[*rowfile.RowError](err); ok {
+		return rowErr, nil
+	}
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {
 		return nil, err

@@ -93,7 +93,7 @@ func (s *Standard) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Out
 func (s *Standard) exportKey(ctx context.Context, row *rowfile.Row) (exportedKey, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey, KeyId, KeyVersionId string }
 	err := s.from.Call(ctx, protocol.ActionExportDataKey, exportParams(row, s.transport.public), &exported)
-	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+	if rowErr, err := SplitRowError(err); rowErr != nil || err != nil {
 		return exportedKey{}, cmp.Or(s.checkSize(row), rowErr), err
 	}
 	return exportedKey{
@@ -115,7 +115,7 @@ func (s *Standard) wrapKey(
 ) (wrappedKey, *rowfile.RowError, error) {
 	var resp struct{ CiphertextBlob, KeyId, KeyVersionId string }
 	err := s.to.Call(ctx, protocol.ActionReEncrypt, s.reEncryptParams(o.exported, row, target), &resp)
-	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+	if rowErr, err := SplitRowError(err); rowErr != nil || err != nil {
 		return wrappedKey{}, rowErr, err
 	}
 	blob, err := base64.StdEncoding.DecodeString(resp.CiphertextBlob)

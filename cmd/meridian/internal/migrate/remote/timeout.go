@@ -48,9 +48,17 @@ type NoResponseError struct {
 	Last      error // the last attempt's error; nil if no attempt has finished
 }
 
+// Subject names the side that did not respond.
+func (e *NoResponseError) Subject() string {
+	if IsExternal(e.Region) {
+		return e.Region
+	}
+	return "region " + e.Region
+}
+
 func (e *NoResponseError) Error() string {
 	text := fmt.Sprintf(
-		"region %s did not respond for %s; tried %s", e.Region, e.Waited.Round(time.Second),
+		"%s did not respond for %s; tried %s", e.Subject(), e.Waited.Round(time.Second),
 		strings.Join(e.Endpoints, ", "),
 	)
 	if e.Last != nil {
@@ -106,7 +114,7 @@ func (s *liveness) shouldWarn(now time.Time, delay time.Duration) (warn bool, ag
 
 // callWatchdog holds the timers that warn about a slow call and eventually cancel it.
 type callWatchdog struct {
-	region  *Region
+	region  *Service
 	started time.Time
 	cancel  context.CancelCauseFunc
 
@@ -117,13 +125,13 @@ type callWatchdog struct {
 
 // startWatchdog starts the timers for a call. The returned context is canceled when the call has waited too long. The
 // caller must call stop on the watchdog.
-func (r *Region) startWatchdog(ctx context.Context) (context.Context, *callWatchdog) {
+func (s *Service) startWatchdog(ctx context.Context) (context.Context, *callWatchdog) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	w := &callWatchdog{region: r, started: time.Now(), cancel: cancel}
-	w.after(r.timeouts.warning, w.warn)
-	w.after(r.timeouts.row, func() { cancel(errTimedOut) })
-	w.after(r.StartTimeout, func() {
-		if responded, _ := r.liveness.status(); !responded {
+	w := &callWatchdog{region: s, started: time.Now(), cancel: cancel}
+	w.after(s.timeouts.warning, w.warn)
+	w.after(s.timeouts.row, func() { cancel(errTimedOut) })
+	w.after(s.StartTimeout, func() {
+		if responded, _ := s.liveness.status(); !responded {
 			cancel(errTimedOut)
 		}
 	})

@@ -82,8 +82,8 @@ func TestRegionThatSaysLater(t *testing.T) {
 	r := testRegion(t, time.Minute, c.servers[0].URL)
 	r.StartTimeout = 300 * time.Millisecond
 	err := r.Call(t.Context(), "DescribeKey", nil, nil)
-	if rowErr, rest := splitRowError(err); rowErr != nil || !errors.As(rest, new(*NoResponseError)) {
-		t.Errorf("splitRowError() returned %v, %v; want an error of type *NoResponseError and no error", rowErr, rest)
+	if rowErr, rest := SplitRowError(err); rowErr != nil || !errors.As(rest, new(*NoResponseError)) {
+		t.Errorf("SplitRowError() returned %v, %v; want an error of type *NoResponseError and no error", rowErr, rest)
 	}
 }
 

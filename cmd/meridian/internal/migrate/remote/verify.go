@@ -2,11 +2,13 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -51,14 +53,61 @@ type Verifier interface {
 	Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error)
 }
 
+// side says which side of a migration decrypts a row.
+type side int
+
+const (
+	sideNeither side = iota // a third region, or unknown
+	sideSource
+	sideDestination
+)
+
 // verifyCollector collects the results of concurrent workers.
 type verifyCollector struct {
 	mu     sync.Mutex
 	result Verification
-	router *router
-	// decrypt has a region decrypt rows without revealing their data keys, and returns an error or nil for each.
-	decrypt  func(ctx context.Context, r *Region, rows []*rowfile.Row) ([]*rowfile.RowError, error)
-	replaced map[*Region]*pairChunk // rows that wait for decrypt
+	// sideOf returns the side that should decrypt a valid row.
+	sideOf func(context.Context, *rowfile.Row) (side, *rowfile.RowError, error)
+	// decrypt has a side decrypt rows, and returns an error or nil for each.
+	decrypt  func(ctx context.Context, s side, rows []*rowfile.Row) ([]*rowfile.RowError, error)
+	replaced map[side]*pairChunk // rows that wait for decrypt
+}
+
+// compareInChunks calls compare for chunks of the moved rows that choose selects, on up to workers goroutines. compare
+// returns an error for each pair, or nil where the data keys are equal. fits says whether a chunk has room for a pair.
+func (v *verifyCollector) compareInChunks(
+	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
+	fits func(c *pairChunk, before, after *rowfile.Row) bool,
+	compare func(context.Context, pairChunk) ([]*rowfile.RowError, error),
+) (*Verification, error) {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(max(workers, 1))
+	var next pairChunk
+	start := func() {
+		chunk := next
+		next = pairChunk{}
+		group.Go(func() error {
+			found, err := compare(ctx, chunk)
+			for i, rowErr := range found {
+				v.record(chunk.before[i], rowErr)
+			}
+			return err
+		})
+	}
+	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
+		if !fits(&next, before, after) {
+			start()
+		}
+		next.add(before, after)
+		return ctx.Err()
+	})
+	if readErr == nil && len(next.before) > 0 {
+		start()
+	}
+	if err := errors.Join(group.Wait(), readErr); err != nil {
+		return nil, err
+	}
+	return &v.result, nil
 }
 
 // forEachMoved counts all pairs, and calls compare for each moved row that choose selects. A row counts as moved if it
@@ -67,7 +116,7 @@ type verifyCollector struct {
 func (v *verifyCollector) forEachMoved(
 	ctx context.Context, pairs migrate.Pairs, choose func() bool, compare func(before, after *rowfile.Row) error,
 ) error {
-	v.replaced = map[*Region]*pairChunk{}
+	v.replaced = map[side]*pairChunk{}
 	for {
 		before, after, err := pairs.Next(ctx)
 		if err == io.EOF {
@@ -108,51 +157,55 @@ func isReverted(row *rowfile.Row) bool { return row.Err != nil && row.Err.Code =
 // addReplaced checks a moved row that holds another writer's value. There is no data key to compare it with, but it
 // must be a ciphertext that opens. A ciphertext of a third region is only counted.
 func (v *verifyCollector) addReplaced(ctx context.Context, row *rowfile.Row) error {
-	region, rowErr := v.router.regionOf(row)
+	if row.Err != nil {
+		v.recordUnreadable(row, row.Err)
+		return nil
+	}
+	s, rowErr, err := v.sideOf(ctx, row)
 	switch {
+	case err != nil:
+		return err
 	case rowErr != nil:
 		v.recordUnreadable(row, rowErr)
 		return nil
-	case region == nil:
-		v.countReplaced(region)
+	case s == sideNeither:
+		v.countReplaced(s)
 		return nil
-	case v.replaced[region] != nil && !v.replaced[region].fits(row, row):
-		if err := v.decryptReplaced(ctx, region); err != nil {
+	case v.replaced[s] != nil && !v.replaced[s].fits(row, row):
+		if err := v.decryptReplaced(ctx, s); err != nil {
 			return err
 		}
 	}
-	if v.replaced[region] == nil {
-		v.replaced[region] = &pairChunk{}
+	if v.replaced[s] == nil {
+		v.replaced[s] = &pairChunk{}
 	}
-	v.replaced[region].add(row, row)
+	v.replaced[s].add(row, row)
 	return nil
 }
 
-// regionOf returns the side of the migration that should decrypt a row, or nil if that is neither side or is unknown.
-func (r *router) regionOf(row *rowfile.Row) (*Region, *rowfile.RowError) {
+// sideOf returns the side of the migration that should decrypt a row.
+func (r *router) sideOf(_ context.Context, row *rowfile.Row) (side, *rowfile.RowError, error) {
 	blob, err := crypto.ParseBlob(row.Blob)
 	switch {
-	case row.Err != nil:
-		return nil, row.Err
 	case err == nil && blob.Region == r.from.ID, err != nil && !r.from.isMeridian && r.to.isMeridian:
-		return r.from, nil
+		return sideSource, nil, nil
 	case err == nil && blob.Region == r.to.ID, err != nil && r.from.isMeridian && !r.to.isMeridian:
-		return r.to, nil
+		return sideDestination, nil, nil
 	case err != nil && r.from.isMeridian:
-		return nil, rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a Meridian ciphertext")
+		return sideNeither, rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a Meridian ciphertext"), nil
 	}
-	return nil, nil
+	return sideNeither, nil, nil
 }
 
-// decryptReplaced has a region decrypt the replaced rows that wait for it. A row that the region may not or cannot
-// process for this caller says nothing about its ciphertext, and is only counted.
-func (v *verifyCollector) decryptReplaced(ctx context.Context, region *Region) error {
-	c := v.replaced[region]
-	delete(v.replaced, region)
-	found, err := v.decrypt(ctx, region, c.after)
+// decryptReplaced has a side decrypt the replaced rows that wait for it. A row that the side may not or cannot process
+// for this caller says nothing about its ciphertext, and is only counted.
+func (v *verifyCollector) decryptReplaced(ctx context.Context, s side) error {
+	c := v.replaced[s]
+	delete(v.replaced, s)
+	found, err := v.decrypt(ctx, s, c.after)
 	for i, rowErr := range found {
-		if rowErr == nil || kms.IsPermissionCode(rowErr.Code) || rowErr.Code == protocol.CodeUnsupportedOperation {
-			v.countReplaced(region)
+		if rowErr == nil || isDenied(rowErr) || rowErr.Code == protocol.CodeUnsupportedOperation {
+			v.countReplaced(s)
 		} else {
 			v.recordUnreadable(c.after[i], rowErr)
 		}
@@ -161,16 +214,16 @@ func (v *verifyCollector) decryptReplaced(ctx context.Context, region *Region) e
 }
 
 func (v *verifyCollector) decryptAllReplaced(ctx context.Context) error {
-	for region := range v.replaced {
-		if err := v.decryptReplaced(ctx, region); err != nil {
+	for s := range v.replaced {
+		if err := v.decryptReplaced(ctx, s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *verifyCollector) countReplaced(region *Region) {
-	if region == v.router.from {
+func (v *verifyCollector) countReplaced(s side) {
+	if s == sideSource {
 		v.result.Skipped.ReplacedUnderSource++
 	} else {
 		v.result.Skipped.Replaced++

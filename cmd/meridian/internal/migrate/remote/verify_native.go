@@ -2,9 +2,6 @@ package remote
 
 import (
 	"context"
-	"errors"
-
-	"golang.org/x/sync/errgroup"
 
 	wire "meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
@@ -18,46 +15,14 @@ import (
 func (n *Native) Verify(
 	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
 ) (*Verification, error) {
-	v := &nativeVerifier{method: n, verifyCollector: verifyCollector{router: n.router, decrypt: n.decrypt}}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(max(workers, 1))
-	var next pairChunk
-	start := func() {
-		chunk := next
-		next = pairChunk{}
-		group.Go(func() error { return v.compareChunk(ctx, chunk) })
-	}
-	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
-		if !isBlob(before) || !isBlob(after) {
-			v.record(before, rowfile.RowErrorf(
-				rowfile.CodeNoBlob, "the old or the new value is not a Meridian ciphertext",
-			))
-			return nil
-		}
-		if !next.fits(before, after) {
-			start()
-		}
-		next.add(before, after)
-		return ctx.Err()
-	})
-	if readErr == nil && len(next.before) > 0 {
-		start()
-	}
-	if err := errors.Join(group.Wait(), readErr); err != nil {
-		return nil, err
-	}
-	return &v.result, nil
+	v := &verifyCollector{sideOf: n.sideOf, decrypt: n.decrypt}
+	return v.compareInChunks(ctx, pairs, choose, workers, (*pairChunk).fits, n.compareChunk)
 }
 
 // isBlob reports whether a row holds a well-formed Meridian blob. Anything else might be too long for a request.
 func isBlob(row *rowfile.Row) bool {
 	_, err := crypto.ParseBlob(row.Blob)
 	return err == nil
-}
-
-type nativeVerifier struct {
-	verifyCollector
-	method *Native
 }
 
 // pairChunk holds the pairs that are verified with one call to each region.
@@ -78,20 +43,29 @@ func (c *pairChunk) add(before, after *rowfile.Row) {
 	c.bytes += max(rowBytes(before), rowBytes(after))
 }
 
-// compareChunk compares the tags of a chunk's data keys and records the results. The chunk must not be empty.
-func (v *nativeVerifier) compareChunk(ctx context.Context, c pairChunk) error {
-	var found []*rowfile.RowError
-	err := v.method.withTransportKey(ctx, func(t nativeTransport) (err error) {
-		found, err = v.method.compareTags(ctx, t, c)
+// compareChunk returns an error for each pair of a chunk, or nil where the tags of its data keys match.
+func (n *Native) compareChunk(ctx context.Context, c pairChunk) ([]*rowfile.RowError, error) {
+	found := make([]*rowfile.RowError, len(c.before))
+	var blobs pairChunk
+	var sent []int
+	for i, before := range c.before {
+		if isBlob(before) && isBlob(c.after[i]) {
+			blobs.add(before, c.after[i])
+			sent = append(sent, i)
+		} else {
+			found[i] = rowfile.RowErrorf(rowfile.CodeNoBlob, "the old or the new value is not a Meridian ciphertext")
+		}
+	}
+	if len(sent) == 0 {
+		return found, nil
+	}
+	return found, n.withTransportKey(ctx, func(t nativeTransport) error {
+		compared, err := n.compareTags(ctx, t, blobs)
+		for at, rowErr := range compared {
+			found[sent[at]] = rowErr
+		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	for i, rowErr := range found {
-		v.record(c.before[i], rowErr)
-	}
-	return nil
 }
 
 // compareTags returns an error for each pair of a chunk, or nil where the tags match.
@@ -165,10 +139,10 @@ func (n *Native) destinationTags(
 
 // decrypt has one of the two regions decrypt rows, by asking for their tags. It returns an error or nil for each row.
 func (n *Native) decrypt(
-	ctx context.Context, r *Region, rows []*rowfile.Row,
+	ctx context.Context, s side, rows []*rowfile.Row,
 ) (rejected []*rowfile.RowError, err error) {
 	err = n.withTransportKey(ctx, func(t nativeTransport) error {
-		if r == n.from {
+		if s == sideSource {
 			_, _, rejected, err = n.sourceTags(ctx, t, rows)
 			return err
 		}

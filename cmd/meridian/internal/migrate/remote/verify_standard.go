@@ -33,7 +33,7 @@ func (s *Standard) Verify(
 		return nil, err
 	}
 	v := &standardVerifier{method: s, pair: pair, public: base64.StdEncoding.EncodeToString(der)}
-	v.verifyCollector = verifyCollector{router: s.router, decrypt: v.decryptEach}
+	v.verifyCollector = verifyCollector{sideOf: s.sideOf, decrypt: v.decryptEach}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
@@ -55,6 +55,9 @@ type standardVerifier struct {
 
 // compare fetches the data keys of a row's old and new blob and records whether they are equal.
 func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.Row) error {
+	if err := v.method.from.AwaitRate(ctx, 1); err != nil {
+		return err
+	}
 	oldKey, rowErr, err := v.fetchDataKey(ctx, v.method.from, before)
 	defer oldKey.Wipe()
 	var newKey crypto.Secret
@@ -74,15 +77,19 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 
 // decryptEach has a region decrypt rows, by asking it to export their data keys. It returns an error or nil for each.
 func (v *standardVerifier) decryptEach(
-	ctx context.Context, r *Region, rows []*rowfile.Row,
+	ctx context.Context, s side, rows []*rowfile.Row,
 ) ([]*rowfile.RowError, error) {
+	r := v.method.to
+	if s == sideSource {
+		r = v.method.from
+	}
 	rejected := make([]*rowfile.RowError, len(rows))
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(migrate.DefaultParallel)
 	for i, row := range rows {
 		calls.Go(func() (err error) {
 			err = r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), nil)
-			rejected[i], err = splitRowError(err)
+			rejected[i], err = SplitRowError(err)
 			return err
 		})
 	}
@@ -99,7 +106,7 @@ func (v *standardVerifier) fetchDataKey(
 ) (crypto.Secret, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey string }
 	err := r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), &exported)
-	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+	if rowErr, err := SplitRowError(err); rowErr != nil || err != nil {
 		return nil, rowErr, err
 	}
 	ciphertext, err := base64.StdEncoding.DecodeString(exported.ExportedDataKey)

@@ -59,7 +59,7 @@ func (r Report) summaryRows() [][]string {
 	}
 	if r.Exposures.Times > 0 {
 		outside += fmt.Sprintf(
-			"; yes during verify --open, which held them in plaintext in its memory: started %s "+
+			"; yes during verify, which held them in plaintext in its memory: started %s "+
 				"times, most recently at %s",
 			formatCount(r.Exposures.Times), formatTime(r.Exposures.Last),
 		)

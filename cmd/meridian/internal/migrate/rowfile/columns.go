@@ -9,6 +9,9 @@ import (
 type Columns struct {
 	ID, Blob, Context, To string
 	ContextTo             string // the encryption context for the new blob
+	SourceKey             string // optional: the key of a ciphertext of Vault or AWS
+	// AssociatedData is set only for rows from Vault. Context can then hold Vault's context, too. See [VaultContext].
+	AssociatedData string
 	// NewContexts adds a context column to the output if the input has none, because rules may give rows a context.
 	NewContexts bool
 	// Numbered adds an input_row column with each row's number in the input, for an output in a different order.
@@ -27,6 +30,7 @@ type namedRole struct {
 func (c *Columns) namedRoles() []namedRole {
 	all := []namedRole{
 		{c.Blob, roleBlob}, {c.ID, roleID}, {c.Context, roleContext}, {c.ContextTo, roleContextTo}, {c.To, roleTo},
+		{c.SourceKey, roleSourceKey}, {c.AssociatedData, roleAssociatedData},
 	}
 	return slices.DeleteFunc(all, func(n namedRole) bool { return n.name == "" })
 }
@@ -61,6 +65,8 @@ const (
 	roleNumber
 	roleFallbackFrom // columns with the fallback names
 	roleFallbackStatus
+	roleSourceKey
+	roleAssociatedData
 	numRoles = iota // the number of roles
 )
 
@@ -89,6 +95,11 @@ func (c *Columns) role(name string) columnRole {
 		return roleFallbackFrom
 	case fallbackStatus:
 		return roleFallbackStatus
+	case "": // the next two names are usually empty
+	case c.SourceKey:
+		return roleSourceKey
+	case c.AssociatedData:
+		return roleAssociatedData
 	}
 	return roleNone
 }

@@ -133,6 +133,7 @@ func (c *CSV) isBlank(rec *record) bool {
 
 // parse fills in the row from the columns that have a role. An invalid value sets row.Err. The record must be complete.
 func (c *CSV) parse(row *Row, rec *record) {
+	var vault vaultFields
 	for i, role := range c.roles {
 		if role == roleNone {
 			continue
@@ -149,7 +150,11 @@ func (c *CSV) parse(row *Row, rec *record) {
 				row.decodeBlob(&c.text, &c.blobs, value)
 			}
 		case roleContext:
-			row.ReadContext(value)
+			vault.readContext(row, &c.columns, value, true)
+		case roleAssociatedData:
+			vault.associatedData = string(value)
+		case roleSourceKey:
+			row.SourceKey = string(value)
 		case roleContextTo:
 			if len(value) > 0 {
 				row.setTarget(value)
@@ -158,6 +163,7 @@ func (c *CSV) parse(row *Row, rec *record) {
 			row.setInputRow(value)
 		}
 	}
+	vault.addTo(row)
 }
 
 // AppendRow appends the row with its outcome to dst. A malformed row is copied unchanged. The row must come from this
@@ -193,7 +199,7 @@ func (c *CSV) appendOutputValue(dst []byte, role columnRole, row *Row, o *Outcom
 		return c.appendValue(dst, string(o.Status), quoted)
 	case role == roleNumber:
 		return c.appendValue(dst, strconv.FormatInt(row.Number, 10), quoted)
-	case o.Status != Moved, role == roleContext && !row.ChangesContext():
+	case o.Status != Moved, role == roleContext && !row.rewritesContext():
 		return append(dst, original...)
 	case role == roleContext:
 		return c.appendValue(dst, ContextJSON(row.TargetContext()), quoted)

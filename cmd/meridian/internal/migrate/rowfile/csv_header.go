@@ -124,7 +124,9 @@ func (c *CSV) UseLegacyLayout() {
 // are those of the from and status columns.
 func (c *CSV) placeOutputColumns(names [2]string) {
 	var always []namedRole
-	if !slices.Contains(c.roles, roleContext) && (c.columns.NewContexts || slices.Contains(c.roles, roleContextTo)) {
+	getsContexts := c.columns.NewContexts || slices.Contains(c.roles, roleContextTo) ||
+		slices.Contains(c.roles, roleAssociatedData)
+	if getsContexts && !slices.Contains(c.roles, roleContext) {
 		always = append(always, namedRole{c.columns.Context, roleContext})
 	}
 	always = append(always, namedRole{names[0], roleFrom}, namedRole{names[1], roleStatus})
@@ -211,7 +213,8 @@ func isOutcome(from, status string) bool {
 		return false
 	}
 	parts := strings.Split(from, "/")
-	return from == "" || len(parts) == 3 && isKeyID(parts[1])
+	isExternal := len(parts) > 1 && (strings.HasPrefix(from, VaultPrefix) || strings.HasPrefix(from, AWSPrefix))
+	return from == "" || isExternal || len(parts) == 3 && isKeyID(parts[1])
 }
 
 func isKeyID(text string) bool {

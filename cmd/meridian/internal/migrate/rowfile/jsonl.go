@@ -44,6 +44,7 @@ type JSONLines struct {
 
 	object       object
 	inexactRoles map[string]columnRole // cache for inexactRole
+	vault        vaultFields           // of the row that is being parsed
 	blobs        blobtext.Column
 	text         arena
 	rows         []jsonRow // preallocated
@@ -134,7 +135,9 @@ func (j *JSONLines) parse(r *jsonRow) {
 	}
 	r.parsed = len(j.object.fields) > 0
 	r.end = j.object.end
+	j.vault = vaultFields{}
 	j.parseFields(r)
+	j.vault.addTo(&r.row)
 	r.useFallback = (r.from[0] != span{} || r.status[0] != span{}) && !r.isOutcome()
 	if r.blob == (span{}) {
 		r.row.rejectMissingBlob(j.columns.Blob)
@@ -254,15 +257,15 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 	case roleContext:
 		r.context = at
 		r.quoted = m.value[0] == '"'
-		row.ReadContext(m.context())
+		j.vault.readContext(row, &j.columns, m.context(), r.quoted)
+	case roleAssociatedData:
+		j.vault.associatedData = row.optionalString(m, j.columns.AssociatedData)
+	case roleSourceKey:
+		row.SourceKey = row.optionalString(m, j.columns.SourceKey)
 	case roleContextTo:
 		row.setTarget(m.context())
 	case roleTo:
-		if text, ok := m.text(); ok {
-			row.To = string(text)
-		} else if string(m.value) != "null" {
-			row.Reject(CodeSyntax, "%q is not a string", j.columns.To)
-		}
+		row.To = row.optionalString(m, j.columns.To)
 	case roleFrom:
 		r.from[0] = at
 	case roleStatus:
@@ -275,6 +278,15 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		r.number = at
 		row.setInputRow(m.value)
 	}
+}
+
+// optionalString returns the value of a field that is a string or null. Any other type rejects the row.
+func (r *Row) optionalString(m jsonField, name string) string {
+	text, ok := m.text()
+	if !ok && string(m.value) != "null" {
+		r.Reject(CodeSyntax, "%q is not a string", name)
+	}
+	return string(text)
 }
 
 // decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding. It rejects the row if the
@@ -341,7 +353,7 @@ func (j *JSONLines) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
 	newContext := false
 	if o.Status == Moved {
 		spans[fieldBlob] = r.blob
-		newContext = row.ChangesContext()
+		newContext = row.rewritesContext()
 		if newContext {
 			spans[fieldContext] = r.context
 		}
@@ -406,7 +418,7 @@ func (j *JSONLines) appendFieldValue(dst []byte, which int, row *Row, o *Outcome
 		return strconv.AppendInt(dst, row.Number, 10)
 	case fieldContext:
 		text := ContextJSON(row.TargetContext())
-		if row.Source.(*jsonRow).quoted {
+		if row.Source.(*jsonRow).quoted && !row.mapped {
 			return appendJSONString(dst, text)
 		}
 		return append(dst, text...)
@@ -439,13 +451,24 @@ func appendJSONString(dst []byte, text string) []byte {
 // ContextJSON encodes an encryption context as a JSON object. It does not escape HTML characters, because the length of
 // a context is limited.
 func ContextJSON(c crypto.Context) string {
-	object := map[string]string{}
-	for _, p := range c.Pairs() {
-		object[p.Name] = p.Value
+	if c.Empty() {
+		return "{}"
 	}
 	var text strings.Builder
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(object) // cannot fail for strings written to memory
+	_ = e.Encode(ContextMap(c)) // cannot fail for strings written to memory
 	return strings.TrimSuffix(text.String(), "\n")
+}
+
+// ContextMap returns an encryption context as the clients take it, which is nil for the empty context.
+func ContextMap(c crypto.Context) map[string]string {
+	if c.Empty() {
+		return nil
+	}
+	object := map[string]string{}
+	for _, p := range c.Pairs() {
+		object[p.Name] = p.Value
+	}
+	return object
 }

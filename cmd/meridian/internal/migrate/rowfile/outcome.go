@@ -18,6 +18,12 @@ const (
 	Locked Status = "locked"
 )
 
+// These prefixes start the name of a source that is not a region, on the command line and in [Outcome.From].
+const (
+	VaultPrefix = "vault:"
+	AWSPrefix   = "aws:"
+)
+
 // Outcome is the status of a row with its details.
 type Outcome struct {
 	Status Status

@@ -18,15 +18,18 @@ type Row struct {
 	Context crypto.Context // the blob's encryption context
 	// Target is the encryption context for the new blob. If it is nil, Context is used.
 	Target *crypto.Context
-	To     string    // name of the target key, or empty
-	Skip   bool      // the row is to be left unchanged
-	Err    *RowError // set if the row is invalid; it is then not moved
+	To     string // name of the target key, or empty
+	// SourceKey names the key of Blob in a source whose ciphertexts do not, or is empty.
+	SourceKey string
+	Skip      bool      // the row is to be left unchanged
+	Err       *RowError // set if the row is invalid; it is then not moved
 	// InputRow is the value of the input_row column when reading an output, or 0.
 	InputRow int64
 
 	Empty  bool           // the ciphertext is missing, rather than malformed
 	Absent bool           // Empty, and the JSON field does not even exist
 	form   *blobtext.Form // the blob's encoding, which the new blob reuses
+	mapped bool           // Context has entries that the file holds in Vault's fields
 	size   int            // approximate size of the row's text
 	Source any            // private data that the format needs to write the row
 }
@@ -54,6 +57,9 @@ func (r *Row) Detach() *Row {
 // ChangesContext reports whether the new blob gets a different encryption context than the old one.
 func (r *Row) ChangesContext() bool { return !r.TargetContext().Equal(r.Context) }
 
+// rewritesContext reports whether the output needs another context field than the input if the row is moved.
+func (r *Row) rewritesContext() bool { return r.mapped || r.ChangesContext() }
+
 // setInputRow parses the value of the input_row column. It ignores anything but a positive integer.
 func (r *Row) setInputRow(text []byte) {
 	if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n > 0 {
@@ -79,6 +85,8 @@ const (
 	CodeLocked    = "Locked"      // another transaction kept the row locked
 	CodeReverted  = "Reverted"    // a moved row holds its old blob again
 	CodeTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
+	CodeEmpty     = "Empty"       // the plaintext is empty, which no region encrypts
+	CodeNoSource  = "NoSourceKey" // the row names no valid source key
 	CodeText      = "Text"        // the blob holds a text, which the method cannot transfer
 )
 

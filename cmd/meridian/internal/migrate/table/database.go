@@ -65,6 +65,7 @@ type record struct {
 	blob     []byte // the column's raw content; empty if larger than maxColumnBytes
 	context  textValue
 	to       textValue
+	source   textValue   // the source key
 	entries  []textValue // as in [Spec.Entries]
 	meets    bool        // the row meets the condition
 	keyIndex int         // index of the key by which find found it
@@ -86,7 +87,7 @@ func (v textValue) text() string {
 
 // bytes returns the number of bytes read for the row.
 func (r *record) bytes() int {
-	n := len(r.key) + len(r.blob) + len(r.context.text()) + len(r.to.text())
+	n := len(r.key) + len(r.blob) + len(r.context.text()) + len(r.to.text()) + len(r.source.text())
 	for _, e := range r.entries {
 		n += len(e.text())
 	}

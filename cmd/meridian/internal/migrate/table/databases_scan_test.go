@@ -273,7 +273,9 @@ func TestContextFromColumnsAndConstants(t *testing.T) {
 			(3, 'YWJj', NULL, NULL, 1, '%[1]s'), (4, 'YWJj', '{"app":"pay"}', 'a', 1, '%[1]s')`, uuid))
 		rows, err := readAll(t.Context(), s.open(t, Spec{
 			Table: "bound", Key: "id", Blob: "b", Context: "c", Constants: constants,
-			Entries: []ContextEntry{{"row", "id"}, {"tenant", "tenant"}, {"n", "n"}, {"u", "u"}},
+			Entries: []ContextEntry{
+				{Name: "row", Column: "id"}, {Name: "tenant", Column: "tenant"}, {Name: "n", Column: "n"}, {Name: "u", Column: "u"},
+			},
 		}))
 		var got []string
 		for _, row := range rows {

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -71,7 +72,7 @@ func (d *sqlDatabase) inspect(ctx context.Context) (layout, error) {
 	if err := d.inspectBlob(columns); err != nil {
 		return layout{}, err
 	}
-	if err := d.inspectTexts(columns); err != nil {
+	if err := d.inspectTexts(ctx, columns); err != nil {
 		return layout{}, err
 	}
 	return d.layout, d.checkReadable(ctx)
@@ -138,30 +139,65 @@ func (d *sqlDatabase) inspectBlob(columns map[string]column) error {
 	return nil
 }
 
-// inspectTexts checks the columns for the encryption context and the target key, and selects them.
-func (d *sqlDatabase) inspectTexts(columns map[string]column) error {
+// inspectTexts checks the columns for the encryption context and the names of the keys, and selects them.
+func (d *sqlDatabase) inspectTexts(ctx context.Context, columns map[string]column) error {
 	types := d.syntax()
-	type wanted struct{ name, types string }
-	var all []wanted
-	if d.spec.Context != "" {
-		all = append(all, wanted{d.spec.Context, types.json + " " + types.texts})
+	type wanted struct {
+		name, types string
+		asBytes     bool
 	}
-	if d.spec.To != "" {
-		all = append(all, wanted{d.spec.To, types.texts})
+	all := []wanted{
+		{name: d.spec.Context, types: types.json + " " + types.texts},
+		{name: d.spec.To, types: types.texts},
+		{name: d.spec.SourceKey, types: types.texts},
 	}
 	for _, e := range d.spec.Entries {
-		all = append(all, wanted{e.Column, types.texts + " " + types.scalars})
+		all = append(all, wanted{name: e.Column, types: types.texts + " " + types.scalars, asBytes: e.Base64})
 	}
 	for _, w := range all {
-		c, ok := columns[w.name]
-		if !ok {
+		c, exists := columns[w.name]
+		want := strings.Fields(w.types)
+		switch {
+		case w.name == "":
+		case exists && slices.Contains(want, c.kind):
+			d.columns = append(d.columns, d.asText(c))
+		case w.asBytes:
+			if err := d.selectBytes(ctx, cmp.Or(c.sql, w.name)); err != nil {
+				return err
+			}
+		case !exists:
 			return noColumnError(w.name, columns)
-		}
-		if want := strings.Fields(w.types); !slices.Contains(want, c.kind) {
+		default:
 			return fmt.Errorf(
 				"%w: column %q is of type %s; want %s", ErrUnsupported, c.name, c.kind, strings.Join(want, ", "),
 			)
 		}
+	}
+	return nil
+}
+
+// selectBytes selects an SQL expression. A binary value is read as it is, and any other value as text.
+func (d *sqlDatabase) selectBytes(ctx context.Context, expression string) error {
+	c := column{sql: "(\n" + expression + "\n)"} // on its own lines, because it may end in a comment
+	var types []*sql.ColumnType
+	err := d.transact(ctx, modeRead, func(tx *sql.Tx) error {
+		rows, err := tx.QueryContext(ctx, "SELECT "+c.sql+" FROM "+d.from+" LIMIT 0")
+		if err != nil {
+			return err
+		}
+		types, err = rows.ColumnTypes()
+		return errors.Join(err, rows.Close())
+	})
+	switch {
+	case err != nil && (d.classify(err).isTransient() || errors.Is(err, context.Canceled)):
+		return err
+	case err != nil:
+		return fmt.Errorf("%w: %q is neither a column nor a valid expression: %w", ErrUnsupported, expression, err)
+	case len(types) != 1:
+		return fmt.Errorf("%w: %q is not a single value", ErrUnsupported, expression)
+	case slices.Contains(strings.Fields(d.syntax().bytes), strings.ToLower(types[0].DatabaseTypeName())):
+		d.columns = append(d.columns, c.sql)
+	default:
 		d.columns = append(d.columns, d.asText(c))
 	}
 	return nil

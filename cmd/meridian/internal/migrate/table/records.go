@@ -45,7 +45,7 @@ type selection struct {
 	blob string // the ciphertext column, quoted
 	// blobIsUnique is true if the ciphertext column is part of a unique index.
 	blobIsUnique bool
-	columns      []string // the expressions for the blob, the context, the target key and the entries that the spec has
+	columns      []string // the expressions for the blob, the context, both keys and the entries that the spec has
 }
 
 // list returns the select list for [selection.eachRecord], given the expressions for its last two columns.
@@ -83,6 +83,9 @@ func (s *selection) eachRecord(
 	}
 	if s.spec.To != "" {
 		into = append(into, &r.to.size, &r.to.value)
+	}
+	if s.spec.SourceKey != "" {
+		into = append(into, &r.source.size, &r.source.value)
 	}
 	for i := range entries {
 		into = append(into, &entries[i].size, &entries[i].value)

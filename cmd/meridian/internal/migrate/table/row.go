@@ -1,7 +1,7 @@
 package table
 
 import (
-	"errors"
+	"encoding/base64"
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -17,7 +17,7 @@ const (
 // row converts a record to a row. It sets the row's Err if the blob is NULL or if a column is too large or cannot be
 // decoded.
 func (t *Table) row(r record, number int64) *rowfile.Row {
-	row := &rowfile.Row{Number: number, ID: r.key, To: r.to.text()}
+	row := &rowfile.Row{Number: number, ID: r.key, To: r.to.text(), SourceKey: r.source.text()}
 	switch {
 	case r.size < 0:
 		row.Reject(rowfile.CodeNoBlob, "the column is NULL; exclude such rows with --where")
@@ -33,6 +33,9 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	t.readContext(row, r)
 	if r.to.size > maxColumnBytes {
 		row.Reject(rowfile.CodeNoTarget, "the destination key name has more than %d bytes", maxColumnBytes)
+	}
+	if r.source.size > maxColumnBytes {
+		row.Reject(rowfile.CodeNoSource, "the source key name has more than %d bytes", maxColumnBytes)
 	}
 	return row
 }
@@ -50,16 +53,18 @@ func (t *Table) readContext(row *rowfile.Row, r record) {
 	}
 	pairs := append(row.Context.Pairs(), t.spec.Constants.Pairs()...)
 	for i, e := range t.spec.Entries {
-		if r.entries[i].value == nil {
+		value := r.entries[i].text()
+		switch {
+		case e.Base64 && r.entries[i].size <= 0:
+			continue
+		case r.entries[i].value == nil:
 			row.Reject(rowfile.CodeContext, "column %q of the encryption context is NULL or too long", e.Column)
+		case e.Base64:
+			value = base64.StdEncoding.EncodeToString([]byte(value))
 		}
-		pairs = append(pairs, crypto.Pair{Name: e.Name, Value: r.entries[i].text()})
+		pairs = append(pairs, crypto.Pair{Name: e.Name, Value: value})
 	}
-	var err error
-	row.Context, err = crypto.NewContext(pairs)
-	if invalid, ok := errors.AsType[*crypto.ContextError](err); ok { // NewContext returns no other type
-		row.Reject(rowfile.CodeContext, "encryption context: %s", invalid.Reason)
-	}
+	row.SetContext(pairs)
 }
 
 // changeOf returns the change that gives a row a new blob in the row's own encoding.

@@ -14,6 +14,8 @@ type Spec struct {
 	Key   string // the non-null columns of a unique index, separated by commas
 	Blob  string // the ciphertext column: text or binary
 	To    string // optional column that names the target key
+	// SourceKey is an optional column that names the key of a ciphertext of Vault or AWS.
+	SourceKey string
 
 	// A row's encryption context is the union of these three optional parts.
 	Context   string         // column with a JSON object
@@ -29,7 +31,12 @@ type Spec struct {
 }
 
 // ContextEntry is an entry of the encryption context whose value is a column of the row.
-type ContextEntry struct{ Name, Column string }
+type ContextEntry struct {
+	Name, Column string
+	// Base64 makes the value the Base64 of the column's bytes, and leaves the entry out if the column is NULL or empty.
+	// Column may then be binary, or an SQL expression supplied by the operator.
+	Base64 bool
+}
 
 const defaultPage = 1000
 

@@ -1,0 +1,328 @@
+package external
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/transit"
+	"meridian/crypto/blobtext"
+)
+
+// vault is the transit secrets engine of Vault or OpenBao.
+type vault struct {
+	cfg         Config
+	service     *remote.Service
+	client      transit.Client
+	transport   *http.Transport
+	key         string // for rows that name none; may be empty
+	description string
+
+	keys sync.Map // name -> func() (transit.Key, error); only keys that have decrypted a row
+	// Each kind of warning appears once, because a run may have a key for each tenant.
+	warnedUnread, warnedConvergent, warnedIgnored sync.Once
+}
+
+const (
+	vaultRowsPerCall = 500
+	// maxVaultOverhead is more than any of Vault's ciphers adds to a large plaintext.
+	maxVaultOverhead = 64
+	// maxVaultResponseBytes leaves room for a full batch of the largest plaintexts, or of long messages.
+	maxVaultResponseBytes = vaultRowsPerCall * 2 * protocol.MaxPlaintextBytes
+	// codeVault is the error code of a row that Vault has rejected. Vault has no codes of its own.
+	codeVault = "VaultRejected"
+)
+
+// vaultKeyName matches the names that Vault allows. No such name can leave the secrets engine's path.
+var vaultKeyName = regexp.MustCompile(`^\w([\w.-]{0,254}\w)?$`)
+
+// openVault opens the secrets engine of a path MOUNT/KEY, or MOUNT/ if every row names its key.
+func openVault(cfg Config, path string) (*vault, error) {
+	slash := strings.LastIndexByte(path, '/')
+	mount := path[:max(slash, 0)]
+	v := &vault{cfg: cfg, key: path[slash+1:]}
+	isOdd := func(part string) bool { return part == "" || part == "." || part == ".." }
+	if slices.ContainsFunc(strings.Split(mount, "/"), isOdd) || v.key != "" && !vaultKeyName.MatchString(v.key) {
+		return nil, errors.New("want vault:MOUNT/KEY, such as vault:transit/orders")
+	}
+	variable, address := vaultVariable("ADDR")
+	if address == "" {
+		return nil, fmt.Errorf("%w: set VAULT_ADDR to the address of Vault or OpenBao", ErrNotConfigured)
+	}
+	if _, err := parseEndpoint(cfg, address); err != nil {
+		return nil, fmt.Errorf("%s: %w", variable, err)
+	}
+	token, origin, err := readVaultToken()
+	if err != nil {
+		return nil, err
+	}
+	v.transport, err = newVaultTransport(cfg)
+	if err != nil {
+		return nil, err
+	}
+	v.service = remote.NewService(cfg.Name, address)
+	v.client = transit.Client{
+		Address: address, Mount: mount, Token: token, Transport: v.transport, MaxResponseBytes: maxVaultResponseBytes,
+	}
+	v.description = fmt.Sprintf("%s (from %s), with %s", address, variable, origin)
+	_, v.client.Namespace = vaultVariable("NAMESPACE")
+	if v.client.Namespace != "" {
+		v.description += ", in the namespace " + v.client.Namespace
+	}
+	return v, nil
+}
+
+func (v *vault) Service() *remote.Service { return v.service }
+func (v *vault) Realm() string            { return rowfile.VaultPrefix + url.PathEscape(v.client.Mount) }
+func (v *vault) RowsPerCall() int         { return vaultRowsPerCall }
+func (v *vault) Describe() string         { return v.description }
+func (v *vault) Close()                   { v.transport.CloseIdleConnections() }
+
+func (v *vault) IsCredential(name, value string) bool {
+	names := []string{"VAULT_TOKEN", "BAO_TOKEN", "VAULT_CLIENT_KEY", "BAO_CLIENT_KEY"}
+	return slices.Contains(names, name) || value != "" && strings.TrimSpace(value) == v.client.Token
+}
+
+// Names returns the key's name, since Vault has no aliases.
+func (v *vault) Names(_ context.Context, key string, _ bool) ([]string, error) {
+	return []string{key}, nil
+}
+
+// Check looks at the default key. A token that may only decrypt passes.
+func (v *vault) Check(ctx context.Context) error {
+	if v.key == "" {
+		return nil
+	}
+	err := v.CheckKey(ctx, remote.SourceKey{Name: v.key})
+	rowErr, concernsKey := errors.AsType[*rowfile.RowError](err)
+	switch {
+	case concernsKey && rowErr.Code != remote.CodeDenied:
+		return &remote.SourceError{Status: http.StatusNotFound, Err: fmt.Errorf("%s: %s", v.cfg.Name, rowErr.Reason)}
+	case concernsKey:
+		return nil
+	}
+	return err
+}
+
+func (v *vault) CheckKey(ctx context.Context, key remote.SourceKey) error {
+	k, err := v.readKey(ctx, key.Name)
+	version, _ := strconv.Atoi(key.Version) // 0 if no version is asked about
+	switch {
+	case err != nil:
+		return err
+	case !k.SupportsDecryption:
+		return rowfile.RowErrorf(codeVault, "the key has the type %s, which does not decrypt", k.Type)
+	case version > 0 && (version < k.MinDecryptionVersion || version > k.LatestVersion):
+		return rowfile.RowErrorf(
+			codeVault, "the key decrypts only versions %d to %d", k.MinDecryptionVersion, k.LatestVersion,
+		)
+	}
+	return nil
+}
+
+func (v *vault) readKey(ctx context.Context, name string) (k transit.Key, err error) {
+	err = v.call(ctx, "keys/"+name, func(ctx context.Context) (err error) {
+		k, err = v.client.ReadKey(ctx, name)
+		return err
+	})
+	if failure, ok := errors.AsType[*transit.Error](err); ok && *failure == (transit.Error{Status: http.StatusNotFound}) {
+		return k, rowfile.RowErrorf(codeVault, "the key does not exist")
+	}
+	return k, err
+}
+
+func (v *vault) KeyOf(row *rowfile.Row) (remote.SourceKey, *rowfile.RowError) {
+	header, ok := blobtext.ParseVault(row.Blob)
+	name := cmp.Or(strings.TrimPrefix(row.SourceKey, v.client.Mount+"/"), v.key)
+	switch {
+	case !ok:
+		return remote.SourceKey{}, rowfile.RowErrorf(
+			rowfile.CodeNoBlob, "the value is neither a ciphertext of Vault (vault:v1:...) nor under a key of the destination",
+		)
+	case name == "":
+		return remote.SourceKey{}, rowfile.RowErrorf(rowfile.CodeNoSource, "neither the row nor --from names a source key")
+	case name != v.key && !vaultKeyName.MatchString(name):
+		return remote.SourceKey{}, rowfile.RowErrorf(
+			rowfile.CodeNoSource, "the row's source key is not the name of a key in %s", v.client.Mount,
+		)
+	}
+	key := remote.SourceKey{Name: name, Version: strconv.Itoa(header.Version)}
+	if header.Bytes > protocol.MaxPlaintextBytes+maxVaultOverhead {
+		return key, remote.ErrTooLarge()
+	}
+	return key, nil
+}
+
+// vaultItem returns a row as Vault takes it. The other entries of its encryption context concern only Meridian.
+func vaultItem(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
+	item := transit.Item{Ciphertext: string(row.Blob)}
+	for _, pair := range row.Context.Pairs() {
+		switch pair.Name {
+		case rowfile.VaultContext:
+			item.Context = pair.Value
+		case rowfile.VaultAssociatedData:
+			item.AssociatedData = pair.Value
+		default:
+			continue
+		}
+		// Vault accepts other spellings too, but the application would not compute them.
+		value, _ := base64.StdEncoding.DecodeString(pair.Value)
+		if len(value) == 0 || base64.StdEncoding.EncodeToString(value) != pair.Value {
+			return item, rowfile.RowErrorf(
+				rowfile.CodeContext, "%s must be standard Base64 on one line, and must be left out if it is empty", pair.Name,
+			)
+		}
+	}
+	return item, nil
+}
+
+// vaultBatch identifies the rows that Vault decrypts in one call.
+type vaultBatch struct {
+	key        string
+	hasContext bool
+}
+
+func (v *vault) Decrypt(ctx context.Context, rows []*rowfile.Row) (remote.Results, error) {
+	results := make(remote.Results, len(rows))
+	items := make([]transit.Item, len(rows))
+	batches := map[vaultBatch][]int{}
+	for i, row := range rows {
+		r := &results[i]
+		r.Key, r.Err = v.KeyOf(row)
+		if r.Err == nil {
+			items[i], r.Err = vaultItem(row)
+		}
+		if r.Err == nil {
+			batch := vaultBatch{r.Key.Name, items[i].Context != ""}
+			batches[batch] = append(batches[batch], i)
+		}
+	}
+	for batch, indexes := range batches {
+		for part := range slices.Chunk(indexes, vaultRowsPerCall) {
+			if err := v.decryptBatch(ctx, batch, part, items, results); err != nil {
+				return results, err
+			}
+		}
+	}
+	return results, nil
+}
+
+// decryptBatch decrypts the items with the given indexes, and stores their results.
+func (v *vault) decryptBatch(
+	ctx context.Context, batch vaultBatch, indexes []int, items []transit.Item, results remote.Results,
+) error {
+	sent := make([]transit.Item, len(indexes))
+	for at, i := range indexes {
+		sent[at] = items[i]
+	}
+	if err := v.service.AwaitRate(ctx, len(sent)); err != nil {
+		return err
+	}
+	var decrypted []transit.Result
+	rowErr, err := remote.SplitRowError(v.call(ctx, "decrypt/"+batch.key, func(ctx context.Context) (err error) {
+		decrypted, err = v.client.DecryptBatch(ctx, batch.key, sent)
+		return err
+	}))
+	if err != nil {
+		return err
+	}
+	opened := false
+	for at, i := range indexes {
+		switch {
+		case rowErr != nil:
+			results[i].Err = rowErr
+		case decrypted[at].Error != "":
+			results[i].Err = &rowfile.RowError{Code: codeVault, Reason: decrypted[at].Error}
+		default:
+			results[i].Data = decrypted[at].Plaintext
+			opened = true
+		}
+	}
+	if !opened {
+		return nil
+	}
+	return v.warnOfKey(ctx, batch)
+}
+
+// warnOfKey warns if the new ciphertexts of a batch behave differently from the old ones.
+func (v *vault) warnOfKey(ctx context.Context, batch vaultBatch) error {
+	read, _ := v.keys.LoadOrStore(batch.key, sync.OnceValues(func() (transit.Key, error) {
+		return v.readKey(ctx, batch.key)
+	}))
+	k, err := read.(func() (transit.Key, error))()
+	rowErr, err := remote.SplitRowError(err)
+	warn := func(once *sync.Once, text string) { once.Do(func() { v.cfg.Warn(text, batch.key) }) }
+	switch {
+	case err != nil:
+		return err
+	case rowErr != nil:
+		warn(&v.warnedUnread, "The token cannot read Vault's key %s, so it was not checked whether the key is convergent, "+
+			"or ignores the rows' contexts.")
+	case k.Convergent:
+		warn(&v.warnedConvergent, "Vault's key %s is convergent, and Meridian's keys are not. Equal ciphertexts will "+
+			"differ after the move, so searches, joins and unique indexes on them stop working.")
+	case batch.hasContext && !k.Derived:
+		warn(&v.warnedIgnored, "Vault's key %s is not derived, so Vault ignores the rows' contexts and cannot confirm "+
+			"them. The new ciphertexts need exactly these values as "+rowfile.VaultContext+".")
+	}
+	return nil
+}
+
+// call makes a call with retries. It returns a RowError if Vault rejects the request itself, or denies the path to a
+// token that is still valid. Vault responds with status 403 to an expired token too, so the token is then looked up.
+func (v *vault) call(ctx context.Context, path string, do func(context.Context) error) error {
+	err := v.retry(ctx, do)
+	failure, ok := errors.AsType[*transit.Error](err)
+	switch {
+	case !ok:
+		return err
+	case failure.Status == http.StatusBadRequest && failure.Reason != "":
+		return &rowfile.RowError{Code: codeVault, Reason: failure.Reason}
+	case failure.Status != http.StatusForbidden:
+		return err
+	}
+	path = v.client.Mount + "/" + path
+	lookupErr := v.retry(ctx, v.client.CheckToken)
+	if lookupErr == nil {
+		return rowfile.RowErrorf(remote.CodeDenied, "the token's policies do not allow %s", path)
+	}
+	if lookup, ok := errors.AsType[*transit.Error](lookupErr); !ok || lookup.Status != http.StatusForbidden {
+		return lookupErr
+	}
+	return &remote.SourceError{Status: http.StatusForbidden, Err: fmt.Errorf(
+		"%s: Vault denies %s and auth/token/lookup-self, so the token has expired, is wrong or lacks the policy "+
+			"\"default\"; log in to Vault again",
+		v.cfg.Name, path,
+	)}
+}
+
+// retry repeats a call while Vault is unreachable, sealed or throttling.
+func (v *vault) retry(ctx context.Context, do func(context.Context) error) error {
+	return v.service.Retry(ctx, func(int) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, v.cfg.Timeout)
+		defer cancel()
+		err := do(ctx)
+		failure, ok := errors.AsType[*transit.Error](err)
+		switch {
+		case ok && failure.Status == http.StatusPreconditionFailed: // a standby lags behind
+			return "", &remote.SourceError{Status: http.StatusServiceUnavailable, Err: err}
+		case ok:
+			return "", &remote.SourceError{Status: failure.Status, Err: err}
+		case errors.Is(err, transit.ErrMalformed):
+			return "", &remote.SourceError{Err: err}
+		}
+		return "", err
+	})
+}
