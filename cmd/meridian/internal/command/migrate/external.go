@@ -91,11 +91,14 @@ func (f *methodFlags) connectExternal(
 	if err := f.regions.identify(ctx, w.to); err != nil {
 		return err
 	}
-	w.plannableMethod, err = remote.NewMoveIn(source, w.to, mapping)
+	w.plannableMethod, err = remote.NewMoveIn(ctx, source, w.to, mapping)
 	if errors.Is(err, remote.ErrNotMeridian) {
 		return clierr.UsageError("rows of %s can move only to Meridian, and %s is another service", f.regions.from, w.to.ID)
 	}
-	return f.regions.callError(errors.Join(err, source.Check(ctx)))
+	if err == nil {
+		err = source.Check(ctx)
+	}
+	return f.regions.callError(err)
 }
 
 // sameHost reports whether two URLs have the same host and port.

@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -149,6 +150,15 @@ Exits with code 7 if any row failed.` + externalHelp,
 // often when many bytes are in flight. The set of ids for duplicate detection is outside the heap.
 func runMemory() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 20} }
 
+// memory is runMemory, with a lower limit for an external source, whose JSON leaves more garbage.
+func (f *regionFlags) memory() config.Memory {
+	m := runMemory()
+	if remote.IsExternal(f.from) {
+		m.Limit = 80 << 20
+	}
+	return m
+}
+
 // run implements "migrate run": it opens the regions and the rows (a table, a program, a directory or the file at
 // path), starts or resumes the migration, and prints the result. If the rows go to stdout, the result goes to stderr.
 func (f *runFlags) run(c *cobra.Command, path string) error {
@@ -156,7 +166,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
 		return err
 	}
-	process.TuneMemory(runMemory())
+	process.TuneMemory(f.method.regions.memory())
 	ctx, stop := process.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
 	p := f.output.Printer(c)

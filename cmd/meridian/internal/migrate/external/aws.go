@@ -40,7 +40,7 @@ const (
 	maxAWSKeyBytes  = 2048
 )
 
-var awsRegion = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
+var awsRegion = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
 // openAWS loads the SDK's default configuration, and retrieves the credentials once.
 func openAWS(ctx context.Context, cfg Config, region string) (*awsKMS, error) {
@@ -187,12 +187,13 @@ func (a *awsKMS) decrypt(ctx context.Context, row *rowfile.Row) (r remote.Result
 }
 
 // awsKeyARN matches the ARN of a key.
-var awsKeyARN = regexp.MustCompile(`^arn:[a-z-]{1,32}:kms:[a-z0-9-]{1,63}:\d{1,32}:key/[\w-]{1,64}$`)
+var awsKeyARN = regexp.MustCompile(`^arn:[a-z-]+:kms:[a-z0-9-]+:\d+:key/[\w-]+$`)
 
 // keyOfARN returns the name of a key. It is the ARN with a colon for the slash, which separates the parts of a name in
 // a journal. The id alone would not find the key of another account.
 func keyOfARN(arn string) (string, error) {
-	if !awsKeyARN.MatchString(arn) {
+	const maxBytes = 256 // the name is stored
+	if len(arn) > maxBytes || !awsKeyARN.MatchString(arn) {
 		return "", &remote.SourceError{Err: errors.New("the response to Decrypt does not have the ARN of a key")}
 	}
 	return strings.Replace(arn, ":key/", ":key:", 1), nil

@@ -46,7 +46,12 @@ const (
 )
 
 // vaultKeyName matches the names that Vault allows. No such name can leave the secrets engine's path.
-var vaultKeyName = regexp.MustCompile(`^\w([\w.-]{0,254}\w)?$`)
+var vaultKeyName = regexp.MustCompile(`^\w([\w.-]*\w)?$`)
+
+func isVaultKeyName(name string) bool {
+	const maxBytes = 256
+	return len(name) <= maxBytes && vaultKeyName.MatchString(name)
+}
 
 // openVault opens the secrets engine of a path MOUNT/KEY, or MOUNT/ if every row names its key.
 func openVault(cfg Config, path string) (*vault, error) {
@@ -54,7 +59,7 @@ func openVault(cfg Config, path string) (*vault, error) {
 	mount := path[:max(slash, 0)]
 	v := &vault{cfg: cfg, key: path[slash+1:]}
 	isOdd := func(part string) bool { return part == "" || part == "." || part == ".." }
-	if slices.ContainsFunc(strings.Split(mount, "/"), isOdd) || v.key != "" && !vaultKeyName.MatchString(v.key) {
+	if slices.ContainsFunc(strings.Split(mount, "/"), isOdd) || v.key != "" && !isVaultKeyName(v.key) {
 		return nil, errors.New("want vault:MOUNT/KEY, such as vault:transit/orders")
 	}
 	variable, address := vaultVariable("ADDR")
@@ -153,7 +158,7 @@ func (v *vault) KeyOf(row *rowfile.Row) (remote.SourceKey, *rowfile.RowError) {
 		)
 	case name == "":
 		return remote.SourceKey{}, rowfile.RowErrorf(rowfile.CodeNoSource, "neither the row nor --from names a source key")
-	case name != v.key && !vaultKeyName.MatchString(name):
+	case name != v.key && !isVaultKeyName(name):
 		return remote.SourceKey{}, rowfile.RowErrorf(
 			rowfile.CodeNoSource, "the row's source key is not the name of a key in %s", v.client.Mount,
 		)

@@ -2,25 +2,31 @@ package remote
 
 import (
 	"context"
-	"crypto/subtle"
-	"fmt"
+	"encoding/base64"
+	"errors"
+	"strings"
+	"sync/atomic"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
 )
 
-// MoveIn transfers rows from an external [Source] to a Meridian region. The source decrypts a batch and the region
-// encrypts it. The region then decrypts the new blobs, and a row counts as moved only if its plaintext is the same.
-// The plaintexts are therefore in this process's memory. This package wipes its own buffers, but not the copies made by
+// MoveIn transfers rows from an external [Source] to a Meridian region. The source decrypts a batch, and the region
+// imports and checks the plaintexts as it does for [Native], so a run needs no permission to decrypt there. The
+// plaintexts are in this process's memory in between. This package wipes its own buffers, but not the copies made by
 // the runtime, HTTP, TLS and AWS's SDK.
 type MoveIn struct {
-	from    Source
-	to      *Region
-	mapping Mapping
+	from     Source
+	to       *Region
+	importer *importer
+	mapping  Mapping
 
-	routes  boundedCache[sourceRouteKey, lookupResult[route]]
-	sources lookupCache[string] // source key -> target name from the mapping; empty if no rule matches
-	targets targetKeys
+	routes        boundedCache[sourceRouteKey, lookupResult[route]]
+	sources       lookupCache[string] // source key -> target name from the mapping
+	targets       targetKeys
+	acceptedBytes atomic.Int64 // a size of plaintext that the destination's Encrypt has accepted
 }
 
 // sourceRouteKey holds the parts of a row that determine its route.
@@ -29,13 +35,11 @@ type sourceRouteKey struct {
 	to  string
 }
 
-// NewMoveIn returns the method that moves rows from a source to a region, which must have been identified. It returns
-// [ErrNotMeridian] if the region is another service.
-func NewMoveIn(from Source, to *Region, mapping Mapping) (*MoveIn, error) {
-	if !to.isMeridian {
-		return nil, fmt.Errorf("%s: %w", to.ID, ErrNotMeridian)
-	}
-	return &MoveIn{from: from, to: to, mapping: mapping, targets: targetKeys{region: to}}, nil
+// NewMoveIn returns the method that moves rows from a source to a region. Its errors are those of [NewNative].
+func NewMoveIn(ctx context.Context, from Source, to *Region, mapping Mapping) (*MoveIn, error) {
+	kind, _, _ := strings.Cut(from.Realm(), ":")
+	im, err := newImporter(ctx, kind, to)
+	return &MoveIn{from: from, to: to, importer: im, mapping: mapping, targets: targetKeys{region: to}}, err
 }
 
 // minBatchRows keeps the calls to the destination few, even if the source needs one for each row.
@@ -57,45 +61,17 @@ func (m *MoveIn) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	if err != nil {
 		return nil, err
 	}
-	blobs := make(Results, len(rows))
-	var items []batchItem
-	for i, row := range rows {
-		if needsMove(routed[i]) {
-			items = append(items, batchItem{routed[i].value.target, plaintexts[i].Data, row.TargetContext(), &blobs[i]})
+	return m.importer.importRows(ctx, rows, routed, func(c *chunk, t nativeTransport) ([]byte, [][]byte, error) {
+		dataKeys := make([]crypto.Secret, len(c.indexes))
+		for at, i := range c.indexes {
+			dataKeys[at] = plaintexts[i].Data
 		}
-	}
-	if err := m.encryptAndCompare(ctx, items); err != nil {
-		return nil, err
-	}
-	outcomes := make([]rowfile.Outcome, len(rows))
-	for i := range outcomes {
-		outcomes[i] = m.outcome(routed[i], blobs[i])
-	}
-	return outcomes, nil
+		return m.importer.seal(t, crypto.CarriesDataKeys, dataKeys)
+	})
 }
 
 // needsMove reports whether a row with this routing result is to be decrypted and encrypted again.
 func needsMove(routed lookupResult[route]) bool { return routed.rowErr == nil && !routed.value.kept }
-
-// outcome combines a row's route with the result of encrypting it.
-func (m *MoveIn) outcome(routed lookupResult[route], blob Result) rowfile.Outcome {
-	o := rowfile.Outcome{Status: rowfile.Failed, From: routed.value.source}
-	switch {
-	case routed.rowErr != nil:
-		o.Err = routed.rowErr
-	case routed.value.kept:
-		o.Status = rowfile.Kept
-	case blob.Err != nil:
-		o.Err = blob.Err
-	default:
-		o.Err = m.to.checkBlobKey(blob.Data, routed.value.id)
-		if o.Err == nil {
-			o.Status = rowfile.Moved
-			o.Blob = blob.Data
-		}
-	}
-	return o
-}
 
 // decryptRouted has the source decrypt the rows that are to be moved, and returns one result for every row. It
 // completes the routes with the keys that the source reveals, and stores the rows' errors in routed.
@@ -113,27 +89,47 @@ func (m *MoveIn) decryptRouted(ctx context.Context, rows []*rowfile.Row, routed 
 	for at, result := range decrypted {
 		i := indexes[at]
 		results[i] = result
-		if err == nil && result.Err == nil && routed[i].value.foreign {
-			routed[i], err = m.routeFromKey(ctx, result.Key, rows[i].To)
-		}
-		if routed[i].rowErr == nil {
-			routed[i].rowErr = checkPlaintext(result)
+		if err == nil {
+			routed[i], err = m.routeDecrypted(ctx, rows[i], routed[i].value, result)
 		}
 	}
 	return results, err
 }
 
-// checkPlaintext returns the error of a row that was not decrypted, or whose plaintext no region accepts.
-func checkPlaintext(r Result) *rowfile.RowError {
-	switch {
-	case r.Err != nil:
-		return r.Err
-	case len(r.Data) == 0:
-		return rowfile.RowErrorf(rowfile.CodeEmpty, "the plaintext is empty, and Meridian encrypts at least one byte")
-	case len(r.Data) > protocol.MaxPlaintextBytes:
-		return ErrTooLarge()
+// routeDecrypted completes the route of a row that the source has processed, and checks the row's plaintext.
+func (m *MoveIn) routeDecrypted(
+	ctx context.Context, row *rowfile.Row, rt route, decrypted Result,
+) (a lookupResult[route], err error) {
+	a = lookupResult[route]{rt, decrypted.Err}
+	if a.rowErr == nil && rt.foreign {
+		a, err = m.routeFromKey(ctx, decrypted.Key, row.To)
 	}
-	return nil
+	if a.rowErr == nil && err == nil {
+		a.rowErr, err = m.checkSize(ctx, row, a.value, len(decrypted.Data))
+	}
+	return a, err
+}
+
+// checkSize rejects a plaintext that the application could not encrypt again. The import accepts more than Encrypt
+// does by default, so a dry run with as many zeros asks about a larger plaintext.
+func (m *MoveIn) checkSize(ctx context.Context, row *rowfile.Row, rt route, size int) (*rowfile.RowError, error) {
+	switch {
+	case size == 0:
+		return rowfile.RowErrorf(rowfile.CodeEmpty, "the plaintext is empty, and Meridian encrypts at least one byte"), nil
+	case size <= max(protocol.DefaultMaxPlaintextBytes, int(m.acceptedBytes.Load())):
+		return nil, nil
+	case size > protocol.MaxPlaintextBytes:
+		return ErrTooLarge(), nil
+	}
+	zeros := base64.StdEncoding.EncodeToString(make([]byte, size))
+	err := m.to.dryRun(ctx, protocol.ActionEncrypt, encryptParams(row, rt.target, zeros))
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Details.Parameter == "Plaintext" {
+		return ErrTooLarge(), nil
+	}
+	if err == nil {
+		m.acceptedBytes.Store(int64(size))
+	}
+	return SplitRowError(err)
 }
 
 // ErrTooLarge returns the error of a row whose plaintext the destination does not accept.
@@ -144,33 +140,4 @@ func ErrTooLarge() *rowfile.RowError {
 			"under a data key instead",
 		protocol.DefaultMaxPlaintextBytes, protocol.MaxPlaintextBytes,
 	)
-}
-
-// encryptAndCompare has the destination encrypt the items, and decrypt the new blobs again. An item gets an error
-// unless its blob holds its plaintext.
-func (m *MoveIn) encryptAndCompare(ctx context.Context, items []batchItem) error {
-	if err := m.to.callBatches(ctx, items, encryptItems); err != nil {
-		return err
-	}
-	plaintexts := make(Results, len(items))
-	defer plaintexts.Wipe()
-	checks := make([]batchItem, 0, len(items))
-	for i, item := range items {
-		if item.result.Err == nil {
-			checks = append(checks, batchItem{data: item.result.Data, context: item.context, result: &plaintexts[i]})
-		}
-	}
-	if err := m.to.callBatches(ctx, checks, decryptItems); err != nil {
-		return err
-	}
-	for i, item := range items {
-		switch rowErr := plaintexts[i].Err; {
-		case item.result.Err != nil:
-		case rowErr != nil:
-			item.result.Err = rowfile.RowErrorf(rowErr.Code, "the new ciphertext could not be checked: %s", rowErr.Reason)
-		case subtle.ConstantTimeCompare(item.data, plaintexts[i].Data) != 1:
-			item.result.Err = errDiffers()
-		}
-	}
-	return nil
 }

@@ -24,8 +24,7 @@ type moveInPlanner struct {
 	*MoveIn
 	unknown int // the rows so far whose keys only decryption reveals
 
-	acceptedBytes atomic.Int64 // a size of plaintext that the destination has accepted
-	sourceTrip    atomic.Int64 // the duration of a recent call to the source
+	sourceTrip atomic.Int64 // the duration of a recent call to the source
 }
 
 // A plan decrypts the first firstSampleRows rows of unknown keys, and then one in sampleStride.
@@ -63,20 +62,8 @@ func (p *moveInPlanner) describeSource(ctx context.Context, key string) (Key, er
 
 func (p *moveInPlanner) dryRunSource(context.Context, *rowfile.Row, route) error { return nil }
 
-// dryRunDestination returns the destination's error for a plaintext of one byte.
 func (p *moveInPlanner) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
-	rowErr, err := p.tryEncrypt(ctx, row, rt, 1)
-	if rowErr != nil {
-		return rowErr
-	}
-	return err
-}
-
-// tryEncrypt has the destination encrypt and decrypt as many zeros. A dry run of Decrypt would need a ciphertext.
-func (p *moveInPlanner) tryEncrypt(ctx context.Context, row *rowfile.Row, rt route, size int) (*rowfile.RowError, error) {
-	var result Result
-	err := p.encryptAndCompare(ctx, []batchItem{{rt.target, make([]byte, size), row.TargetContext(), &result}})
-	return result.Err, err
+	return p.importer.dryRun(ctx, row, rt.id)
 }
 
 func (p *moveInPlanner) tryDecrypt(ctx context.Context, row *rowfile.Row) (*rowfile.RowError, error) {
@@ -87,8 +74,7 @@ func (p *moveInPlanner) tryDecrypt(ctx context.Context, row *rowfile.Row) (*rowf
 	return routed.rowErr, err
 }
 
-// sample has the source decrypt a row, and checks that the destination accepts a plaintext of that size. It returns the
-// row's completed route.
+// sample has the source decrypt a row, and returns the row's completed route.
 func (p *moveInPlanner) sample(
 	ctx context.Context, row *rowfile.Row, found lookupResult[route],
 ) (lookupResult[route], error) {
@@ -97,29 +83,17 @@ func (p *moveInPlanner) sample(
 	plaintexts, err := p.decryptRouted(ctx, []*rowfile.Row{row}, routed)
 	plaintexts.Wipe()
 	p.sourceTrip.Store(int64(time.Since(started)))
-	found = routed[0]
-	size := len(plaintexts[0].Data)
-	if err != nil || found.rowErr != nil || int64(size) <= p.acceptedBytes.Load() {
-		return found, err
-	}
-	rowErr, err := p.tryEncrypt(ctx, row, found.value, size)
-	switch {
-	case rowErr == nil:
-		p.acceptedBytes.Store(int64(size))
-	case rowErr.Code == rowfile.CodeTooLarge: // any other error is the problem of the row's group
-		found.rowErr = rowErr
-	}
-	return found, err
+	return routed[0], err
 }
 
 // moveInRowTime is the time that the source, the client and the destination together spend on a row of a batch.
-const moveInRowTime = 40 * time.Microsecond
+const moveInRowTime = 25 * time.Microsecond
 
 func (p *moveInPlanner) estimate(rows int64, trip time.Duration) Estimate {
 	e := estimate(rows, int64(p.BatchSize()), trip, moveInRowTime, 1, 0)
 	perCall := int64(min(p.from.RowsPerCall(), p.BatchSize()))
 	calls := (rows + perCall - 1) / perCall
-	e.Calls += calls
+	e.Calls = e.Calls/2 + calls
 	e.Duration += time.Duration(calls*p.sourceTrip.Load()) / migrate.DefaultParallel
 	e.Seconds = e.Duration.Seconds()
 	return e

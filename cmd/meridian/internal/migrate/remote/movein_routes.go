@@ -5,6 +5,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // routeAll returns the routes of valid rows. The route of a row whose key only decryption reveals is foreign, and has
@@ -36,6 +37,9 @@ func (m *MoveIn) route(ctx context.Context, row *rowfile.Row) (lookupResult[rout
 // routeMoved returns the route of a row that needs the source no more, because it holds a blob under a key of the
 // destination. That includes the blobs of a partner or replica, through which the application may have written.
 func (m *MoveIn) routeMoved(ctx context.Context, row *rowfile.Row) (a lookupResult[route], found bool, err error) {
+	if blobtext.IsVault(row.Blob) { // the common case, for which ParseBlob would format an error
+		return a, false, nil
+	}
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil {
 		return a, false, nil

@@ -1,50 +1,89 @@
 package remote
 
 import (
-	"cmp"
 	"context"
-	"crypto/subtle"
 
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
 )
 
-// Verify has the source decrypt the old ciphertexts and the destination the new ones, and compares the plaintexts.
+// Verify has the source decrypt the old ciphertexts, and compares the tags of the plaintexts with the tags that the
+// destination computes by decrypting the new ones.
 func (m *MoveIn) Verify(
 	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
 ) (*Verification, error) {
-	v := &verifyCollector{sideOf: m.sideOf, decrypt: m.tryDecryptAll}
-	fits := func(c *pairChunk, _, _ *rowfile.Row) bool {
-		return len(c.before) < m.BatchSize() && c.bytes < migrate.MaxBatchBytes
+	v := &verifyCollector{sideOf: m.sideOf, decrypt: m.decrypt}
+	fits := func(c *pairChunk, before, after *rowfile.Row) bool {
+		return len(c.before) < m.BatchSize() && c.fits(before, after)
 	}
 	return v.compareInChunks(ctx, pairs, choose, workers, fits, m.compareChunk)
 }
 
 // compareChunk returns an error for each pair of a chunk, or nil where the plaintexts are equal.
 func (m *MoveIn) compareChunk(ctx context.Context, c pairChunk) ([]*rowfile.RowError, error) {
-	before, err := m.decrypt(ctx, sideSource, c.before)
-	defer before.Wipe()
+	plaintexts, err := m.from.Decrypt(ctx, c.before)
+	defer plaintexts.Wipe()
 	if err != nil {
 		return nil, err
 	}
-	after, err := m.decrypt(ctx, sideDestination, c.after)
-	defer after.Wipe()
-	if err != nil {
-		return nil, err
-	}
-	found := make([]*rowfile.RowError, len(before))
-	for i := range found {
-		found[i] = cmp.Or(before[i].Err, after[i].Err)
-		if found[i] == nil && subtle.ConstantTimeCompare(before[i].Data, after[i].Data) != 1 {
-			found[i] = errDiffers()
+	found := make([]*rowfile.RowError, len(plaintexts))
+	var sent []int
+	var rows []*rowfile.Row
+	var dataKeys []crypto.Secret
+	for i, plaintext := range plaintexts {
+		switch {
+		case plaintext.Err != nil:
+			found[i] = plaintext.Err
+		case !isBlob(c.after[i]):
+			found[i] = rowfile.RowErrorf(rowfile.CodeNoBlob, "the new value is not a Meridian ciphertext")
+		default:
+			sent = append(sent, i)
+			rows = append(rows, c.after[i])
+			dataKeys = append(dataKeys, plaintext.Data)
 		}
 	}
-	return found, nil
+	compared, err := m.compareTags(ctx, rows, dataKeys)
+	for at, rowErr := range compared {
+		found[sent[at]] = rowErr
+	}
+	return found, err
 }
 
-// tryDecryptAll has one side decrypt rows, and returns an error or nil for each.
-func (m *MoveIn) tryDecryptAll(ctx context.Context, s side, rows []*rowfile.Row) ([]*rowfile.RowError, error) {
-	results, err := m.decrypt(ctx, s, rows)
+// compareTags has the destination decrypt blobs, and returns an error or nil for each. Unless dataKeys is nil, a blob
+// must also hold the data key at its index.
+func (m *MoveIn) compareTags(
+	ctx context.Context, rows []*rowfile.Row, dataKeys []crypto.Secret,
+) (found []*rowfile.RowError, err error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	err = m.importer.withTransportKey(ctx, func(t nativeTransport) error {
+		message, want, err := m.importer.seal(t, crypto.CarriesTagKey, dataKeys)
+		if err != nil {
+			return err
+		}
+		got, rejected, err := m.importer.tags(ctx, t, message, rows)
+		if err != nil {
+			return err
+		}
+		found = rejected
+		for i := range want {
+			if found[i] == nil && string(got[i]) != string(want[i]) {
+				found[i] = errDiffers()
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
+// decrypt has one side decrypt rows that [MoveIn.sideOf] has assigned to it, and returns an error or nil for each.
+func (m *MoveIn) decrypt(ctx context.Context, s side, rows []*rowfile.Row) ([]*rowfile.RowError, error) {
+	if s == sideDestination {
+		return m.compareTags(ctx, rows, nil)
+	}
+	results, err := m.from.Decrypt(ctx, rows)
 	results.Wipe()
 	if err != nil {
 		return nil, err
@@ -54,21 +93,4 @@ func (m *MoveIn) tryDecryptAll(ctx context.Context, s side, rows []*rowfile.Row)
 		found[i] = result.Err
 	}
 	return found, nil
-}
-
-// decrypt has one side decrypt rows of any content. The caller must wipe the results, also after an error.
-func (m *MoveIn) decrypt(ctx context.Context, s side, rows []*rowfile.Row) (Results, error) {
-	if s == sideSource {
-		return m.from.Decrypt(ctx, rows)
-	}
-	results := make(Results, len(rows))
-	var items []batchItem
-	for i, row := range rows {
-		if isBlob(row) {
-			items = append(items, batchItem{data: row.Blob, context: row.Context, result: &results[i]})
-		} else {
-			results[i].Err = rowfile.RowErrorf(rowfile.CodeNoBlob, "the new value is not a Meridian ciphertext")
-		}
-	}
-	return results, m.to.callBatches(ctx, items, decryptItems)
 }

@@ -41,17 +41,17 @@ func IsExternal(name string) bool {
 // SourceKey is a key of a Source. Version is empty if the source does not reveal it.
 type SourceKey struct{ Name, Version string }
 
-// Result is the plaintext or ciphertext that one side returned for a row, or the row's error.
+// Result is the plaintext that a Source returned for a row, or the row's error.
 type Result struct {
 	Data crypto.Secret
-	Key  SourceKey // set only by a Source
+	Key  SourceKey
 	Err  *rowfile.RowError
 }
 
 // Results has one Result for each row of a batch.
 type Results []Result
 
-// Wipe overwrites the data with zeros.
+// Wipe overwrites the plaintexts with zeros.
 func (results Results) Wipe() {
 	for _, r := range results {
 		r.Data.Wipe()

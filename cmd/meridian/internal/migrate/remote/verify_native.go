@@ -4,7 +4,6 @@ import (
 	"context"
 
 	wire "meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
@@ -59,7 +58,7 @@ func (n *Native) compareChunk(ctx context.Context, c pairChunk) ([]*rowfile.RowE
 	if len(sent) == 0 {
 		return found, nil
 	}
-	return found, n.withTransportKey(ctx, func(t nativeTransport) error {
+	return found, n.importer.withTransportKey(ctx, func(t nativeTransport) error {
 		compared, err := n.compareTags(ctx, t, blobs)
 		for at, rowErr := range compared {
 			found[sent[at]] = rowErr
@@ -85,7 +84,7 @@ func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c p
 	if len(sent) == 0 {
 		return found, nil
 	}
-	newTags, rejected, err := n.destinationTags(ctx, transport, message, rows)
+	newTags, rejected, err := n.importer.tags(ctx, transport, message, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -113,35 +112,11 @@ func (n *Native) sourceTags(
 	return message, tags, rejected, err
 }
 
-// destinationTags has the destination compute a tag or an error for each row, under the tag key in message.
-func (n *Native) destinationTags(
-	ctx context.Context, transport nativeTransport, message []byte, rows []*rowfile.Row,
-) (tags [][]byte, rejected []*rowfile.RowError, err error) {
-	body := wire.AppendMessage(nil, message)
-	for _, row := range rows {
-		body = wire.AppendBytes(wire.AppendBytes(body, row.Blob), row.Context.Canonical())
-	}
-	resp, err := n.to.CallRows(ctx, protocol.ActionTagDataKeys, transport.params("From", n.from.ID), body)
-	if err != nil {
-		return nil, nil, err
-	}
-	r := wire.NewReader(resp)
-	rejected = make([]*rowfile.RowError, len(rows))
-	for i := range rows {
-		tag, rejection := r.Outcome()
-		tags = append(tags, tag)
-		if rejection != nil {
-			rejected[i] = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
-		}
-	}
-	return tags, rejected, checkFullyRead(r, n.to, protocol.ActionTagDataKeys)
-}
-
 // decrypt has one of the two regions decrypt rows, by asking for their tags. It returns an error or nil for each row.
 func (n *Native) decrypt(
 	ctx context.Context, s side, rows []*rowfile.Row,
 ) (rejected []*rowfile.RowError, err error) {
-	err = n.withTransportKey(ctx, func(t nativeTransport) error {
+	err = n.importer.withTransportKey(ctx, func(t nativeTransport) error {
 		if s == sideSource {
 			_, _, rejected, err = n.sourceTags(ctx, t, rows)
 			return err
@@ -150,7 +125,7 @@ func (n *Native) decrypt(
 		if err != nil {
 			return err
 		}
-		_, rejected, err = n.destinationTags(ctx, t, message, rows)
+		_, rejected, err = n.importer.tags(ctx, t, message, rows)
 		return err
 	})
 	if err != nil {

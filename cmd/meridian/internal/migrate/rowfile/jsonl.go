@@ -417,11 +417,10 @@ func (j *JSONLines) appendFieldValue(dst []byte, which int, row *Row, o *Outcome
 	case fieldNumber:
 		return strconv.AppendInt(dst, row.Number, 10)
 	case fieldContext:
-		text := ContextJSON(row.TargetContext())
 		if row.Source.(*jsonRow).quoted && !row.mapped {
-			return appendJSONString(dst, text)
+			return appendJSONString(dst, ContextJSON(row.TargetContext()))
 		}
-		return append(dst, text...)
+		return appendContext(dst, row.TargetContext())
 	}
 	form := j.blobs.Form(row.form)
 	if form != nil {
@@ -433,14 +432,17 @@ func (j *JSONLines) appendFieldValue(dst []byte, which int, row *Row, o *Outcome
 }
 
 // appendJSONString appends text as a JSON string.
-func appendJSONString(dst []byte, text string) []byte {
+func appendJSONString(dst []byte, text string) []byte { return appendString(dst, text, true) }
+
+// appendString appends text as a JSON string, with or without escapes for HTML's characters.
+func appendString(dst []byte, text string, escapeHTML bool) []byte {
 	for i := range len(text) {
 		if b := text[i]; b < ' ' || b > '~' || b == '"' || b == '\\' || b == '<' || b == '>' || b == '&' {
-			b, err := json.Marshal(text)
-			if err != nil { // cannot happen for a string
-				return append(dst, `""`...)
-			}
-			return append(dst, b...)
+			buffer := bytes.NewBuffer(dst)
+			e := json.NewEncoder(buffer)
+			e.SetEscapeHTML(escapeHTML)
+			_ = e.Encode(text) // cannot fail for a string written to memory
+			return bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
 		}
 	}
 	dst = append(dst, '"')
@@ -450,15 +452,18 @@ func appendJSONString(dst []byte, text string) []byte {
 
 // ContextJSON encodes an encryption context as a JSON object. It does not escape HTML characters, because the length of
 // a context is limited.
-func ContextJSON(c crypto.Context) string {
-	if c.Empty() {
-		return "{}"
+func ContextJSON(c crypto.Context) string { return string(appendContext(nil, c)) }
+
+func appendContext(dst []byte, c crypto.Context) []byte {
+	dst = append(dst, '{')
+	for i, p := range c.Pairs() {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = append(appendString(dst, p.Name, false), ':')
+		dst = appendString(dst, p.Value, false)
 	}
-	var text strings.Builder
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(ContextMap(c)) // cannot fail for strings written to memory
-	return strings.TrimSuffix(text.String(), "\n")
+	return append(dst, '}')
 }
 
 // ContextMap returns an encryption context as the clients take it, which is nil for the empty context.
