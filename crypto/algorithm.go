@@ -235,8 +235,13 @@ func KeySpecs() (all []string) {
 
 // AlgorithmOf returns the algorithm of the key spec with this name in the API, or 0 if the spec is unknown.
 func AlgorithmOf(spec string) Algorithm {
-	for a := range Algorithm(len(algorithms)) {
-		if algorithms[a].spec == spec {
+	return findAlgorithm(func(info *algorithmInfo) bool { return info.spec == spec })
+}
+
+// findAlgorithm returns the first algorithm that matches, or 0.
+func findAlgorithm(matches func(*algorithmInfo) bool) Algorithm {
+	for a := Algorithm(1); int(a) < len(algorithms); a++ {
+		if matches(a.info()) {
 			return a
 		}
 	}
@@ -257,8 +262,9 @@ func (a Algorithm) FeatureLevel() uint32 { return a.info().level }
 // Kind returns the kind of the algorithm's keys.
 func (a Algorithm) Kind() Kind { return a.info().kind }
 
-// CanImport reports whether the material of a key can be imported.
-func (a Algorithm) CanImport() bool { return a.Kind() == KindCipher }
+// CanImport reports whether the material of a key can be imported, which it can for every known algorithm. See
+// [Algorithm.ImportLevel].
+func (a Algorithm) CanImport() bool { return a.Kind() != 0 }
 
 // CanRotate reports whether a key can get further versions. A MAC does not name its version, so an HMAC key has only one.
 func (a Algorithm) CanRotate() bool { return a.Kind() != KindMAC }
@@ -320,7 +326,7 @@ func (a Algorithm) Symmetric() bool { return a.Kind() == KindCipher }
 // MACScheme returns the name of the only scheme of an HMAC key, or "" for any other key.
 func (a Algorithm) MACScheme() string { return a.info().macScheme }
 
-// MaterialBytes returns the length of the secret of a cipher or an HMAC key, or 0 for any other algorithm.
+// MaterialBytes returns the length of the secret of a cipher or a generated HMAC key, or 0 for any other algorithm.
 func (a Algorithm) MaterialBytes() int { return a.info().materialBytes }
 
 // Available returns nil if the process may use the algorithm, and otherwise [ErrNotApproved] or [ErrAlgorithm].
@@ -370,9 +376,9 @@ func (a Algorithm) CiphertextBytes(s EncryptionScheme, plaintext int) int {
 // Available returns nil if the process may use the scheme, and otherwise [ErrNotApproved] or [ErrScheme].
 func (s EncryptionScheme) Available() error {
 	switch s {
-	case RSAESOAEPSHA256:
+	case RSAESOAEPSHA256, RSAAESKeyWrapSHA256:
 		return nil
-	case RSAESOAEPSHA1, RSAESPKCS1v15, SM2PKE:
+	case RSAESOAEPSHA1, RSAAESKeyWrapSHA1, RSAESPKCS1v15, SM2PKE:
 		return checkApproved(false, string(s))
 	}
 	return ErrScheme

@@ -19,8 +19,8 @@ func NewMACKey(a Algorithm, material []byte) (*MACKey, error) {
 	if a.Kind() != KindMAC {
 		return nil, fmt.Errorf("%w: %v computes no MACs", ErrAlgorithm, a)
 	}
-	if len(material) != a.MaterialBytes() {
-		return nil, fmt.Errorf("crypto: %v needs a key of %d bytes, not %d", a, a.MaterialBytes(), len(material))
+	if low, high := a.materialRange(); len(material) < low || len(material) > high {
+		return nil, fmt.Errorf("crypto: %v needs a key of %d to %d bytes, not %d", a, low, high, len(material))
 	}
 	secret := bytes.Clone(material)
 	k := new(MACKey)
@@ -31,7 +31,7 @@ func NewMACKey(a Algorithm, material []byte) (*MACKey, error) {
 // Format implements [fmt.Formatter] and redacts the key.
 func (k *MACKey) Format(f fmt.State, _ rune) { redact(f) }
 
-// Sum appends the MAC of a message to dst. The MAC is as long as the key's material.
+// Sum appends the MAC of a message to dst. The MAC has [Algorithm.MaterialBytes] bytes.
 func (k *MACKey) Sum(dst, message []byte) []byte {
 	state := k.states.Get().(hash.Hash)
 	defer k.states.Put(state)

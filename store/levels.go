@@ -15,7 +15,7 @@ import (
 // level, because older nodes would exit. RaiseFeatureLevel raises the region's level once every node runs a build that
 // supports it. From then on, older builds cannot open the region's state.
 //
-// A command needs the level of each of its fields, and of each key spec and usage that it names. A new value of any other field
+// A command needs the level of each of its fields, and of each key spec, origin and usage that it names. A new value of any other field
 // goes unnoticed: older nodes would reject as invalid a command that newer nodes apply, and their states would diverge.
 // Such a change needs a new field as well.
 //
@@ -32,7 +32,8 @@ import (
 //	   abandoned version is no rotation; cancelling a deletion without enabling the key; paired regions; issuers
 //	   and trusts; nonces in order of time
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
-//	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use
+//	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use;
+//	   imported key pairs and HMAC keys
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -85,6 +86,9 @@ const (
 	CompactListLevel = 9
 	// ConfirmedKeysLevel is the first level at which a region records that its partner has rejected a key.
 	ConfirmedKeysLevel = 9
+	// KeyWrapLevel is the first level at which every node can use an import token for AES key wrap, or for a larger
+	// wrapping key than RSA_2048.
+	KeyWrapLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9
 )
@@ -426,6 +430,10 @@ func highestLevel(
 			switch f.Name() {
 			case "spec":
 				highest = max(highest, specLevel(specAlgorithm(v.String())))
+			case "origin":
+				if spec := m.Descriptor().Fields().ByName("spec"); spec != nil && v.String() == originExternal {
+					highest = max(highest, KeyLevel(m.Get(spec).String(), originExternal))
+				}
 			case "usage":
 				if v.String() == crypto.UsageKeyAgreement {
 					highest = max(highest, KeyAgreementLevel)
@@ -437,6 +445,14 @@ func highestLevel(
 		})
 	})
 	return highest
+}
+
+// KeyLevel returns the feature level that a region needs to hold a key of this spec and origin.
+func KeyLevel(spec, origin string) uint32 {
+	if origin == originExternal {
+		return specAlgorithm(spec).ImportLevel()
+	}
+	return specAlgorithm(spec).FeatureLevel()
 }
 
 // isKnownAt reports whether every build that supports a feature level knows an algorithm. Older builds reject a key of

@@ -71,6 +71,7 @@ func LinkBinding(region, peer string, link *storepb.Link) crypto.Binding {
 
 // ImportTokenBinding returns the binding for an import token's private key. It includes the scheme, so that the private
 // key cannot be used with another one.
+// The binding names RSA-2048 whatever the size of the key.
 func ImportTokenBinding(region string, key crypto.KeyID, hash [record.IDBytes]byte, scheme string) crypto.Binding {
 	return crypto.Binding{
 		Region:    region,

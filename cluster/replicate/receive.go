@@ -108,17 +108,29 @@ func (s *Service) preview(
 	ctx context.Context, c *storepb.SyncReplicas,
 ) (reports []*storepb.KeyReport, changes bool, err error) {
 	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
-		region, _ := v.Region()
 		for _, share := range c.Keys {
-			if a := store.ShareAlgorithm(share); a.FeatureLevel() > region.FeatureLevel {
-				return reject("keys of spec %s need feature level %d: run meridian cluster upgrade in %s",
-					a.Spec(), a.FeatureLevel(), s.cfg.RegionID)
+			if reason := lacksLevel(v, share, s.cfg.RegionID); reason != "" {
+				return reject("%s", reason)
 			}
 		}
 		reports, changes, err = v.PreviewSync(c, s.cfg.Now())
 		return err
 	})
 	return reports, changes, err
+}
+
+// lacksLevel says why the region's feature level is too low for a key, or returns "".
+func lacksLevel(v *store.View, share *storepb.KeyShare, self string) string {
+	region, _ := v.Region()
+	level := store.KeyLevel(share.Spec, share.Origin)
+	if level <= region.FeatureLevel {
+		return ""
+	}
+	keys := "keys"
+	if share.Origin == replica.OriginExternal {
+		keys = "imported keys"
+	}
+	return fmt.Sprintf("%s of spec %s need feature level %d: run meridian cluster upgrade in %s", keys, share.Spec, level, self)
 }
 
 // apply stores the shares and the versions of c with one command, and puts versions into use with a second. It returns

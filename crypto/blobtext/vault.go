@@ -5,10 +5,11 @@ import (
 	"strconv"
 )
 
-// Vault is a ciphertext of the transit secrets engine of Vault or OpenBao, vault:vVERSION:BASE64.
+// Vault is a ciphertext, signature or HMAC of the transit secrets engine of Vault or OpenBao, vault:vVERSION:BASE64.
 type Vault struct {
 	Version int
-	Bytes   int // the length of the decoded Base64
+	Base64  []byte // the rest of the text
+	Bytes   int    // the length of the decoded Base64
 }
 
 // ParseVault reads the header of a ciphertext of Vault. It does not check the Base64.
@@ -23,6 +24,7 @@ func ParseVault(text []byte) (v Vault, ok bool) {
 		return Vault{}, false
 	}
 	v.Version = max(int(version), 1) // Vault's first releases called version 1 "v0"
+	v.Base64 = payload
 	v.Bytes = len(bytes.TrimRight(payload, "=")) * 3 / 4
 	return v, true
 }

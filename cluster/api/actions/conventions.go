@@ -43,6 +43,8 @@ type Conventions struct {
 	// ListsRotations makes ListKeyVersions list the completed rotations of a symmetric key after its first version,
 	// oldest first, with CreationDate in seconds since 1970 and with RotationType.
 	ListsRotations bool
+	// ImportsAgain makes ImportKeyMaterial fail unless the key has had material before.
+	ImportsAgain bool
 	// CheckedParams lists parameters that the wire format has validated by its own rules. Their specs do not apply.
 	CheckedParams []string
 

@@ -1,11 +1,16 @@
 package actions
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/policy"
+	"meridian/store/storepb"
 )
 
 // CheckPolicyFeatureLevel rejects a policy that a node with an older build could not evaluate.
@@ -29,4 +34,25 @@ func RequireFeatureLevel(v *store.View, level uint32) error {
 		return nil
 	}
 	return &cluster.LevelError{Needed: level, Levels: cluster.Levels{Region: region.FeatureLevel}}
+}
+
+// RequirePairLevel rejects a paired object that needs a feature level which this region or its partner is not known to
+// have. A partner would reject every request that has such an object, and so the revocations in it too. The partner of
+// a region that has taken over must be upgraded before it rejoins.
+func (c *Call) RequirePairLevel(ctx context.Context, level uint32) error {
+	if level <= store.PairLevel {
+		return nil
+	}
+	return c.Read(ctx, func(v *store.View) error {
+		p, err := v.Pair()
+		err = cmp.Or(err, RequireFeatureLevel(v, level))
+		if err != nil || !p.Exists() || p.State == storepb.Pair_SURVIVOR || p.PartnerFacts.GetFeatureLevel() >= level {
+			return err
+		}
+		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, fmt.Sprintf(
+			"this needs feature level %d, which the partner %s has not reported; upgrade that region, or keep the key local",
+			level, p.Partner,
+		))
+		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
+	})
 }

@@ -77,6 +77,10 @@ var typesByCode = map[string]string{
 	protocol.CodeRejectedLimitExceeded:       typeLimitExceeded,
 	protocol.CodeDryRunOperationError:        "DryRunOperationException",
 
+	protocol.CodeInvalidImportToken: "InvalidImportTokenException",
+	protocol.CodeExpiredImportToken: "ExpiredImportTokenException",
+	protocol.CodeInvalidKeyMaterial: "IncorrectKeyMaterialException",
+
 	protocol.CodeForbiddenResourceNotFound: typeNotFound,
 	protocol.CodeMalformedPolicyDocument:   "MalformedPolicyDocumentException",
 

@@ -191,11 +191,13 @@ func (x *Exchange) passBlob(name, param string) (decoded []byte) {
 
 // unsupportedFields gives the reasons for which fields of the AWS API are rejected.
 var unsupportedFields = map[string]string{
-	"GrantTokens":      reasonGrants,
-	"MultiRegion":      reasonReplicas,
-	"CustomKeyStoreId": reasonKeyStores,
-	"XksKeyId":         reasonKeyStores,
-	"Recipient":        "attestation is not supported, and a plaintext response would defeat its purpose",
+	"GrantTokens":            reasonGrants,
+	"MultiRegion":            reasonReplicas,
+	"CustomKeyStoreId":       reasonKeyStores,
+	fieldMaterialID:          reasonMaterials,
+	"KeyMaterialDescription": reasonMaterials,
+	"XksKeyId":               reasonKeyStores,
+	"Recipient":              "attestation is not supported, and a plaintext response would defeat its purpose",
 }
 
 // rejectUnusedFields rejects the fields that the operation has not translated. A field may remain only if it is null,

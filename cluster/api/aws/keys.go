@@ -63,13 +63,10 @@ func translateCreateKey(x *Exchange) {
 		x.reject(wire.Missing("KeyUsage"))
 	}
 	switch origin := x.takeOr("Origin", strictjson.String, "AWS_KMS"); origin {
-	case "AWS_KMS":
-	case "EXTERNAL":
-		x.reject(errUnsupported("Origin EXTERNAL", reasonImport))
 	case "AWS_CLOUDHSM", "EXTERNAL_KEY_STORE":
 		x.reject(errUnsupported("Origin "+origin, reasonKeyStores))
 	default:
-		x.reject(wire.Invalid("Origin", "it must be AWS_KMS"))
+		x.set("Origin", x.nativeName(origins, "Origin", origin))
 	}
 }
 

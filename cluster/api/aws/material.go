@@ -53,9 +53,9 @@ func writeExpiration(out *wire.Response, k *store.Key) {
 	switch {
 	case k.Origin != actions.OriginExternal:
 	case k.MaterialExpires.IsZero():
-		out.Text("ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE")
+		out.Text(fieldExpiration, materialDoesNotExpire)
 	default:
-		out.Text("ExpirationModel", "KEY_MATERIAL_EXPIRES")
-		writeTime(out, "ValidTo", k.MaterialExpires)
+		out.Text(fieldExpiration, materialExpires)
+		writeTime(out, fieldValidTo, k.MaterialExpires)
 	}
 }

@@ -38,7 +38,7 @@ var wordPattern = regexp.MustCompile(`\w+(?:[:/-]+\w+)*`)
 // adviceByCode replaces the advice that does not hold in this API.
 var adviceByCode = map[string]string{
 	protocol.CodeRejectedPendingDeletion:    "Call CancelKeyDeletion and then EnableKey to use the key again.",
-	protocol.CodeRejectedPendingImport:      "Run meridian key import.",
+	protocol.CodeRejectedPendingImport:      "Call ImportKeyMaterial, or run meridian key import.",
 	protocol.CodeRejectedDeletionProtection: "Turn it off first: meridian key protect --off.",
 }
 

@@ -46,8 +46,11 @@ var (
 	messageTypes = sharedNames("RAW", "DIGEST")
 
 	encryptionAlgorithms = sharedNames(symmetricDefault, crypto.RSAESOAEPSHA1, crypto.RSAESOAEPSHA256)
-	macAlgorithms        = sharedNames(crypto.SchemeNames(crypto.UsageMAC, crypto.KeySpecs()...)...)
-	agreementAlgorithms  = sharedNames(crypto.ECDH)
+	wrappingAlgorithms   = sharedNames(
+		crypto.RSAAESKeyWrapSHA256, crypto.RSAAESKeyWrapSHA1, crypto.RSAESOAEPSHA256, crypto.RSAESOAEPSHA1)
+	wrappingSpecs       = sharedNames("RSA_2048", "RSA_3072", "RSA_4096")
+	macAlgorithms       = sharedNames(crypto.SchemeNames(crypto.UsageMAC, crypto.KeySpecs()...)...)
+	agreementAlgorithms = sharedNames(crypto.ECDH)
 	// signingAlgorithms is in the order in which AWS lists those of a key.
 	signingAlgorithms = slices.Concat(
 		nameTable{{"RSASSA_PKCS1_V1_5_SHA_256", string(crypto.RSAPKCS1SHA256)}},
@@ -87,6 +90,8 @@ var unsupportedValues = map[string][]string{
 	actions.ParamSourceAlgorithm: {"SM2PKE"},
 	fieldDestinationAlgorithm:    {"SM2PKE"},
 	fieldSigningAlgorithm:        {"SM2DSA", "ML_DSA_SHAKE_256"},
+	fieldWrappingAlgorithm:       {"RSAES_PKCS1_V1_5", "SM2PKE"},
+	fieldWrappingSpec:            {"SM2"},
 	fieldMessageType:             {"EXTERNAL_MU"},
 }
 

@@ -62,6 +62,10 @@ var operations = map[string]*operation{
 	"TagResource":          kms(protocol.ActionTagResource, translateTag, nil),
 	"UntagResource":        kms(protocol.ActionUntagResource, translateUntag, nil),
 
+	"GetParametersForImport":    kms(protocol.ActionGetParametersForImport, translateImportToken, respondImportToken),
+	"ImportKeyMaterial":         kms(protocol.ActionImportKeyMaterial, translateImport, respondImportedMaterial),
+	"DeleteImportedKeyMaterial": kms(protocol.ActionDeleteKeyMaterial, translateKeyOnly, respondImportedMaterial),
+
 	"GetKeyPolicy":    kms(protocol.ActionGetKeyPolicy, translateGetKeyPolicy, respondGetKeyPolicy),
 	"PutKeyPolicy":    kms(protocol.ActionSetKeyPolicy, translatePutKeyPolicy, nil),
 	"ListKeyPolicies": kms(protocol.ActionDescribeKey, translateSinglePage, respondListKeyPolicies),
@@ -83,7 +87,7 @@ func Operations() []string { return slices.Sorted(maps.Keys(operations)) }
 const (
 	reasonGrants    = "Meridian has no grants; allow the action with meridian policy attach or a key policy"
 	reasonReplicas  = "replicate keys with meridian key replica add; this API can then use them"
-	reasonImport    = "import key material with meridian key import; this API can then use the key"
+	reasonMaterials = "an imported key has only one material, and cannot be rotated"
 	reasonKeyStores = "Meridian has no custom key stores"
 )
 
@@ -91,7 +95,6 @@ const (
 var unsupportedOperations = map[string]string{
 	reasonGrants:   "CreateGrant ListRetirableGrants RetireGrant RevokeGrant",
 	reasonReplicas: "ReplicateKey UpdatePrimaryRegion",
-	reasonImport:   "DeleteImportedKeyMaterial GetParametersForImport ImportKeyMaterial",
 	reasonKeyStores: "ConnectCustomKeyStore CreateCustomKeyStore DeleteCustomKeyStore DescribeCustomKeyStores " +
 		"DisconnectCustomKeyStore UpdateCustomKeyStore",
 	"Meridian has no key encapsulation":            "Decapsulate Encapsulate",

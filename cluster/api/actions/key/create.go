@@ -32,7 +32,7 @@ var createKeyAction = actions.Action{
 			Name:    "Origin",
 			Default: actions.OriginKMS,
 			Enum:    []string{actions.OriginKMS, actions.OriginExternal},
-			Note:    "EXTERNAL requires a symmetric spec, and the key starts as PendingImport",
+			Note:    "with EXTERNAL, the key starts as PendingImport",
 		},
 		{
 			Name:    "ProtectionLevel",
@@ -89,6 +89,10 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 			return err
 		}
 		if err := addMaterial(ctx, c, body); err != nil {
+			return err
+		}
+	} else if !body.Local {
+		if err := c.RequirePairLevel(ctx, store.KeyLevel(body.Spec, body.Origin)); err != nil {
 			return err
 		}
 	}
@@ -182,8 +186,6 @@ func checkNewKey(body *storepb.CreateKey) error {
 		return wire.Invalid("KeySpec", body.Spec+" is not supported in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
 		return wire.Invalid("KeyUsage", body.Spec+" supports "+typo.OrList(possible)+" only")
-	case body.Origin != actions.OriginKMS && !algorithm.CanImport():
-		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
 	}
 	return nil
 }

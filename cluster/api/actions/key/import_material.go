@@ -42,7 +42,8 @@ var importKeyMaterialAction = actions.Action{
 			Name:     "EncryptedKeyMaterial",
 			Type:     actions.TypeBase64,
 			Required: true,
-			Note:     "the material, encrypted under the public key from GetParametersForImport",
+			Note: "the material, wrapped under the public key from GetParametersForImport. A private key is in PKCS #8 " +
+				"DER, and an HMAC key has 32 to 512 bytes (HMAC_224: from 28)",
 		},
 		{Name: "ImportToken", Type: actions.TypeBase64, Required: true},
 		{Name: "KeyMaterialExpireUnix", Type: actions.TypeLong, Default: "0", Note: "Unix time in seconds; 0 means no expiry"},
@@ -114,7 +115,7 @@ func importMaterial(
 ) error {
 	propose := c.Propose
 	for {
-		body, err := importCommand(c, im, material)
+		body, err := importCommand(ctx, c, im, material)
 		if err != nil {
 			return err
 		}
@@ -194,6 +195,9 @@ func findImport(ctx context.Context, c *actions.Call) (*materialImport, error) {
 		if err != nil {
 			return err
 		}
+		if c.Conventions.ImportsAgain && im.key.ImportVersion.IsZero() {
+			return wire.NewError(protocol.CodeInvalidKeyMaterial, "it is declared to exist, but the key has never had any")
+		}
 		im.token, err = v.ImportToken(im.hash)
 		switch {
 		case errors.Is(err, store.ErrTokenNotFound), err == nil && im.token.KeyID != im.key.ID:
@@ -216,21 +220,25 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 	}
 	defer private.Wipe()
 	var material crypto.Secret
-	size := im.key.Algorithm().MaterialBytes()
 	// Imports queue separately from the caller's other asymmetric work, because being throttled for that work could
 	// waste the token.
 	err = c.RunAsymmetric(ctx, "imports of "+c.Owner(), func() error {
-		pair, err := crypto.ParsePrivateKey(binding.Algorithm, private)
+		pair, err := parseWrappingKey(private)
 		if err == nil {
-			material, err = pair.DecryptImport(im.scheme(), encrypted, size)
+			material, err = pair.UnwrapImport(im.scheme(), encrypted, im.key.Algorithm())
 		}
 		return err
 	})
 	switch {
 	case errors.Is(err, crypto.ErrDecrypt):
-		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial,
-			"it was not encrypted under the import token's public key, or is not "+actions.Decimal(int64(size))+
-				" bytes long")
+		reason := "it was not wrapped with " + im.token.Scheme + " under the import token's public key"
+		if im.scheme() == crypto.RSAESPKCS1v15 {
+			reason += ", or is not " + actions.Decimal(int64(im.key.Algorithm().MaterialBytes())) + " bytes long"
+		}
+		e := wire.NewError(protocol.CodeInvalidKeyMaterial, reason)
+		return nil, e.With(protocol.ErrorDetails{Reason: protocol.ReasonInvalidAsymmetricCiphertext})
+	case errors.Is(err, crypto.ErrMaterial):
+		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial, err.Error())
 	case errors.Is(err, crypto.ErrNotApproved):
 		return nil, wire.NewError(
 			protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not supported in FIPS-only mode",
@@ -239,9 +247,22 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 	return material, err
 }
 
+// parseWrappingKey parses the private key of an import token, whose record does not have its size.
+func parseWrappingKey(private crypto.Secret) (pair *crypto.PrivateKey, err error) {
+	for _, a := range wrappingAlgorithms {
+		pair, err = crypto.ParsePrivateKey(a, private)
+		if err == nil {
+			break
+		}
+	}
+	return pair, err
+}
+
 // importCommand wraps the material and builds the command that stores it. The first import creates a key version. A
 // later import must bring the same material and reuses that version, so that existing ciphertexts still decrypt.
-func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) (*storepb.ImportKeyMaterial, error) {
+func importCommand(
+	ctx context.Context, c *actions.Call, im *materialImport, material crypto.Secret,
+) (*storepb.ImportKeyMaterial, error) {
 	k := im.key
 	backend := c.Config().Backend
 	algorithm := k.Algorithm()
@@ -270,7 +291,7 @@ func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) 
 	if err != nil {
 		return nil, err
 	}
-	if err := backend.SelfCheck(binding, wrapped); err != nil {
+	if err := selfCheck(ctx, c, binding, wrapped); err != nil {
 		return nil, err
 	}
 	token := im.hash[:]

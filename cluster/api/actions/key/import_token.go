@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"fmt"
+	"slices"
 	"time"
 
 	"meridian/cluster/api/actions"
@@ -12,6 +14,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/typo"
 )
 
 const (
@@ -32,20 +35,41 @@ func importBinding(c *actions.Call, id crypto.KeyID, hash [16]byte, scheme crypt
 	return store.ImportTokenBinding(c.Config().RegionID, id, hash, string(scheme))
 }
 
+const (
+	paramWrappingScheme = "WrappingAlgorithm"
+	paramWrappingSpec   = "WrappingKeySpec"
+)
+
+// wrappingAlgorithms are those of the key pair of an import token.
+var wrappingAlgorithms = []crypto.Algorithm{crypto.AlgorithmRSA2048, crypto.AlgorithmRSA3072, crypto.AlgorithmRSA4096}
+
+func wrappingSpecs() (specs []string) {
+	for _, a := range wrappingAlgorithms {
+		specs = append(specs, a.Spec())
+	}
+	return specs
+}
+
 var getParametersForImportAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGetParametersForImport,
 	Summary: "Returns a public key and a token for one import of key material.",
 	Params: []actions.ParamSpec{
 		keyIDParam,
-		{Name: "WrappingAlgorithm", Required: true, Enum: []string{
-			string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256),
-			string(crypto.SM2PKE),
-		}, Note: string(crypto.SM2PKE) + " is rejected"},
 		{
-			Name:     "WrappingKeySpec",
+			Name: paramWrappingScheme, Required: true,
+			Enum: []string{
+				string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256),
+				string(crypto.SM2PKE), string(crypto.RSAAESKeyWrapSHA1), string(crypto.RSAAESKeyWrapSHA256),
+			},
+			Note: string(crypto.SM2PKE) + " is rejected, and " + string(crypto.RSAESPKCS1v15) + " is only for AES and SM4 " +
+				"keys. The last two are AWS's: an AES key under RSA-OAEP, followed by the material under AES key wrap " +
+				"with padding (RFC 5649). RSA keys need one of them",
+		},
+		{
+			Name:     paramWrappingSpec,
 			Required: true,
-			Enum:     []string{crypto.AlgorithmRSA2048.Spec(), crypto.AlgorithmSM2.Spec()},
+			Enum:     append(wrappingSpecs(), crypto.AlgorithmSM2.Spec()),
 			Note:     crypto.AlgorithmSM2.Spec() + " is rejected",
 		},
 	},
@@ -60,20 +84,21 @@ var getParametersForImportAction = actions.Action{
 }
 
 func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
-	scheme := crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))
-	switch spec := crypto.AlgorithmRSA2048.Spec(); {
-	case c.Params.Value("WrappingKeySpec") != spec:
-		return wire.Invalid("WrappingKeySpec", "only "+spec+" is supported")
+	scheme := crypto.EncryptionScheme(c.Params.Value(paramWrappingScheme))
+	wrapping := crypto.AlgorithmOf(c.Params.Value(paramWrappingSpec))
+	switch {
+	case !slices.Contains(wrappingAlgorithms, wrapping):
+		return wire.Invalid(paramWrappingSpec, "it must be "+typo.OrList(wrappingSpecs()))
 	case scheme == crypto.SM2PKE:
-		return wire.Invalid("WrappingAlgorithm", string(scheme)+" cannot be used with "+spec)
+		return wire.Invalid(paramWrappingScheme, string(scheme)+" cannot be used with "+wrapping.Spec())
 	case scheme.Available() != nil:
-		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not supported in FIPS-only mode")
+		return wire.Invalid(paramWrappingScheme, string(scheme)+" is not supported in FIPS-only mode")
 	}
-	k, err := findKeyForToken(ctx, c)
+	k, err := findKeyForToken(ctx, c, scheme, wrapping)
 	if err != nil {
 		return err
 	}
-	pair, err := c.NewKeyPair(ctx, crypto.AlgorithmRSA2048)
+	pair, err := c.NewKeyPair(ctx, wrapping)
 	if err != nil {
 		return err
 	}
@@ -115,13 +140,26 @@ func errTooManyTokens() *wire.Error {
 	return wire.Throttled("the region has too many unused import tokens that have not expired yet", time.Minute)
 }
 
-// findKeyForToken finds the request's key like findExternalKey. It fails early if the region has reached its limit of
-// tokens and the key has none to replace, so that no key pair is generated in vain.
-func findKeyForToken(ctx context.Context, c *actions.Call) (found *store.Key, err error) {
+// findKeyForToken finds the request's key like findExternalKey, and checks that the key and every node can use the
+// token. It fails early if the region has reached its limit of tokens and the key has none to replace, so that no key
+// pair is generated in vain.
+func findKeyForToken(
+	ctx context.Context, c *actions.Call, scheme crypto.EncryptionScheme, wrapping crypto.Algorithm,
+) (found *store.Key, err error) {
 	err = c.Read(ctx, func(v *store.View) error {
 		found, err = findExternalKey(c, v)
 		if err != nil {
 			return err
+		}
+		if schemes := found.Algorithm().ImportSchemes(); !slices.Contains(schemes, scheme) {
+			return wire.Invalid(paramWrappingScheme, fmt.Sprintf(
+				"%s cannot wrap a key of spec %s; use %s", scheme, found.Spec, schemes[0],
+			))
+		}
+		if scheme == crypto.RSAAESKeyWrapSHA256 || scheme == crypto.RSAAESKeyWrapSHA1 || wrapping != crypto.AlgorithmRSA2048 {
+			if err := actions.RequireFeatureLevel(v, store.KeyWrapLevel); err != nil {
+				return err
+			}
 		}
 		if found.ImportTokens == 0 && v.Totals().ImportTokens >= protocol.MaxImportTokens {
 			return errTooManyTokens()

@@ -184,6 +184,8 @@ func (f *rowFormat) decodeData(r *row) *rowfile.RowError {
 	switch {
 	case err != nil:
 		return rowfile.RowErrorf(code, "%q is not valid Base64", f.input)
+	case f.input != fieldPlaintext && blobtext.IsVault(r.data):
+		return rowfile.RowErrorf(code, "%q is a ciphertext of Vault: move it with meridian migrate", f.input)
 	case len(r.data) > limit:
 		return rowfile.RowErrorf(code, "%q is longer than the %d bytes that any region accepts", f.input, limit)
 	case f.isReencrypt():

@@ -141,10 +141,6 @@ func (f *keyCreateFlags) checkKeySpec(r kms.CreateKeyRequest) error {
 	switch {
 	case r.KeyUsage != "" && !slices.Contains(algorithm.Usages(), r.KeyUsage):
 		return clierr.UsageError("--usage %s: keys of spec %s do not support this usage", f.usage, spec)
-	case r.Origin == cli.OriginExternal && !algorithm.CanImport():
-		return clierr.UsageError(
-			"--origin external: keys of spec %s cannot be imported; only Aliyun_AES_256 and Aliyun_SM4 keys can", spec,
-		)
 	case f.rotation == "":
 		return nil
 	case r.Origin == cli.OriginExternal:

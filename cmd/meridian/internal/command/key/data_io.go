@@ -148,6 +148,11 @@ func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 		return nil, clierr.UsageError("the input is an age file; %s", suggestFile)
 	}
 	blob, err := decodeBlob(data)
+	if blobtext.IsVault(blob) {
+		return nil, clierr.UsageError(
+			"this is a ciphertext of Vault: move it with meridian migrate, or remove vault:v1: for an imported RSA key",
+		)
+	}
 	if err == nil && crypto.IsBase64OfBlob(blob) {
 		return nil, clierr.UsageError("the ciphertext is Base64-encoded twice: decode it once (base64 -d)")
 	}

@@ -25,6 +25,8 @@ var (
 		{"oaep-sha256", string(crypto.RSAESOAEPSHA256)},
 		{"oaep-sha1", string(crypto.RSAESOAEPSHA1)},
 		{"pkcs1", string(crypto.RSAESPKCS1v15)},
+		{"aes-sha256", string(crypto.RSAAESKeyWrapSHA256)},
+		{"aes-sha1", string(crypto.RSAAESKeyWrapSHA1)},
 	}
 )
 

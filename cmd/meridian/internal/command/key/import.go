@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -33,10 +34,20 @@ func newKeyImportCommand(v *cli.APICommand) *cobra.Command {
 		Use:   "import KEY",
 		Short: "Import your own key material into a key",
 		Long: `Imports key material into a key created with "meridian key create --origin
-external": 32 bytes for Aliyun_AES_256, 16 for Aliyun_SM4. The command wraps the
-material locally under a public key that the region generates for this import,
-and never prints or stores it. You can import the same material again, for
-example after delete-material or expiry, but never different material.
+external". The material depends on the key's spec:
+
+  Aliyun_AES_256, Aliyun_SM4   32 and 16 bytes
+  HMAC keys                    32 to 512 bytes (HMAC_224: from 28)
+  key pairs                    a private key without a password, in PEM or DER:
+                               PKCS #8, PKCS #1 or SEC 1
+
+With --vault-version, the input is the output of "vault read -format=json" for
+transit/export/signing-key/KEY or transit/export/hmac-key/KEY.
+
+The command wraps the material locally under a public key that the region
+generates for this import, and never prints or stores it. You can import the
+same material again, for example after delete-material or expiry, but never
+different material.
 
 To wrap the material with an HSM or openssl instead, use three steps:
 
@@ -46,12 +57,11 @@ To wrap the material with an HSM or openssl instead, use three steps:
   meridian key import KEY --wrapped wrapped --import-token DIR/import-token
 
 The first step writes the public key and a token that is valid for one import
-within 24 hours. If you pass --wrapping in that step, adjust the openssl options:
-
-  oaep-sha1  -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1
-  pkcs1      -pkeyopt rsa_padding_mode:pkcs1`,
+within 24 hours. It prints the openssl commands for the key and for --wrapping.`,
 		Example: `  meridian key import alias/own --in material.bin
-  openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d`,
+  openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d
+  meridian key import alias/releases --in private.pem
+  vault read -format=json transit/export/hmac-key/emails | meridian key import alias/emails --vault-version 1`,
 		PreRunE: fileCheck{}.run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
@@ -69,8 +79,9 @@ within 24 hours. If you pass --wrapping in that step, adjust the openssl options
 	})
 	f.material.addTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.wrapping, "wrapping", "oaep-sha256",
-		"`ALGORITHM` that wraps the material in transit: oaep-sha256, oaep-sha1 or pkcs1")
+	fl.StringVar(&f.wrapping, "wrapping", "",
+		"`ALGORITHM` that wraps the material in transit: oaep-sha256, oaep-sha1, pkcs1, or RSA-OAEP with AES key wrap, "+
+			"aes-sha256 or aes-sha1 (default: oaep-sha256 for AES and SM4 keys, otherwise aes-sha256)")
 	fl.StringVar(&f.expires, "expires", "",
 		"`WHEN` the material expires: a date (2027-12-31), a time (RFC 3339) or a duration (365d, 12h)")
 	fl.StringVar(&f.parametersDir, "parameters-only", "",
@@ -85,8 +96,14 @@ within 24 hours. If you pass --wrapping in that step, adjust the openssl options
 
 // importOptions are the parsed values of --wrapping and --expires.
 type importOptions struct {
-	scheme  crypto.EncryptionScheme
-	expires time.Time // zero if the material never expires
+	scheme  crypto.EncryptionScheme // empty for the default of the key
+	expires time.Time               // zero if the material never expires
+}
+
+// schemeFor returns the scheme that wraps the material of a key.
+func (r importOptions) schemeFor(k kms.Key) crypto.EncryptionScheme {
+	a := cmp.Or(crypto.AlgorithmOf(k.Spec), crypto.AlgorithmXAES256GCM) // --explain-api does not know the spec
+	return cmp.Or(r.scheme, a.ImportSchemes()[0])
 }
 
 // parse rejects conflicting flags and parses --wrapping and --expires.
@@ -102,6 +119,8 @@ func (f *importFlags) parse(now time.Time) (r importOptions, err error) {
 			"--parameters-only does not import anything; omit --in, --wrapped and --import-token")
 	case f.parametersDir != "" && f.expires != "":
 		return r, clierr.UsageError("--expires applies to the import itself and cannot be used with --parameters-only")
+	case f.material.vaultVersion != "" && (f.parametersDir != "" || f.wrappedFile != ""):
+		return r, clierr.UsageError("--vault-version cannot be used with --parameters-only or --wrapped")
 	case (f.wrappedFile != "") != (f.tokenFile != ""):
 		return r, clierr.UsageError("--wrapped FILE and --import-token FILE must be used together")
 	case f.wrappedFile != "" && f.material.in != "":
@@ -158,6 +177,7 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 	if err != nil {
 		return err
 	}
+	r.scheme = r.schemeFor(k)
 	if s.Explain {
 		if _, _, err := s.GetParametersForImport(ctx, k.ID, r.scheme); err != nil {
 			return err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/sha1"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
@@ -53,29 +51,34 @@ func publicKeyDER(p kms.ImportParameters) ([]byte, error) {
 	return der, nil
 }
 
-// wrapMaterial encrypts material under the wrapping key as ImportKeyMaterial specifies. OAEP uses the same hash for the
-// label and the mask, and an empty label.
+// wrapMaterial encrypts material under the wrapping key as ImportKeyMaterial specifies.
 func wrapMaterial(material crypto.Secret, p kms.ImportParameters, scheme crypto.EncryptionScheme) ([]byte, error) {
 	der, err := publicKeyDER(p)
 	if err != nil {
 		return nil, err
 	}
-	parsed, err := x509.ParsePKIXPublicKey(der)
+	public, err := crypto.ParsePublicKey(crypto.AlgorithmRSA2048, der)
 	if err != nil {
 		return nil, fmt.Errorf("invalid public key in the response: %w", err)
 	}
-	public, ok := parsed.(*rsa.PublicKey)
-	if !ok || public.Size() != wrappedBytes {
-		return nil, errors.New("the public key in the response is not an RSA_2048 key")
+	if scheme == crypto.RSAESPKCS1v15 {
+		return wrapPKCS1(material, der)
 	}
-	switch scheme {
-	case crypto.RSAESOAEPSHA1:
-		return rsa.EncryptOAEP(sha1.New(), rand.Reader, public, material, nil)
-	case crypto.RSAESPKCS1v15:
-		//lint:ignore SA1019 the API accepts this padding for key material, and older HSMs support no other
-		return rsa.EncryptPKCS1v15(rand.Reader, public, material)
+	wrapped, err := public.WrapImport(scheme, material)
+	if errors.Is(err, crypto.ErrPlaintextLength) {
+		return nil, clierr.UsageError("the material is too large for %s; omit --wrapping", scheme)
 	}
-	return rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil)
+	return wrapped, err
+}
+
+// wrapPKCS1 encrypts material under a public key that is known to be one of RSA.
+func wrapPKCS1(material crypto.Secret, der []byte) ([]byte, error) {
+	public, err := x509.ParsePKIXPublicKey(der)
+	if err != nil {
+		return nil, err
+	}
+	//lint:ignore SA1019 the API accepts this padding for key material, and older HSMs support no other
+	return rsa.EncryptPKCS1v15(rand.Reader, public.(*rsa.PublicKey), material)
 }
 
 // writeParameters implements --parameters-only: it writes a wrapping key and its import token into a directory, and
@@ -86,6 +89,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 	if err != nil {
 		return err
 	}
+	r.scheme = r.schemeFor(k)
 	if !f.dryRun && !s.Explain {
 		if err := outfile.MkdirAll(f.parametersDir, 0o700); err != nil {
 			return clierr.UsageError("--parameters-only: %w", err)
@@ -129,23 +133,33 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		)
 		if !s.Quiet {
 			fmt.Fprintf(w,
-				"\nWrap the material under the public key, for example:\n  openssl pkeyutl -encrypt -pubin -inkey %s "+
-					"-in material -out wrapped %s\nThen import it:\n  meridian key import %s --wrapped wrapped "+
-					"--import-token %s\n",
-				cliout.ShellQuote(view.PublicKey), opensslOptions(r.scheme), k.ID, cliout.ShellQuote(view.Token))
+				"\nWrap the material under the public key, for example:\n%sThen import it:\n  meridian key import %s "+
+					"--wrapped wrapped --import-token %s\n",
+				opensslCommands(r.scheme, view.PublicKey), k.ID, cliout.ShellQuote(view.Token))
 		}
 	})
 }
 
-// opensslOptions returns the options of `openssl pkeyutl` that select a wrapping algorithm.
-func opensslOptions(scheme crypto.EncryptionScheme) string {
+// opensslCommands returns the commands that wrap the file "material" under a public key, each on an indented line.
+func opensslCommands(scheme crypto.EncryptionScheme, publicKey string) string {
+	options := "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 -pkeyopt rsa_mgf1_md:sha256"
 	switch scheme {
-	case crypto.RSAESOAEPSHA1:
-		return "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1"
+	case crypto.RSAESOAEPSHA1, crypto.RSAAESKeyWrapSHA1:
+		options = strings.ReplaceAll(options, "sha256", "sha1")
 	case crypto.RSAESPKCS1v15:
-		return "-pkeyopt rsa_padding_mode:pkcs1"
+		options = "-pkeyopt rsa_padding_mode:pkcs1"
 	}
-	return "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 -pkeyopt rsa_mgf1_md:sha256"
+	encrypt := func(file string) string {
+		return fmt.Sprintf(
+			"  openssl pkeyutl -encrypt -pubin -inkey %s -in %s -out wrapped %s\n", cliout.ShellQuote(publicKey), file, options,
+		)
+	}
+	if scheme != crypto.RSAAESKeyWrapSHA256 && scheme != crypto.RSAAESKeyWrapSHA1 {
+		return encrypt("material")
+	}
+	return "  openssl rand -out aes-key 32    # a private key in material must be in DER\n" + encrypt("aes-key") +
+		`  openssl enc -id-aes256-wrap-pad -iv A65959A6 -K "$(od -An -v -tx1 aes-key | tr -d ' \n')" -in material >>wrapped` +
+		"\n"
 }
 
 // readWrapped reads wrapped key material from a file, as raw bytes or in any text form that decodeBlob accepts.
@@ -154,13 +168,16 @@ func readWrapped(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(data) == wrappedBytes {
+	// Behind the RSA ciphertext, AES key wrap has at least three blocks of 8 bytes.
+	isWrapped := func(b []byte) bool { return len(b) == wrappedBytes || len(b) >= wrappedBytes+24 && len(b)%8 == 0 }
+	if isWrapped(data) && !isText(normalizeIfText(data)) {
 		return data, nil
 	}
 	decoded, err := decodeBlob(data)
-	if err != nil || len(decoded) != wrappedBytes {
+	if err != nil || !isWrapped(decoded) {
 		return nil, clierr.UsageError(
-			"--wrapped: expected %d bytes encrypted under the public key, as binary or Base64; %s has %d bytes",
+			"--wrapped: expected %d bytes encrypted under the public key, or more with AES key wrap, as binary or "+
+				"Base64; %s has %d bytes",
 			wrappedBytes, path, len(data),
 		)
 	}

@@ -24,36 +24,89 @@ import (
 var materialFormats = []string{"raw", "hex", "base64"}
 
 // materialFlags select the file and the encoding of plaintext key material.
-type materialFlags struct{ in, format string }
+type materialFlags struct {
+	in, format   string
+	vaultVersion string
+	command      *cobra.Command
+}
 
 func (f *materialFlags) addTo(c *cobra.Command) {
+	f.command = c
 	c.Flags().StringVar(&f.in, "in", "",
 		"read the material from this `FILE` (default or -: stdin; in a terminal, prompts without echo)")
-	c.Flags().StringVar(&f.format, "format", "raw", "`FORM` of the material: raw, hex or base64")
+	c.Flags().StringVar(&f.format, "format", "raw", "`FORM` of the material: raw, hex or base64; raw includes PEM")
+	c.Flags().StringVar(&f.vaultVersion, "vault-version", "",
+		"the material is an export of Vault in JSON; import the version with this `NUMBER`")
 	cli.CompleteFlag(c, "format", materialFormats)
 }
 
-// maxMaterialText bounds the input. It is larger than any key material in any encoding.
-const maxMaterialText = 1024
+const (
+	// maxCipherText bounds the input for a cipher. It is larger than its material in any encoding.
+	maxCipherText = 1024
+	// maxMaterialText bounds the input for other keys, which can be an export of many versions.
+	maxMaterialText = 4 << 20
+)
 
-// read reads and decodes key material, and checks its length against the key spec. It rejects raw material that
-// consists of hex digits, which almost certainly lacks --format hex. Intermediate buffers are wiped; the caller wipes
-// the result.
+// read reads and decodes key material, and checks it against the key spec. It returns a private key in PKCS #8.
+// Intermediate buffers are wiped; the caller wipes the result.
 func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error) {
-	want := crypto.AlgorithmOf(spec).MaterialBytes()
+	a := crypto.AlgorithmOf(spec)
+	isCipher := a.Kind() == crypto.KindCipher && f.vaultVersion == ""
+	limit := maxMaterialText
 	switch {
 	case !slices.Contains(materialFormats, f.format):
 		return nil, clierr.UsageError("--format %q: expected %s", f.format, typo.OrList(materialFormats))
-	case want == 0:
+	case f.format != "raw" && f.vaultVersion != "":
+		return nil, clierr.UsageError("--format and --vault-version cannot be used together")
+	case !a.CanImport():
 		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"this version of meridian cannot import material into keys of spec %s", spec,
 		))
+	case isCipher:
+		limit = maxCipherText
 	}
-	text, err := f.readText(s)
+	text, err := f.readText(s, limit)
 	if err != nil {
 		return nil, err
 	}
 	defer text.Wipe()
+	var material crypto.Secret
+	switch {
+	case isCipher:
+		return f.decodeCipher(text, spec)
+	case f.vaultVersion != "":
+		material, err = decodeVaultExport(text, f.vaultVersion, a)
+	default:
+		material, err = f.decodeVariable(text, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer material.Wipe()
+	return checkMaterial(material, a)
+}
+
+// checkMaterial returns a copy of the material of a key pair or an HMAC key as ImportKeyMaterial takes it.
+func checkMaterial(material crypto.Secret, a crypto.Algorithm) (crypto.Secret, error) {
+	stored, err := a.NormalizeMaterial(material)
+	if err != nil {
+		return nil, clierr.UsageError("the material is not usable: %w", err)
+	}
+	if a.Kind() != crypto.KindKeyPair {
+		return stored, nil
+	}
+	defer stored.Wipe()
+	pair, err := crypto.ParsePrivateKey(a, stored)
+	if err != nil {
+		return nil, err
+	}
+	return pair.PKCS8()
+}
+
+// decodeCipher decodes the material of a cipher, and checks its length. It rejects raw material that consists of hex
+// digits, which almost certainly lacks --format hex.
+func (f *materialFlags) decodeCipher(text crypto.Secret, spec string) (crypto.Secret, error) {
+	want := crypto.AlgorithmOf(spec).MaterialBytes()
 	material, err := f.decode(text)
 	if err != nil {
 		return nil, err
@@ -81,7 +134,7 @@ func isHexDigits(text []byte) bool {
 
 // readText reads the material without decoding it. On a terminal it prompts with echo off, and rejects --format raw.
 // The caller wipes the result.
-func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
+func (f *materialFlags) readText(s *cli.Session, limit int) (crypto.Secret, error) {
 	switch typed := cliout.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
 	case typed && f.format == "raw":
 		return nil, clierr.UsageError(
@@ -93,7 +146,7 @@ func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 		fmt.Fprintln(s.Err)
 		return text, err
 	}
-	return readInput(s, f.in, "the material", maxMaterialText)
+	return readInput(s, f.in, "the material", limit)
 }
 
 // decode decodes text according to --format. The result is always a new buffer, which the caller wipes.

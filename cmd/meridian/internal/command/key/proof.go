@@ -116,6 +116,9 @@ const minProofHexDigits = 32
 // decodeText decodes hex, which may have colons, or a text form of [blobtext], with white space anywhere.
 func (f proofFlag) decodeText(text []byte) ([]byte, error) {
 	digits := bytes.Join(bytes.Fields(textfile.StripCertutil(text)), nil)
+	if v, ok := blobtext.ParseVault(digits); ok { // the key's name stands for the version
+		digits = v.Base64
+	}
 	switch {
 	case len(digits) == 0:
 		return nil, clierr.UsageError("%s: %s is empty", f.name, f.subject)
