@@ -58,8 +58,8 @@ func (a Algorithm) ImportSchemes() []EncryptionScheme {
 }
 
 // NormalizeMaterial checks imported material, and returns a copy in the form in which it is stored. That is the secret
-// of a cipher or an HMAC key, or the result of [PrivateKey.Marshal] for a private key in DER: PKCS #8, PKCS #1 or SEC 1.
-// The caller must wipe both. An error that matches [ErrMaterial] says what is wrong, and reveals no secret.
+// of a cipher or an HMAC key, or the result of [PrivateKey.Marshal] for a private key in DER: PKCS #8, PKCS #1 or SEC
+// 1. The caller must wipe both. An error that matches [ErrMaterial] says what is wrong, and reveals no secret.
 func (a Algorithm) NormalizeMaterial(material []byte) (Secret, error) {
 	if err := a.Available(); err != nil {
 		return nil, err
@@ -70,9 +70,9 @@ func (a Algorithm) NormalizeMaterial(material []byte) (Secret, error) {
 	low, high := a.materialRange()
 	switch size := len(material); {
 	case low == high && size != low:
-		return nil, badMaterial("it is %d bytes, but a key of spec %s needs %d", size, a.Spec(), low)
+		return nil, badMaterial("it is %d bytes, but a key of spec %s needs %d bytes", size, a.Spec(), low)
 	case size < low || size > high:
-		return nil, badMaterial("it is %d bytes, but a key of spec %s needs %d to %d", size, a.Spec(), low, high)
+		return nil, badMaterial("it is %d bytes, but a key of spec %s needs %d to %d bytes", size, a.Spec(), low, high)
 	}
 	return bytes.Clone(material), nil
 }

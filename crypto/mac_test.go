@@ -11,7 +11,7 @@ import (
 )
 
 func TestNewMACKeyRejectsOtherMaterial(t *testing.T) {
-	for _, size := range []int{0, 31, 33, 64} {
+	for _, size := range []int{0, 31, 513} {
 		if _, err := NewMACKey(AlgorithmHMAC256, make([]byte, size)); err == nil {
 			t.Errorf("HMAC_256 accepts a key of %d bytes", size)
 		}

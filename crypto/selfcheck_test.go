@@ -58,7 +58,7 @@ func TestSelfCheckOfBadMaterial(t *testing.T) {
 		{"an RSA key", AlgorithmECP256, rsa2048},
 		{"cut", AlgorithmECP256, p256[:len(p256)-1]},
 		{"zeros", AlgorithmECP256K, make([]byte, 32)},
-		{"a byte less", AlgorithmHMAC384, counting(0, 47)},
+		{"too short", AlgorithmHMAC384, counting(0, 31)},
 		{"a key of P-256", AlgorithmEd25519, p256},
 		{"zeros", AlgorithmSM2, make([]byte, 32)},
 	} {

@@ -15,9 +15,9 @@ import (
 // level, because older nodes would exit. RaiseFeatureLevel raises the region's level once every node runs a build that
 // supports it. From then on, older builds cannot open the region's state.
 //
-// A command needs the level of each of its fields, and of each key spec, origin and usage that it names. A new value of any other field
-// goes unnoticed: older nodes would reject as invalid a command that newer nodes apply, and their states would diverge.
-// Such a change needs a new field as well.
+// A command needs the level of each of its fields, and of each key spec, origin and usage that it names. A new value of
+// any other field goes unnoticed: older nodes would reject as invalid a command that newer nodes apply, and their
+// states would diverge. Such a change needs a new field as well.
 //
 //	1  the first release
 //	2  the RaiseFeatureLevel command
@@ -33,7 +33,7 @@ import (
 //	   and trusts; nonces in order of time
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
 //	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use;
-//	   imported key pairs and HMAC keys
+//	   imported key pairs and HMAC keys; NotPrincipal in key policies
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -86,6 +86,8 @@ const (
 	CompactListLevel = 9
 	// ConfirmedKeysLevel is the first level at which a region records that its partner has rejected a key.
 	ConfirmedKeysLevel = 9
+	// NotPrincipalLevel is the first level at which a key policy can have a NotPrincipal.
+	NotPrincipalLevel = 9
 	// KeyWrapLevel is the first level at which every node can use an import token for AES key wrap, or for a larger
 	// wrapping key than RSA_2048.
 	KeyWrapLevel = 9

@@ -269,3 +269,34 @@ func TestAWSDryRunCanIgnoreTheCiphertext(t *testing.T) {
 		nobody.failsAWS(t, "AccessDeniedException", tc.operation, request)
 	}
 }
+
+func TestAWSErrorNamesTheKeyTypeThatTheRequestDoesNotFit(t *testing.T) {
+	const usage, oaep = "InvalidKeyUsageException", "RSAES_OAEP_SHA_256"
+	h := newAWSHarness(t)
+	symmetric := h.newKey(t)
+	blob := h.encrypt(t, symmetric, "hello")
+	rsa := h.sharedKey(t, "RSA_2048", usageEncrypt)
+	mac := h.newKeyOf(t, "HMAC_256", "")
+	rsaBlob := h.okAWS(t, "Encrypt", fields{"KeyId": rsa, "Plaintext": "AA==", "EncryptionAlgorithm": oaep}).
+		text("CiphertextBlob")
+	for _, tc := range []struct {
+		operation        string
+		input            fields
+		errorType, cause string
+	}{
+		{"Encrypt", fields{"KeyId": rsa, "Plaintext": "AA=="}, usage, "EncryptionAlgorithm must be " + oaep},
+		{"Decrypt", fields{"KeyId": rsa, "CiphertextBlob": rsaBlob}, usage, "EncryptionAlgorithm must be " + oaep},
+		{"Decrypt", fields{"CiphertextBlob": rsaBlob}, "InvalidCiphertextException", "RSA key"},
+		{"Decrypt", fields{"KeyId": mac, "CiphertextBlob": blob}, usage, "HMAC_256"},
+		{
+			"ReEncrypt", fields{"SourceKeyId": rsa, "CiphertextBlob": rsaBlob, "DestinationKeyId": symmetric},
+			usage, "SourceEncryptionAlgorithm must be " + oaep,
+		},
+		{"EnableKeyRotation", fields{"KeyId": mac}, awsUnsupported, "HMAC"},
+		{"ListKeyRotations", fields{"KeyId": mac}, awsUnsupported, "HMAC_256"},
+		{"EnableKeyRotation", fields{"KeyId": h.keyIn(t, "PendingImport")}, awsUnsupported, "EXTERNAL"},
+		{"RotateKeyOnDemand", fields{"KeyId": h.keyIn(t, "PendingImport")}, awsInvalidState, "EXTERNAL"},
+	} {
+		says(t, h.failsAWS(t, tc.errorType, tc.operation, tc.input), tc.cause)
+	}
+}

@@ -231,7 +231,7 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 		{"GetKeyLastUsage", `{}`, unsupported, "GetKeyLastUsage"},
 		{"Encrypt2", `{}`, "UnknownOperationException", "Encrypt2"},
 		{"CreateKey", `{"MultiRegion":true}`, unsupported, "MultiRegion"},
-		{"CreateKey", `{"Origin":"EXTERNAL"}`, unsupported, "EXTERNAL"},
+		{"CreateKey", `{"Origin":"AWS_CLOUDHSM"}`, unsupported, "AWS_CLOUDHSM"},
 		{"CreateKey", `{"KeySpec":"ML_DSA_44"}`, unsupported, "ML_DSA_44"},
 		{"CreateKey", `{"KeySpec":"RSA_2048","CustomerMasterKeySpec":"RSA_3072"}`, invalid, "CustomerMasterKeySpec"},
 		{"CreateKey", `{"MultiRegion":false,"BypassPolicyLockoutSafetyCheck":false,"Policy":null}`, "", "KeyMetadata"},

@@ -79,6 +79,15 @@ var parityCases = []parityCase{
 	{"GetKeyRotationStatus", `"KeyId":"KEY"`, "DescribeKey", "KeyId=KEY", ""},
 	{"RotateKeyOnDemand", `"KeyId":"KEY"`, "CreateKeyVersion", "KeyId=KEY", ""},
 	{"ListKeyRotations", `"KeyId":"KEY"`, "ListKeyVersions", "KeyId=KEY", ""},
+	{"GetParametersForImport", `"KeyId":"KEY","WrappingAlgorithm":"RSAES_OAEP_SHA_256","WrappingKeySpec":"RSA_2048"`,
+		"GetParametersForImport", "KeyId=KEY WrappingAlgorithm=RSAES_OAEP_SHA_256 WrappingKeySpec=RSA_2048", "External"},
+	{
+		"ImportKeyMaterial",
+		`"KeyId":"KEY","ImportToken":"SIGNATURE","EncryptedKeyMaterial":"BLOB","ValidTo":253402300799.5`,
+		"ImportKeyMaterial", "KeyId=KEY ImportToken=SIGNATURE EncryptedKeyMaterial=BLOB KeyMaterialExpireUnix=253402300799",
+		"Token",
+	},
+	{"DeleteImportedKeyMaterial", `"KeyId":"KEY"`, "DeleteKeyMaterial", "KeyId=KEY", "External"},
 	{"TagResource", `"KeyId":"KEY","Tags":` + parityTags, "TagResource", "KeyId=KEY Tags=" + parityTags, ""},
 	{"UntagResource", `"KeyId":"KEY","TagKeys":["a"]`, "UntagResource", `KeyId=KEY TagKeys=["a"]`, ""},
 	{"ListResourceTags", `"KeyId":"KEY"`, "ListResourceTags", "KeyId=KEY", ""},
@@ -96,7 +105,8 @@ var parityCases = []parityCase{
 }
 
 // newParityKey creates a key with an alias, and returns the placeholders of parityCase, each followed by its value.
-// kind is RSA, EC, ECDH, HMAC, the state of a symmetric key, or empty for an enabled one.
+// kind is RSA, EC, ECDH, HMAC, External, Token for a key that awaits its import, the state of a symmetric key, or empty
+// for an enabled one.
 func (h *harness) newParityKey(t *testing.T, kind string) []string {
 	var key, blob, signature string
 	switch kind {
@@ -115,6 +125,13 @@ func (h *harness) newParityKey(t *testing.T, kind string) []string {
 	case "HMAC":
 		key = h.newKeyOf(t, "HMAC_256", "")
 		signature = h.ok(t, "GenerateMac", params{"KeyId": key, "Message": "aGVsbG8="}).text("Mac")
+	case "External":
+		key = h.importedKey(t)
+	case "Token":
+		key = h.keyIn(t, "PendingImport")
+		p := h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
+		blob = p["EncryptedKeyMaterial"]
+		signature = p["ImportToken"]
 	default:
 		key = h.newKey(t)
 		blob = h.encrypt(t, key, "hello", "EncryptionContext", `{"app":"pay"}`)
@@ -122,9 +139,11 @@ func (h *harness) newParityKey(t *testing.T, kind string) []string {
 	alias := freshAlias()
 	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": alias})
 	h.moveTo(t, key, kind)
-	return []string{
-		"KEY", key, "ALIAS", alias, "VERSION", h.newestVersion(t, key), "BLOB", blob, "SIGNATURE", signature,
+	var version string
+	if kind != "Token" {
+		version = h.newestVersion(t, key)
 	}
+	return []string{"KEY", key, "ALIAS", alias, "VERSION", version, "BLOB", blob, "SIGNATURE", signature}
 }
 
 var variableParts = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|alias/conformance-\d+`)

@@ -121,7 +121,7 @@ func TestAWSPolicyDecidesEachOperation(t *testing.T) {
 	named := h.newUser(t, allow("kms:*", kmsARN+"alias/*"))
 	powerful := h.newUser(t, allow("kms:*", "*"))
 	actionsOf := map[string]string{
-		"ReEncrypt":            "kms:ReEncrypt* kms:Decrypt", // a Deny of Decrypt also denies ReEncryptFrom
+		"ReEncrypt":            "kms:ReEncrypt*",
 		"EnableKeyRotation":    "kms:*ableKeyRotation",
 		"DisableKeyRotation":   "kms:*ableKeyRotation",
 		"GetKeyRotationStatus": "kms:DescribeKey",

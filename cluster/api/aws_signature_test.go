@@ -21,6 +21,12 @@ func TestAWSAuthentication(t *testing.T) {
 	dated := func(d time.Duration) func(*http.Request) {
 		return header("X-Amz-Date", h.clock.now().Add(d).Format("20060102T150405Z"))
 	}
+	inDateHeader := func(d time.Duration) func(*http.Request) {
+		return func(r *http.Request) {
+			r.Header.Del("X-Amz-Date")
+			r.Header.Set("Date", h.clock.now().Add(d).Format("20060102T150405Z"))
+		}
+	}
 	replace := func(old, new string) func(*http.Request) {
 		return func(r *http.Request) {
 			r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), old, new, 1))
@@ -37,6 +43,14 @@ func TestAWSAuthentication(t *testing.T) {
 		"too late":           {beforeSigning: dated(-5*time.Minute - time.Second), want: invalid},
 		"malformed date":     {beforeSigning: header("X-Amz-Date", "20261124T08"), want: incomplete},
 		"session token":      {beforeSigning: header("X-Amz-Security-Token", "a"), want: "UnrecognizedClientException"},
+		"Date":               {beforeSigning: inDateHeader(0)},
+		"Date of a proxy":    {afterSigning: header("Date", "Tue, 24 Nov 2020 08:00:00 GMT")},
+		"late Date":          {beforeSigning: inDateHeader(-5*time.Minute - time.Second), want: invalid},
+		"changed Date":       {beforeSigning: inDateHeader(0), afterSigning: inDateHeader(time.Second), want: invalid},
+		"unsigned Date":      {beforeSigning: inDateHeader(0), afterSigning: replace(";date", ""), want: incomplete},
+		"signed Date beside an unsigned X-Amz-Date": {
+			beforeSigning: inDateHeader(0), afterSigning: dated(0), want: incomplete,
+		},
 		"another host": {
 			beforeSigning: func(r *http.Request) { r.Host = "other.test" },
 			want:          "ValidationException",

@@ -70,7 +70,7 @@ func (h *harness) signV4(r *http.Request, body, region, service string) *http.Re
 		canonical += name + ":" + headers[name] + "\n"
 	}
 	canonical += "\n" + strings.Join(names, ";") + "\n" + hexSHA256(body)
-	timestamp := r.Header.Get("X-Amz-Date")
+	timestamp := cmp.Or(r.Header.Get("X-Amz-Date"), r.Header.Get("Date"))
 	scope := []string{timestamp[:min(8, len(timestamp))], region, service, "aws4_request"}
 	toSign := "AWS4-HMAC-SHA256\n" + timestamp + "\n" + strings.Join(scope, "/") + "\n" + hexSHA256(canonical)
 	key := []byte("AWS4" + cmp.Or(h.secret, testSecret))

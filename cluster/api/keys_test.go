@@ -56,7 +56,6 @@ func TestCreateKeyRefusals(t *testing.T) {
 	}{
 		{params{"KeySpec": "EC_P256", "KeyUsage": "ENCRYPT/DECRYPT"}, protocol.CodeInvalidParameter, "KeyUsage"},
 		{params{"KeySpec": "Aliyun_SM4", "KeyUsage": "SIGN/VERIFY"}, protocol.CodeInvalidParameter, "KeyUsage"},
-		{params{"KeySpec": "EC_P256", "Origin": "EXTERNAL"}, protocol.CodeInvalidParameter, "Origin"},
 		{params{"KeySpec": "EC_SM2", "EnableAutomaticRotation": "true", "RotationInterval": "7d"}, protocol.CodeInvalidParameter, "EnableAutomaticRotation"},
 		{params{"KeyUsage": "SIGN/VERIFY"}, protocol.CodeInvalidParameter, "KeyUsage"},
 		{params{"Origin": "external"}, protocol.CodeInvalidParameter, "Origin"},

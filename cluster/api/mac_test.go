@@ -85,7 +85,6 @@ func TestHMACKeyDoesNothingElse(t *testing.T) {
 	h.fails(t, unsupported, "GetPublicKey", with(p, "KeyVersionId", h.newestVersion(t, p["KeyId"])))
 	h.fails(t, unsupported, "CreateKeyVersion", p)
 	for _, more := range [][]string{
-		{"Origin", "EXTERNAL"},
 		{"KeyUsage", crypto.UsageSign},
 		{"EnableAutomaticRotation", "true", "RotationInterval", "30d"},
 	} {

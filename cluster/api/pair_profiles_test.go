@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
@@ -174,9 +173,7 @@ func TestRegionStoresThePartnersFeatureLevel(t *testing.T) {
 	a := f.lost
 	want := func(level uint32) {
 		t.Helper()
-		if _, err := a.server.replication.service.NewPairInspector().Step(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		a.learnPartnerLevel(t)
 		if got := a.server.PairStatus().PartnerLevel; got != level {
 			t.Errorf("the partner's feature level is stored as %d, want %d", got, level)
 		}
@@ -205,12 +202,7 @@ func TestRegionStoresThePartnersFeatureLevel(t *testing.T) {
 
 // Until a region has raised its feature level, its older nodes must understand all that it stores.
 func TestPairAtTheEarlierFeatureLevelStoresNothingNew(t *testing.T) {
-	atLevel := func(region, account string) *peer {
-		h := newHarnessOf(t, Limits{}, region, account)
-		h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PairLevel)})
-		h.keepsLevel = true
-		return asPeer(t, h)
-	}
+	atLevel := func(region, account string) *peer { return asPeer(t, newHarnessAtPairLevel(t, region, account)) }
 	f := newFailoverFixtureOf(t, atLevel(regionA, testAccount), atLevel(regionB, otherAccount))
 	f.takeOver(t, f.partner)
 	f.partner.ok(t, "CreateKey", forFirst())

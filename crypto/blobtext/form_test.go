@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -86,7 +87,7 @@ func TestForms(t *testing.T) {
 func TestNoForm(t *testing.T) {
 	for _, text := range []string{
 		"", " ", "\n", "=", "====", `""`, `"`, "A", "AAAAA", "AAAA=", "AAA*", "AA==AAAA", "AA=A", "AB==", "A-A/", "AAAA\nAAAAAAAA", "AAAA\n\nAAAA", "AAAA AAAA",
-		`\x`, `\x1`, `\xzz`, "0x", "X'", "X''", "X'12", "vault:v1:AAAA", "hello, world", strings.Repeat("0g", 40) + "*",
+		`\x`, `\x1`, `\xzz`, "0x", "X'", "X''", "X'12", "vault:v1:", "vault:v:AAAA", "hello, world", strings.Repeat("0g", 40) + "*",
 	} {
 		if blob, _, err := Parse([]byte(text), make([]byte, MaxDecodedLen(len(text)))); !errors.Is(err, ErrForm) {
 			t.Errorf("%q is %x, %v; want ErrForm", text, blob, err)
@@ -157,4 +158,25 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%q comes out as %q, which is %x, %v; want %x and no error", text, again, back, err, blob)
 		}
 	})
+}
+
+func TestCiphertextOfVaultStaysText(t *testing.T) {
+	for text, want := range map[string]Vault{
+		"vault:v12:AAAAAA==": {12, []byte("AAAAAA=="), 4},
+		"vault:v0:AAAA":      {1, []byte("AAAA"), 3},
+	} {
+		got, ok := ParseVault([]byte(text))
+		if !ok || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q is %+v, want %+v", text, got, want)
+		}
+		quoted := []byte(`"` + text + "\"\n")
+		if blob, _, err := Parse(quoted, make([]byte, MaxDecodedLen(len(quoted)))); err != nil || string(blob) != text {
+			t.Errorf("%q is %q, %v; want the text itself", quoted, blob, err)
+		}
+	}
+	for _, text := range []string{"vault:v-1:AAAA", "vault:v4294967297:AAAA", "Vault:v1:AAAA", "vault:v1"} {
+		if IsVault([]byte(text)) {
+			t.Errorf("%q counts as a ciphertext of Vault", text)
+		}
+	}
 }

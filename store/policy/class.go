@@ -43,7 +43,7 @@ func (c *Comparer) Class() Class {
 func encodeKeyStatements(statements StatementSet) string {
 	var text []byte
 	for _, s := range statements {
-		text = fmt.Appendf(text, "%x %t %q %q\n", s.sum, s.allUsers, s.users, s.deniedNames)
+		text = fmt.Appendf(text, "%x %t %q %q %q\n", s.sum, s.allUsers, s.users, s.exceptedUsers, s.deniedNames)
 	}
 	return string(text)
 }

@@ -48,7 +48,7 @@ func Explain(r *Request, userPolicies []*Policy, key *Policy) (nearest Reason) {
 // distance returns the parts of the statement that do not match the request, and a score that is 0 for a full match. A
 // wrong resource weighs more than a wrong action, which weighs more than an unmet condition.
 func (s *Statement) distance(r *Request) (mismatch []string, distance int) {
-	if !s.actions.match(r.Action) {
+	if !s.matchesAction(r) {
 		mismatch = append(mismatch, "Action")
 		distance += 2
 	}

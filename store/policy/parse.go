@@ -113,29 +113,48 @@ func hasUniqueFields(d *json.Decoder) bool {
 	return err == nil
 }
 
+var statementFields = []string{
+	"Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition",
+}
+
+// parsePrincipals parses the Principal or the NotPrincipal that a statement of a key policy must have.
+func (s *Statement) parsePrincipals(o jsonObject, isKeyPolicy bool) error {
+	field := "Principal"
+	list := &s.Principals
+	if o["NotPrincipal"] != nil {
+		field = "NotPrincipal"
+		list = &s.NotPrincipals
+	}
+	var byKind jsonObject
+	switch {
+	case !isKeyPolicy && o[field] != nil:
+		return errors.New("only a key policy may have a " + field)
+	case !isKeyPolicy:
+		return nil
+	case field == "NotPrincipal" && (!s.Deny || o["Principal"] != nil):
+		return errors.New("only a Deny without a Principal may have a NotPrincipal")
+	case json.Unmarshal(o[field], &byKind) != nil || len(byKind) != 1 || parseStrings(byKind["RAM"]) == nil:
+		return fmt.Errorf(`its %s must be {"RAM":[...]}`, field)
+	}
+	*list = parseStrings(byKind["RAM"])
+	return nil
+}
+
 // parse fills in s from one statement of a policy document.
 func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
-	var o, principal jsonObject
+	var o jsonObject
 	var effect string
 	switch {
 	case json.Unmarshal(raw, &o) != nil:
 		return errors.New("it must be an object")
-	case !o.hasOnly("Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition"):
-		return errors.New(
-			"only the fields Sid, Effect, Principal, Action, NotAction, Resource, NotResource and Condition are allowed")
+	case !o.hasOnly(statementFields...):
+		return fmt.Errorf("only the fields %s are allowed", strings.Join(statementFields, ", "))
 	case json.Unmarshal(o["Effect"], &effect) != nil || effect != "Allow" && effect != "Deny":
 		return errors.New("its Effect must be Allow or Deny")
-	case !isKeyPolicy && o["Principal"] != nil:
-		return errors.New("only a key policy may have a Principal")
-	case isKeyPolicy &&
-		(json.Unmarshal(o["Principal"], &principal) != nil || len(principal) != 1 || parseStrings(principal["RAM"]) == nil):
-		return errors.New(`its Principal must be {"RAM":[...]}`)
 	}
-	*s = Statement{
-		Text:       string(raw),
-		Deny:       effect == "Deny",
-		Principals: parseStrings(principal["RAM"]),
-		allUsers:   !isKeyPolicy,
+	*s = Statement{Text: string(raw), Deny: effect == "Deny", allUsers: !isKeyPolicy}
+	if err := s.parsePrincipals(o, isKeyPolicy); err != nil {
+		return err
 	}
 	lenient := isKeyPolicy && !s.Deny // the first release accepted any string in these statements
 	s.actions, err = o.parsePatterns("Action", lenient)

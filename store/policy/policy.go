@@ -27,11 +27,14 @@ type Statement struct {
 	Text       string // its JSON, as written
 	Deny       bool
 	Principals []string // as written; only in a key policy
-	Conditions []Condition
+	// NotPrincipals takes the place of Principals in a Deny of a key policy that applies to all other users.
+	NotPrincipals []string
+	Conditions    []Condition
 
 	actions, resources patternList
 	allUsers           bool     // the statement applies to every user for whom the policy is evaluated
 	users              []string // otherwise, the ids of the users that it applies to
+	exceptedUsers      []string // the ids of NotPrincipals; a later user of the same name is not excepted
 	deniedNames        []string // a Deny also applies to any later user of the same name
 	conditionText      string   // the result of describeRequestConditions
 	sum                uint64   // see computeSum
@@ -49,10 +52,13 @@ type Request struct {
 	Context          crypto.Context
 
 	// DecryptAction is set for a request that passes a plaintext on to another key or region. It is the permission that
-	// would decrypt the same ciphertext. If a Deny overrides an Allow of that permission, this request is denied too.
+	// would decrypt the same ciphertext. If a Deny overrides an Allow of that permission, this request is denied too,
+	// unless the Deny's NotAction names it.
 	DecryptAction string
 	// NamedOnly is set if the Allows of the user's policies count only where they name the key by its id.
 	NamedOnly bool
+
+	standsFor string // set by asDecryption: the action of the original request
 }
 
 // Allowed reports whether one of the user's policies or the key's policy allows a request, and none denies it. It also
@@ -87,6 +93,7 @@ func (r *Request) asDecryption() Request {
 	decrypt := *r
 	decrypt.Action = r.DecryptAction
 	decrypt.DecryptAction = ""
+	decrypt.standsFor = r.Action
 	return decrypt
 }
 
@@ -117,7 +124,16 @@ func (s *Statement) Covers(r *Request) bool {
 	if r.NamedOnly && s.allowsByPattern(r.Resource) {
 		return false
 	}
-	return s.appliesTo(r) && s.actions.match(r.Action) && s.resources.match(r.Resource)
+	return s.appliesTo(r) && s.matchesAction(r) && s.resources.match(r.Resource)
+}
+
+func (s *Statement) matchesAction(r *Request) bool {
+	return s.actions.match(r.Action) && (r.standsFor == "" || !s.excepts(r.standsFor))
+}
+
+// excepts reports whether the statement is a Deny whose NotAction names the action.
+func (s *Statement) excepts(action string) bool {
+	return s.Deny && s.actions.not && !s.actions.match(action)
 }
 
 // allowsByPattern reports whether the statement is an Allow of a user's policy that does not name the key by its id.
@@ -125,7 +141,9 @@ func (s *Statement) allowsByPattern(keyARN string) bool {
 	return !s.Deny && s.Principals == nil && !s.resources.namesKey(keyARN)
 }
 
-func (s *Statement) isFor(user string) bool { return s.allUsers || slices.Contains(s.users, user) }
+func (s *Statement) isFor(user string) bool {
+	return s.allUsers && !slices.Contains(s.exceptedUsers, user) || slices.Contains(s.users, user)
+}
 
 // appliesTo reports whether the statement applies to the request's user, by id or, for a Deny, by name.
 func (s *Statement) appliesTo(r *Request) bool {
@@ -168,6 +186,11 @@ func (p *Policy) Extended() bool {
 	return false
 }
 
+// HasNotPrincipal reports whether a key policy has a NotPrincipal, which builds before feature level 9 cannot parse.
+func (p *Policy) HasNotPrincipal() bool {
+	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.NotPrincipals != nil })
+}
+
 // AllowsAction reports whether any Allow statement matches the action, regardless of resources, conditions and Deny
 // statements.
 func (p *Policy) AllowsAction(action string) bool {
@@ -182,10 +205,10 @@ func (p *Policy) Plain() bool {
 	})
 }
 
-// Users returns the sorted, distinct names of the account's users that a key policy lists as principals.
+// Users returns the sorted, distinct names of the account's users that a key policy lists as principals, or excepts.
 func (p *Policy) Users(account string) (names []string) {
 	for _, s := range p.Statements {
-		for _, principal := range s.Principals {
+		for _, principal := range slices.Concat(s.Principals, s.NotPrincipals) {
 			if name, ok := strings.CutPrefix(principal, UserARN(account, "")); ok {
 				names = append(names, name)
 			}
@@ -197,11 +220,19 @@ func (p *Policy) Users(account string) (names []string) {
 
 // Bind resolves the principals of a key policy to users. It modifies p, so it must run before p is shared. ids maps
 // user names to user ids. A principal for the whole account covers every user in a Deny, and no user in an Allow. Bind
-// returns the principals of Deny statements that match no user, and so deny nothing.
+// returns the principals of Deny statements that match no user, and so deny or except nobody.
 func (p *Policy) Bind(account string, ids map[string]string) (unresolvedDenies []string) {
 	wholeAccount := []string{"*", "acs:ram::" + account + ":*", RootARN(account)}
 	for i := range p.Statements {
 		s := &p.Statements[i]
+		for _, principal := range s.NotPrincipals {
+			s.allUsers = true
+			if name, isUser := strings.CutPrefix(principal, UserARN(account, "")); isUser && ids[name] != "" {
+				s.exceptedUsers = append(s.exceptedUsers, ids[name])
+			} else if principal != RootARN(account) { // no policy restricts root
+				unresolvedDenies = append(unresolvedDenies, principal)
+			}
+		}
 		for _, principal := range s.Principals {
 			name, isUser := strings.CutPrefix(principal, UserARN(account, ""))
 			if s.Deny && ids[name] != "" && isUser {

@@ -24,7 +24,7 @@ func Translate(document string, from, to Naming) (string, error) {
 			return escaped
 		}
 		exchanged := exchangeNames(value, from, to)
-		if field != "Principal" && !matchAlike(value, from, exchanged, to) {
+		if !isPrincipal(field) && !matchAlike(value, from, exchanged, to) {
 			errs = append(errs, fmt.Errorf("its resource %.128q has no equivalent in %s", value, to.Region))
 		}
 		return escapeLike(exchangeNames(escaped, from, to), exchanged)
@@ -36,8 +36,10 @@ func Translate(document string, from, to Naming) (string, error) {
 }
 
 func holdsARNs(field string) bool {
-	return field == "Resource" || field == "NotResource" || field == "Principal"
+	return field == "Resource" || field == "NotResource" || isPrincipal(field)
 }
+
+func isPrincipal(field string) bool { return field == "Principal" || field == "NotPrincipal" }
 
 // Adopt replaces the partner's region and account by those of own in each resource and principal, and keeps the rest of
 // the text. Requests are authorized on the ARNs of the region that serves them, so the partner's would never match. A

@@ -68,12 +68,18 @@ func appendKeyPolicy(m auditlog.Fields, document string) auditlog.Fields {
 	if err != nil { // the key has no policy
 		return m
 	}
-	var principals []string
+	var principals, excepted []string
 	for _, s := range p.Statements {
 		principals = append(principals, s.Principals...)
+		excepted = append(excepted, s.NotPrincipals...)
 	}
 	slices.Sort(principals)
-	return appendList(appendPolicyDigest(m, document), "Principals", slices.Compact(principals))
+	m = appendList(appendPolicyDigest(m, document), "Principals", slices.Compact(principals))
+	if excepted == nil {
+		return m
+	}
+	slices.Sort(excepted)
+	return appendList(m, "NotPrincipals", slices.Compact(excepted))
 }
 
 // appendNamedPolicy appends the digest of the request's policy document, or else of the document that is in force

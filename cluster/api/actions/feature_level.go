@@ -37,8 +37,8 @@ func RequireFeatureLevel(v *store.View, level uint32) error {
 }
 
 // RequirePairLevel rejects a paired object that needs a feature level which this region or its partner is not known to
-// have. A partner would reject every request that has such an object, and so the revocations in it too. The partner of
-// a region that has taken over must be upgraded before it rejoins.
+// have. A partner could not use such an object, or would reject every request that has it, revocations included. The
+// partner of a region that has taken over must be upgraded before it rejoins.
 func (c *Call) RequirePairLevel(ctx context.Context, level uint32) error {
 	if level <= store.PairLevel {
 		return nil
@@ -50,9 +50,17 @@ func (c *Call) RequirePairLevel(ctx context.Context, level uint32) error {
 			return err
 		}
 		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, fmt.Sprintf(
-			"this needs feature level %d, which the partner %s has not reported; upgrade that region, or keep the key local",
+			"this needs feature level %d, which the partner %s has not reported; upgrade that region first",
 			level, p.Partner,
 		))
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	})
+}
+
+// RequirePolicyLevel rejects a key policy with a NotPrincipal unless this region and its partner can evaluate that.
+func (c *Call) RequirePolicyLevel(ctx context.Context, p *policy.Policy) error {
+	if !p.HasNotPrincipal() {
+		return nil
+	}
+	return c.RequirePairLevel(ctx, store.NotPrincipalLevel)
 }

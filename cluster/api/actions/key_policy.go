@@ -28,6 +28,9 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 	if p.Plain() && len(names) == 0 {
 		return nil, nil
 	}
+	if err := c.RequirePolicyLevel(ctx, p); err != nil {
+		return nil, err
+	}
 	err = c.Read(ctx, func(v *store.View) (err error) {
 		if err := CheckPolicyFeatureLevel(v, p); err != nil {
 			return reject(err.Error())

@@ -80,13 +80,13 @@ func checkTimeV4(text string, now time.Time) (time.Time, *wire.Error) {
 	timestamp, err := time.Parse(v4TimeLayout, text)
 	if err != nil || len(text) != len(v4TimeLayout) {
 		failure := wire.NewError(protocol.CodeInvalidTimeStampFormat)
-		failure.Message = "X-Amz-Date must have the format " + v4TimeLayout + "."
+		failure.Message = "The timestamp in X-Amz-Date or Date must have the format " + v4TimeLayout + "."
 		return time.Time{}, failure
 	}
 	if now.Sub(timestamp).Abs() > V4Window {
 		failure := wire.NewError(protocol.CodeInvalidTimeStampExpired)
 		// Some SDKs correct their clock when a message starts like this.
-		failure.Message = "Signature expired: X-Amz-Date differs by more than 5 minutes from the clock of this node (" +
+		failure.Message = "Signature expired: the timestamp differs by more than 5 minutes from the clock of this node (" +
 			now.UTC().Format(v4TimeLayout) + ")."
 		return timestamp, failure
 	}

@@ -21,7 +21,7 @@ func (x *Exchange) readClaim(r *http.Request) *wire.Error {
 	if algorithm != wire.V4Algorithm {
 		return wire.NewError(protocol.CodeIncompleteSignature, "the only supported algorithm is "+wire.V4Algorithm)
 	}
-	c.Timestamp = wire.Header(r, "X-Amz-Date")
+	c.Timestamp = wire.Header(r, dateHeader(r))
 	c.SessionToken = wire.Header(r, "X-Amz-Security-Token")
 	c.Nonce = c.Signature // a write is applied once for each signature
 	if reason == "" {
@@ -34,6 +34,15 @@ func (x *Exchange) readClaim(r *http.Request) *wire.Error {
 		return wire.NewError(protocol.CodeIncompleteSignature, reason)
 	}
 	return nil
+}
+
+// dateHeader returns the name of the header with the request's timestamp. X-Amz-Date takes precedence, because a proxy
+// or an HTTP library may add a Date of its own.
+func dateHeader(r *http.Request) string {
+	if len(r.Header["X-Amz-Date"]) == 0 && len(r.Header["Date"]) > 0 {
+		return "Date"
+	}
+	return "X-Amz-Date"
 }
 
 // readScope splits the credential, ACCESSKEY/DATE/REGION/SERVICE/aws4_request, and returns its problem or "".
@@ -50,7 +59,7 @@ func (x *Exchange) readScope() string {
 	case ending != wantEnding || region == "" || len(c.Scope) > maxScopeBytes:
 		return "Credential must have the form ACCESSKEY/DATE/REGION/" + wantEnding
 	case len(date) != len("20060102") || !strings.HasPrefix(c.Timestamp, date):
-		return "Credential must have the date of the header X-Amz-Date"
+		return "Credential must have the date of the header " + dateHeader(x.request.HTTP) + ", as in 20060102T150405Z"
 	}
 	return ""
 }
@@ -72,14 +81,14 @@ func (x *Exchange) checkSignedHeaders(r *http.Request) string {
 		switch name {
 		case "host":
 			signsHost = true
-		case "x-amz-date":
-			signsDate = len(r.Header[key]) == 1
+		case "x-amz-date", "date":
+			signsDate = signsDate || key == dateHeader(r) && len(r.Header[key]) == 1
 		case "x-amz-target":
 			signsTarget = len(r.Header[key]) == 1
 		}
 	}
 	if !signsHost || !signsDate || !signsTarget && !x.isSTS {
-		return "the headers host, x-amz-date and, for KMS, x-amz-target must each be sent once and signed"
+		return "the headers host, x-amz-date or else date, and, for KMS, x-amz-target must each be sent once and signed"
 	}
 	return ""
 }

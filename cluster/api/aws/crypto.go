@@ -39,7 +39,7 @@ func (x *Exchange) translateCipher(asymmetricAction string) {
 	x.set(actions.ParamKeyVersionID, actions.FirstVersionPlaceholder)
 	context := x.takeOr(fieldContext, strictjson.Object, "{}")
 	if !isEmpty(strictjson.Field{Kind: strictjson.Object, Value: wire.UnsafeBytes(context)}) {
-		x.reject(wire.Invalid(fieldContext, "an asymmetric key cannot bind an encryption context"))
+		x.reject(wire.Invalid(fieldContext, x.algorithm+" cannot bind an encryption context"))
 	}
 }
 

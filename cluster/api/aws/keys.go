@@ -63,6 +63,7 @@ func translateCreateKey(x *Exchange) {
 		x.reject(wire.Missing("KeyUsage"))
 	}
 	switch origin := x.takeOr("Origin", strictjson.String, "AWS_KMS"); origin {
+	case "AWS_KMS":
 	case "AWS_CLOUDHSM", "EXTERNAL_KEY_STORE":
 		x.reject(errUnsupported("Origin "+origin, reasonKeyStores))
 	default:

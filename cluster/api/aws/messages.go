@@ -2,10 +2,12 @@ package aws
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -49,6 +51,15 @@ func (x *Exchange) message(e *wire.Error) string {
 	switch {
 	case e.Code == protocol.CodeSignatureNonceUsed:
 		return "An identical write was already received within the same second. Sign the request again."
+	case x.rotatesImportedKey(e):
+		return "The key has the origin EXTERNAL, so it cannot be rotated."
+	case x.missingAlgorithm(e) != "":
+		return fmt.Sprintf(
+			"The key has the spec %s, so %s must be %s or %s, and not the default %s.", x.call.LastKey().Spec,
+			x.missingAlgorithm(e), crypto.RSAESOAEPSHA256, crypto.RSAESOAEPSHA1, symmetricDefault,
+		)
+	case e.Details.Reason == protocol.ReasonInvalidCiphertext && x.call.LastKey() == nil:
+		advice = "A ciphertext of an RSA key needs the key's id and the algorithm in the request."
 	case e.Code == protocol.CodeRejectedReplication: // this API cannot change a key in all of its regions
 		message = strings.ReplaceAll(message, "(Scope=all)", "(meridian key, with --everywhere)")
 	case e.Details.Reason == protocol.ReasonFeatureLevelTooLow:
@@ -61,6 +72,30 @@ func (x *Exchange) message(e *wire.Error) string {
 		message += " " + advice
 	}
 	return message
+}
+
+// rotatesImportedKey reports whether an error about missing material belongs to a rotation, which an import would not
+// make possible.
+func (x *Exchange) rotatesImportedKey(e *wire.Error) bool {
+	return e.Code == protocol.CodeRejectedPendingImport &&
+		(x.action == protocol.ActionUpdateRotationPolicy || x.action == protocol.ActionCreateKeyVersion)
+}
+
+// missingAlgorithm returns the field that a request lacks, if it has failed only because it uses an RSA key for
+// encryption with the default algorithm. Otherwise it returns "".
+func (x *Exchange) missingAlgorithm(e *wire.Error) string {
+	if e.Details.Reason != protocol.ReasonWrongKeyType {
+		return ""
+	}
+	k := x.call.LastKey()
+	switch {
+	case k == nil || k.Usage != crypto.UsageEncrypt || k.Algorithm().MaxPlaintext(crypto.RSAESOAEPSHA256) == 0:
+	case x.algorithm == symmetricDefault:
+		return fieldAlgorithm
+	case x.sourceAlgorithm == symmetricDefault && e.Details.Parameter == "SourceKeyId":
+		return actions.ParamSourceAlgorithm
+	}
+	return ""
 }
 
 func (x *Exchange) awsWord(word string) string {

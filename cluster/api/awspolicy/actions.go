@@ -16,6 +16,9 @@ type equivalence struct {
 	permissions []string
 	included    []string // further actions that the permissions cover; a statement may name them only with the others
 	alsoDenied  []string // permissions that AWS lacks, and that would be a way around a Deny
+	// alsoExcepted lists the permissions that Meridian checks on the key for an action to which no key policy applies
+	// at AWS. A Deny of "everything but" the action must leave them out.
+	alsoExcepted []string
 }
 
 func same(action string, alsoDenied ...string) equivalence {
@@ -83,7 +86,7 @@ var equivalences = []equivalence{
 	renamed("kms:ListRetirableGrants"),
 	renamed("kms:CreateKey"),
 	renamed("kms:ListKeys"),
-	renamed("kms:ListAliases"),
+	{actions: []string{"kms:ListAliases"}, alsoExcepted: []string{"kms:ListAliasesByKeyId"}},
 	renamed("kms:GenerateRandom"),
 }
 
@@ -154,7 +157,7 @@ func (l actionList) permissions(isDeny bool) (action, notAction []string, _ erro
 		if l.covers(e.actions[0]) {
 			covered = append(covered, permissions...)
 		} else {
-			others = append(others, permissions...)
+			others = slices.Concat(others, permissions, e.alsoExcepted)
 		}
 	}
 	others = slices.DeleteFunc(others, func(permission string) bool { return slices.Contains(covered, permission) })

@@ -2,6 +2,7 @@ package awspolicy
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -124,7 +125,10 @@ func hasVariable(value json.RawMessage) bool {
 
 // translateKey returns Meridian's name for a condition key, if the operator treats it as AWS does.
 func translateKey(operator, key string, isDeny bool) (string, error) {
-	var supported []string
+	if strings.EqualFold(key, keyPrincipalARN) { // cutExceptions has taken those of a Deny
+		return "", errors.New("name the users in Principal instead; " + onlyTheseUsers)
+	}
+	supported := []string{keyPrincipalARN}
 	for _, k := range conditionKeys {
 		supported = append(supported, k.aws)
 		name, matches := k.match(key)

@@ -44,13 +44,14 @@ type User struct {
 
 // statement is a statement in Meridian's language.
 type statement struct {
-	Sid       string
-	Effect    string
-	Principal struct{ RAM []string }
-	Action    []string `json:",omitempty"`
-	NotAction []string `json:",omitempty"`
-	Resource  string
-	Condition conditions `json:",omitempty"`
+	Sid          string
+	Effect       string
+	Principal    struct{ RAM []string } `json:",omitzero"`
+	NotPrincipal struct{ RAM []string } `json:",omitzero"`
+	Action       []string               `json:",omitempty"`
+	NotAction    []string               `json:",omitempty"`
+	Resource     string
+	Condition    conditions `json:",omitempty"`
 }
 
 // translator holds the state of one call of Translate.
@@ -78,7 +79,8 @@ func Translate(document string, key Key) (*Translation, error) {
 	}
 	if !t.delegates {
 		return nil, fmt.Errorf("it lacks a statement that allows kms:* to %s without a condition; "+
-			"Meridian always applies users' own policies, and only a Deny can restrict them", rootARN(account))
+			"Meridian always applies users' own policies, and only a Deny can restrict them: %s", rootARN(account),
+			onlyTheseUsers)
 	}
 	t.result.Original = document
 	t.result.Policy, err = encode(t.statements...)
@@ -116,9 +118,12 @@ func statementName(number int, raw json.RawMessage) string {
 
 // translateStatement adds the equivalent of a statement, unless the statement can have no effect here.
 func (t *translator) translateStatement(number int, raw json.RawMessage) error {
-	o, err := parseObject(raw, "Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "Condition")
+	o, err := parseObject(raw, "Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "Condition")
 	if err != nil {
 		return err
+	}
+	if o["NotPrincipal"] != nil {
+		return errors.New("NotPrincipal is not supported: " + onlyTheseUsers)
 	}
 	s := statement{Sid: "AWSStatement" + strconv.Itoa(number), Effect: o.text("Effect"), Resource: "*"}
 	isDeny := s.Effect == "Deny"
@@ -131,17 +136,23 @@ func (t *translator) translateStatement(number int, raw json.RawMessage) error {
 	if err := cmp.Or(errPrincipal, errActions, errResource, checkConditionSyntax(o["Condition"])); err != nil {
 		return err
 	}
-	if who.namesPartner || isInPartner {
+	var except principals
+	if isDeny {
+		except, o["Condition"], err = t.cutExceptions(who, o["Condition"])
+		if err != nil {
+			return err
+		}
+	}
+	if who.namesPartner || except.namesPartner || isInPartner {
 		t.result.PartnerStatement = cmp.Or(t.result.PartnerStatement, statementName(number, raw))
 	}
-	account := t.Regions[0].Account
-	for _, user := range who.users {
-		user.Statement = statementName(number, raw)
-		t.result.Users = append(t.result.Users, user)
-		s.Principal.RAM = append(s.Principal.RAM, policy.UserARN(account, user.Name))
-	}
+	s.Principal.RAM = t.addUsers(who.users, statementName(number, raw))
 	if who.account {
-		s.Principal.RAM = append(s.Principal.RAM, policy.RootARN(account))
+		s.Principal.RAM = append(s.Principal.RAM, policy.RootARN(t.Regions[0].Account))
+	}
+	if except.users != nil { // an exception for root needs no translation, because no policy restricts root
+		s.Principal.RAM = nil
+		s.NotPrincipal.RAM = t.addUsers(except.users, statementName(number, raw))
 	}
 	if who.account && !isDeny && o["Condition"] == nil && actions.coversEveryPermission() {
 		t.delegates = true
@@ -162,6 +173,16 @@ func (t *translator) translateStatement(number int, raw json.RawMessage) error {
 	}
 	t.statements = append(t.statements, s)
 	return validate(s)
+}
+
+// addUsers notes that a statement names users, and returns their ARNs in Meridian's language.
+func (t *translator) addUsers(users []User, statement string) (arns []string) {
+	for _, user := range users {
+		user.Statement = statement
+		t.result.Users = append(t.result.Users, user)
+		arns = append(arns, policy.UserARN(t.Regions[0].Account, user.Name))
+	}
+	return arns
 }
 
 // parseResource requires that each entry of a Resource names the key, and reports whether any names it only in the

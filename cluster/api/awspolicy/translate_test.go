@@ -20,6 +20,8 @@ const (
 	allowApp   = `'Effect':'Allow',` + toApp + `,`
 	denyApp    = `'Effect':'Deny',` + toApp + `,`
 	allowIf    = allowApp + `'Action':'kms:Decrypt','Condition':`
+	denyAllIf  = `'Effect':'Deny','Principal':'*','Resource':'*','Action':'kms:Decrypt','Condition':`
+	appARN     = `{'aws:PrincipalArn':'arn:aws:iam::000000000123:user/app'}`
 	denyIf     = denyApp + `'Action':'kms:Decrypt','Condition':`
 )
 
@@ -47,6 +49,10 @@ var accepted = map[string]string{
 	allowIf + `{'StringEquals':{'kms:EncryptionContext:app':'pay'}}`:        `'Action':['kms:Decrypt']`,
 	denyIf + `{'StringNotEquals':{'kms:EncryptionContext:app':'pay'}}`:      `{'kms:EncryptionContext:app':'pay'}`,
 	denyIf + `{'Bool':{'aws:SecureTransport':false}}`:                       `{'acs:SecureTransport':false}`,
+
+	denyAllIf + `{'ArnNotEquals':` + appARN + `}`:                                       `'NotPrincipal':{'RAM':['acs:ram::123:user/app']},'Action'`,
+	denyAllIf + `{'StringNotLike':` + appARN + `,'Bool':{'aws:SecureTransport':false}}`: `{'acs:SecureTransport':false}`,
+	denyAllIf + `{'ArnNotLike':{'aws:principalarn':'arn:aws:iam::000000000123:root'}}`:  `'Principal':{'RAM':['acs:ram::123:root']}`,
 
 	// The statements that AWS's console writes for administrators and for users.
 	allowApp + `'Action':['kms:Create*','kms:Describe*','kms:Enable*','kms:List*','kms:Put*','kms:Update*','kms:Revoke*',
@@ -126,6 +132,14 @@ var rejected = map[string]string{
 	denyIf + `{'Bool':{'kms:GrantIsForAWSResource':true}}`:               "not supported",
 	denyIf + `{'Bool':{}}`: "Condition",
 
+	allowIf + `{'ArnEquals':` + appARN + `}`:                                              "name the users in Principal",
+	denyIf + `{'ArnNotEquals':` + appARN + `}`:                                            "one form only",
+	denyAllIf + `{'ArnEquals':` + appARN + `}`:                                            "one form only",
+	denyAllIf + `{'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam::000000000123:user/a*'}}`: "without wildcards",
+	denyAllIf + `{'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam::000000000456:user/a'}}`:  "456",
+	denyAllIf + `{'ArnNotLike':{'aws:PrincipalArn':'123'}}`:                               "neither",
+	denyAllIf + `{'ArnNotLike':{'aws:PrincipalArn':[]}}`:                                  "aws:PrincipalArn",
+
 	// These statements would need no translation.
 	delegation + `,'Condition':5`:                                               "not a JSON object",
 	delegation + `,'Condition':{'Nonsense':{'a':'b'}}`:                          "unknown operator",
@@ -151,17 +165,18 @@ func TestDocumentMustDelegateEverything(t *testing.T) {
 		`'Effect':'Deny','Action':'kms:*',` + toRoot,
 		delegation + `,'Condition':{'Bool':{'aws:SecureTransport':true}}`,
 	} {
-		if _, err := Translate(document(statement), testKey); err == nil || !strings.Contains(err.Error(), "lacks") {
-			t.Errorf("%s: got %v, want an error about the missing delegation", statement, err)
+		_, err := Translate(document(statement), testKey)
+		if err == nil || !strings.Contains(err.Error(), "lacks") || !strings.Contains(err.Error(), keyPrincipalARN) {
+			t.Errorf("%s: got %v, want an error about the missing delegation, with the alternative", statement, err)
 		}
 	}
 }
 
 // A new permission on keys must get an equivalent, or else be listed here.
 func TestEveryPermissionOnKeysIsConsidered(t *testing.T) {
-	considered := []string{"kms:ListAliasesByKeyId", "kms:SetDeletionProtection"}
+	considered := []string{"kms:SetDeletionProtection"}
 	for _, e := range equivalences {
-		considered = slices.Concat(considered, e.permissions, e.alsoDenied)
+		considered = slices.Concat(considered, e.permissions, e.alsoDenied, e.alsoExcepted)
 	}
 	var existing []string
 	for _, p := range policycatalog.PolicyCatalog().Permissions {

@@ -1,6 +1,8 @@
 package crypt
 
 import (
+	"cmp"
+	"context"
 	"errors"
 
 	"meridian/cluster/api/actions"
@@ -63,6 +65,32 @@ func readBlob(c *actions.Call) (crypto.Blob, error) {
 		return crypto.Blob{}, errInvalidBlob()
 	}
 	return blob, nil
+}
+
+// readNamedBlob is readBlob for an action whose parameter may name the ciphertext's key. If the wire format also has
+// other kinds of keys behind that action, the type of the named key explains a failure better than the blob does.
+func readNamedBlob(ctx context.Context, c *actions.Call, param string) (crypto.Blob, error) {
+	blob, err := readBlob(c)
+	if err == nil || !c.Conventions.DecryptChecksKey || c.Params.Value(param) == "" {
+		return blob, err
+	}
+	return blob, c.Read(ctx, func(v *store.View) error {
+		named, errKey := c.FindKey(v, param, c.Action.Permissions[0])
+		if errKey != nil {
+			return errKey
+		}
+		return cmp.Or(checkNamedKind(c, named, param), err)
+	})
+}
+
+// checkNamedKind rejects a key that a parameter names for a symmetric ciphertext, if it is of another kind.
+func checkNamedKind(c *actions.Call, named *store.Key, param string) error {
+	if !c.Conventions.DecryptChecksKey || named.Algorithm().Kind() == crypto.KindCipher {
+		return nil
+	}
+	e := errWrongKeyType(c, "key "+named.ID.String()+" has spec "+named.Spec)
+	e.Details.Parameter = param
+	return e
 }
 
 // checkBlobRegion rejects a blob of another region and names that region, unless this region has the blob's key and the
@@ -144,7 +172,7 @@ func findNamedDecryptionKey(
 	if named.ID != k.ID {
 		e := wire.Invalid(param, "the ciphertext was encrypted under a different key")
 		e.Details.Reason = protocol.ReasonIncorrectKey
-		return nil, nil, e
+		return nil, nil, cmp.Or(checkNamedKind(cc.Call, named, param), error(e))
 	}
 	return k, cipher, nil
 }

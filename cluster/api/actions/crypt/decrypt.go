@@ -29,7 +29,7 @@ var decryptAction = actions.Action{
 
 func handleDecrypt(ctx context.Context, c *actions.Call) (err error) {
 	cc := c.Crypto
-	cc.Blob, err = readBlob(c)
+	cc.Blob, err = readNamedBlob(ctx, c, actions.ParamKeyID)
 	if err != nil {
 		return err
 	}

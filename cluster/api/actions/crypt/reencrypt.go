@@ -68,7 +68,7 @@ func handleReEncrypt(ctx context.Context, c *actions.Call) (err error) {
 	if c.Params.Value(paramSourceVersion) != "" || c.Params.Value(actions.ParamSourceAlgorithm) != "" {
 		return reEncryptFromPair(ctx, cc)
 	}
-	cc.Blob, err = readBlob(c)
+	cc.Blob, err = readNamedBlob(ctx, c, paramSourceKey)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ var getParametersForImportAction = actions.Action{
 		{Path: "PublicKey", Type: "base64", Note: "SubjectPublicKeyInfo in DER"},
 		{Path: "TokenExpireTime", Type: "timestamp", Note: "24 hours after the call"},
 	},
-	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter),
+	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation),
 	Handle: handleGetParametersForImport,
 }
 

@@ -39,7 +39,7 @@ func handleUpdateRotationPolicy(ctx context.Context, c *actions.Call) error {
 			}, actions.ResultErrors{
 				storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginExternal),
 				storepb.Code_UNSUPPORTED_SPEC: wire.NewError(
-					protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric",
+					protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is a key pair or an HMAC key, which is never rotated on a schedule",
 				),
 			}
 	})

@@ -86,7 +86,9 @@ func handleListKeyVersions(ctx context.Context, c *actions.Call) error {
 // writeRotations writes a page of the list that is described at Conventions.ListsRotations.
 func writeRotations(c *actions.Call, k *store.Key, newestFirst []store.ListedVersion, p listPage) error {
 	if k.Algorithm().Kind() != crypto.KindCipher {
-		return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "only symmetric keys are rotated")
+		return wire.NewError(
+			protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "this API rotates no keys of spec "+k.Spec,
+		)
 	}
 	isPending := func(version store.ListedVersion) bool { return version.ID == k.NextVersion }
 	versions := slices.DeleteFunc(slices.Clone(newestFirst), isPending)

@@ -1,0 +1,122 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+)
+
+// denyAllBut returns a statement of an AWS key policy that reserves an action for the users.
+func denyAllBut(action string, users ...string) string {
+	prefix := `"arn:aws:iam::` + awsAccount + `:user/`
+	arns := prefix + strings.Join(users, `",`+prefix) + `"`
+	return deny(action, "*", `"Principal":"*"`, `"Condition":{"ArnNotEquals":{"aws:PrincipalArn":[`+arns+`]}}`)
+}
+
+func TestOnlyTheExceptedUsersCanUseAKey(t *testing.T) {
+	h := newAWSHarness(t)
+	all := allow("kms:*", "*")
+	owner := h.newUser(t, all)
+	other := h.newUser(t, all)
+	powerless := h.newUser(t)
+	key := h.newKey(t)
+	request := fields{"KeyId": key, "Plaintext": "AA=="}
+	h.putAWSPolicy(t, key, denyAllBut("kms:Encrypt", owner.user, powerless.user))
+	owner.okAWS(t, "Encrypt", request)
+	other.failsAWS(t, awsDenied, "Encrypt", request)
+	other.fails(t, protocol.CodeForbiddenNoPermission, "Encrypt", sealing(key))
+	other.okAWS(t, "DescribeKey", fields{"KeyId": key})
+	powerless.failsAWS(t, awsDenied, "Encrypt", request) // an exception allows nothing
+
+	// The exception stays with the user, and does not pass to another one who takes the name.
+	h.ok(t, "UpdateUser", params{"UserName": owner.user, "NewUserName": "renamed"})
+	h.ok(t, "UpdateUser", params{"UserName": other.user, "NewUserName": owner.user})
+	owner.okAWS(t, "Encrypt", request)
+	other.failsAWS(t, awsDenied, "Encrypt", request)
+	h.wantAWSPolicy(t, key, awsKeyPolicy(denyAllBut("kms:Encrypt", "renamed", powerless.user)))
+
+	h.ok(t, "DeleteAccessKey", powerless.named())
+	h.ok(t, "DeleteUser", params{"UserName": powerless.user})
+	later := h.userNamed(t, powerless.user)
+	later.may(t, all)
+	later.failsAWS(t, awsDenied, "Encrypt", request)
+	shown := h.okAWS(t, "GetKeyPolicy", fields{"KeyId": key}).text("Policy")
+	if strings.Contains(shown, later.user) {
+		t.Errorf("the policy seems to except the new user: %s", shown)
+	}
+	unknown := fields{"KeyId": key, "Policy": awsKeyPolicy(denyAllBut("kms:Encrypt", "nobody"))}
+	says(t, h.failsAWS(t, awsMalformedPolicy, "PutKeyPolicy", unknown), "nobody")
+}
+
+func TestExceptionsMustIncludeTheirAuthor(t *testing.T) {
+	h := newAWSHarness(t)
+	author := h.newUser(t, allow("kms:*", "*"))
+	other := h.newUser(t)
+	key := h.newKey(t)
+	locking := fields{"KeyId": key, "Policy": awsKeyPolicy(denyAllBut("kms:*", other.user))}
+	author.failsAWS(t, awsMalformedPolicy, "PutKeyPolicy", locking)
+	author.putAWSPolicy(t, key, denyAllBut("kms:*", other.user, author.user))
+}
+
+func TestNativeKeyPolicyHasNotPrincipal(t *testing.T) {
+	h := newAWSHarness(t)
+	owner := h.newUser(t, allow("kms:*", "*"))
+	other := h.newUser(t, allow("kms:*", "*"))
+	key := h.newKey(t)
+	but := func(name string) string { return strings.Replace(whom(name), "Principal", "NotPrincipal", 1) }
+	h.setKeyPolicy(t, key, deny("kms:Encrypt", "*", but("user/"+owner.user)))
+	owner.encrypt(t, key, "hello")
+	other.fails(t, protocol.CodeForbiddenNoPermission, "Encrypt", sealing(key))
+	for statement, reason := range map[string]string{
+		allow("kms:Encrypt", "*", but("user/"+owner.user)):              "only a Deny",
+		deny("kms:Encrypt", "*", but("user/"+owner.user), whom("root")): "without a Principal",
+		deny("kms:Encrypt", "*", but("user/nobody")):                    "nobody",
+		deny("kms:Encrypt", "*", but("*")):                              "*",
+	} {
+		r := h.call(t, "SetKeyPolicy", params{"KeyId": key, "Policy": document(statement)})
+		if r.status != 400 || !strings.Contains(r.message(), reason) {
+			t.Errorf("%s: %s; want a rejection that says %q", statement, r.raw, reason)
+		}
+	}
+}
+
+func TestExceptionsHoldInThePartnerAndAfterARestore(t *testing.T) {
+	w := newPairedWorld(t, 0)
+	w.a.learnPartnerLevel(t)
+	owner := w.a.newUser(t, allow("kms:*", "*"))
+	other := w.a.newUser(t, allow("kms:*", "*"))
+	key := fields{"KeyId": w.a.newKey(t)}
+	w.a.putAWSPolicy(t, key["KeyId"].(string), denyAllBut("kms:DescribeKey", owner.user))
+	w.settle()
+	check := func() {
+		t.Helper()
+		owner.signingIn(w.b.harness).okAWS(t, "DescribeKey", key)
+		other.signingIn(w.b.harness).failsAWS(t, awsDenied, "DescribeKey", key)
+	}
+	check()
+	w.b.restore(w.b.backUp(), true)
+	w.b.takeOver()
+	check()
+}
+
+// A node or a partner of the previous release could not parse the policy.
+func TestExceptionsNeedFeatureLevel9InBothRegions(t *testing.T) {
+	old := asPeer(t, newHarnessAtPairLevel(t, regionB, testAccount))
+	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), old).lost
+	upgraded.learnPartnerLevel(t)
+	for _, p := range []*peer{old, upgraded} {
+		request := fields{"Policy": awsKeyPolicy(denyAllBut("kms:Encrypt", p.newUser(t).user))}
+		says(t, p.failsAWS(t, awsUnsupported, "PutKeyPolicy", request.with("KeyId", p.newKey(t))), "level 9")
+		says(t, p.failsAWS(t, awsUnsupported, "CreateKey", request), "level 9")
+	}
+}
+
+func TestDenyOfEverythingButListAliasesLetsThemBeListed(t *testing.T) {
+	h := newAWSHarness(t)
+	u := h.newUser(t, allow("kms:*", "*"))
+	key := h.newKey(t)
+	h.putAWSPolicy(t, key, strings.Replace(deny("kms:ListAliases", "*", `"Principal":"*"`), "Action", "NotAction", 1))
+	u.okAWS(t, "ListAliases", fields{"KeyId": key})
+	u.failsAWS(t, awsDenied, "DescribeKey", fields{"KeyId": key})
+}

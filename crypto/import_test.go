@@ -1,0 +1,169 @@
+package crypto
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"strings"
+	"testing"
+)
+
+// foreignForms returns a private key in each form of DER that OpenSSL writes for it.
+func foreignForms(t testing.TB, k *PrivateKey) [][]byte {
+	t.Helper()
+	pkcs8, err := k.PKCS8()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var info privateKeyInfo
+	if _, err := asn1.Unmarshal(pkcs8, &info); err != nil {
+		t.Fatal(err)
+	}
+	switch curve := k.Algorithm().info().curveOID; {
+	case k.Algorithm() == AlgorithmEd25519:
+		return [][]byte{pkcs8}
+	case curve == nil:
+		return [][]byte{pkcs8, info.PrivateKey} // PKCS #1
+	default:
+		var sec1 foreignECKey
+		if _, err := asn1.Unmarshal(info.PrivateKey, &sec1); err != nil {
+			t.Fatal(err)
+		}
+		sec1.Curve = curve
+		return [][]byte{pkcs8, mustDER(t, sec1)}
+	}
+}
+
+func mustDER(t testing.TB, key foreignECKey) []byte {
+	t.Helper()
+	der, err := asn1.Marshal(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return der
+}
+
+// A later import must bring the same material, so every form of a key must become the same bytes.
+func TestEachFormOfAPrivateKeyIsStoredAlike(t *testing.T) {
+	eachPair(t, func(t *testing.T, k *PrivateKey) {
+		for i, der := range foreignForms(t, k) {
+			stored, err := k.Algorithm().NormalizeMaterial(der)
+			if err != nil || !stored.Equal(mustMarshal(t, k)) {
+				t.Errorf("form %d: %v; want the material of the key", i, err)
+			}
+			for _, damaged := range [][]byte{der[:len(der)-1], append(bytes.Clone(der), 0)} {
+				if _, err := k.Algorithm().NormalizeMaterial(damaged); !errors.Is(err, ErrMaterial) {
+					t.Errorf("form %d in %d of %d bytes: %v; want ErrMaterial", i, len(damaged), len(der), err)
+				}
+			}
+		}
+	})
+}
+
+func TestScalarWithoutItsLeadingZerosIsImported(t *testing.T) {
+	scalar := counting(0, 32)
+	key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	short := mustDER(t, foreignECKey{1, scalar[1:], AlgorithmECP256.info().curveOID})
+	if got, err := AlgorithmECP256.NormalizeMaterial(short); err != nil || !got.Equal(want) {
+		t.Errorf("NormalizeMaterial: %v; want the key with the whole scalar", err)
+	}
+}
+
+func TestUnusableMaterialIsExplained(t *testing.T) {
+	skipUnlessAvailable(t, AlgorithmECP256K) // the FIPS-only mode cannot generate the small RSA key
+	small, err := rsa.GenerateKey(rand.Reader, 1024)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p256 := AlgorithmECP256.info().curveOID
+	for _, tc := range []struct {
+		a        Algorithm
+		material []byte
+		want     string
+	}{
+		{AlgorithmXAES256GCM, counting(0, 31), "needs 32 bytes"},
+		{AlgorithmHMAC224, counting(0, 27), "needs 28 to 512 bytes"},
+		{AlgorithmHMAC224, counting(0, 28), ""},
+		{AlgorithmHMAC512, counting(0, 31), "needs 32 to 512 bytes"},
+		{AlgorithmHMAC512, counting(0, 32), ""},
+		{AlgorithmHMAC256, counting(0, 512), ""},
+		{AlgorithmHMAC256, counting(0, 513), "it is 513 bytes"},
+		{AlgorithmECP256, nil, "not a private key"},
+		{AlgorithmECP256, testPair(t, AlgorithmECP256).Public().DER(), "not a private key"},
+		{AlgorithmECP256, foreignForms(t, testPair(t, AlgorithmECP256K))[1], "spec EC_P256K, not EC_P256"},
+		{AlgorithmECP256, mustDER(t, foreignECKey{1, counting(0, 32), nil}), "curve"},
+		{AlgorithmECP256, mustDER(t, foreignECKey{1, make([]byte, 32), p256}), "not a private key"},
+		{AlgorithmECP256, mustDER(t, foreignECKey{1, counting(0, 33), p256}), "not a private key"},
+		{AlgorithmRSA3072, foreignForms(t, testPair(t, AlgorithmRSA2048))[1], "spec RSA_2048, not RSA_3072"},
+		{AlgorithmRSA2048, x509.MarshalPKCS1PrivateKey(small), "1024 bits"},
+	} {
+		_, err := tc.a.NormalizeMaterial(tc.material)
+		isRight := errors.Is(err, ErrMaterial) && strings.Contains(err.Error(), tc.want)
+		if tc.want == "" && err != nil || tc.want != "" && !isRight {
+			t.Errorf("%v, %d bytes: %v; want %q", tc.a, len(tc.material), err, tc.want)
+		}
+	}
+}
+
+func TestKeyWrapCarriesALargeKeyAndDetectsChanges(t *testing.T) {
+	wrapping := testPair(t, AlgorithmRSA2048)
+	k := testPair(t, AlgorithmRSA4096)
+	der := foreignForms(t, k)[0]
+	if _, err := wrapping.Public().WrapImport(RSAESOAEPSHA256, der); !errors.Is(err, ErrPlaintextLength) {
+		t.Errorf("RSA alone: %v; want ErrPlaintextLength", err)
+	}
+	wrapped, err := wrapping.Public().WrapImport(RSAAESKeyWrapSHA256, der)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := wrapping.UnwrapImport(RSAAESKeyWrapSHA256, wrapped, AlgorithmRSA4096)
+	if err != nil || !got.Equal(mustMarshal(t, k)) {
+		t.Fatalf("UnwrapImport: %v; want the key", err)
+	}
+	changed := func(i int) []byte {
+		damaged := bytes.Clone(wrapped)
+		damaged[i] ^= 1
+		return damaged
+	}
+	last := len(wrapped) - 1
+	for i, damaged := range [][]byte{nil, wrapped[:255], wrapped[:256], wrapped[:last], changed(9), changed(last)} {
+		if _, err := wrapping.UnwrapImport(RSAAESKeyWrapSHA256, damaged, AlgorithmRSA4096); !errors.Is(err, ErrDecrypt) {
+			t.Errorf("damage %d: %v; want ErrDecrypt", i, err)
+		}
+	}
+}
+
+func FuzzNormalizeMaterial(f *testing.F) {
+	for _, a := range pairAlgorithms {
+		if a.Available() != nil {
+			continue
+		}
+		for _, der := range foreignForms(f, testPair(f, a)) {
+			f.Add(byte(a), der)
+		}
+	}
+	f.Fuzz(func(t *testing.T, number byte, material []byte) {
+		a := Algorithm(number)
+		stored, err := a.NormalizeMaterial(material)
+		if err != nil && !errors.Is(err, ErrMaterial) && a.Available() == nil {
+			t.Fatalf("%v, %x: %v; want ErrMaterial", a, material, err)
+		}
+		if err == nil && a.Kind() == KindKeyPair {
+			if err := checkKeyPair(a, stored); err != nil {
+				t.Fatalf("%v, %x: accepted, but %v", a, material, err)
+			}
+		}
+	})
+}
