@@ -64,6 +64,31 @@ resource "aws_kms_key" "hmac" {
   }
 }
 
+variable "material" {
+  sensitive = true
+}
+
+resource "aws_kms_external_key" "imported" {
+  description         = var.updated ? "second" : "first"
+  enabled             = true
+  key_material_base64 = var.material
+  valid_to            = var.updated ? "2100-01-01T00:00:00Z" : null
+}
+
+resource "aws_kms_key_policy" "reserved" {
+  key_id = aws_kms_external_key.imported.id
+  policy = jsonencode({
+    Version = "2012-10-17"
+    Statement = [
+      { Effect = "Allow", Principal = { AWS = ["${local.account}:root", "${local.account}:user/app"] }, Action = "kms:*", Resource = "*" },
+      {
+        Effect    = "Deny", Principal = "*", Action = "kms:Encrypt", Resource = "*"
+        Condition = { ArnNotEquals = { "aws:PrincipalArn" = "${local.account}:user/app" } }
+      },
+    ]
+  })
+}
+
 resource "aws_kms_alias" "managed" {
   name          = "alias/managed"
   target_key_id = var.updated ? aws_kms_key.plain.key_id : aws_kms_key.symmetric.key_id
@@ -75,5 +100,6 @@ output "keys" {
     plain     = aws_kms_key.plain.key_id
     signing   = aws_kms_key.signing.key_id
     hmac      = aws_kms_key.hmac.key_id
+    imported  = aws_kms_external_key.imported.id
   }
 }

@@ -73,7 +73,7 @@ func TestNoteOpened(t *testing.T) {
 			rep, err, h.Exposures)
 	}
 	var page strings.Builder
-	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | no: in this run, data keys left the source region only encrypted for the destination; yes during verify --open, which held them in plaintext in its memory: started 2 times, most recently at 20") {
+	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | no: in this run, data keys left the source region only encrypted for the destination; yes during verify, which held them in plaintext in its memory: started 2 times, most recently at 20") {
 		t.Errorf("Markdown returned %v; want no error, and a row about the plaintext that verify --open held, in:\n%s",
 			err, page.String())
 	}

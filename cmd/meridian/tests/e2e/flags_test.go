@@ -78,6 +78,7 @@ func twoValues(f *pflag.Flag, placeholder string) (string, string) {
 func TestEmptyFlagsAreUsageErrors(t *testing.T) {
 	meaningful := []string{
 		"description", "comments", "after", "exec-env", "col-id", "col-context", "col-context-to", "col-to",
+		"col-source-key",
 	}
 	for _, empty := range []string{"", " ", "\t\r\n"} {
 		eachFlag(command.NewRoot(), func(c *cobra.Command, f *pflag.Flag, _ string) {

@@ -157,7 +157,7 @@ func TestMigrateAnotherService(t *testing.T) {
 			}
 			c := exec.Command(harness.Binary, "migrate", "report", output+".journal")
 			page, err := c.CombinedOutput()
-			if err != nil || !strings.Contains(string(page), keys[0]) || !strings.Contains(string(page), keys[1]) || !strings.Contains(string(page), "yes during verify --open, which held them in plaintext in its memory: started 1 times") {
+			if err != nil || !strings.Contains(string(page), keys[0]) || !strings.Contains(string(page), keys[1]) || !strings.Contains(string(page), "yes during verify, which held them in plaintext in its memory: started 1 times") {
 				t.Errorf("the report lacks the keys, or that they were opened: %v\n%s", err, page)
 			}
 		})

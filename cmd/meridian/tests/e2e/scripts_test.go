@@ -30,6 +30,7 @@ func TestScripts(t *testing.T) { runScripts(t, "script") }
 
 var (
 	longScripts    = flag.Bool("scripts.long", false, "run the scripts in testdata/long")
+	vaultScripts   = flag.Bool("scripts.vault", false, "run the scripts in testdata/vault, which need vault in PATH")
 	earlierRelease = flag.String("scripts.from", "",
 		"the binary of an earlier release, for the scripts in testdata/upgrade")
 )
@@ -39,6 +40,13 @@ func TestLongScripts(t *testing.T) {
 		t.Skip("needs -scripts.long")
 	}
 	runScripts(t, "long")
+}
+
+func TestVaultScripts(t *testing.T) {
+	if !*vaultScripts {
+		t.Skip("needs -scripts.vault")
+	}
+	runScripts(t, "vault")
 }
 
 func TestUpgradeScripts(t *testing.T) {

@@ -151,13 +151,20 @@ func TestInputLimits(t *testing.T) {
 		t.Errorf("a policy of %d bytes: %v", len(policy)+1, err)
 	}
 	material := materialFlags{format: "hex"}
-	text := strings.Repeat(" ", maxMaterialText-64) + strings.Repeat("ab", 32)
+	text := strings.Repeat(" ", maxCipherText-64) + strings.Repeat("ab", 32)
 	if got, err := material.read(s(text), "Aliyun_AES_256"); err != nil || len(got) != 32 {
 		t.Errorf("material in a text of %d bytes: %d bytes, %v; want len(got) = 32 and no error",
 			len(text), len(got), err)
 	}
 	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("material in a text of %d bytes: %v", len(text)+1, err)
+	}
+	text = strings.Repeat(" ", maxMaterialText-len(text)) + text
+	if got, err := material.read(s(text), "HMAC_256"); err != nil || len(got) != 32 {
+		t.Errorf("an HMAC key in a text of %d bytes: %d bytes, %v; want 32", len(text), len(got), err)
+	}
+	if _, err := material.read(s(" "+text), "HMAC_256"); err == nil || !strings.Contains(err.Error(), "longer than") {
+		t.Errorf("an HMAC key in a text of %d bytes: %v", len(text)+1, err)
 	}
 	path := filepath.Join(t.TempDir(), "file")
 	for size, good := range map[int]bool{maxSmallFile: true, maxSmallFile + 1: false} {
@@ -217,11 +224,11 @@ func TestWrap(t *testing.T) {
 		scheme := crypto.EncryptionScheme(w.apiValue)
 		p := kms.ImportParameters{PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
 		wrapped, err := wrapMaterial(material, p, scheme)
-		if err != nil || len(wrapped) != wrappedBytes {
-			t.Errorf("%s: %d bytes, %v; want %d and no error", w.flagValue, len(wrapped), err, wrappedBytes)
+		if err != nil || len(wrapped) < wrappedBytes {
+			t.Errorf("%s: %d bytes, %v; want at least %d and no error", w.flagValue, len(wrapped), err, wrappedBytes)
 			continue
 		}
-		if got, err := pair.DecryptImport(scheme, wrapped, len(material)); err != nil || !got.Equal(material) {
+		if got, err := pair.UnwrapImport(scheme, wrapped, crypto.AlgorithmXAES256GCM); err != nil || !got.Equal(material) {
 			t.Errorf("%s: it does not come back: %v", w.flagValue, err)
 		}
 	}

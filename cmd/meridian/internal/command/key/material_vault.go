@@ -21,8 +21,8 @@ type vaultExport struct {
 	Keys map[string]client.Plaintext `json:"keys"` // by version: PEM, or Base64
 }
 
-// decodeVaultExport returns one version of an export, as [crypto.Algorithm.NormalizeMaterial] takes it. The caller wipes
-// the result.
+// decodeVaultExport returns one version of an export, as [crypto.Algorithm.NormalizeMaterial] takes it. The caller
+// wipes the result.
 func decodeVaultExport(input crypto.Secret, version string, a crypto.Algorithm) (crypto.Secret, error) {
 	if a.Kind() == crypto.KindCipher {
 		return nil, clierr.UsageError(

@@ -16,8 +16,8 @@ type mappingRule struct {
 }
 
 // ParseMapping parses rules of the form FROM => TO. FROM is an alias, key id or ARN in the source, or the name of a key
-// of Vault. TO is an alias, key id or ARN in the destination. A star in FROM matches any text, and a star in TO is replaced by that text. Without rules, every
-// alias maps to the alias of the same name.
+// of Vault. TO is an alias, key id or ARN in the destination. A star in FROM matches any text, and a star in TO is
+// replaced by that text. Without rules, every alias maps to the alias of the same name.
 func ParseMapping(rules []string) (Mapping, error) {
 	if len(rules) == 0 {
 		rules = []string{"alias/* => alias/*"}

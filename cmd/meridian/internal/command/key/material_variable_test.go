@@ -1,0 +1,98 @@
+package key
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/pem"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
+)
+
+const ed25519Spec = "ECC_NIST_EDWARDS25519"
+
+var testEd25519 = ed25519.NewKeyFromSeed(bytes.Repeat([]byte{0xab}, ed25519.SeedSize))
+
+func readMaterial(t *testing.T, spec, input string, flags ...string) (crypto.Secret, error) {
+	t.Helper()
+	var f materialFlags
+	c := &cobra.Command{}
+	f.addTo(c)
+	if err := c.ParseFlags(flags); err != nil {
+		t.Fatal(err)
+	}
+	return f.read(&cli.Session{In: strings.NewReader(input)}, spec)
+}
+
+func pemOf(kind string, der []byte) string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
+}
+
+func TestPrivateKeyIsReadAsPeopleSaveIt(t *testing.T) {
+	der, err := x509.MarshalPKCS8PrivateKey(testEd25519)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := pemOf("PRIVATE KEY", der)
+	certificate := pemOf("CERTIFICATE", []byte("any"))
+	export := `{"keys":{"7":"` + base64.StdEncoding.EncodeToString(testEd25519) + `"}}`
+	for name, tc := range map[string]struct{ input, flag, wantErr string }{
+		"DER":                  {input: string(der)},
+		"DER in hex":           {input: hex.EncodeToString(der) + "\n", flag: "--format=hex"},
+		"PEM":                  {input: key},
+		"from Windows":         {input: "\ufeff" + strings.ReplaceAll(key, "\n", "\r\n")},
+		"with a certificate":   {input: "Bag Attributes\n" + certificate + key},
+		"Vault's data":         {input: export, flag: "--vault-version=7"},
+		"Vault's response":     {input: `{"data":` + export + "}", flag: "--vault-version=7"},
+		"another version":      {export, "--vault-version=1", "only 7"},
+		"no export":            {key, "--vault-version=1", "vault read"},
+		"two keys":             {input: key + key, wantErr: "2 private keys"},
+		"only a certificate":   {input: certificate, wantErr: "no private key"},
+		"cut off":              {input: key[:60], wantErr: "damaged"},
+		"encrypted":            {input: pemOf("ENCRYPTED PRIVATE KEY", der), wantErr: "openssl pkey"},
+		"hex without --format": {input: hex.EncodeToString(der), wantErr: "--format"},
+	} {
+		got, err := readMaterial(t, ed25519Spec, tc.input, strings.Fields(tc.flag)...)
+		switch {
+		case tc.wantErr == "" && !got.Equal(der):
+			t.Errorf("%s: %v; want the key", name, err)
+		case tc.wantErr != "" && (clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), tc.wantErr)):
+			t.Errorf("%s: %v; want a usage error with %q", name, err, tc.wantErr)
+		}
+	}
+}
+
+// The length of an HMAC key does not reveal a forgotten --format, and another key would yield other MACs.
+func TestHMACKeyIsTextOnlyOnRequest(t *testing.T) {
+	text := strings.Repeat("ab", 32)
+	if _, err := readMaterial(t, "HMAC_256", text); err == nil {
+		t.Error("hexadecimal digits were accepted without --format")
+	}
+	if _, err := readMaterial(t, "HMAC_256", text+"\n", "--format=raw"); err == nil {
+		t.Error("a newline became part of the key")
+	}
+	if got, err := readMaterial(t, "HMAC_256", text, "--format=raw"); string(got) != text {
+		t.Errorf("with --format raw: %v; want the text", err)
+	}
+}
+
+func FuzzDecodeVaultExport(f *testing.F) {
+	f.Add(`{"data":{"keys":{"1":"` + base64.StdEncoding.EncodeToString(testEd25519) + `"}}}`)
+	f.Add(`{"keys":{"1":"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----","2":null}}`)
+	f.Fuzz(func(t *testing.T, export string) {
+		for _, a := range []crypto.Algorithm{crypto.AlgorithmEd25519, crypto.AlgorithmHMAC256} {
+			material, err := decodeVaultExport(crypto.Secret(export), "1", a)
+			if err != nil && (material != nil || clierr.ExitCode(err) != clierr.ExitUsage) {
+				t.Fatalf("%q: %d bytes and %v; want only a usage error", export, len(material), err)
+			}
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package external
+
+import (
+	"encoding/pem"
+	"io"
+	"log"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/remote"
+)
+
+const vaultCiphertext = "vault:v1:AAAA"
+
+var (
+	vaultPlaintext = response{200, `{"data":{"batch_results":[{"plaintext":"` + secretBase64 + `"}]}}`}
+	vaultKey       = response{200, `{"data":{"latest_version":1}}`}
+	vaultDenial    = response{403, `{"errors":["permission denied"]}`}
+)
+
+func TestResponseOfVaultFailsTheRowOrStopsTheRun(t *testing.T) {
+	for name, tc := range map[string]struct {
+		responses []response
+		want      string
+	}{
+		"throttled":        {[]response{{429, `{"errors":["quota"]}`}, vaultPlaintext, vaultKey}, "secret"},
+		"sealed":           {[]response{{503, `{"errors":["sealed"]}`}, vaultPlaintext, vaultKey}, "secret"},
+		"lagging standby":  {[]response{{412, ``}, vaultPlaintext, vaultKey}, "secret"},
+		"failed item":      {[]response{{400, `{"data":{"batch_results":[{"error":"no"}]}}`}}, codeVault},
+		"denied key":       {[]response{vaultDenial, {200, `{}`}}, remote.CodeDenied},
+		"expired token":    {[]response{vaultDenial}, "log in to Vault again"},
+		"error of a proxy": {[]response{{400, `<html>`}}, "HTTP status 400"},
+		"redirect":         {[]response{{307, ``}}, "active server"},
+		"no results":       {[]response{{200, `{"data":{"plaintext":"` + secretBase64 + `"}}`}}, "not that of a transit"},
+		"cut off":          {[]response{{200, vaultPlaintext.body[:50]}}, "not that of a transit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			isolate(t)
+			server := httptest.NewServer(&script{responses: tc.responses})
+			defer server.Close()
+			t.Setenv("VAULT_ADDR", server.URL)
+			source, _ := open(t, "vault:transit/orders")
+			if got := outcome(t, source, vaultCiphertext); !strings.Contains(got, tc.want) {
+				t.Errorf("got %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestVaultIsFoundAsItsOwnToolsFindIt(t *testing.T) {
+	isolate(t)
+	vault := &script{responses: []response{vaultPlaintext, vaultKey}}
+	server := httptest.NewUnstartedServer(vault)
+	server.Config.ErrorLog = log.New(io.Discard, "", 0) // the first handshake fails
+	server.StartTLS()
+	defer server.Close()
+	write := func(name string, content []byte) string {
+		path := filepath.Join(os.Getenv("HOME"), name)
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	write(".vault-token", []byte("from-login\n"))
+	t.Setenv("VAULT_ADDR", "https://127.0.0.1:1")
+	t.Setenv("BAO_ADDR", server.URL)
+	t.Setenv("VAULT_NAMESPACE", "team")
+	t.Setenv("VAULT_SKIP_VERIFY", "true")
+	untrusting, warnings := open(t, "vault:nested/transit/orders")
+	if got := outcome(t, untrusting, vaultCiphertext); !strings.Contains(got, "certificate") ||
+		!strings.Contains(warnings.String(), "VAULT_SKIP_VERIFY is ignored") {
+		t.Errorf("without the CA: %q, and the warnings %q; want the certificate to be checked", got, warnings)
+	}
+
+	t.Setenv("VAULT_CACERT", write("ca.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	source, _ := open(t, "vault:nested/transit/orders")
+	if got := outcome(t, source, vaultCiphertext); got != "secret" {
+		t.Fatalf("with the CA: %q", got)
+	}
+	r := vault.requests[0]
+	if r.URL.Path != "/v1/nested/transit/decrypt/orders" || r.Header.Get("X-Vault-Token") != "from-login" ||
+		r.Header.Get("X-Vault-Namespace") != "team" {
+		t.Errorf("Vault received %s with %v", r.URL, r.Header)
+	}
+	if text := source.Describe(); !strings.Contains(text, server.URL+" (from BAO_ADDR)") || strings.Contains(text, "from-login") {
+		t.Errorf("the description is %q; want the address and its variable, and no token", text)
+	}
+}
+
+func TestNetworkWithoutTLSGetsAWarning(t *testing.T) {
+	isolate(t)
+	for address, warns := range map[string]bool{"http://vault.invalid": true, "http://[::1]:8200": false} {
+		t.Setenv("VAULT_ADDR", address)
+		if _, warnings := open(t, "vault:transit/orders"); strings.Contains(warnings.String(), "unencrypted") != warns {
+			t.Errorf("%s: the warnings are %q", address, warnings)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package rowfile
+
+import (
+	"strings"
+	"testing"
+)
+
+var vaultColumns = Columns{Blob: "ciphertext", Context: "context", SourceKey: "source_key", AssociatedData: "associated_data"}
+
+// firstRow returns the first row of a file from Vault, and the file that a run writes after moving that row.
+func firstRow(t *testing.T, text string) (row *Row, output string) {
+	t.Helper()
+	rows, err := DetectFormat(strings.NewReader(text), vaultColumns)
+	if err == nil {
+		row, err = rows.Next()
+	}
+	if err != nil {
+		t.Fatalf("%q: %v", text, err)
+	}
+	var out []byte
+	if format, ok := rows.(HeaderFormat); ok {
+		out = format.Header()
+	}
+	return row, string(rows.AppendRow(out, row, &Outcome{Status: Moved, Blob: []byte("new")}))
+}
+
+func TestParametersOfVaultBecomeTheContext(t *testing.T) {
+	const both = `{"vault_associated_data":"NDI=","vault_context":"YQ=="}`
+	const start = `{"ciphertext":"vault:v1:AAAA",`
+	for text, want := range map[string]string{
+		start + `"context":"YQ==","associated_data":"NDI="}`:                   both,
+		start + `"associated_data":"NDI=","context":"Y\nQ=="}`:                 both,
+		start + `"context":{"vault_context":"YQ=="},"associated_data":"NDI="}`: both,
+		start + `"associated_data":"NDI="}`:                                    `{"vault_associated_data":"NDI="}`,
+		start + `"context":"","associated_data":null}`:                         `{}`,
+		"ciphertext,context,associated_data\nvault:v1:AAAA,YQ==,NDI=\n":        both,
+		"ciphertext\tassociated_data\nvault:v1:AAAA\tNDI=\n":                   `{"vault_associated_data":"NDI="}`,
+
+		// Nothing is dropped: these rows fail.
+		start + `"context":"YQ"}`:       "",
+		start + `"associated_data":42}`: "",
+		start + `"associated_data":"NDI=","context":{"vault_associated_data":"YQ=="}}`: "",
+	} {
+		row, output := firstRow(t, text)
+		if want == "" {
+			if row.Err == nil {
+				t.Errorf("%q is accepted, with the context %v", text, ContextMap(row.Context))
+			}
+			continue
+		}
+		expected := &Row{}
+		expected.ReadContext([]byte(want))
+		if row.Err != nil || string(row.Blob) != "vault:v1:AAAA" || !row.Context.Equal(expected.Context) {
+			t.Errorf("%q: %v, with the context %v; want %s", text, row.Err, ContextMap(row.Context), want)
+		}
+		if again, _ := firstRow(t, output); again.Err != nil || string(again.Blob) != "new" || !again.Context.Equal(expected.Context) {
+			t.Errorf("%q comes out as %q: %v; want the new ciphertext in Base64, with %s", text, output, again.Err, want)
+		}
+	}
+}
+
+func FuzzRowOfVault(f *testing.F) {
+	f.Add(`"context":"YQ==","associated_data":"NDI=","source_key":"k"`)
+	f.Add(`"context":{"vault_context":"YQ=="},"Associated_Data":""`)
+	f.Fuzz(func(t *testing.T, fields string) {
+		rows := NewJSONLines(strings.NewReader(`{"ciphertext":"vault:v1:AAAA",`+fields+"}"), vaultColumns)
+		row, err := rows.Next()
+		if err != nil || row.Err != nil {
+			return
+		}
+		line := rows.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte("new")})
+		again, err := NewJSONLines(strings.NewReader(string(line)), vaultColumns).Next()
+		if err != nil || again.Err != nil || !again.Context.Equal(row.Context) {
+			t.Errorf("%q comes out as %q, in another context: %v", fields, line, err)
+		}
+	})
+}

@@ -1,0 +1,92 @@
+//go:build databases
+
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/loadgen"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// writeVaultRows writes JSON Lines with ciphertexts of 32 bytes under a key, and returns the file's path.
+func writeVaultRows(b *testing.B, v *vaultServer, key string, rows int) string {
+	b.Helper()
+	file, err := os.Create(filepath.Join(b.TempDir(), "rows.jsonl"))
+	must(b, err)
+	defer file.Close()
+	w := bufio.NewWriter(file)
+	for first := 0; first < rows; first += 1000 {
+		items := make([]vaultItem, min(1000, rows-first))
+		for i := range items {
+			items[i].Plaintext = secretOf(first + i)
+			if key == "derived" {
+				items[i].Context = fmt.Appendf(nil, "tenant-%d", (first+i)%1000)
+			}
+		}
+		for i, ciphertext := range v.encrypt(key, items) {
+			context := base64.StdEncoding.EncodeToString(items[i].Context)
+			fmt.Fprintf(w, "{\"id\":\"%d\",\"ciphertext\":%q,\"context\":%q}\n", first+i, ciphertext, context)
+		}
+	}
+	must(b, w.Flush())
+	return file.Name()
+}
+
+// BenchmarkMoveIn moves a file of -tables.rows rows in from Vault. It reports the median of the CPU that the client and
+// Meridian use together, divided by Vault's in the same run, and the client's memory with ten times the rows. Meridian
+// always writes its audit log. Run it with -benchtime 5x.
+func BenchmarkMoveIn(b *testing.B) {
+	d := startDev(b)
+	region := d.ready().Regions[0]
+	cpu := func(pid int) time.Duration {
+		used, err := loadgen.ProcessCPUTime(pid)
+		must(b, err)
+		return used
+	}
+	for _, tc := range []struct {
+		name, key string
+		audits    bool
+	}{{"plain/audited", "plain", true}, {"derived/audited", "derived", true}, {"plain", "plain", false}, {"derived", "derived", false}} {
+		b.Run(tc.name, func(b *testing.B) {
+			v := startVault(b)
+			v.post("transit/keys/"+tc.key, fmt.Sprintf(`{"derived":%t}`, tc.key == "derived"))
+			v.logIn()
+			rows := writeVaultRows(b, v, tc.key, *tableRows)
+			tenfold := writeVaultRows(b, v, tc.key, 10**tableRows)
+			if tc.audits {
+				v.post("sys/audit/file", fmt.Sprintf(`{"type":"file","options":{"file_path":%q}}`, b.TempDir()+"/audit.log"))
+			}
+			m := &tableMigration{t: b, server: &databaseServer{t: b}}
+			run := func(input string) cost {
+				c := exec.CommandContext(b.Context(), harness.Binary, "migrate", "run", input, "--out", b.TempDir()+"/moved.jsonl",
+					"--from", "vault:transit/"+tc.key, "--to", region.ID, "--regions", d.readyFile, "--allow-plaintext",
+					"--map", "* => alias/demo", "--output", "json")
+				c.Stdout = &bytes.Buffer{}
+				c.Stderr = &bytes.Buffer{}
+				return m.measure(c)
+			}
+			var ratios []float64
+			for b.Loop() {
+				vault := -cpu(v.pid)
+				ours := -cpu(region.Nodes[0].PID)
+				ours += run(rows).cpu
+				ours += cpu(region.Nodes[0].PID)
+				vault += cpu(v.pid)
+				ratios = append(ratios, ours.Seconds()/vault.Seconds())
+			}
+			slices.Sort(ratios)
+			b.ReportMetric(ratios[len(ratios)/2], "cpu/vault")
+			b.ReportMetric(run(tenfold).megabytes, "tenfold-MB")
+		})
+	}
+}

@@ -1,0 +1,167 @@
+//go:build databases
+
+package e2e
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// vaultServer is the program vault from PATH in dev mode, with a transit secrets engine.
+type vaultServer struct {
+	t       testing.TB
+	address string
+	pid     int
+}
+
+const vaultRootToken = "root"
+
+func startVault(t testing.TB) *vaultServer {
+	t.Helper()
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	must(t, free.Close())
+	c := exec.CommandContext(t.Context(), "vault", "server", "-dev", "-dev-no-store-token",
+		"-dev-root-token-id="+vaultRootToken, "-dev-listen-address="+free.Addr().String())
+	c.Env = []string{"HOME=" + t.TempDir(), "CHECKPOINT_DISABLE=1"} // none of the user's settings, and no check for updates
+	var log lockedBuffer
+	c.Stdout = &log
+	c.Stderr = &log
+	must(t, c.Start())
+	t.Cleanup(func() { _ = c.Wait() }) // the end of the test kills Vault
+	v := &vaultServer{t: t, address: "http://" + free.Addr().String(), pid: c.Process.Pid}
+	if !clitest.Eventually(func() bool { return v.try("sys/mounts/transit", `{"type":"transit"}`, nil) == nil }) {
+		t.Fatalf("Vault did not start:\n%s", &log)
+	}
+	return v
+}
+
+// try posts JSON as root, and decodes the response into result unless that is nil.
+func (v *vaultServer) try(path, body string, result any) error {
+	request, err := http.NewRequest(http.MethodPost, v.address+"/v1/"+path, bytes.NewBufferString(body))
+	must(v.t, err)
+	request.Header.Set("X-Vault-Token", vaultRootToken)
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	switch {
+	case err != nil || response.StatusCode >= 300:
+		return fmt.Errorf("%s: %s: %s %v", path, response.Status, text, err)
+	case result != nil:
+		return json.Unmarshal(text, result)
+	}
+	return nil
+}
+
+func (v *vaultServer) post(path, body string) {
+	v.t.Helper()
+	must(v.t, v.try(path, body, nil))
+}
+
+// vaultItem is an item of a batch. JSON has its fields in Base64.
+type vaultItem struct {
+	Plaintext      []byte `json:"plaintext"`
+	Context        []byte `json:"context,omitempty"`
+	AssociatedData []byte `json:"associated_data,omitempty"`
+}
+
+func (v *vaultServer) encrypt(key string, items []vaultItem) (ciphertexts []string) {
+	v.t.Helper()
+	body, err := json.Marshal(map[string][]vaultItem{"batch_input": items})
+	must(v.t, err)
+	var response struct {
+		Data struct {
+			Results []struct{ Ciphertext string } `json:"batch_results"`
+		}
+	}
+	must(v.t, v.try("transit/encrypt/"+key, string(body), &response))
+	for _, result := range response.Data.Results {
+		ciphertexts = append(ciphertexts, result.Ciphertext)
+	}
+	return ciphertexts
+}
+
+// logIn puts a new token with the policy of the guide into the environment, and returns a function that revokes it.
+func (v *vaultServer) logIn() (revoke func()) {
+	v.t.Helper()
+	v.post("sys/policies/acl/move", `{"policy":"path \"transit/decrypt/*\" { capabilities = [\"update\"] }\n`+
+		`path \"transit/keys/*\" { capabilities = [\"read\"] }"}`)
+	var created struct {
+		Auth struct {
+			Token string `json:"client_token"`
+		}
+	}
+	must(v.t, v.try("auth/token/create", `{"policies":["move"]}`, &created))
+	v.t.Setenv("BAO_ADDR", v.address) // these take precedence over whatever the user has set
+	v.t.Setenv("BAO_TOKEN", created.Auth.Token)
+	return func() { v.post("auth/token/revoke", `{"token":"`+created.Auth.Token+`"}`) }
+}
+
+// awsProxy stands between a migration and the AWS API of a region. It throttles some calls, as AWS would.
+type awsProxy struct {
+	calls, throttled atomic.Int64
+	hasExpired       atomic.Bool
+}
+
+// startAWSProxy also points the variables of AWS's SDK to the proxy.
+func startAWSProxy(t testing.TB, region cli.ReadyRegion) *awsProxy {
+	t.Helper()
+	target, err := url.Parse(region.Endpoints[0])
+	must(t, err)
+	ca, err := os.ReadFile(region.CAFile)
+	must(t, err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 64}
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { // the client was killed
+		w.WriteHeader(http.StatusBadGateway)
+	}
+	p := &awsProxy{}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case p.hasExpired.Load():
+			http.Error(w, `{"__type":"ExpiredTokenException","message":"The token has expired"}`, http.StatusBadRequest)
+		case p.calls.Add(1)%1000 < 5:
+			p.throttled.Add(1)
+			http.Error(w, `{"__type":"ThrottlingException","message":"Rate exceeded"}`, http.StatusBadRequest)
+		default:
+			forward.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	t.Setenv("AWS_ENDPOINT_URL_KMS", server.URL)
+	t.Setenv("AWS_ACCESS_KEY_ID", region.AccessKeyID)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", region.AccessKeySecret)
+	for _, name := range []string{"AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("AWS_CONFIG_FILE", t.TempDir()+"/absent")
+	return p
+}
