@@ -57,9 +57,9 @@ func (a Algorithm) ImportSchemes() []EncryptionScheme {
 	return []EncryptionScheme{RSAAESKeyWrapSHA256, RSAAESKeyWrapSHA1, RSAESOAEPSHA256, RSAESOAEPSHA1}
 }
 
-// NormalizeMaterial checks imported material, and returns a copy in the form in which it is stored. That is the secret
-// of a cipher or an HMAC key, or the result of [PrivateKey.Marshal] for a private key in DER: PKCS #8, PKCS #1 or SEC
-// 1. The caller must wipe both. An error that matches [ErrMaterial] says what is wrong, and reveals no secret.
+// NormalizeMaterial checks imported material, and returns a copy in its stored form. The secret of a cipher or an HMAC
+// key stays as it is. A private key in DER (PKCS #8, PKCS #1 or SEC 1) becomes the result of [PrivateKey.Marshal]. The
+// caller must wipe both. An error that matches [ErrMaterial] explains the problem, and reveals no secret.
 func (a Algorithm) NormalizeMaterial(material []byte) (Secret, error) {
 	if err := a.Available(); err != nil {
 		return nil, err

@@ -23,7 +23,8 @@ func (b StatementSet) When(action string) string {
 		slices.ContainsFunc(b, func(s *Statement) bool { return !s.Deny && s.actions.match(ActionDecrypt) })
 	for _, s := range b {
 		switch {
-		case s.Deny && needsDecrypt && s.actions.match(ActionDecrypt) && !s.excepts(action): // see Request.DecryptAction
+		// See Request.DecryptAction.
+		case s.Deny && needsDecrypt && s.actions.match(ActionDecrypt) && !s.excepts(action):
 			denies = append(denies, s.conditionText)
 		case !s.actions.match(action):
 		case s.Deny:

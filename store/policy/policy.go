@@ -220,7 +220,7 @@ func (p *Policy) Users(account string) (names []string) {
 
 // Bind resolves the principals of a key policy to users. It modifies p, so it must run before p is shared. ids maps
 // user names to user ids. A principal for the whole account covers every user in a Deny, and no user in an Allow. Bind
-// returns the principals of Deny statements that match no user, and so deny or except nobody.
+// returns the principals of Deny statements that match no user, and so have no effect.
 func (p *Policy) Bind(account string, ids map[string]string) (unresolvedDenies []string) {
 	wholeAccount := []string{"*", "acs:ram::" + account + ":*", RootARN(account)}
 	for i := range p.Statements {

@@ -52,7 +52,8 @@ func translateImport(x *Exchange) {
 	importType := x.nativeName(importTypes, "ImportType", x.takeOr("ImportType", strictjson.String, newMaterial))
 	x.call.Conventions.ImportsAgain = importType == existingMaterial
 
-	model := x.nativeName(expirationModels, fieldExpiration, x.takeOr(fieldExpiration, strictjson.String, materialExpires))
+	model := x.takeOr(fieldExpiration, strictjson.String, materialExpires)
+	model = x.nativeName(expirationModels, fieldExpiration, model)
 	validTo, expires := x.take(fieldValidTo, strictjson.Number)
 	if expires != (model == materialExpires) {
 		x.reject(wire.Invalid(fieldValidTo, "it must be given if and only if ExpirationModel is "+materialExpires+

@@ -24,7 +24,7 @@ type principals struct {
 // principalForm matches an account, or the ARN of an account or a user. A workload's role is a user too.
 var principalForm = regexp.MustCompile(`^(?:(\d+)|arn:aws(?:-cn)?:iam::(\d+):(?:root|(?:user|role)/([\w.@-]+)))$`)
 
-// unknownAccountRoot matches what Terraform's provider writes for the caller's account if it has not asked for that.
+// unknownAccountRoot matches the principal that Terraform's provider writes if it has not asked for the account's id.
 var unknownAccountRoot = regexp.MustCompile(`^arn:aws(?:-cn)?:iam:::root$`)
 
 func rootARN(account string) string { return "arn:aws:iam::" + protocol.AWSAccount(account) + ":root" }
@@ -66,7 +66,9 @@ var exceptingOperators = []string{"ArnNotEquals", "ArnNotLike", "StringNotEquals
 
 // cutExceptions removes the tests of aws:PrincipalArn from the Condition of a Deny, which has passed
 // checkConditionSyntax. It returns the callers that they except, and the other conditions.
-func (t *translator) cutExceptions(who principals, raw json.RawMessage) (except principals, rest json.RawMessage, _ error) {
+func (t *translator) cutExceptions(
+	who principals, raw json.RawMessage,
+) (except principals, rest json.RawMessage, _ error) {
 	var byOperator map[string]object
 	if raw == nil || json.Unmarshal(raw, &byOperator) != nil {
 		return except, raw, nil
@@ -185,7 +187,9 @@ func principalARNs(condition json.RawMessage) (values []json.RawMessage) {
 }
 
 // withCurrentNames updates the users in one value of a statement.
-func withCurrentNames(statement string, value json.RawMessage, keepsDeleted bool, changes map[string]UserChange) string {
+func withCurrentNames(
+	statement string, value json.RawMessage, keepsDeleted bool, changes map[string]UserChange,
+) string {
 	current := jsonString.ReplaceAllStringFunc(string(value), func(literal string) string {
 		return currentPrincipal(literal, keepsDeleted, changes)
 	})

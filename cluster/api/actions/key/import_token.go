@@ -156,7 +156,8 @@ func findKeyForToken(
 				"%s cannot wrap a key of spec %s; use %s", scheme, found.Spec, schemes[0],
 			))
 		}
-		if scheme == crypto.RSAAESKeyWrapSHA256 || scheme == crypto.RSAAESKeyWrapSHA1 || wrapping != crypto.AlgorithmRSA2048 {
+		usesAES := scheme == crypto.RSAAESKeyWrapSHA256 || scheme == crypto.RSAAESKeyWrapSHA1
+		if usesAES || wrapping != crypto.AlgorithmRSA2048 {
 			if err := actions.RequireFeatureLevel(v, store.KeyWrapLevel); err != nil {
 				return err
 			}

@@ -239,7 +239,9 @@ func (f *methodFlags) connect(ctx context.Context, from *remote.Region, w *trans
 
 // connectNative creates the native method and stores it and its name in w. If that was only the default and a region
 // lacks it, the error explains what the standard method needs.
-func (f *methodFlags) connectNative(ctx context.Context, from *remote.Region, w *transfer, mapping remote.Mapping) error {
+func (f *methodFlags) connectNative(
+	ctx context.Context, from *remote.Region, w *transfer, mapping remote.Mapping,
+) error {
 	native, err := remote.NewNative(ctx, from, w.to, mapping)
 	switch {
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":

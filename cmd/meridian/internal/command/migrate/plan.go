@@ -115,7 +115,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if f.method.rate > 0 {
 		plan.LimitRate(f.method.rate)
 	}
-	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan, from: f.method.regions.from}
+	v := planView{
+		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan, from: f.method.regions.from,
+	}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}

@@ -51,10 +51,9 @@ func openAWS(ctx context.Context, cfg Config, region string) (*awsKMS, error) {
 	if cfg.InstanceMetadata {
 		metadata = imds.ClientDefaultEnableState
 	}
-	const maxParallel = 1024
 	httpClient := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.MaxIdleConns = maxParallel
-		t.MaxIdleConnsPerHost = maxParallel
+		t.MaxIdleConns = maxIdleConnections
+		t.MaxIdleConnsPerHost = maxIdleConnections
 	})
 	settings, err := config.LoadDefaultConfig(
 		ctx, config.WithRegion(region), config.WithHTTPClient(httpClient), config.WithLogger(logging.Nop{}),
@@ -207,7 +206,8 @@ func (a *awsKMS) Names(ctx context.Context, key string, withAliases bool) ([]str
 	arn := arnOfKey(key)
 	_, id, _ := strings.Cut(arn, "/")
 	names := []string{arn, id}
-	pages := kms.NewListAliasesPaginator(a.client, &kms.ListAliasesInput{KeyId: &arn}, func(o *kms.ListAliasesPaginatorOptions) {
+	input := &kms.ListAliasesInput{KeyId: &arn}
+	pages := kms.NewListAliasesPaginator(a.client, input, func(o *kms.ListAliasesPaginatorOptions) {
 		o.StopOnDuplicateToken = true
 	})
 	for withAliases && pages.HasMorePages() {

@@ -37,6 +37,9 @@ type Source interface {
 	IsCredential(name, value string) bool
 }
 
+// maxIdleConnections lets each concurrent call of a run keep its connection.
+const maxIdleConnections = 1024
+
 // ErrNotConfigured means that the environment names no address or no credentials.
 var ErrNotConfigured = errors.New("the source is not configured")
 

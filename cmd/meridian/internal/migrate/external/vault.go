@@ -142,7 +142,8 @@ func (v *vault) readKey(ctx context.Context, name string) (k transit.Key, err er
 		k, err = v.client.ReadKey(ctx, name)
 		return err
 	})
-	if failure, ok := errors.AsType[*transit.Error](err); ok && *failure == (transit.Error{Status: http.StatusNotFound}) {
+	failure, ok := errors.AsType[*transit.Error](err)
+	if ok && *failure == (transit.Error{Status: http.StatusNotFound}) {
 		return k, rowfile.RowErrorf(codeVault, "the key does not exist")
 	}
 	return k, err

@@ -67,8 +67,9 @@ func newVaultTransport(cfg Config) (*http.Transport, error) {
 		}
 		settings.Certificates = []tls.Certificate{certificate}
 	}
-	const maxParallel = 1024
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings, MaxIdleConnsPerHost: maxParallel}, nil
+	return &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings, MaxIdleConnsPerHost: maxIdleConnections,
+	}, nil
 }
 
 // readVaultCAs returns the CAs of the file or directory that the environment names, or nil for those of the host.

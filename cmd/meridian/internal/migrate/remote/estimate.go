@@ -47,7 +47,7 @@ func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
 	return e
 }
 
-// LimitRate lengthens the estimate to what a run takes that decrypts at most that many rows in a second.
+// LimitRate lengthens the estimate for a run that is limited to a number of rows per second.
 func (p *Plan) LimitRate(rows int) {
 	p.Estimate.Seconds = max(p.Estimate.Seconds, float64(p.rowsToMove())/float64(rows))
 	p.Estimate.Duration = time.Duration(p.Estimate.Seconds * float64(time.Second))

@@ -268,7 +268,7 @@ func (im *importer) tags(
 	return tags, rejected, checkFullyRead(r, im.to, protocol.ActionTagDataKeys)
 }
 
-// seal does in this process what a source region does for ExportDataKeys. It returns a message for the destination, and
+// seal is the local equivalent of the action ExportDataKeys. It returns a message for the destination, and
 // the tag of each data key. The message has the data keys only if that is its purpose.
 func (im *importer) seal(
 	transport nativeTransport, purpose crypto.TransferPurpose, dataKeys []crypto.Secret,

@@ -75,7 +75,9 @@ func needsMove(routed lookupResult[route]) bool { return routed.rowErr == nil &&
 
 // decryptRouted has the source decrypt the rows that are to be moved, and returns one result for every row. It
 // completes the routes with the keys that the source reveals, and stores the rows' errors in routed.
-func (m *MoveIn) decryptRouted(ctx context.Context, rows []*rowfile.Row, routed []lookupResult[route]) (Results, error) {
+func (m *MoveIn) decryptRouted(
+	ctx context.Context, rows []*rowfile.Row, routed []lookupResult[route],
+) (Results, error) {
 	var sent []*rowfile.Row
 	var indexes []int
 	for i, row := range rows {
