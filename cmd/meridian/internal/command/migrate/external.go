@@ -24,6 +24,9 @@ Vault and AWS KMS: --from vault:MOUNT/KEY and --from aws:REGION name an external
 source, whose address and credentials come from that service's usual variables.
 They need --allow-plaintext. See docs/guides/move-in.md.`
 
+// optionSourceAddress is the option of a journal that keeps a run from being continued with another Vault.
+const optionSourceAddress = "address of the source"
+
 // fromVault reports whether the source is Vault or OpenBao.
 func (f *regionFlags) fromVault() bool { return strings.HasPrefix(f.from, rowfile.VaultPrefix) }
 
@@ -43,6 +46,9 @@ func (f *regionFlags) checkExternal(c *cobra.Command) error {
 		if at := slices.IndexFunc(rule.flags, c.Flags().Changed); at >= 0 && !rule.fits {
 			return clierr.UsageError("--%s %s", rule.flags[at], rule.reason)
 		}
+	}
+	if !isExternal && strings.Contains(f.from, "/") {
+		return clierr.UsageError("--from must be the id of a region, vault:MOUNT/KEY or aws:REGION")
 	}
 	if remote.IsExternal(f.to) {
 		return clierr.UsageError("--to must be a region; to leave Meridian, use meridian decrypt --batch")
@@ -74,6 +80,7 @@ func (f *methodFlags) connectExternal(
 		return err
 	}
 	w.from = source.Service()
+	w.options[optionSourceAddress] = source.Address()
 	w.closers = append(w.closers, source.Close)
 	regions, err := f.regions.open(ctx, c, p, f.regions.to)
 	if err != nil {

@@ -116,7 +116,8 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		plan.LimitRate(f.method.rate)
 	}
 	v := planView{
-		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan, from: f.method.regions.from,
+		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan,
+		from: f.method.regions.from,
 	}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err

@@ -96,7 +96,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err := f.regions.checkExternal(c); err != nil {
 		return err
 	}
-	if err := f.checkOldKeys(ctx, c, p, undoLog, history.Groups); err != nil {
+	if err := f.checkOldKeys(ctx, c, p, undoLog, header, history.Groups); err != nil {
 		return err
 	}
 	r, err := undo.RollBack(ctx, undoLog, to, f.dryRun, rollbackProgress(p))

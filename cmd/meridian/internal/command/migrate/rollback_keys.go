@@ -22,9 +22,10 @@ const forceAdvice = "pass --force to roll back anyway"
 
 // checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It
 // only warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still
-// work. A regions file that the user has passed must work.
+// work. A regions file that the user has passed must work, and so must the credentials of an external source.
 func (f *rollbackFlags) checkOldKeys(
-	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, groups []journal.GroupCount,
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, header journal.Header,
+	groups []journal.GroupCount,
 ) error {
 	warn := func(reason string) {
 		p.WarnAlways("It was not checked that %s can still decrypt the old ciphertexts: %s", f.regions.from, reason)
@@ -33,12 +34,13 @@ func (f *rollbackFlags) checkOldKeys(
 		warn("--force is set")
 		return nil
 	}
-	check, err := f.openSource(ctx, c, p)
+	mayLackAccess := !remote.IsExternal(f.regions.from) && f.regions.regionsFile == ""
+	check, err := f.openSource(ctx, c, p, header.Options[optionSourceAddress])
 	switch {
 	case errors.Is(err, external.ErrNotConfigured):
 		warn(err.Error())
 		return nil
-	case !remote.IsExternal(f.regions.from) && f.regions.regionsFile == "" && isNotConfigured(err):
+	case mayLackAccess && isNotConfigured(err):
 		warn(fmt.Sprintf("%v. To check it, pass --regions FILE.", err))
 		return nil
 	case err != nil:
@@ -51,7 +53,7 @@ func (f *rollbackFlags) checkOldKeys(
 	switch err := f.regions.callError(check(keys)); {
 	case ctx.Err() != nil:
 		return sourceError(clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted")))
-	case f.regions.regionsFile == "" && clierr.ExitCode(err) == clierr.ExitDenied:
+	case mayLackAccess && clierr.ExitCode(err) == clierr.ExitDenied:
 		warn(err.Error())
 		return nil
 	case err != nil:
@@ -83,12 +85,15 @@ func isNotConfigured(err error) bool {
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
-// openSource returns a function that has the source of the run check keys, and then closes the connections.
+// openSource returns a function that has the source of the run check keys, and then closes the connections. An external source must have the address that the run has used.
 func (f *rollbackFlags) openSource(
-	ctx context.Context, c *cobra.Command, p *cliout.Printer,
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, address string,
 ) (check func([]*remote.OldKey) error, err error) {
 	if remote.IsExternal(f.regions.from) {
 		source, err := f.regions.openExternal(ctx, p)
+		if err == nil && source.Address() != address {
+			err = clierr.UsageError("the run has used the source at %s, not at %s", address, source.Address())
+		}
 		return func(keys []*remote.OldKey) error {
 			defer source.Close()
 			return remote.CheckSourceKeys(ctx, source, keys)

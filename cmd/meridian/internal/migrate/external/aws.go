@@ -119,6 +119,7 @@ func (p markedProvider) Retrieve(ctx context.Context) (aws.Credentials, error) {
 func (a *awsKMS) Service() *remote.Service { return a.service }
 func (a *awsKMS) Realm() string            { return a.cfg.Name }
 func (a *awsKMS) RowsPerCall() int         { return 1 }
+func (a *awsKMS) Address() string          { return a.service.Endpoints()[0] }
 func (a *awsKMS) Describe() string         { return a.description }
 
 // Close does nothing, because the SDK does not give up its transport.
@@ -201,11 +202,11 @@ func keyOfARN(arn string) (string, error) {
 // arnOfKey is the inverse of keyOfARN. It returns a key id unchanged.
 func arnOfKey(key string) string { return strings.Replace(key, ":key:", ":key/", 1) }
 
-// Names returns the key's ARN, its id and its aliases.
+// Names returns the key's ARN, its id, its name in a journal, and its aliases with their ARNs.
 func (a *awsKMS) Names(ctx context.Context, key string, withAliases bool) ([]string, error) {
 	arn := arnOfKey(key)
 	_, id, _ := strings.Cut(arn, "/")
-	names := []string{arn, id}
+	names := []string{arn, id, key}
 	input := &kms.ListAliasesInput{KeyId: &arn}
 	pages := kms.NewListAliasesPaginator(a.client, input, func(o *kms.ListAliasesPaginatorOptions) {
 		o.StopOnDuplicateToken = true
@@ -217,10 +218,13 @@ func (a *awsKMS) Names(ctx context.Context, key string, withAliases bool) ([]str
 				return "", err
 			}
 			for _, alias := range page.Aliases {
-				names = append(names, aws.ToString(alias.AliasName))
+				names = append(names, aws.ToString(alias.AliasName), aws.ToString(alias.AliasArn))
 			}
 			return "", nil
 		})
+		if rowErr, ok := errors.AsType[*rowfile.RowError](err); ok {
+			rowErr.Reason = fmt.Sprintf("allow kms:ListAliases, or pass only rules like --map '%s => alias/NAME': %s", id, rowErr.Reason)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -270,6 +274,8 @@ func (a *awsKMS) call(ctx context.Context, do func(context.Context) (string, err
 		return err
 	case apiErr.ErrorCode() == "AccessDeniedException":
 		return &rowfile.RowError{Code: remote.CodeDenied, Reason: apiErr.ErrorMessage()}
+	case apiErr.ErrorCode() == "InvalidCiphertextException" && apiErr.ErrorMessage() == "":
+		return rowfile.RowErrorf(apiErr.ErrorCode(), "the ciphertext is damaged, or has another encryption context")
 	}
 	return &rowfile.RowError{Code: apiErr.ErrorCode(), Reason: cmp.Or(apiErr.ErrorMessage(), "AWS KMS gave no reason")}
 }

@@ -29,6 +29,8 @@ type Config struct {
 // Source is a [remote.Source] as [Open] has set it up from the environment.
 type Source interface {
 	remote.Source
+	// Address tells this installation of the service from another one, whose keys may have the same names.
+	Address() string
 	// Describe says which endpoint and credentials are in use. It reveals no secret.
 	Describe() string
 	// Check makes sure that the source responds to these credentials, as far as that is possible without a row.

@@ -32,7 +32,7 @@ type vault struct {
 
 	keys sync.Map // name -> func() (transit.Key, error); only keys that have decrypted a row
 	// Each kind of warning appears once, because a run may have a key for each tenant.
-	warnedUnread, warnedConvergent, warnedIgnored sync.Once
+	warnedUnread, warnedConvergent, warnedIgnored, warnedAbsent, warnedEntry sync.Once
 }
 
 const (
@@ -95,8 +95,12 @@ func (v *vault) RowsPerCall() int         { return vaultRowsPerCall }
 func (v *vault) Describe() string         { return v.description }
 func (v *vault) Close()                   { v.transport.CloseIdleConnections() }
 
+func (v *vault) Address() string {
+	return strings.TrimSpace(strings.TrimRight(v.client.Address, "/") + " " + strings.Trim(v.client.Namespace, "/"))
+}
+
 func (v *vault) IsCredential(name, value string) bool {
-	names := []string{"VAULT_TOKEN", "BAO_TOKEN", "VAULT_CLIENT_KEY", "BAO_CLIENT_KEY"}
+	names := []string{"VAULT_TOKEN", "BAO_TOKEN", "VAULT_CLIENT_KEY", "BAO_CLIENT_KEY", "VAULT_SECRET_ID", "BAO_SECRET_ID"}
 	return slices.Contains(names, name) || value != "" && strings.TrimSpace(value) == v.client.Token
 }
 
@@ -117,6 +121,8 @@ func (v *vault) Check(ctx context.Context) error {
 		return &remote.SourceError{Status: http.StatusNotFound, Err: fmt.Errorf("%s: %s", v.cfg.Name, rowErr.Reason)}
 	case concernsKey:
 		return nil
+	case err != nil && strings.HasSuffix(v.client.Mount, "/keys"):
+		return fmt.Errorf("%w; leave out keys/, as in vault:transit/orders", err)
 	}
 	return err
 }
@@ -171,8 +177,8 @@ func (v *vault) KeyOf(row *rowfile.Row) (remote.SourceKey, *rowfile.RowError) {
 	return key, nil
 }
 
-// vaultItem returns a row as Vault takes it. The other entries of its encryption context concern only Meridian.
-func vaultItem(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
+// itemOf returns a row as Vault takes it. The other entries of its encryption context concern only Meridian.
+func (v *vault) itemOf(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
 	item := transit.Item{Ciphertext: string(row.Blob)}
 	for _, pair := range row.Context.Pairs() {
 		switch pair.Name {
@@ -181,6 +187,10 @@ func vaultItem(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
 		case rowfile.VaultAssociatedData:
 			item.AssociatedData = pair.Value
 		default:
+			v.warnedEntry.Do(func() {
+				v.cfg.Warn("Vault cannot confirm the entry %q of the encryption context, which the new ciphertexts need. "+
+					"Vault's own parameters are %s and %s.", pair.Name, rowfile.VaultContext, rowfile.VaultAssociatedData)
+			})
 			continue
 		}
 		// Vault accepts other spellings too, but the application would not compute them.
@@ -208,7 +218,7 @@ func (v *vault) Decrypt(ctx context.Context, rows []*rowfile.Row) (remote.Result
 		r := &results[i]
 		r.Key, r.Err = v.KeyOf(row)
 		if r.Err == nil {
-			items[i], r.Err = vaultItem(row)
+			items[i], r.Err = v.itemOf(row)
 		}
 		if r.Err == nil {
 			batch := vaultBatch{r.Key.Name, items[i].Context != ""}
@@ -250,7 +260,7 @@ func (v *vault) decryptBatch(
 		case rowErr != nil:
 			results[i].Err = rowErr
 		case decrypted[at].Error != "":
-			results[i].Err = &rowfile.RowError{Code: codeVault, Reason: decrypted[at].Error}
+			results[i].Err = rejectionOf(decrypted[at].Error)
 		default:
 			results[i].Data = decrypted[at].Plaintext
 			opened = true
@@ -260,6 +270,14 @@ func (v *vault) decryptBatch(
 		return nil
 	}
 	return v.warnOfKey(ctx, batch)
+}
+
+// rejectionOf returns the error of a row for which Vault has returned a message.
+func rejectionOf(message string) *rowfile.RowError {
+	if strings.HasSuffix(message, "message authentication failed") {
+		message += ", so the key, the context or the associated data is wrong"
+	}
+	return &rowfile.RowError{Code: codeVault, Reason: message}
 }
 
 // warnOfKey warns if the new ciphertexts of a batch behave differently from the old ones.
@@ -282,6 +300,9 @@ func (v *vault) warnOfKey(ctx context.Context, batch vaultBatch) error {
 	case batch.hasContext && !k.Derived:
 		warn(&v.warnedIgnored, "Vault's key %s is not derived, so Vault ignores the rows' contexts and cannot confirm "+
 			"them. The new ciphertexts need exactly these values as "+rowfile.VaultContext+".")
+	case !k.Derived:
+		warn(&v.warnedAbsent, "Vault's key %s is not derived, so Vault ignores any context that the application sends. "+
+			"Rows without a context get new ciphertexts that decrypt only without "+rowfile.VaultContext+".")
 	}
 	return nil
 }

@@ -292,7 +292,9 @@ func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (str
 
 // errUnmapped returns the error of a row that has no destination key.
 func errUnmapped(key string) *rowfile.RowError {
-	return rowfile.RowErrorf(rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s", key)
+	return rowfile.RowErrorf(
+		rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s; add a rule with --map", key,
+	)
 }
 
 // targetKeys looks up the keys of the destination.

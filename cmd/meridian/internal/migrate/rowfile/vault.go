@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // Vault binds a ciphertext to two byte strings, its parameters context and associated_data. Each becomes one entry of
@@ -18,20 +19,25 @@ const (
 )
 
 // vaultFields holds the two parameters as a file of rows has them, in Base64.
-type vaultFields struct{ context, associatedData string }
+type vaultFields struct {
+	context, associatedData string
+	hasObject               bool // the context field holds an encryption context instead
+}
 
 // readContext reads a row's context field. In rows from Vault, a string that is no JSON object is Vault's context.
 func (v *vaultFields) readContext(row *Row, columns *Columns, text []byte, isString bool) {
-	if columns.AssociatedData != "" && isString && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+	v.hasObject = bytes.HasPrefix(bytes.TrimSpace(text), []byte("{"))
+	if columns.AssociatedData != "" && isString && !v.hasObject {
 		v.context = string(text)
 		return
 	}
 	row.ReadContext(text)
 }
 
-// addTo adds the fields to a row's encryption context, or rejects the row.
+// addTo adds the fields to a row's encryption context, or rejects the row. A row that has moved keeps its field
+// associated_data, but the run has written its whole context.
 func (v *vaultFields) addTo(row *Row) {
-	if *v == (vaultFields{}) {
+	if v.context == "" && v.associatedData == "" || v.hasObject && !blobtext.IsVault(row.Blob) {
 		return
 	}
 	pairs := row.Context.Pairs()
@@ -41,7 +47,7 @@ func (v *vaultFields) addTo(row *Row) {
 	row.mapped = true
 }
 
-// appendVaultEntry appends the entry for one of Vault's parameters, unless the output of an earlier run has it already.
+// appendVaultEntry appends the entry for one of Vault's parameters, unless the context has it already.
 // Like Vault, it accepts line breaks in the Base64, which the entry does not have.
 func (r *Row) appendVaultEntry(pairs []crypto.Pair, name, parameter, text string) []crypto.Pair {
 	value, err := base64.StdEncoding.DecodeString(text)
