@@ -22,6 +22,9 @@ var keyWrapSchemes = map[EncryptionScheme]EncryptionScheme{
 	RSAAESKeyWrapSHA1:   RSAESOAEPSHA1,
 }
 
+// WrapsKey reports whether the scheme uses AES key wrap, which takes material of at least 16 bytes.
+func (s EncryptionScheme) WrapsKey() bool { return keyWrapSchemes[s] != "" }
+
 // ErrMaterial means that key material does not fit the key's algorithm.
 var ErrMaterial = errors.New("crypto: unusable key material")
 

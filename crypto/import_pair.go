@@ -2,9 +2,12 @@ package crypto
 
 import (
 	"crypto/ecdsa"
+	"crypto/rsa"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
+	"math/big"
+	"slices"
 	"strings"
 )
 
@@ -83,8 +86,23 @@ func convertRSA(der []byte) (Algorithm, Secret, error) {
 	if a == 0 {
 		return 0, nil, badMaterial("it is an RSA key of %d bits, which no key spec has", key.N.BitLen())
 	}
-	material, err := x509.MarshalPKCS8PrivateKey(key)
+	if len(key.Primes) != 2 {
+		return 0, nil, badMaterial("it is an RSA key with more than two primes")
+	}
+	material, err := x509.MarshalPKCS8PrivateKey(canonicalRSA(key))
 	return a, material, err
+}
+
+// canonicalRSA returns a key with its larger prime first and its smallest private exponent. Programs differ in both,
+// but a later import must yield the same material. This runs once for an import, and not in constant time.
+func canonicalRSA(key *rsa.PrivateKey) *rsa.PrivateKey {
+	primes := slices.SortedFunc(slices.Values(key.Primes), func(a, b *big.Int) int { return b.Cmp(a) })
+	one := big.NewInt(1)
+	pMinusOne := new(big.Int).Sub(primes[0], one)
+	qMinusOne := new(big.Int).Sub(primes[1], one)
+	lcm := new(big.Int).Mul(pMinusOne, qMinusOne)
+	lcm.Div(lcm, new(big.Int).GCD(nil, nil, pMinusOne, qMinusOne))
+	return &rsa.PrivateKey{PublicKey: key.PublicKey, D: new(big.Int).Mod(key.D, lcm), Primes: primes}
 }
 
 // convertEC converts a key in SEC 1. curve is nil unless an enclosing structure has named it.

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
+	"math/big"
 	"strings"
 	"testing"
 )
@@ -28,7 +29,7 @@ func foreignForms(t testing.TB, k *PrivateKey) [][]byte {
 	case k.Algorithm() == AlgorithmEd25519:
 		return [][]byte{pkcs8}
 	case curve == nil:
-		return [][]byte{pkcs8, info.PrivateKey} // PKCS #1
+		return [][]byte{pkcs8, info.PrivateKey, otherRSAForm(t, info.PrivateKey)} // PKCS #1
 	default:
 		var sec1 foreignECKey
 		if _, err := asn1.Unmarshal(info.PrivateKey, &sec1); err != nil {
@@ -36,6 +37,32 @@ func foreignForms(t testing.TB, k *PrivateKey) [][]byte {
 		}
 		sec1.Curve = curve
 		return [][]byte{pkcs8, mustDER(t, sec1)}
+	}
+}
+
+// otherRSAForm returns a key in PKCS #1 with its primes exchanged, and with a larger private exponent.
+func otherRSAForm(t testing.TB, der []byte) []byte {
+	t.Helper()
+	key, err := x509.ParsePKCS1PrivateKey(der)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, q := key.Primes[0], key.Primes[1]
+	totient := new(big.Int).Mul(new(big.Int).Sub(p, big.NewInt(1)), new(big.Int).Sub(q, big.NewInt(1)))
+	multiple := totient.Rsh(totient, 1) // of the order of every element
+	d := new(big.Int).Add(new(big.Int).Mod(key.D, multiple), multiple)
+	return x509.MarshalPKCS1PrivateKey(&rsa.PrivateKey{PublicKey: key.PublicKey, D: d, Primes: []*big.Int{q, p}})
+}
+
+// wantMaterialOf requires that stored material is a private key with the public key of k.
+func wantMaterialOf(t *testing.T, k *PrivateKey, stored Secret, err error) {
+	t.Helper()
+	var parsed *PrivateKey
+	if err == nil {
+		parsed, err = ParsePrivateKey(k.Algorithm(), stored)
+	}
+	if err != nil || !bytes.Equal(parsed.Public().DER(), k.Public().DER()) {
+		t.Fatalf("got %v; want the material of the key", err)
 	}
 }
 
@@ -51,10 +78,13 @@ func mustDER(t testing.TB, key foreignECKey) []byte {
 // A later import must bring the same material, so every form of a key must become the same bytes.
 func TestEachFormOfAPrivateKeyIsStoredAlike(t *testing.T) {
 	eachPair(t, func(t *testing.T, k *PrivateKey) {
-		for i, der := range foreignForms(t, k) {
+		forms := foreignForms(t, k)
+		first, err := k.Algorithm().NormalizeMaterial(forms[0])
+		wantMaterialOf(t, k, first, err)
+		for i, der := range forms {
 			stored, err := k.Algorithm().NormalizeMaterial(der)
-			if err != nil || !stored.Equal(mustMarshal(t, k)) {
-				t.Errorf("form %d: %v; want the material of the key", i, err)
+			if err != nil || !stored.Equal(first) {
+				t.Errorf("form %d: %v; want the same material", i, err)
 			}
 			for _, damaged := range [][]byte{der[:len(der)-1], append(bytes.Clone(der), 0)} {
 				if _, err := k.Algorithm().NormalizeMaterial(damaged); !errors.Is(err, ErrMaterial) {
@@ -129,9 +159,7 @@ func TestKeyWrapCarriesALargeKeyAndDetectsChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := wrapping.UnwrapImport(RSAAESKeyWrapSHA256, wrapped, AlgorithmRSA4096)
-	if err != nil || !got.Equal(mustMarshal(t, k)) {
-		t.Fatalf("UnwrapImport: %v; want the key", err)
-	}
+	wantMaterialOf(t, k, got, err)
 	changed := func(i int) []byte {
 		damaged := bytes.Clone(wrapped)
 		damaged[i] ^= 1

@@ -7,6 +7,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -455,6 +456,14 @@ func KeyLevel(spec, origin string) uint32 {
 		return specAlgorithm(spec).ImportLevel()
 	}
 	return specAlgorithm(spec).FeatureLevel()
+}
+
+// KeyPolicyLevel returns the feature level that a key policy needs beyond those that every pair has, or 0.
+func KeyPolicyLevel(document string) uint32 {
+	if p, err := policy.ParseKey(document); err == nil && p.HasNotPrincipal() {
+		return NotPrincipalLevel
+	}
+	return 0
 }
 
 // isKnownAt reports whether every build that supports a feature level knows an algorithm. Older builds reject a key of

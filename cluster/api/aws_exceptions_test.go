@@ -110,6 +110,8 @@ func TestExceptionsNeedFeatureLevel9InBothRegions(t *testing.T) {
 		says(t, p.failsAWS(t, awsUnsupported, "PutKeyPolicy", request.with("KeyId", p.newKey(t))), "level 9")
 		says(t, p.failsAWS(t, awsUnsupported, "CreateKey", request), "level 9")
 	}
+	local := upgraded.ok(t, "CreateKey", params{"Local": "true"}).text("KeyMetadata.KeyId")
+	upgraded.putAWSPolicy(t, local, denyAllBut("kms:Encrypt", upgraded.newUser(t).user))
 }
 
 func TestDenyOfEverythingButListAliasesLetsThemBeListed(t *testing.T) {

@@ -110,10 +110,13 @@ func (s *Service) previewAdd(ctx context.Context, k *snapshot, r AddRequest) (*O
 	k.share.Regions = added.Replication.Regions
 	k.share.Revision = max(k.share.Revision+1, s.cfg.Now().UnixMilli())
 	o := s.ask(ctx, []string{r.Region}, k, modeDryRun)[0]
+	level := store.KeyLevel(k.share.Spec, k.share.Origin)
 	switch problem, text := o.Problem(); {
 	case problem == protocol.ReplicaOtherPrimary:
 		return nil, reject("%s has the key, but does not follow %s: pass --take-over to change that",
 			r.Region, s.cfg.RegionID)
+	case o.Err != nil && level > store.PairLevel: // earlier releases take such a key for a malformed one
+		return nil, reject("%s (%s need feature level %d in %s)", text, kindOfKeys(k.share), level, r.Region)
 	case o.Err != nil:
 		return nil, reject("%s", text)
 	case o.Report.Rejection != storepb.Rejection_NOT_REJECTED:

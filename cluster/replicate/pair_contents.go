@@ -245,3 +245,30 @@ func DecodeContents(encoded []byte) (*storepb.PairContents, error) {
 		Replicas: &storepb.SyncReplicas{From: page.From, Keys: page.Keys},
 	})
 }
+
+// CheckContentsLevel returns an error if a page of contents has a key that a region at a feature level cannot hold. The
+// receiver cannot check that, because an earlier release does not know what it lacks.
+func CheckContentsLevel(encoded []byte, receiver string, level uint32) error {
+	page, err := DecodeContents(encoded)
+	if err != nil {
+		return err
+	}
+	shares := store.SharesByKey(page.Keys)
+	for _, c := range page.Changes {
+		if c.Key == nil {
+			continue
+		}
+		id := crypto.KeyID(c.Item.Name)
+		what := kindOfKeys(shares[id])
+		needed := store.KeyLevel(shares[id].Spec, shares[id].Origin)
+		if forPolicy := store.KeyPolicyLevel(c.Key.Policy.GetPolicy()); forPolicy > needed {
+			what = "key policies with NotPrincipal or aws:PrincipalArn"
+			needed = forPolicy
+		}
+		if needed > level {
+			return fmt.Errorf("key %s cannot follow to %s, because %s need feature level %d: update all nodes of %[2]s, then "+
+				"run meridian cluster upgrade there", id, receiver, what, needed)
+		}
+	}
+	return nil
+}

@@ -90,8 +90,6 @@ func (s *Service) ReviewContents(v *store.View, page *storepb.PairContents) (pro
 		case err != nil:
 		case c.Issuer != nil:
 			err = r.checkIssuer(c, page.Rejoin)
-		case c.Key != nil && r.lacksLevel(c) != "":
-			r.add(c, protocol.FindingConflict, "%s", r.lacksLevel(c))
 		case page.Rejoin:
 			err = r.checkReturning(c, p)
 		case c.Key != nil:
@@ -129,10 +127,6 @@ func (s *Service) checkRoom(v *store.View, page *storepb.PairContents, users int
 		}
 	}
 	return err
-}
-
-func (r *review) lacksLevel(c *storepb.PairChange) string {
-	return lacksLevel(r.view, r.shares[crypto.KeyID(c.Item.Name)], r.self)
 }
 
 func (r *review) checkKey(c *storepb.PairChange) error {

@@ -108,9 +108,11 @@ func (s *Service) preview(
 	ctx context.Context, c *storepb.SyncReplicas,
 ) (reports []*storepb.KeyReport, changes bool, err error) {
 	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		region, _ := v.Region()
 		for _, share := range c.Keys {
-			if reason := lacksLevel(v, share, s.cfg.RegionID); reason != "" {
-				return reject("%s", reason)
+			if level := store.KeyLevel(share.Spec, share.Origin); level > region.FeatureLevel {
+				return reject("%s need feature level %d: run meridian cluster upgrade in %s",
+					kindOfKeys(share), level, s.cfg.RegionID)
 			}
 		}
 		reports, changes, err = v.PreviewSync(c, s.cfg.Now())
@@ -119,18 +121,12 @@ func (s *Service) preview(
 	return reports, changes, err
 }
 
-// lacksLevel says why the region's feature level is too low for a key, or returns "".
-func lacksLevel(v *store.View, share *storepb.KeyShare, self string) string {
-	region, _ := v.Region()
-	level := store.KeyLevel(share.Spec, share.Origin)
-	if level <= region.FeatureLevel {
-		return ""
-	}
-	keys := "keys"
+// kindOfKeys names the keys that need the same feature level as that of a share.
+func kindOfKeys(share *storepb.KeyShare) string {
 	if share.Origin == replica.OriginExternal {
-		keys = "imported keys"
+		return "imported keys of spec " + share.Spec
 	}
-	return fmt.Sprintf("%s of spec %s need feature level %d: run meridian cluster upgrade in %s", keys, share.Spec, level, self)
+	return "keys of spec " + share.Spec
 }
 
 // apply stores the shares and the versions of c with one command, and puts versions into use with a second. It returns

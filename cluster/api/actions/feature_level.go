@@ -36,17 +36,18 @@ func RequireFeatureLevel(v *store.View, level uint32) error {
 	return &cluster.LevelError{Needed: level, Levels: cluster.Levels{Region: region.FeatureLevel}}
 }
 
-// RequirePairLevel rejects a paired object that needs a feature level which this region or its partner is not known to
-// have. A partner could not use such an object, or would reject every request that has it, revocations included. The
-// partner of a region that has taken over must be upgraded before it rejoins.
-func (c *Call) RequirePairLevel(ctx context.Context, level uint32) error {
+// RequirePairLevel rejects an object that needs a feature level which this region lacks or, unless the object is local,
+// which the partner is not known to have. A partner could not use such an object, or would reject every request that
+// has it, revocations included. After a takeover, the command region rejoin makes that check instead.
+func (c *Call) RequirePairLevel(ctx context.Context, level uint32, isLocal bool) error {
 	if level <= store.PairLevel {
 		return nil
 	}
 	return c.Read(ctx, func(v *store.View) error {
 		p, err := v.Pair()
 		err = cmp.Or(err, RequireFeatureLevel(v, level))
-		if err != nil || !p.Exists() || p.State == storepb.Pair_SURVIVOR || p.PartnerFacts.GetFeatureLevel() >= level {
+		follows := !isLocal && p.Exists() && p.State != storepb.Pair_SURVIVOR
+		if err != nil || !follows || p.PartnerFacts.GetFeatureLevel() >= level {
 			return err
 		}
 		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, fmt.Sprintf(
@@ -55,12 +56,4 @@ func (c *Call) RequirePairLevel(ctx context.Context, level uint32) error {
 		))
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	})
-}
-
-// RequirePolicyLevel rejects a key policy with a NotPrincipal unless this region and its partner can evaluate that.
-func (c *Call) RequirePolicyLevel(ctx context.Context, p *policy.Policy) error {
-	if !p.HasNotPrincipal() {
-		return nil
-	}
-	return c.RequirePairLevel(ctx, store.NotPrincipalLevel)
 }

@@ -28,9 +28,6 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 	if p.Plain() && len(names) == 0 {
 		return nil, nil
 	}
-	if err := c.RequirePolicyLevel(ctx, p); err != nil {
-		return nil, err
-	}
 	err = c.Read(ctx, func(v *store.View) (err error) {
 		if err := CheckPolicyFeatureLevel(v, p); err != nil {
 			return reject(err.Error())
@@ -47,7 +44,11 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 	})
 	unmatched := p.Bind(c.Config().Account, principals.IDs())
 	if err == nil && len(unmatched) > 0 {
-		err = reject("a Deny statement names " + Quoted(unmatched[0]) + ", which is neither the account nor one of its users")
+		account := "the account"
+		if p.HasNotPrincipal() { // which cannot except the whole account
+			account = "the account's root"
+		}
+		err = reject("a Deny statement names " + Quoted(unmatched[0]) + ", which is neither " + account + " nor one of its users")
 	}
 	return principals, err
 }

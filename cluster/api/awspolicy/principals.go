@@ -102,6 +102,10 @@ func (t *translator) cutExceptions(
 func (t *translator) parseExceptions(raw json.RawMessage, except *principals) error {
 	arns, err := parseStrings(keyPrincipalARN, raw)
 	for _, arn := range arns {
+		if unknownAccountRoot.MatchString(arn) {
+			except.account = true
+			continue
+		}
 		parts := principalForm.FindStringSubmatch(arn)
 		if parts == nil || !t.isOwnAccount(parts[2]) {
 			return fmt.Errorf("its %s %.128q is neither %s nor a user/NAME or role/NAME of that account, without wildcards",

@@ -54,6 +54,8 @@ var accepted = map[string]string{
 	denyAllIf + `{'StringNotLike':` + appARN + `,'Bool':{'aws:SecureTransport':false}}`: `{'acs:SecureTransport':false}`,
 	denyAllIf + `{'ArnNotLike':{'aws:principalarn':'arn:aws:iam::000000000123:root'}}`:  `'Principal':{'RAM':['acs:ram::123:root']}`,
 
+	denyAllIf + `{'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam:::root'}}`: `:123:root']}`,
+
 	// The statements that AWS's console writes for administrators and for users.
 	allowApp + `'Action':['kms:Create*','kms:Describe*','kms:Enable*','kms:List*','kms:Put*','kms:Update*','kms:Revoke*',
 		'kms:Disable*','kms:Get*','kms:Delete*','kms:TagResource','kms:UntagResource','kms:ScheduleKeyDeletion',

@@ -84,15 +84,15 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
+	level := max(store.KeyLevel(body.Spec, body.Origin), store.KeyPolicyLevel(body.Policy))
+	if err := c.RequirePairLevel(ctx, level, body.Local); err != nil {
+		return err
+	}
 	if body.Origin == actions.OriginKMS {
 		if err := checkLimitsForPair(ctx, c, body); err != nil {
 			return err
 		}
 		if err := addMaterial(ctx, c, body); err != nil {
-			return err
-		}
-	} else if !body.Local {
-		if err := c.RequirePairLevel(ctx, store.KeyLevel(body.Spec, body.Origin)); err != nil {
 			return err
 		}
 	}

@@ -234,6 +234,8 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 		reason := "it was not wrapped with " + im.token.Scheme + " under the import token's public key"
 		if im.scheme() == crypto.RSAESPKCS1v15 {
 			reason += ", or is not " + actions.Decimal(int64(im.key.Algorithm().MaterialBytes())) + " bytes long"
+		} else if im.scheme().WrapsKey() {
+			reason += ", or has fewer than 16 bytes"
 		}
 		e := wire.NewError(protocol.CodeInvalidKeyMaterial, reason)
 		return nil, e.With(protocol.ErrorDetails{Reason: protocol.ReasonInvalidAsymmetricCiphertext})

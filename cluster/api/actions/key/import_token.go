@@ -156,8 +156,7 @@ func findKeyForToken(
 				"%s cannot wrap a key of spec %s; use %s", scheme, found.Spec, schemes[0],
 			))
 		}
-		usesAES := scheme == crypto.RSAAESKeyWrapSHA256 || scheme == crypto.RSAAESKeyWrapSHA1
-		if usesAES || wrapping != crypto.AlgorithmRSA2048 {
+		if scheme.WrapsKey() || wrapping != crypto.AlgorithmRSA2048 {
 			if err := actions.RequireFeatureLevel(v, store.KeyWrapLevel); err != nil {
 				return err
 			}

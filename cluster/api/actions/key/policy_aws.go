@@ -79,9 +79,6 @@ func readAWSPolicy(
 	if err != nil {
 		return nil, errMalformedPolicy(err.Error())
 	}
-	if err := c.RequirePolicyLevel(ctx, p); err != nil {
-		return nil, err
-	}
 	var after store.KeyAttributes
 	err = c.Read(ctx, func(v *store.View) (err error) {
 		if err := actions.RequireFeatureLevel(v, store.AWSPolicyLevel); err != nil {

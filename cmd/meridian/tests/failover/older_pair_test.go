@@ -4,6 +4,8 @@ package failover
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -30,6 +32,49 @@ func TestPairWithAnOlderRelease(t *testing.T) {
 	restartWithThisBuild(r, older, "alias/older")
 	o.run(older, "cluster", "upgrade")
 	exchange("upgraded")
+}
+
+// A release at feature level 8 would reject every message with a key that needs level 9, or could not use the key.
+func TestOlderReleaseGetsNoKeyOfALaterLevel(t *testing.T) {
+	r, newer, older := startWithOlderRelease(t)
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	wantRefused := func(reason string, args ...string) {
+		t.Helper()
+		out, err := o.command(newer, args...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), reason) || !strings.Contains(string(out), "feature level 9") {
+			t.Errorf("%v: %v: %s\nwant a failure that names %q and the level", args, err, out, reason)
+		}
+	}
+	policy := filepath.Join(t.TempDir(), "policy.json")
+	err := os.WriteFile(policy, fmt.Appendf(nil, `{"Version":"1","Statement":[{"Effect":"Deny","Action":"kms:*","Resource":"*",`+
+		`"NotPrincipal":{"RAM":["acs:ram::%s:root"]}}]}`, devregion.Account), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	confirmed := func(args ...string) []string { return append(args, "--yes", "--reason", "test") }
+	reserve := func(key string) { o.run(newer, confirmed("key", "policy", "put", key, "--in", policy)...) }
+	pair := []string{"region", "pair", o.regionsFile}
+	createImported := []string{"key", "create", "--quiet", "--origin", "external", "--spec", "HMAC_256"}
+
+	reserved := o.run(newer, "key", "create", "--quiet")
+	reserve(reserved)
+	wantRefused("NotPrincipal", pair...)
+	pair = append(pair, "--leave-out-key", reserved)
+	imported := o.run(newer, createImported...)
+	wantRefused("imported keys", pair...)
+	o.run(older, "key", "create", "--alias", "alias/older")
+	o.run(newer, append(pair, "--leave-out-key", imported)...)
+	wantRefused("the partner", createImported...)
+	o.run(newer, "key", "import", imported, "--in", policy, "--format", "raw") // any bytes serve as an HMAC key
+	wantRefused("imported keys", "key", "replica", "add", imported, "--to", older.ID)
+
+	o.run(newer, confirmed("region", "takeover", "--lost", older.ID)...)
+	reserve("alias/older")
+	rejoin := confirmed("region", "rejoin", o.regionsFile)
+	wantRefused("NotPrincipal", rejoin...)
+	restartWithThisBuild(r, older, "alias/older")
+	o.run(older, "cluster", "upgrade")
+	o.run(newer, rejoin...)
 }
 
 // revokeInPartner creates a user in its home region and disables it in the partner. The home region must learn of that.

@@ -154,7 +154,7 @@ func opensslCommands(scheme crypto.EncryptionScheme, publicKey string) string {
 			"  openssl pkeyutl -encrypt -pubin -inkey %s -in %s -out wrapped %s\n", cliout.ShellQuote(publicKey), file, options,
 		)
 	}
-	if scheme != crypto.RSAAESKeyWrapSHA256 && scheme != crypto.RSAAESKeyWrapSHA1 {
+	if !scheme.WrapsKey() {
 		return encrypt("material")
 	}
 	return "  openssl rand -out aes-key 32    # a private key in material must be in DER\n" + encrypt("aes-key") +

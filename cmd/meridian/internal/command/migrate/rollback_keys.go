@@ -85,7 +85,8 @@ func isNotConfigured(err error) bool {
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
-// openSource returns a function that has the source of the run check keys, and then closes the connections. An external source must have the address that the run has used.
+// openSource returns a function that has the source of the run check keys, and then closes the connections. An external
+// source must have the address that the run has used.
 func (f *rollbackFlags) openSource(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, address string,
 ) (check func([]*remote.OldKey) error, err error) {
