@@ -247,7 +247,7 @@ func DecodeContents(encoded []byte) (*storepb.PairContents, error) {
 }
 
 // CheckContentsLevel returns an error if a page of contents has a key that a region at a feature level cannot hold. The
-// receiver cannot check that, because an earlier release does not know what it lacks.
+// receiver cannot check that, because an earlier release does not know the newer kinds of keys.
 func CheckContentsLevel(encoded []byte, receiver string, level uint32) error {
 	page, err := DecodeContents(encoded)
 	if err != nil {
