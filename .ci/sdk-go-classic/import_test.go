@@ -24,7 +24,7 @@ func imports(c, _ *caller) {
 	}
 	importMistakes(c, thorough)
 	external := c.createKey(func(r *kms.CreateKeyRequest) { r.Origin = "EXTERNAL" }).KeyId
-	for _, wrong := range [][2]string{{"RSAES_OAEP_SHA_512", "RSA_2048"}, {"RSAES_OAEP_SHA_256", "RSA_4096"}, {"SM2PKE", "EC_SM2"}, {"RSAES_OAEP_SHA_256", "EC_SM2"}} {
+	for _, wrong := range [][2]string{{"RSAES_OAEP_SHA_512", "RSA_2048"}, {"RSAES_OAEP_SHA_256", "RSA_1024"}, {"SM2PKE", "EC_SM2"}, {"RSAES_OAEP_SHA_256", "EC_SM2"}} {
 		request := parametersRequest(external, wrong[0])
 		request.WrappingKeySpec = wrong[1]
 		refused(c, c.client.GetParametersForImport, request.RpcRequest, request, http.StatusBadRequest, "InvalidParameter")
@@ -35,9 +35,12 @@ func imports(c, _ *caller) {
 	remove := kms.CreateDeleteKeyMaterialRequest()
 	remove.KeyId = own
 	refused(c, c.client.DeleteKeyMaterial, remove.RpcRequest, remove, http.StatusBadRequest, "Unsupported.Origin")
-	asymmetric := kms.CreateCreateKeyRequest()
-	asymmetric.KeySpec, asymmetric.Origin = "RSA_2048", "EXTERNAL"
-	refused(c, c.client.CreateKey, asymmetric.RpcRequest, asymmetric, http.StatusBadRequest, "InvalidParameter")
+	asymmetric := c.createKey(func(r *kms.CreateKeyRequest) {
+		r.KeySpec = "RSA_2048"
+		r.Origin = "EXTERNAL"
+	})
+	tooSmall := parametersRequest(asymmetric.KeyId, "RSAES_OAEP_SHA_256") // an RSA key needs AES key wrap
+	refused(c, c.client.GetParametersForImport, tooSmall.RpcRequest, tooSmall, http.StatusBadRequest, "InvalidParameter")
 }
 
 // importOne imports, and imports again: the same material opens what it sealed, and no other is taken.
