@@ -12,6 +12,15 @@
 //   - A run in place is done only after it has read its rows back, and found none of the moved ones with its old blob.
 //   - The memory held by the rows in flight is bounded, whatever the size of the input.
 //
+// # The final check
+//
+// A run in place moves a row again if the row holds its old blob. A failover of the database can also bring back
+// earlier values. So a run that has seen such a row, has lost a connection or was resumed does the same for moved rows
+// with any other blob of the source. If a row with its old blob cannot be moved, a run that was not yet done stays
+// unfinished.
+//
+// # Subpackages
+//
 // The engine imports these subpackages:
 //
 //	rowfile   rows, and their formats: JSON lines, CSV and TSV

@@ -12,6 +12,10 @@
 // All but Plaintext also implement [Verifier]. A data key is in this process's memory only with Plaintext and MoveIn,
 // and during [Standard.Verify].
 //
+// To find a missing context, a plan decrypts the first rows of each key and each set of context names, until one opens
+// or 20 fail. For Vault, it decrypts the first rows of each key, and for AWS KMS the first 200 rows and then one in
+// 500.
+//
 // [Region.CheckKeys] tells a rollback whether the old blobs would still open.
 //
 // Errors are of two kinds throughout. A [*rowfile.RowError] fails one row and the run continues. Any other error stops

@@ -7,6 +7,13 @@
 // The application comes first. A transaction locks only the rows of its batch, and passes over those that are locked
 // already. Every attempt has a deadline, and the server ends a transaction whose client has stalled.
 //
+// A page has 1,000 rows. If a page times out, later pages examine only a window of keys, so that a sparse condition
+// makes progress. Rows that were passed over are retried together. For a lock that cannot be passed over, as in a
+// trigger, each attempt waits 50 ms in PostgreSQL, a second in MySQL, and not at all in MariaDB. An attempt ends after
+// 30 seconds.
+//
+// A run makes PostgreSQL commit synchronously, and waits for the periodic flush of a MySQL server that does not.
+//
 // A run does not move a row that is inserted before its current position. A second run finds such rows, and leaves the
 // rows of the first run unchanged.
 //
