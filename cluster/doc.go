@@ -23,6 +23,17 @@
 // A storage error is never returned as the result of a write. The node marks itself unhealthy and terminates the
 // process, and the replicated log determines the outcome.
 //
+// # The cost of a write
+//
+// A write waits for two syncs (log and state) on a quorum, and then for every node to apply it. Concurrent writes share
+// syncs. With eight or more concurrent writes, a node waits for the callers of its last batch: a leader for at most
+// 20 ms, and a follower for at most 10 ms. Of the region's CPU for a write, HTTP with authentication and audit takes
+// 29%, applying the command on each node 22%, Raft's log 11% and the state's commit 6%. Forwarding, TLS and Go's
+// runtime take the rest.
+//
+// A read costs more in a region of three nodes than in one node, if the nodes share two cores: each sleeps more often
+// between calls, and heartbeats cost the same at any rate.
+//
 // # Layout
 //
 // This package holds the writer, the reader, the leases, the FSM, the leader's term, feature levels, peer queries and
