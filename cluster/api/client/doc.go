@@ -23,6 +23,11 @@
 // [ConfigFromEnv] reads both regions from the variables that "meridian user create" prints. For single replicas,
 // [Config.Failover] decrypts in a second region.
 //
+// When a node is silent for 300 ms, the client also connects to the other nodes, but a request goes to one node at a
+// time. A call that has turned to the partner returns and waits for its own region if the partner lacks the key or
+// cannot serve. If a call times out on a silent connection to a node that accepts new ones, the client closes its idle
+// connections, unless the node has responded to another call.
+//
 // The client wipes the copies of plaintexts that it makes. It cannot wipe the internal buffers of net/http, crypto/tls
 // and encoding/json. The package must never import the server.
 package client
