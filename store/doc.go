@@ -15,4 +15,15 @@
 //
 // A storage error during a write leaves the store unusable. The caller must exit the process, and after the restart the
 // log determines which writes took effect.
+//
+// # The state file
+//
+// An open view keeps bbolt from reusing pages, so the file grows in proportion to the writes during a backup or
+// snapshot. Once 16 MiB are unused, commits stop storing the list of free pages, whose copies would make that growth
+// exponential. A clean stop stores the list, and a start compacts a file that is mostly unused.
+//
+// bbolt trusts its pages, so package boltfile verifies them first. A start reads all of raft.db, but only the branch
+// pages and the free list of state.db, unless a crash has left it without that list. Each lookup verifies the pages on
+// its path. A corrupt state is rebuilt, a corrupt usage.db is deleted, and a corrupt raft.db stops the node until an
+// operator rejoins it.
 package store

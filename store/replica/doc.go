@@ -30,6 +30,9 @@
 // needs a response without a higher revision from every region that is not declared lost. If two regions are primary at
 // once, each rejects the other's messages.
 //
+// After two promotions that return to the first region, a replayed message can set a replica's shared properties back
+// until the next message. Global changes and stored versions never go back.
+//
 // A restore or recovery may have lost versions and global changes. It therefore deletes the region's links, and leaves
 // its primary keys without a primary region until one is promoted.
 //

@@ -5,6 +5,10 @@
 // its errors into messages with exit codes. [ConfirmFlags] previews and confirms destructive changes. A [ReadyFile]
 // describes running regions.
 //
+// Commands wipe plaintext and key material after use. Copies can remain until the process exits, in Go's HTTP, TLS,
+// JSON and YAML buffers and in strings, such as arguments, join tokens, database URLs and --explain-api output. So can
+// the access key secret, the --root-key file, and the keys that init and join write.
+//
 // The subpackages hold exit codes (clierr), printing (cliout), process setup (process) and access to backup files
 // (backupfile). None of these packages imports a command, and code that only one command needs belongs to that command.
 package cli

@@ -21,4 +21,9 @@
 //
 // Every user of the machine can connect to a loopback port, and every web page can make the browser do so. [guard]
 // keeps both out.
+//
+// A request needs a cookie, which only the first browser to open the printed URL gets. The cookie is HttpOnly,
+// SameSite=Strict and limited to a random path. The used URL does not reveal that path: the browser keeps it in local
+// storage. Other Host headers get 403, which stops DNS rebinding. The content security policy allows no inline script,
+// no other host and no framing.
 package console
