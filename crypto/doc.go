@@ -10,4 +10,22 @@
 // GODEBUG=fips140=only. SM2, SM3 and SM4 (github.com/emmansun/gmsm) and secp256k1 (github.com/decred/dcrd) are outside
 // that module. In FIPS 140-only mode they fail with [ErrNotApproved], as do OAEP with SHA-1 and PKCS #1 v1.5
 // encryption.
+//
+// # How to add a key spec
+//
+// The table algorithms in algorithm.go is the only list of key specs. Other code asks what a key can do.
+//
+//  1. Add an [Algorithm] with the next number, and its row, at a new feature level (see docs/contributing/formats.md).
+//     Another NIST curve needs no other code. Another RSA size needs a reserve in cluster/api/actions/key_pair_pool.go,
+//     and a new family of key pairs implements pairFamily.
+//  2. Add each new signature scheme to signatureSchemes, and its AWS name to cluster/api/aws/names.go. For a new hash,
+//     import its package here, and update the digest's description in cluster/api/actions/crypt/asymmetric.go. A scheme
+//     also needs its entries in cluster/api/client/signer.go, and a new length of signatures or MACs belongs in
+//     cmd/meridian/internal/command/key/proof.go.
+//  3. Add the spec to this package's tests, with the standard's test vectors, to cluster/api/testdata/actions.json, to
+//     the script key_types.txt, and to approvedSpecs if FIPS 140-3 approves it.
+//  4. Update docs/guides/keys.md, docs/reference/aws.md and the generated files.
+//
+// A new usage also needs its actions, a value of --usage, a keyword of --allow, and a check in the backup drill
+// (drill_keys.go).
 package crypto
