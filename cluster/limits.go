@@ -8,13 +8,14 @@ import (
 	"meridian/store/trust"
 )
 
-// nearLimits returns the limits of the region that are nearly reached, by this node's state and settings.
-func (r statusReporter) nearLimits() (near []protocol.LimitUsage, _ error) {
+// addTotals adds the limits of the region that are nearly reached, by this node's state and settings, and the number of
+// unsafe trusts.
+func (r statusReporter) addTotals(s *protocol.NodeStatus) error {
 	n := r.node
 	stateBytes, errSize := n.store.Size()
 	v, err := n.store.View()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer v.Close()
 	totals := v.Totals()
@@ -33,8 +34,9 @@ func (r statusReporter) nearLimits() (near []protocol.LimitUsage, _ error) {
 		{Resource: "members", Used: uint64(len(n.raft.Servers())), Max: roster.MaxMembers},
 	} {
 		if limit.IsNear() {
-			near = append(near, limit)
+			s.NearLimits = append(s.NearLimits, limit)
 		}
 	}
-	return near, cmp.Or(errSize, errAccess, errTrusted)
+	s.UnsafeTrusts = access.UnsafeTrusts
+	return cmp.Or(errSize, errAccess, errTrusted)
 }

@@ -151,7 +151,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.ClusterID = hex.EncodeToString(region.ClusterID)
 		s.FeatureLevel = region.FeatureLevel
 	}
-	s.NearLimits, _ = r.nearLimits() // reads and writes report an unreadable state
+	_ = r.addTotals(s) // reads and writes report an unreadable state
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)
 	s.LeaderAddress = n.members.AddressOf(string(id))

@@ -137,6 +137,8 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return true // a takeover must work, so that access can be revoked
 	case *storepb.Command_RecordPartner: // revocations need the partner's endpoints
 		return true
+	case *storepb.Command_SetLockOuts:
+		return !b.SetLockOuts.GetLift()
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
 	// adding a node with a larger disk may be the remedy

@@ -336,6 +336,8 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.setNamedPolicy(b.SetNamedPolicy)
 	case *storepb.Command_SetIssuer:
 		return a.setIssuer(b.SetIssuer)
+	case *storepb.Command_SetLockOuts:
+		return a.setLockOuts(b.SetLockOuts)
 	case *storepb.Command_LinkRegion:
 		return a.linkRegion(b.LinkRegion)
 	case *storepb.Command_AddReplica:

@@ -52,7 +52,7 @@ func (a *applier) aliasTargetChanged(name string, g *storepb.Grounds) bool {
 
 // isAuthorizationCurrent reports whether everything that authorized a user's write is unchanged since g.Index: the
 // access key or the trust, the user's permissions, the user's custom policies, and the tags and policies of the affected
-// keys. A trust's issuer must not be removed.
+// keys. A trust's issuer must not be removed, or have a new lock-out.
 func (a *applier) isAuthorizationCurrent(g *storepb.Grounds) bool {
 	changed, exists := a.rightsRevision(caller{g.User, g.AccessKeyId})
 	keyChanged := func(id []byte) bool { return a.attributesRevision(id) > g.Index }
@@ -71,10 +71,19 @@ func (a *applier) rightsRevision(c caller) (index uint64, exists bool) {
 	}
 	u := a.findUser(c.user)
 	k := u.AccessKey(c.accessKeyID)
-	if k == nil || k.Trust != nil && a.findIssuer(k.Trust.IssuerId).GetRemoved() {
+	if k == nil {
 		return 0, false
 	}
 	index = max(k.Changed, u.RightsChanged)
+	if k.Trust != nil {
+		issuer := a.findIssuer(k.Trust.IssuerId)
+		if issuer.GetRemoved() {
+			return 0, false
+		}
+		if a.featureLevel() >= SignInLevel { // a lock-out changes the revision
+			index = max(index, issuer.GetRevision())
+		}
+	}
 	for _, p := range u.Policies {
 		if !p.System {
 			index = max(index, a.policyRevision(p.Name))

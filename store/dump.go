@@ -43,7 +43,7 @@ func (r Record) Equal(other Record) bool {
 }
 
 // Decode returns the record's content as a *Key, *Version, Alias, AccessKeyOwner, KeyPolicy or KeyTag, or as a pointer
-// to a storepb.User, NamedPolicy, Issuer, Roster, TrustRecord, Pair or TransportKeysRecord. It returns nil for any other
+// to a storepb.User, NamedPolicy, Issuer, LockOut, Roster, TrustRecord, Pair or TransportKeysRecord. It returns nil for any other
 // record. The records of soft-deleted keys are decoded like those of live keys.
 func (r Record) Decode() (any, error) {
 	const idLen = record.IDBytes
@@ -96,6 +96,9 @@ func (r Record) Decode() (any, error) {
 	case r.isRegionRecordWithPrefix(record.IssuerKey("")):
 		i := new(storepb.Issuer)
 		return i, r.decode(i)
+	case r.isRegionRecordWithPrefix(record.LockOutKey("")):
+		l := new(storepb.LockOut)
+		return l, r.decode(l)
 	case r.isRegionRecordWithPrefix(record.OwnerKey("")):
 		owner := new(storepb.AccessKeyOwner)
 		err := r.decode(owner)

@@ -37,13 +37,18 @@ func (a *applier) putIssuer(old, i *storepb.Issuer) {
 	if proto.Equal(old, i) {
 		return
 	}
+	a.storeIssuer(i)
+	if !a.pairing.isQuiet {
+		a.enqueue(issuerItem(i.Id), outboxChange{revocation: i.Removed || trust.LosesKeys(old, i)})
+	}
+}
+
+// storeIssuer writes an issuer with a new revision.
+func (a *applier) storeIssuer(i *storepb.Issuer) {
 	a.state.AccessIndex = a.index
 	a.caches.issuers.invalidate(i.Id, a.index)
 	i.Revision = a.index
 	a.put(record.Region, record.IssuerKey(i.Id), i)
-	if !a.pairing.isQuiet {
-		a.enqueue(issuerItem(i.Id), outboxChange{revocation: i.Removed || trust.LosesKeys(old, i)})
-	}
 }
 
 // findIssuer returns the issuer with the given id, which may be removed, or nil.
@@ -84,49 +89,31 @@ func (v *View) allIssuers() ([]*storepb.Issuer, error) {
 	return listRegionRecords[storepb.Issuer](v, record.IssuerKey, "", math.MaxInt)
 }
 
-// TrustNote is what the revocation list records about issuers and trusts, so that a restore from an older backup does not
-// admit a workload again. The list has removed trusts among the access keys.
-type TrustNote struct {
-	Issuers    []*storepb.Issuer         `json:"issuers"`              // including the removed ones
-	Restricted map[string]*storepb.Trust `json:"restricted,omitempty"` // by id: the trusts that have restrictions
+// UnsafeTrust is a trust that admits strangers.
+type UnsafeTrust struct {
+	User string
+	*storepb.Trust
 }
 
-// TrustNote returns the note on the region's issuers and trusts, or nil if the region has never had an issuer.
-func (v *View) TrustNote() (*TrustNote, error) {
-	issuers, err := v.allIssuers()
-	if len(issuers) == 0 {
+// UnsafeTrusts returns the trusts in force that name no owner, although anybody can get a token from their issuer.
+func (v *View) UnsafeTrusts() (unsafe []UnsafeTrust, _ error) {
+	issuers, err := v.Issuers()
+	shared := map[string]string{}
+	for _, i := range issuers {
+		if trust.IsShared(i.Url) {
+			shared[i.Id] = i.Url
+		}
+	}
+	if len(shared) == 0 {
 		return nil, err
 	}
-	note := &TrustNote{Issuers: issuers, Restricted: map[string]*storepb.Trust{}}
 	users, errUsers := v.Users("", math.MaxInt)
 	for _, u := range users {
 		for _, k := range u.Trusts() {
-			if trust.AddsRestriction(new(storepb.Trust), k.Trust) {
-				note.Restricted[k.Id] = k.Trust
+			if !k.Inactive && trust.IsUnsafe(shared[k.Trust.IssuerId], k.Trust) {
+				unsafe = append(unsafe, UnsafeTrust{u.Name, k.Trust})
 			}
 		}
 	}
-	return note, cmp.Or(err, errUsers)
-}
-
-// applyTrustNote gives a restored state the revocations of a newer one. It admits no workload that the backup does not.
-func (a *applier) applyTrustNote(note *TrustNote) {
-	_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: IssuerLevel}) // the newer state had it
-	a.fail(err)
-	for _, later := range note.Issuers {
-		if old := a.findIssuer(later.Id); old != nil || later.Removed {
-			a.putIssuer(old, trust.RestoreIssuer(old, later))
-		}
-	}
-	for id, later := range note.Restricted { // one node writes the restored state, and the order does not affect it
-		owner := new(storepb.AccessKeyOwner)
-		a.load(record.Region, record.OwnerKey(id), owner)
-		old := a.findUser(owner.User)
-		if trust.AddsRestriction(old.AccessKey(id).GetTrust(), later) {
-			u := proto.CloneOf(old)
-			k := u.AccessKey(id)
-			k.Trust = trust.Restrict(k.Trust, later)
-			a.putUser(old, u)
-		}
-	}
+	return unsafe, cmp.Or(err, errUsers)
 }

@@ -32,7 +32,7 @@ import (
 //	   and trusts; nonces in order of time
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
 //	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use;
-//	   imported key pairs and HMAC keys; NotPrincipal in key policies
+//	   imported key pairs and HMAC keys; NotPrincipal in key policies; claims in trusts, grants and lock-outs
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -90,6 +90,8 @@ const (
 	// KeyWrapLevel is the first level at which every node can use an import token for AES key wrap, or for a larger
 	// wrapping key than RSA_2048.
 	KeyWrapLevel = 9
+	// SignInLevel is the first level with claims in trusts, names from claims, grants and lock-outs.
+	SignInLevel = 9
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 9
 )

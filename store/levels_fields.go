@@ -323,6 +323,17 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.RecordPairContact.partner_lacks_keys": 9,
 	"meridian.store.RegionRecord.restores":                9,
 	"meridian.store.Restore":                              9,
+
+	"meridian.store.Trust.claims":          9,
+	"meridian.store.Issuer.name_claim":     9,
+	"meridian.store.User.grants":           9,
+	"meridian.store.AccessKey.created_by":  9,
+	"meridian.store.Person":                9,
+	"meridian.store.Command.set_lock_outs": 9,
+	"meridian.store.SetLockOuts":           9,
+	"meridian.store.LockOut":               9,
+	"meridian.store.PairChange.lock_out":   9,
+	"meridian.store.PairPending.lock_outs": 9,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
@@ -331,6 +342,11 @@ func LevelOf(c *storepb.Command) uint32 {
 	if c.GetRaiseFeatureLevel() != nil {
 		return FirstFeatureLevel
 	}
+	return highestLevel(c.ProtoReflect(), fieldLevels, crypto.Algorithm.FeatureLevel)
+}
+
+// LevelOfChange returns the feature level that a partner needs for the fields of a change.
+func LevelOfChange(c *storepb.PairChange) uint32 {
 	return highestLevel(c.ProtoReflect(), fieldLevels, crypto.Algorithm.FeatureLevel)
 }
 

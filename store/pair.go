@@ -155,6 +155,7 @@ var conversionSteps = []struct {
 	},
 	{storepb.PairItem_KEY, record.Keys, nil, maxKeysPerBatch, (*applier).convertKey},
 	{storepb.PairItem_ISSUER, record.Region, record.IssuerKey(""), maxKeysPerBatch, (*applier).offerIssuer},
+	{storepb.PairItem_LOCK_OUT, record.Region, record.LockOutKey(""), maxKeysPerBatch, (*applier).convertLockOut},
 }
 
 // convertPair applies the pair's state to the next batch of objects, and records where the next command continues.

@@ -163,6 +163,9 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 	case c.Issuer != nil:
 		s.mergeIssuer(c.Issuer)
 		return
+	case c.LockOut != nil:
+		s.followLockOut(c.LockOut)
+		return
 	case s.mode == pair.ModeFollow && c.Deleted:
 		s.followDeletion(c.Item)
 	case c.Deleted:

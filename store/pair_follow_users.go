@@ -29,7 +29,7 @@ func (s *pairSync) storeUser(old, u *storepb.User) {
 			k.Inactive = storepb.IsRevoked(k.Revocations)
 		}
 		isRevoked := old != nil && addsUserRevocation(old.Pairing.GetRevocations(), old.AccessKeys, u)
-		s.result.Revoked = s.result.Revoked || isRevoked
+		s.result.Revoked = s.result.Revoked || isRevoked || old.HasGrantBeyond(u.Grants)
 	}
 	if !proto.Equal(old, u) {
 		s.putUser(old, u)
@@ -194,6 +194,7 @@ func (s *pairSync) takeAccessKeys(c *storepb.PairChange, old, u *storepb.User) (
 		k.OnlyV3 = theirs.OnlyV3
 		k.CreatedMs = theirs.CreatedMs
 		k.ExpiresMs = theirs.ExpiresMs
+		k.CreatedBy = theirs.CreatedBy
 		k.Revocations = pair.Merge(k.Revocations, theirs.Revocations)
 		if isKnown && !storepb.IsRevoked(k.Revocations) { // this region has deleted an earlier copy
 			k.Revocations = pair.Revoke(k.Revocations, s.replicaEnv())

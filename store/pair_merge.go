@@ -247,6 +247,9 @@ func (s *pairSync) mergeUser(c *storepb.PairChange) *storepb.PairProblem {
 		return s.keepUser(c, old)
 	}
 	s.changeUser(old, func(u *storepb.User) {
+		if IsUnseen(c, s.next.Split) { // the returning region can withdraw a grant, but not give one
+			u.Grants = u.GrantsAmong(c.User.Grants)
+		}
 		switch s.verdict(c) {
 		case pair.Adopt:
 			if s.takeAttachments(c, u) != nil {
@@ -264,6 +267,7 @@ func (s *pairSync) mergeUser(c *storepb.PairChange) *storepb.PairProblem {
 // keepUser stores a user that only the partner has, disabled. old is the result of an earlier request, or nil.
 func (s *pairSync) keepUser(c *storepb.PairChange, old *storepb.User) *storepb.PairProblem {
 	u := s.newUser(c, old)
+	u.Grants = nil
 	if !s.freeName(u) {
 		u.Name = cmp.Or(old.GetName(), s.unusedName(u))
 	}

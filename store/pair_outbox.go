@@ -186,10 +186,11 @@ func (v *View) Pending(
 ) (pending *storepb.PairPending, revocations []*storepb.OutboxEntry, err error) {
 	pending = new(storepb.PairPending)
 	counts := map[storepb.PairItem_Kind]*uint64{
-		storepb.PairItem_KEY:    &pending.Keys,
-		storepb.PairItem_USER:   &pending.Users,
-		storepb.PairItem_POLICY: &pending.Policies,
-		storepb.PairItem_ISSUER: &pending.Issuers,
+		storepb.PairItem_KEY:      &pending.Keys,
+		storepb.PairItem_USER:     &pending.Users,
+		storepb.PairItem_POLICY:   &pending.Policies,
+		storepb.PairItem_ISSUER:   &pending.Issuers,
+		storepb.PairItem_LOCK_OUT: &pending.LockOuts,
 	}
 	err = catchCorruption(func() error {
 		t, err := v.table(record.Region)

@@ -91,7 +91,7 @@ func (d *describer) addContent(step *storepb.PairItem) (hasRoom bool, err error)
 		return true, nil
 	}
 	c, share, err := d.describe(item)
-	isWanted := c.Key != nil || c.Policy != nil || c.Issuer != nil
+	isWanted := c.Key != nil || c.Policy != nil || c.Issuer != nil || c.LockOut != nil
 	if step.Kind == storepb.PairItem_ACCESS_KEY {
 		isWanted = d.mode == pair.ModeMerge && (c.Deleted || item.Kind == storepb.PairItem_KEY && c.Key == nil)
 	}

@@ -131,6 +131,8 @@ func (d *describer) describe(item *storepb.PairItem) (c *storepb.PairChange, sha
 		err = d.describePolicy(c)
 	case storepb.PairItem_ISSUER:
 		err = d.describeIssuer(c)
+	case storepb.PairItem_LOCK_OUT:
+		c.LockOut, err = loadRegionRecord[storepb.LockOut](d.View, record.LockOutKey(string(item.Name)))
 	case storepb.PairItem_ACCESS_KEY: // any other change of an access key is a change of its user
 		c.Deleted = true
 	default:
@@ -247,6 +249,7 @@ func (d *describer) describeUserRecord(c *storepb.PairChange, u *storepb.User) (
 			shared.OnlyV3 = k.OnlyV3
 			shared.CreatedMs = k.CreatedMs
 			shared.ExpiresMs = k.ExpiresMs
+			shared.CreatedBy = k.CreatedBy
 		}
 		c.AccessKeys = append(c.AccessKeys, shared)
 	}

@@ -98,6 +98,7 @@ func sharedProfile(u *storepb.User) *storepb.User {
 		CreatedMs:   u.CreatedMs,
 		UpdatedMs:   u.UpdatedMs,
 		Rates:       u.Rates,
+		Grants:      u.Grants,
 	}
 }
 
@@ -122,8 +123,10 @@ func (a *applier) trackUser(old, u *storepb.User) {
 	if a.pairing.isQuiet || !either.Pairing.IsPaired() {
 		return
 	}
-	change := outboxChange{userName: either.Name, permissions: old != nil && u != nil && !haveSamePolicies(old, u)}
-	change.revocation = u == nil || a.trackUserRevocations(old, u) || a.restrictsPolicies(old, u)
+	losesGrant := u != nil && old.HasGrantBeyond(u.Grants)
+	change := outboxChange{userName: either.Name}
+	change.permissions = losesGrant || old != nil && u != nil && !haveSamePolicies(old, u)
+	change.revocation = u == nil || a.trackUserRevocations(old, u) || a.restrictsPolicies(old, u) || losesGrant
 	for _, k := range old.GetAccessKeys() {
 		if u.AccessKey(k.Id) == nil && !k.Expired(timeFromMs(a.timestamp)) {
 			change.revocation = true

@@ -300,6 +300,8 @@ type AccessKeyRevocation struct {
 	Fate string `json:"fate,omitempty"`
 	// Subject is set if the access key holds a trust in that subject.
 	Subject string `json:"subject,omitempty"`
+	// Claims are those that the trust requires, joined by " and ".
+	Claims string `json:"claims,omitempty"`
 }
 
 // The values of the Fate fields.

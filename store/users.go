@@ -112,7 +112,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 
 // permissionFields returns a User with only the fields of u that determine its permissions, for comparison.
 func permissionFields(u *storepb.User) *storepb.User {
-	return &storepb.User{Disabled: u.Disabled, Policies: u.Policies}
+	return &storepb.User{Disabled: u.Disabled, Policies: u.Policies, Grants: u.Grants}
 }
 
 // findUser returns the user with the given name, or nil.
@@ -131,7 +131,10 @@ func (a *applier) countRegionRecords(prefix []byte) uint64 {
 }
 
 // AccessTotals holds the numbers of a region's users, named policies and issuers.
-type AccessTotals struct{ Users, Policies, Issuers uint64 }
+type AccessTotals struct {
+	Users, Policies, Issuers uint64
+	UnsafeTrusts             uint64 // as [View.UnsafeTrusts] finds them
+}
 
 // AccessTotals counts the users, named policies and issuers. The result is cached until one of them changes.
 func (v *View) AccessTotals() (AccessTotals, error) {
@@ -143,7 +146,9 @@ func (v *View) AccessTotals() (AccessTotals, error) {
 		users, errUsers := t.count(record.UserKey(""))
 		policies, errPolicies := t.count(record.NamedPolicyKey(""))
 		issuers, errIssuers := v.Issuers()
-		return AccessTotals{users, policies, uint64(len(issuers))}, cmp.Or(errUsers, errPolicies, errIssuers)
+		unsafe, errUnsafe := v.UnsafeTrusts()
+		totals := AccessTotals{users, policies, uint64(len(issuers)), uint64(len(unsafe))}
+		return totals, cmp.Or(errUsers, errPolicies, errIssuers, errUnsafe)
 	})
 }
 

@@ -36,9 +36,10 @@ type RejectedRequest struct {
 	RequestID, AccessKeyID, Principal string
 	Action, Code, Source              string
 	Time                              time.Time
-	Dated                             time.Time // the request's own timestamp; zero if it did not parse
-	Denial                            *Denial   // set if a permission was missing
-	Exchange                          string    `json:",omitempty"` // why a token was not exchanged for a session
+	Dated                             time.Time    // the request's own timestamp; zero if it did not parse
+	Denial                            *Denial      // set if a permission was missing
+	Exchange                          string       `json:",omitempty"` // why a token was not exchanged for a session
+	Tried                             []TriedTrust `json:",omitempty"` // the details of Exchange
 }
 
 // Denial describes the permission that a request lacked.

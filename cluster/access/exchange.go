@@ -21,7 +21,7 @@ type ExchangeRequest struct {
 	User     string
 	Issuer   string // a name or an id; empty for any issuer
 	Token    *oidc.Token
-	Name     string        // of the session
+	Name     string        // of the session, unless the issuer takes that from a claim
 	Duration time.Duration // the trust may shorten it
 	Now      time.Time
 }
@@ -32,8 +32,13 @@ type ExchangeDenial struct {
 	// Issuers lists the issuers that would fit the token if they had its key. There
 	// can be several, because clusters share one claim iss.
 	Issuers []*storepb.Issuer
-	rank    denialRank
+	// Tried has the reason of each trust of the user. It has a removed trust only if that would admit the token.
+	Tried []TriedTrust
+	rank  denialRank
 }
+
+// TriedTrust says why one trust has not admitted a token.
+type TriedTrust struct{ Trust, Issuer, Reason string }
 
 // denialRank says how close a trust came to admitting a token. The closest trust explains the denial.
 type denialRank uint8
@@ -41,6 +46,7 @@ type denialRank uint8
 const (
 	otherIssuer denialRank = iota + 1
 	otherSubject
+	otherClaims
 	otherIssuerName
 	unknownKey
 	invalidToken
@@ -66,6 +72,7 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 	})
 	closest := &ExchangeDenial{Reason: fmt.Errorf("user %s trusts no workload", r.User)}
 	lackingKey := map[string]*storepb.Issuer{}
+	var tried []TriedTrust
 	for _, k := range trusts {
 		parent, err := u.findKey(v, k.Id)
 		if err != nil {
@@ -73,7 +80,14 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 		}
 		denial := checkExchange(parent, r)
 		if denial == nil {
-			return newSession(parent, r)
+			id, err := admit(v, parent, r)
+			var isDenied bool
+			if denial, isDenied = errors.AsType[*ExchangeDenial](err); !isDenied {
+				return id, err
+			}
+		}
+		if !k.Inactive || denial.rank == revoked {
+			tried = append(tried, TriedTrust{parent.trust.description, parent.trust.issuer.GetName(), denial.Error()})
 		}
 		if denial.rank == unknownKey {
 			lackingKey[parent.trust.IssuerId] = parent.trust.issuer
@@ -83,6 +97,7 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 		}
 	}
 	closest.Issuers = slices.Collect(maps.Values(lackingKey))
+	closest.Tried = tried
 	return nil, closest
 }
 
@@ -96,17 +111,18 @@ func (u *Users) TrustedIssuer(v *store.View, trustID string) (*storepb.Issuer, e
 	return id.trust.issuer, nil
 }
 
-// checkExchange returns nil if a trust admits the token. It verifies the signature only for a subject that the trust
-// covers, so a stranger learns nothing from ErrExpired and ErrUnknownKey.
+func deny(rank denialRank, format string, args ...any) *ExchangeDenial {
+	return &ExchangeDenial{Reason: fmt.Errorf(format, args...), rank: rank}
+}
+
+// checkExchange returns nil if a trust admits the token. It verifies the signature only for a subject and claims
+// that the trust covers, so a stranger learns nothing from ErrExpired and ErrUnknownKey.
 func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	t := parent.trust
 	token := r.Token
-	deny := func(rank denialRank, format string, args ...any) *ExchangeDenial {
-		return &ExchangeDenial{Reason: fmt.Errorf(format, args...), rank: rank}
-	}
 	switch {
 	case t.issuer == nil || t.issuer.Removed:
-		return deny(otherIssuer, "the issuer of the trust in %s was removed", t.Subject)
+		return deny(otherIssuer, "the issuer of the trust in %s was removed", t.Describe())
 	case r.Issuer != "" && r.Issuer != t.issuer.Name && r.Issuer != t.issuer.Id:
 		if token.Issuer == t.issuer.Url && trust.Match(t.Subject, token.Subject) {
 			return deny(otherIssuerName, "the request names the issuer %s, but the token fits the trust in %s: change or "+
@@ -119,15 +135,20 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	case !trust.Match(t.Subject, token.Subject):
 		return deny(otherSubject, "the token's subject is %q, but the user trusts %q", token.Subject, t.Subject)
 	}
+	for _, claim := range t.Claims {
+		if err := token.Require(claim); err != nil {
+			return deny(otherClaims, "%w", err)
+		}
+	}
 	switch err := token.Verify(t.issuer, r.Now); {
 	case errors.Is(err, oidc.ErrUnknownKey):
 		return deny(unknownKey, "issuer %s: %w", t.issuer.Name, err)
 	case err != nil:
 		return deny(invalidToken, "issuer %s: %w", t.issuer.Name, err)
 	case !t.isActive:
-		return deny(revoked, "the trust in %q was removed", t.Subject)
+		return deny(revoked, "the trust in %q was removed", t.Describe())
 	case trust.Denies(t.Trust, token.Subject):
-		return deny(revoked, "the subject %q was removed from the trust in %q", token.Subject, t.Subject)
+		return deny(revoked, "the subject %q was removed from the trust in %q", token.Subject, t.Describe())
 	case t.SessionsEndedMs != 0 && token.IssuedAt.UnixMilli() <= t.SessionsEndedMs:
 		return deny(revoked, "the user's sessions were ended at %s, and the token was not issued after that: the "+
 			"workload needs a new token", time.UnixMilli(t.SessionsEndedMs).UTC().Format(time.RFC3339))
@@ -137,14 +158,34 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	return nil
 }
 
-func newSession(parent *Identity, r *ExchangeRequest) (*Identity, error) {
+// admit returns a session for a token that has passed checkExchange. It returns an *ExchangeDenial if the token does not
+// name its person, or if that person is locked out.
+func admit(v *store.View, parent *Identity, r *ExchangeRequest) (_ *Identity, err error) {
+	t := parent.trust
+	name := r.Name
+	if t.issuer.NameClaim != "" {
+		if name, err = r.Token.Name(t.issuer.NameClaim); err != nil {
+			return nil, deny(invalidToken, "issuer %s takes the session's name from a claim, but %w", t.issuer.Name, err)
+		}
+	}
+	switch isLockedOut, err := v.IsLockedOut(t.holder(r.Token.Subject, name), r.Token.IssuedAt); {
+	case err != nil:
+		return nil, err
+	case isLockedOut:
+		return nil, deny(revoked, "%q (%s) is locked out of issuer %s, or the token is older than a lifted lock-out",
+			r.Token.Subject, name, t.issuer.Name)
+	}
+	return newSession(parent, r, name)
+}
+
+func newSession(parent *Identity, r *ExchangeRequest, name string) (*Identity, error) {
 	t := parent.trust
 	duration := min(r.Duration, time.Duration(t.MaxSessionSeconds)*time.Second)
 	s := &storepb.Session{
 		TrustId:         parent.AccessKeyID,
 		AccessKeyId:     protocol.SessionKeyPrefix + rand.Text(),
 		Subject:         r.Token.Subject,
-		Name:            r.Name,
+		Name:            name,
 		IssuedMs:        max(r.Now.UnixMilli(), t.restored.UnixMilli()), // the restoring host's clock may be ahead
 		ExpiresMs:       r.Now.Add(duration).Truncate(time.Second).UnixMilli(),
 		SessionsEndedMs: t.SessionsEndedMs,

@@ -82,6 +82,8 @@ type Identity struct {
 	MinSignature protocol.Signature
 	Expires      time.Time // zero if the access key does not expire
 	Session      *Session  // nil unless the access key is that of a session
+	// Person holds the session, or has created the access key with a session. Otherwise it is nil.
+	Person *storepb.Person
 
 	// Previous is the identity with the access key's previous secret while a rotation accepts both. Otherwise it is
 	// nil.
@@ -97,6 +99,12 @@ func (id *Identity) Credential() Credential {
 		return Credential{AccessKeyID: id.AccessKeyID}
 	}
 	return Credential{id.AccessKeyID, id.Session.Token}
+}
+
+// HasGrant reports whether the identity is a session of a user with a grant. An access key has no grants, because a
+// policy can allow creating one.
+func (id *Identity) HasGrant(g storepb.Grant) bool {
+	return id.Session != nil && slices.Contains(id.Session.grants, g)
 }
 
 // StoredKeyID returns the id under which the region knows the identity: that of the access key, or of a session's trust.

@@ -28,20 +28,31 @@ const (
 // ErrMalformedSession is the error for a session token that no region has issued for the access key id.
 var ErrMalformedSession = errors.New("access: the session token is malformed")
 
-// Session describes the workload behind an Identity.
+// Session describes the workload or person behind an Identity.
 type Session struct {
 	Token                 string
 	TrustID               string
 	Issuer, Subject, Name string
 	IsRevoked             bool
+	grants                []storepb.Grant
 }
 
 // trustIdentity is what the identity of a trust has beyond that of an access key.
 type trustIdentity struct {
 	*storepb.Trust
-	issuer   *storepb.Issuer // nil if it has not arrived from the partner
-	isActive bool
-	restored time.Time // of the region
+	issuer      *storepb.Issuer // nil if it has not arrived from the partner
+	isActive    bool
+	restored    time.Time       // of the region
+	grants      []storepb.Grant // of the user
+	description string          // shared by the denials that a node remembers
+}
+
+// holder returns the person behind a session of the trust. The session's name counts only if a claim has set it.
+func (t *trustIdentity) holder(subject, name string) *storepb.Person {
+	if t.issuer.GetNameClaim() == "" {
+		name = ""
+	}
+	return &storepb.Person{IssuerId: t.IssuerId, Subject: subject, Name: name}
 }
 
 // NewTrustSecret generates the id and the secret of a trust. The secret ends with a digest of whom the trust admits. So an
@@ -53,7 +64,8 @@ func NewTrustSecret(t *storepb.Trust) (id string, secret crypto.Secret) {
 }
 
 func trustDigest(t *storepb.Trust) []byte {
-	digest := sha256.Sum256([]byte(t.IssuerId + " " + t.Subject)) // an id has no space
+	lines := append([]string{t.IssuerId + " " + t.Subject}, t.Claims...) // an id has no space, and no part a line break
+	digest := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	return digest[:]
 }
 
@@ -95,12 +107,14 @@ func newSessionIdentity(parent *Identity, token string, s *storepb.Session) *Ide
 		Active:      parent.Active,
 		Expires:     time.UnixMilli(s.ExpiresMs),
 		Principal:   parent.Principal,
+		Person:      t.holder(s.Subject, s.Name),
 		Session: &Session{
 			Token:   strings.Clone(token),
 			TrustID: s.TrustId,
 			Issuer:  t.issuer.GetName(),
 			Subject: s.Subject,
 			Name:    s.Name,
+			grants:  t.grants,
 		},
 	}
 	id.Session.IsRevoked = !t.isActive || !trust.Admits(t.Trust, s.Subject) || s.SessionsEndedMs < t.SessionsEndedMs ||

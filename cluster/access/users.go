@@ -119,7 +119,10 @@ func (u *Users) findInView(v *store.View, c Credential) (*Identity, error) {
 	if parent == nil || parent.trust == nil {
 		return nil, err
 	}
-	return newSessionIdentity(parent, c.SessionToken, session), nil
+	id := newSessionIdentity(parent, c.SessionToken, session)
+	isLockedOut, err := v.IsLockedOut(id.Person, time.UnixMilli(session.IssuedMs))
+	id.Session.IsRevoked = id.Session.IsRevoked || isLockedOut
+	return id, err
 }
 
 func unlessTrust(id *Identity) *Identity {
@@ -165,7 +168,7 @@ func (u *Users) findKey(v *store.View, accessKeyID string) (*Identity, error) {
 // buildIdentity creates the identity of a user's access key or trust, with its policies and its unwrapped secret.
 func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.AccessKey) (_ *Identity, err error) {
 	region, _ := v.Region()
-	id := &Identity{AccessKeyID: k.Id, Active: !user.Disabled && !user.Pairing.GetUnusable()}
+	id := &Identity{AccessKeyID: k.Id, Active: !user.Disabled && !user.Pairing.GetUnusable(), Person: k.CreatedBy}
 	if k.OnlyV3 {
 		id.MinSignature = protocol.SignatureV3
 	}
@@ -186,7 +189,7 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 		issuer, err = oidc.Authentic(u.state, issuer)
 	}
 	isActive := !k.Inactive && issuer != nil && !issuer.Removed && bytes.HasSuffix(id.Secret, trustDigest(k.Trust))
-	id.trust = &trustIdentity{k.Trust, issuer, isActive, region.Restored}
+	id.trust = &trustIdentity{k.Trust, issuer, isActive, region.Restored, user.Grants, k.Trust.Describe()}
 	return id, err
 }
 

@@ -30,6 +30,7 @@ const (
 	kindAccessKey       = "access key"
 	kindAccessKeyStatus = "access key status"
 	kindTrust           = "trust"
+	kindGrant           = "grant"
 	kindIssuer          = "issuer"
 	kindTrustedRegion   = "trusted region"
 	kindLink            = "link"
@@ -136,9 +137,12 @@ func userItems(u *storepb.User) []Item {
 	for _, a := range u.Policies {
 		items = append(items, Item{"attached policy", u.Name + "/" + a.Name, "attached", user.id()})
 	}
+	for _, g := range u.Grants {
+		items = append(items, Item{kindGrant, u.Name + "/" + g.Name(), "given", user.id()})
+	}
 	for _, k := range u.Trusts() {
 		if !k.Inactive {
-			value := fmt.Sprintf("%s trusts %s for %d s", u.Name, k.Trust.Subject, k.Trust.MaxSessionSeconds)
+			value := fmt.Sprintf("%s trusts %s for %d s", u.Name, k.Trust.Describe(), k.Trust.MaxSessionSeconds)
 			items = append(items, Item{kindTrust, k.Id, value, user.id()})
 		}
 	}
@@ -165,8 +169,8 @@ func accessKeyStatus(k *storepb.AccessKey) string {
 	return status
 }
 
-// keyItems returns the items of a decoded record that concern keys. The inventory omits them, because there can be
-// millions.
+// keyItems returns the items of a decoded record that concern keys or lock-outs. The inventory omits them, because there
+// can be so many.
 func keyItems(decoded any) (items []Item) {
 	switch it := decoded.(type) {
 	case *store.Key:
@@ -183,6 +187,10 @@ func keyItems(decoded any) (items []Item) {
 	case store.KeyTag:
 		keyID := it.KeyID.String()
 		return []Item{{"tag", keyID + "/" + it.Name, fmt.Sprintf("%q", it.Value), "key " + keyID}}
+	case *storepb.LockOut:
+		if storepb.IsRevoked(it.Revocations) {
+			return []Item{{Kind: "lock-out", Name: it.IssuerId + "/" + it.Person, Value: "locked out"}}
+		}
 	case *storepb.TransportKeysRecord:
 		for _, k := range it.Keys {
 			name := fmt.Sprint("v", k.Version)
@@ -238,15 +246,16 @@ func compareItems(backup, region []Item) []Difference {
 }
 
 // Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users,
-// access keys, trusts and issuers that the restore revokes again, the links, which it always deletes, and a later pair,
+// access keys, trusts, grants and issuers that the restore revokes again, the links, which it always deletes, and a later pair,
 // which it keeps. It returns nil if the newest list has no inventory.
 func (s *Revocations) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil
 	}
+	credentials := []string{kindUser, kindAccessKey, kindAccessKeyStatus, kindTrust, kindGrant, kindIssuer}
 	return slices.DeleteFunc(compareItems(state, s.inventory), func(d Difference) bool {
 		revoked := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
-		isCredential := slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus, kindTrust, kindIssuer}, d.Kind)
+		isCredential := slices.Contains(credentials, d.Kind)
 		isKept := d.Kind == kindPartner && d.Backup == ""
 		return revoked && d.Backup != "" && isCredential || d.Kind == kindLink || isKept
 	})

@@ -21,7 +21,8 @@ import (
 
 // A RevocationList is stored as JSON lines: a header, one line for each key, and a trailer with the keyring's
 // fingerprint of the SHA-256 of those lines. Format 2 omits the keys that [store.PairNote.KeyRegions] describes. It has
-// a new number because a build that ignored that field would restore those keys as its own.
+// a new number because a build that ignored that field would restore those keys as its own. A list with
+// lock-outs has that format too, because such a build would drop them.
 const (
 	listFormat1 = "meridian-destroyed/1"
 	listFormat2 = "meridian-destroyed/2"
@@ -68,11 +69,15 @@ type listHeader struct {
 // omitsKeys reports whether the list describes the paired keys in use without naming them.
 func (l *RevocationList) omitsKeys() bool { return l.Pair != nil && l.Pair.KeyRegions != "" }
 
+func (l *RevocationList) needsFormat2() bool {
+	return l.omitsKeys() || l.Trust != nil && len(l.Trust.LockOuts) > 0
+}
+
 // encodeAndSign sets the list's text and fingerprint. earlier are the lists that will follow it in the file.
 func (l *RevocationList) encodeAndSign(earlier []*RevocationList, ring keys.Ring) (err error) {
 	format := listFormat1
 	// Older builds check only the format of a file's first list.
-	if l.omitsKeys() || slices.ContainsFunc(earlier, (*RevocationList).omitsKeys) {
+	if l.needsFormat2() || slices.ContainsFunc(earlier, (*RevocationList).needsFormat2) {
 		format = listFormat2
 	}
 	var text bytes.Buffer

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"meridian/store"
@@ -82,6 +83,7 @@ func (c *Changes) addUser(u *storepb.User, later *Revocations) {
 		status := later.restoredStatus(k.Inactive, func(s userList) string { return s.accessKeyStatus(u, k) })
 		if (status != "" || l.Fate != "" && !k.Inactive) && !later.hasExpired(k) {
 			revoked := store.AccessKeyRevocation{ID: k.Id, Fate: status, Subject: k.Trust.GetSubject()}
+			revoked.Claims = strings.Join(k.Trust.GetClaims(), " and ")
 			l.AccessKeys = append(l.AccessKeys, revoked)
 		}
 	}

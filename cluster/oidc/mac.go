@@ -65,6 +65,9 @@ func Authentic(ring Keyring, issuer *storepb.Issuer) (*storepb.Issuer, error) {
 func settingsMAC(secret crypto.Secret, issuer *storepb.Issuer) []byte {
 	set := issuer.KeySet
 	fields := []string{"settings", issuer.Id, issuer.Name, issuer.Url, set.Url, strconv.FormatBool(set.Discovery), set.Ca}
+	if issuer.NameClaim != "" {
+		fields = append([]string{"name claim", issuer.NameClaim}, fields...)
+	}
 	return computeMAC(secret, append(fields, issuer.Audiences...))
 }
 

@@ -2,6 +2,7 @@ package oidc
 
 import (
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,6 +37,7 @@ type Token struct {
 	IssuedAt        time.Time // zero if the token does not say
 
 	claims jwt.Claims
+	all    map[string]json.RawMessage
 	signed *jwt.JSONWebToken
 }
 
@@ -50,7 +52,7 @@ func ParseToken(text string) (*Token, error) {
 		return nil, errors.New("it is not signed with RS256 or ES256")
 	}
 	t := &Token{signed: signed}
-	if err != nil || signed.UnsafeClaimsWithoutVerification(&t.claims) != nil {
+	if err != nil || signed.UnsafeClaimsWithoutVerification(&t.claims, &t.all) != nil {
 		return nil, errors.New("it is not a JSON Web Token")
 	}
 	if t.claims.Expiry == nil {

@@ -246,8 +246,8 @@ func DecodeContents(encoded []byte) (*storepb.PairContents, error) {
 	})
 }
 
-// CheckContentsLevel returns an error if a page of contents has a key that a region at a feature level cannot hold. The
-// receiver cannot check that, because an earlier release does not know the newer kinds of keys.
+// CheckContentsLevel returns an error if a page of contents has an object that a region at a feature level cannot hold.
+// The receiver cannot check that, because an earlier release does not know the newer kinds of objects.
 func CheckContentsLevel(encoded []byte, receiver string, level uint32) error {
 	page, err := DecodeContents(encoded)
 	if err != nil {
@@ -255,19 +255,20 @@ func CheckContentsLevel(encoded []byte, receiver string, level uint32) error {
 	}
 	shares := store.SharesByKey(page.Keys)
 	for _, c := range page.Changes {
-		if c.Key == nil {
-			continue
+		what := "claims, grants, lock-outs and credentials that a session has created"
+		needed := store.LevelOfChange(c)
+		if c.Key != nil {
+			share := shares[crypto.KeyID(c.Item.Name)]
+			what = kindOfKeys(share)
+			needed = store.KeyLevel(share.Spec, share.Origin)
 		}
-		id := crypto.KeyID(c.Item.Name)
-		what := kindOfKeys(shares[id])
-		needed := store.KeyLevel(shares[id].Spec, shares[id].Origin)
-		if forPolicy := store.KeyPolicyLevel(c.Key.Policy.GetPolicy()); forPolicy > needed {
+		if forPolicy := store.KeyPolicyLevel(c.Key.GetPolicy().GetPolicy()); forPolicy > needed {
 			what = "key policies with NotPrincipal or aws:PrincipalArn"
 			needed = forPolicy
 		}
 		if needed > level {
-			return fmt.Errorf("key %s cannot follow to %s, because %s need feature level %d: update all nodes of %[2]s, then "+
-				"run meridian cluster upgrade there", id, receiver, what, needed)
+			return fmt.Errorf("%s cannot follow to %s, because %s need feature level %d: update all nodes of %[2]s, then "+
+				"run meridian cluster upgrade there", objectOf(c.Item, c.User.GetName()), receiver, what, needed)
 		}
 	}
 	return nil

@@ -69,6 +69,8 @@ func (r *review) count(c *storepb.PairChange) {
 		r.Objects.Policies++
 	case c.Issuer != nil && !c.Issuer.Removed:
 		r.Objects.Issuers++
+	case storepb.IsRevoked(c.LockOut.GetRevocations()):
+		r.Objects.LockOuts++
 	}
 }
 
@@ -90,6 +92,8 @@ func (s *Service) ReviewContents(v *store.View, page *storepb.PairContents) (pro
 		case err != nil:
 		case c.Issuer != nil:
 			err = r.checkIssuer(c, page.Rejoin)
+		case c.LockOut != nil:
+			err = r.checkLockOut(c)
 		case page.Rejoin:
 			err = r.checkReturning(c, p)
 		case c.Key != nil:
@@ -254,7 +258,7 @@ func (r *review) checkAdoption(c *storepb.PairChange, ours *storepb.User) error 
 		"has in %s", r.self, r.other)
 	for _, k := range ours.AccessKeys {
 		isShared := slices.ContainsFunc(c.AccessKeys, func(theirs *storepb.AccessKey) bool {
-			return theirs.Id == k.Id || trust.IsSame(theirs.Trust, k.Trust)
+			return theirs.Id == k.Id || theirs.Trust.IsSame(k.Trust)
 		})
 		if !isShared && k.ImportedFrom != r.other && !k.Inactive && !k.Expired(r.now) {
 			r.add(c, protocol.FindingConflict, "only its copy in %s has %s: export the user from there and "+
@@ -316,4 +320,13 @@ func (r *review) checkIssuer(c *storepb.PairChange, isRejoin bool) error {
 		r.addChange(c, "(%s) loses the keys that %s has removed", ours.Name, r.other)
 	}
 	return cmp.Or(errIssuer, errAll)
+}
+
+// checkLockOut counts a lock-out that this region lacks.
+func (r *review) checkLockOut(c *storepb.PairChange) error {
+	ours, err := r.view.LockOut(string(c.Item.Name))
+	if !storepb.IsRevoked(ours.GetRevocations()) {
+		r.count(c)
+	}
+	return err
 }

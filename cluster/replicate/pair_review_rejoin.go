@@ -40,7 +40,7 @@ func (r *review) checkReturning(c *storepb.PairChange, p *storepb.Pair) error {
 	case storepb.PairItem_KEY:
 		return r.checkReturningKey(c, store.IsUnseen(c, split), verdict)
 	case storepb.PairItem_USER:
-		return r.checkReturningUser(c, entry != nil, verdict)
+		return r.checkReturningUser(c, entry != nil, store.IsUnseen(c, split), verdict)
 	case storepb.PairItem_POLICY:
 		return r.checkReturningPolicy(c, entry != nil, verdict)
 	}
@@ -200,7 +200,7 @@ func haveSameProperties(a, b *storepb.KeyShare) bool {
 		slices.Equal(aliasNames(a), aliasNames(b)) && proto.Equal(a.Initial, b.Initial)
 }
 
-func (r *review) checkReturningUser(c *storepb.PairChange, isInOutbox bool, verdict verdictFunc) error {
+func (r *review) checkReturningUser(c *storepb.PairChange, isInOutbox, isUnseen bool, verdict verdictFunc) error {
 	ours := r.users[string(c.Item.Name)]
 	switch {
 	case c.Deleted && ours != nil && !ours.Disabled:
@@ -230,6 +230,9 @@ func (r *review) checkReturningUser(c *storepb.PairChange, isInOutbox bool, verd
 		} else if !theirs.Expired(r.now) {
 			r.addChange(c, "its %s is deleted in %s, because %s does not have it", theirs.Describe(), r.other, r.self)
 		}
+	}
+	if isUnseen && ours.HasGrantBeyond(c.User.Grants) {
+		r.addChange(c, "loses the grants that it lacks in %s: root can give them again", r.other)
 	}
 	decision, differ, err := verdict(nil, ours)
 	if differ {

@@ -164,6 +164,7 @@ func setPending(b *protocol.PairBacklog, pending *storepb.PairPending) {
 		Users:    count(pending.GetUsers()),
 		Policies: count(pending.GetPolicies()),
 		Issuers:  count(pending.GetIssuers()),
+		LockOuts: count(pending.GetLockOuts()),
 	}
 	b.PendingAge = time.Duration(pending.GetAgeMs()) * time.Millisecond
 	b.PendingRevocations = count(pending.GetRevocations())
@@ -204,6 +205,8 @@ func objectOf(item *storepb.PairItem, userName string) protocol.PairObject {
 		return protocol.PairObject{Kind: protocol.PairPolicy, Name: name}
 	case storepb.PairItem_ISSUER:
 		return protocol.PairObject{Kind: protocol.PairIssuer, Name: name}
+	case storepb.PairItem_LOCK_OUT:
+		return protocol.PairObject{Kind: protocol.PairLockOut, Name: name}
 	}
 	return protocol.PairObject{Kind: protocol.PairAccessKey, Name: name}
 }

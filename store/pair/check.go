@@ -88,6 +88,8 @@ func CheckItem(item *storepb.PairItem) error {
 		isValid = accessKeyID.Match(item.Name)
 	case storepb.PairItem_ISSUER:
 		isValid = trust.IsIssuerID(string(item.Name))
+	case storepb.PairItem_LOCK_OUT:
+		isValid = trust.IsLockOutID(string(item.Name))
 	}
 	if !isValid {
 		return errors.New("the name of an object is malformed")
@@ -101,9 +103,10 @@ func checkContent(c *storepb.PairChange) error {
 	switch {
 	case c.Key != nil && kind != storepb.PairItem_KEY, hasUser && kind != storepb.PairItem_USER,
 		c.Policy != nil && kind != storepb.PairItem_POLICY,
-		c.Issuer != nil && (kind != storepb.PairItem_ISSUER || c.Issuer.Id != string(c.Item.Name)):
+		c.Issuer != nil && (kind != storepb.PairItem_ISSUER || c.Issuer.Id != string(c.Item.Name)),
+		c.LockOut != nil && (kind != storepb.PairItem_LOCK_OUT || !isLockOutOf(c.LockOut, c.Item)):
 		return errors.New("a change does not match its object")
-	case c.Deleted && (c.Key != nil || hasUser || c.Policy != nil || c.Issuer != nil):
+	case c.Deleted && (c.Key != nil || hasUser || c.Policy != nil || c.Issuer != nil || c.LockOut != nil):
 		return errors.New("a deleted object has properties")
 	case len(c.PermissionsChanged) > maxPositionBytes:
 		return errors.New("a position is too long")
@@ -113,8 +116,14 @@ func checkContent(c *storepb.PairChange) error {
 		return errors.New("a user is malformed")
 	case c.Issuer != nil:
 		return trust.CheckIssuer(c.Issuer)
+	case c.LockOut != nil:
+		return checkRevocations(c.LockOut.Revocations)
 	}
 	return cmp.Or(checkAccessKeys(c.AccessKeys), checkAttachments(c.Attachments))
+}
+
+func isLockOutOf(l *storepb.LockOut, item *storepb.PairItem) bool {
+	return trust.CheckPerson(l.Person) == nil && trust.LockOutID(l.IssuerId, l.Person) == string(item.Name)
 }
 
 func isValidPolicy(p *storepb.NamedPolicy, name string) bool {
@@ -125,7 +134,7 @@ func isValidPolicy(p *storepb.NamedPolicy, name string) bool {
 
 func isValidUser(u *storepb.User) bool {
 	return userName.MatchString(u.Name) && crypto.ValidRegion(u.Pairing.GetOrigin()) &&
-		len(u.AccessKeys) == 0 && len(u.Policies) == 0
+		len(u.AccessKeys) == 0 && len(u.Policies) == 0 && len(u.Grants) < len(storepb.Grant_name)
 }
 
 func checkAccessKeys(keys []*storepb.AccessKey) error {
@@ -140,6 +149,9 @@ func checkAccessKeys(keys []*storepb.AccessKey) error {
 		err := checkRevocations(k.Revocations)
 		if err == nil && k.Trust != nil {
 			err = trust.Check(k.Trust)
+		}
+		if err == nil && k.CreatedBy != nil {
+			err = trust.CheckCreator(k.CreatedBy)
 		}
 		if err != nil {
 			return err

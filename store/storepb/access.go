@@ -3,6 +3,7 @@ package storepb
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -39,9 +40,36 @@ func (u *User) Attachment(policy string, system bool) *Attachment {
 // Describe names the access key, or the trust that it holds, in a message.
 func (k *AccessKey) Describe() string {
 	if k.Trust != nil {
-		return "trust in " + k.Trust.Subject
+		return "trust in " + k.Trust.Describe()
 	}
 	return "access key " + k.Id
+}
+
+// Describe returns the trust's subject with its claims, for a message.
+func (t *Trust) Describe() string {
+	if len(t.Claims) == 0 {
+		return t.Subject
+	}
+	return t.Subject + " with " + strings.Join(t.Claims, " and ")
+}
+
+// IsSame reports whether two trusts have the same issuer, subject and claims. Either may be nil.
+func (t *Trust) IsSame(other *Trust) bool {
+	return t != nil && other != nil && t.IssuerId == other.IssuerId && t.Subject == other.Subject &&
+		slices.Equal(t.Claims, other.Claims)
+}
+
+// Name returns the name that commands and the API give the grant.
+func (g Grant) Name() string { return strings.ToLower(strings.TrimPrefix(g.String(), "GRANT_")) }
+
+// GrantsAmong returns a new list of those grants of the user that are also in others. u may be nil.
+func (u *User) GrantsAmong(others []Grant) []Grant {
+	return slices.DeleteFunc(slices.Clone(u.GetGrants()), func(g Grant) bool { return !slices.Contains(others, g) })
+}
+
+// HasGrantBeyond reports whether the user has a grant that is not in others. u may be nil.
+func (u *User) HasGrantBeyond(others []Grant) bool {
+	return len(u.GrantsAmong(others)) < len(u.GetGrants())
 }
 
 // Expired reports whether the access key has expired at now. It returns false if k is nil or has no expiry.
@@ -103,10 +131,10 @@ func (u *User) Counterpart(other *AccessKey) *AccessKey {
 	return u.TrustIn(other.Trust)
 }
 
-// TrustIn returns the user's trust in the same subjects of the same issuer as t, or nil. u and t may be nil.
+// TrustIn returns the user's trust with the same issuer, subject and claims as t, or nil. u and t may be nil.
 func (u *User) TrustIn(t *Trust) *AccessKey {
 	for _, k := range u.GetAccessKeys() {
-		if t != nil && k.Trust.GetIssuerId() == t.IssuerId && k.Trust.GetSubject() == t.Subject {
+		if t.IsSame(k.Trust) {
 			return k
 		}
 	}

@@ -204,6 +204,7 @@ type Command struct {
 	//	*Command_SyncPair
 	//	*Command_SetIssuer
 	//	*Command_RecordPartner
+	//	*Command_SetLockOuts
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -738,6 +739,15 @@ func (x *Command) GetRecordPartner() *RecordPartner {
 	return nil
 }
 
+func (x *Command) GetSetLockOuts() *SetLockOuts {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetLockOuts); ok {
+			return x.SetLockOuts
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -942,6 +952,10 @@ type Command_RecordPartner struct {
 	RecordPartner *RecordPartner `protobuf:"bytes,67,opt,name=record_partner,json=recordPartner,proto3,oneof"`
 }
 
+type Command_SetLockOuts struct {
+	SetLockOuts *SetLockOuts `protobuf:"bytes,68,opt,name=set_lock_outs,json=setLockOuts,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -1041,6 +1055,8 @@ func (*Command_SyncPair) isCommand_Body() {}
 func (*Command_SetIssuer) isCommand_Body() {}
 
 func (*Command_RecordPartner) isCommand_Body() {}
+
+func (*Command_SetLockOuts) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -3695,6 +3711,75 @@ func (x *SetIssuer) GetLimit() uint64 {
 	return 0
 }
 
+// SetLockOuts locks people out of an issuer, or lifts their lock-outs.
+type SetLockOuts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IssuerId      string                 `protobuf:"bytes,1,opt,name=issuer_id,json=issuerId,proto3" json:"issuer_id,omitempty"`
+	People        []string               `protobuf:"bytes,2,rep,name=people,proto3" json:"people,omitempty"`
+	Lift          bool                   `protobuf:"varint,3,opt,name=lift,proto3" json:"lift,omitempty"`
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"` // maximum lock-outs of the issuer, including the lifted ones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLockOuts) Reset() {
+	*x = SetLockOuts{}
+	mi := &file_store_storepb_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLockOuts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLockOuts) ProtoMessage() {}
+
+func (x *SetLockOuts) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLockOuts.ProtoReflect.Descriptor instead.
+func (*SetLockOuts) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *SetLockOuts) GetIssuerId() string {
+	if x != nil {
+		return x.IssuerId
+	}
+	return ""
+}
+
+func (x *SetLockOuts) GetPeople() []string {
+	if x != nil {
+		return x.People
+	}
+	return nil
+}
+
+func (x *SetLockOuts) GetLift() bool {
+	if x != nil {
+		return x.Lift
+	}
+	return false
+}
+
+func (x *SetLockOuts) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 // LinkRegion links a trusted region, replacing any earlier link.
 type LinkRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3706,7 +3791,7 @@ type LinkRegion struct {
 
 func (x *LinkRegion) Reset() {
 	*x = LinkRegion{}
-	mi := &file_store_storepb_command_proto_msgTypes[41]
+	mi := &file_store_storepb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3803,7 @@ func (x *LinkRegion) String() string {
 func (*LinkRegion) ProtoMessage() {}
 
 func (x *LinkRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[41]
+	mi := &file_store_storepb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3816,7 @@ func (x *LinkRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRegion.ProtoReflect.Descriptor instead.
 func (*LinkRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{41}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LinkRegion) GetId() string {
@@ -3761,7 +3846,7 @@ type AddReplica struct {
 
 func (x *AddReplica) Reset() {
 	*x = AddReplica{}
-	mi := &file_store_storepb_command_proto_msgTypes[42]
+	mi := &file_store_storepb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3858,7 @@ func (x *AddReplica) String() string {
 func (*AddReplica) ProtoMessage() {}
 
 func (x *AddReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[42]
+	mi := &file_store_storepb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3871,7 @@ func (x *AddReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplica.ProtoReflect.Descriptor instead.
 func (*AddReplica) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{42}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddReplica) GetKeyId() []byte {
@@ -3821,7 +3906,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_store_storepb_command_proto_msgTypes[43]
+	mi := &file_store_storepb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3918,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[43]
+	mi := &file_store_storepb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3931,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{43}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveReplica) GetKeyId() []byte {
@@ -3876,7 +3961,7 @@ type SetPrimaryRegion struct {
 
 func (x *SetPrimaryRegion) Reset() {
 	*x = SetPrimaryRegion{}
-	mi := &file_store_storepb_command_proto_msgTypes[44]
+	mi := &file_store_storepb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +3973,7 @@ func (x *SetPrimaryRegion) String() string {
 func (*SetPrimaryRegion) ProtoMessage() {}
 
 func (x *SetPrimaryRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[44]
+	mi := &file_store_storepb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +3986,7 @@ func (x *SetPrimaryRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrimaryRegion.ProtoReflect.Descriptor instead.
 func (*SetPrimaryRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{44}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetPrimaryRegion) GetKeyId() []byte {
@@ -3946,7 +4031,7 @@ type GiveOrder struct {
 
 func (x *GiveOrder) Reset() {
 	*x = GiveOrder{}
-	mi := &file_store_storepb_command_proto_msgTypes[45]
+	mi := &file_store_storepb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4043,7 @@ func (x *GiveOrder) String() string {
 func (*GiveOrder) ProtoMessage() {}
 
 func (x *GiveOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[45]
+	mi := &file_store_storepb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4056,7 @@ func (x *GiveOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveOrder.ProtoReflect.Descriptor instead.
 func (*GiveOrder) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{45}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GiveOrder) GetKeyId() []byte {
@@ -4013,7 +4098,7 @@ type ConfirmDeletion struct {
 
 func (x *ConfirmDeletion) Reset() {
 	*x = ConfirmDeletion{}
-	mi := &file_store_storepb_command_proto_msgTypes[46]
+	mi := &file_store_storepb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4025,7 +4110,7 @@ func (x *ConfirmDeletion) String() string {
 func (*ConfirmDeletion) ProtoMessage() {}
 
 func (x *ConfirmDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[46]
+	mi := &file_store_storepb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4038,7 +4123,7 @@ func (x *ConfirmDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmDeletion.ProtoReflect.Descriptor instead.
 func (*ConfirmDeletion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{46}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ConfirmDeletion) GetKeyId() []byte {
@@ -4073,7 +4158,7 @@ type SyncReplicas struct {
 
 func (x *SyncReplicas) Reset() {
 	*x = SyncReplicas{}
-	mi := &file_store_storepb_command_proto_msgTypes[47]
+	mi := &file_store_storepb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4170,7 @@ func (x *SyncReplicas) String() string {
 func (*SyncReplicas) ProtoMessage() {}
 
 func (x *SyncReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[47]
+	mi := &file_store_storepb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4183,7 @@ func (x *SyncReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplicas.ProtoReflect.Descriptor instead.
 func (*SyncReplicas) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{47}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SyncReplicas) GetFrom() string {
@@ -4171,7 +4256,7 @@ type SyncResult struct {
 
 func (x *SyncResult) Reset() {
 	*x = SyncResult{}
-	mi := &file_store_storepb_command_proto_msgTypes[48]
+	mi := &file_store_storepb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4183,7 +4268,7 @@ func (x *SyncResult) String() string {
 func (*SyncResult) ProtoMessage() {}
 
 func (x *SyncResult) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[48]
+	mi := &file_store_storepb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4196,7 +4281,7 @@ func (x *SyncResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncResult.ProtoReflect.Descriptor instead.
 func (*SyncResult) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{48}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SyncResult) GetRejection() Rejection {
@@ -4248,7 +4333,7 @@ type SetKeyring struct {
 
 func (x *SetKeyring) Reset() {
 	*x = SetKeyring{}
-	mi := &file_store_storepb_command_proto_msgTypes[49]
+	mi := &file_store_storepb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4345,7 @@ func (x *SetKeyring) String() string {
 func (*SetKeyring) ProtoMessage() {}
 
 func (x *SetKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[49]
+	mi := &file_store_storepb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4358,7 @@ func (x *SetKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKeyring.ProtoReflect.Descriptor instead.
 func (*SetKeyring) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{49}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetKeyring) GetKeyring() *KeyringRecord {
@@ -4322,7 +4407,7 @@ type RewrapSecrets struct {
 
 func (x *RewrapSecrets) Reset() {
 	*x = RewrapSecrets{}
-	mi := &file_store_storepb_command_proto_msgTypes[50]
+	mi := &file_store_storepb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4419,7 @@ func (x *RewrapSecrets) String() string {
 func (*RewrapSecrets) ProtoMessage() {}
 
 func (x *RewrapSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[50]
+	mi := &file_store_storepb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4432,7 @@ func (x *RewrapSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewrapSecrets.ProtoReflect.Descriptor instead.
 func (*RewrapSecrets) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{50}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RewrapSecrets) GetSecrets() []*Rewrap {
@@ -4369,7 +4454,7 @@ type Rewrap struct {
 
 func (x *Rewrap) Reset() {
 	*x = Rewrap{}
-	mi := &file_store_storepb_command_proto_msgTypes[51]
+	mi := &file_store_storepb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4381,7 +4466,7 @@ func (x *Rewrap) String() string {
 func (*Rewrap) ProtoMessage() {}
 
 func (x *Rewrap) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[51]
+	mi := &file_store_storepb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4394,7 +4479,7 @@ func (x *Rewrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewrap.ProtoReflect.Descriptor instead.
 func (*Rewrap) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{51}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Rewrap) GetBucket() uint32 {
@@ -4442,7 +4527,7 @@ type ChangePair struct {
 
 func (x *ChangePair) Reset() {
 	*x = ChangePair{}
-	mi := &file_store_storepb_command_proto_msgTypes[52]
+	mi := &file_store_storepb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4539,7 @@ func (x *ChangePair) String() string {
 func (*ChangePair) ProtoMessage() {}
 
 func (x *ChangePair) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[52]
+	mi := &file_store_storepb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4552,7 @@ func (x *ChangePair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangePair.ProtoReflect.Descriptor instead.
 func (*ChangePair) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{52}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ChangePair) GetState() Pair_State {
@@ -4521,7 +4606,7 @@ type ConvertPair struct {
 
 func (x *ConvertPair) Reset() {
 	*x = ConvertPair{}
-	mi := &file_store_storepb_command_proto_msgTypes[53]
+	mi := &file_store_storepb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4618,7 @@ func (x *ConvertPair) String() string {
 func (*ConvertPair) ProtoMessage() {}
 
 func (x *ConvertPair) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[53]
+	mi := &file_store_storepb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4631,7 @@ func (x *ConvertPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertPair.ProtoReflect.Descriptor instead.
 func (*ConvertPair) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{53}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{54}
 }
 
 // RecordPairContact stores what the leader has learned about the partner. It does nothing in another generation.
@@ -4562,7 +4647,7 @@ type RecordPairContact struct {
 
 func (x *RecordPairContact) Reset() {
 	*x = RecordPairContact{}
-	mi := &file_store_storepb_command_proto_msgTypes[54]
+	mi := &file_store_storepb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4659,7 @@ func (x *RecordPairContact) String() string {
 func (*RecordPairContact) ProtoMessage() {}
 
 func (x *RecordPairContact) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[54]
+	mi := &file_store_storepb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4672,7 @@ func (x *RecordPairContact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPairContact.ProtoReflect.Descriptor instead.
 func (*RecordPairContact) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{54}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RecordPairContact) GetGeneration() int64 {
@@ -4630,7 +4715,7 @@ type RecordPartner struct {
 
 func (x *RecordPartner) Reset() {
 	*x = RecordPartner{}
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4727,7 @@ func (x *RecordPartner) String() string {
 func (*RecordPartner) ProtoMessage() {}
 
 func (x *RecordPartner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4740,7 @@ func (x *RecordPartner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPartner.ProtoReflect.Descriptor instead.
 func (*RecordPartner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RecordPartner) GetGeneration() int64 {
@@ -4685,7 +4770,7 @@ type SyncPair struct {
 
 func (x *SyncPair) Reset() {
 	*x = SyncPair{}
-	mi := &file_store_storepb_command_proto_msgTypes[56]
+	mi := &file_store_storepb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4782,7 @@ func (x *SyncPair) String() string {
 func (*SyncPair) ProtoMessage() {}
 
 func (x *SyncPair) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[56]
+	mi := &file_store_storepb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4795,7 @@ func (x *SyncPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncPair.ProtoReflect.Descriptor instead.
 func (*SyncPair) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{56}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SyncPair) GetRequest() *PairRequest {
@@ -4745,7 +4830,7 @@ var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xd1\x1d\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\x94\x1e\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -4816,7 +4901,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\tsync_pair\x18A \x01(\v2\x18.meridian.store.SyncPairH\x00R\bsyncPair\x12:\n" +
 	"\n" +
 	"set_issuer\x18B \x01(\v2\x19.meridian.store.SetIssuerH\x00R\tsetIssuer\x12F\n" +
-	"\x0erecord_partner\x18C \x01(\v2\x1d.meridian.store.RecordPartnerH\x00R\rrecordPartnerB\x06\n" +
+	"\x0erecord_partner\x18C \x01(\v2\x1d.meridian.store.RecordPartnerH\x00R\rrecordPartner\x12A\n" +
+	"\rset_lock_outs\x18D \x01(\v2\x1b.meridian.store.SetLockOutsH\x00R\vsetLockOutsB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -5032,7 +5118,12 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\"Q\n" +
 	"\tSetIssuer\x12.\n" +
 	"\x06issuer\x18\x01 \x01(\v2\x16.meridian.store.IssuerR\x06issuer\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\x04R\x05limit\"F\n" +
+	"\x05limit\x18\x02 \x01(\x04R\x05limit\"l\n" +
+	"\vSetLockOuts\x12\x1b\n" +
+	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x16\n" +
+	"\x06people\x18\x02 \x03(\tR\x06people\x12\x12\n" +
+	"\x04lift\x18\x03 \x01(\bR\x04lift\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\"F\n" +
 	"\n" +
 	"LinkRegion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
@@ -5165,7 +5256,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -5209,44 +5300,45 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*SetUser)(nil),               // 39: meridian.store.SetUser
 	(*SetNamedPolicy)(nil),        // 40: meridian.store.SetNamedPolicy
 	(*SetIssuer)(nil),             // 41: meridian.store.SetIssuer
-	(*LinkRegion)(nil),            // 42: meridian.store.LinkRegion
-	(*AddReplica)(nil),            // 43: meridian.store.AddReplica
-	(*RemoveReplica)(nil),         // 44: meridian.store.RemoveReplica
-	(*SetPrimaryRegion)(nil),      // 45: meridian.store.SetPrimaryRegion
-	(*GiveOrder)(nil),             // 46: meridian.store.GiveOrder
-	(*ConfirmDeletion)(nil),       // 47: meridian.store.ConfirmDeletion
-	(*SyncReplicas)(nil),          // 48: meridian.store.SyncReplicas
-	(*SyncResult)(nil),            // 49: meridian.store.SyncResult
-	(*SetKeyring)(nil),            // 50: meridian.store.SetKeyring
-	(*RewrapSecrets)(nil),         // 51: meridian.store.RewrapSecrets
-	(*Rewrap)(nil),                // 52: meridian.store.Rewrap
-	(*ChangePair)(nil),            // 53: meridian.store.ChangePair
-	(*ConvertPair)(nil),           // 54: meridian.store.ConvertPair
-	(*RecordPairContact)(nil),     // 55: meridian.store.RecordPairContact
-	(*RecordPartner)(nil),         // 56: meridian.store.RecordPartner
-	(*SyncPair)(nil),              // 57: meridian.store.SyncPair
-	(*WrappedKeyring)(nil),        // 58: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 59: meridian.store.Tag
-	(*Principals)(nil),            // 60: meridian.store.Principals
-	(RotationType)(0),             // 61: meridian.store.RotationType
-	(*Roster)(nil),                // 62: meridian.store.Roster
-	(*KeyRecord)(nil),             // 63: meridian.store.KeyRecord
-	(KeyState)(0),                 // 64: meridian.store.KeyState
-	(Rejection)(0),                // 65: meridian.store.Rejection
-	(*PairItem)(nil),              // 66: meridian.store.PairItem
-	(*TrustedRegion)(nil),         // 67: meridian.store.TrustedRegion
-	(*User)(nil),                  // 68: meridian.store.User
-	(*NamedPolicy)(nil),           // 69: meridian.store.NamedPolicy
-	(*Issuer)(nil),                // 70: meridian.store.Issuer
-	(*Link)(nil),                  // 71: meridian.store.Link
-	(Order_Kind)(0),               // 72: meridian.store.Order.Kind
-	(*KeyShare)(nil),              // 73: meridian.store.KeyShare
-	(*VersionMaterial)(nil),       // 74: meridian.store.VersionMaterial
-	(*KeyringRecord)(nil),         // 75: meridian.store.KeyringRecord
-	(Pair_State)(0),               // 76: meridian.store.Pair.State
-	(*PairCursor)(nil),            // 77: meridian.store.PairCursor
-	(*PartnerFacts)(nil),          // 78: meridian.store.PartnerFacts
-	(*PairRequest)(nil),           // 79: meridian.store.PairRequest
+	(*SetLockOuts)(nil),           // 42: meridian.store.SetLockOuts
+	(*LinkRegion)(nil),            // 43: meridian.store.LinkRegion
+	(*AddReplica)(nil),            // 44: meridian.store.AddReplica
+	(*RemoveReplica)(nil),         // 45: meridian.store.RemoveReplica
+	(*SetPrimaryRegion)(nil),      // 46: meridian.store.SetPrimaryRegion
+	(*GiveOrder)(nil),             // 47: meridian.store.GiveOrder
+	(*ConfirmDeletion)(nil),       // 48: meridian.store.ConfirmDeletion
+	(*SyncReplicas)(nil),          // 49: meridian.store.SyncReplicas
+	(*SyncResult)(nil),            // 50: meridian.store.SyncResult
+	(*SetKeyring)(nil),            // 51: meridian.store.SetKeyring
+	(*RewrapSecrets)(nil),         // 52: meridian.store.RewrapSecrets
+	(*Rewrap)(nil),                // 53: meridian.store.Rewrap
+	(*ChangePair)(nil),            // 54: meridian.store.ChangePair
+	(*ConvertPair)(nil),           // 55: meridian.store.ConvertPair
+	(*RecordPairContact)(nil),     // 56: meridian.store.RecordPairContact
+	(*RecordPartner)(nil),         // 57: meridian.store.RecordPartner
+	(*SyncPair)(nil),              // 58: meridian.store.SyncPair
+	(*WrappedKeyring)(nil),        // 59: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 60: meridian.store.Tag
+	(*Principals)(nil),            // 61: meridian.store.Principals
+	(RotationType)(0),             // 62: meridian.store.RotationType
+	(*Roster)(nil),                // 63: meridian.store.Roster
+	(*KeyRecord)(nil),             // 64: meridian.store.KeyRecord
+	(KeyState)(0),                 // 65: meridian.store.KeyState
+	(Rejection)(0),                // 66: meridian.store.Rejection
+	(*PairItem)(nil),              // 67: meridian.store.PairItem
+	(*TrustedRegion)(nil),         // 68: meridian.store.TrustedRegion
+	(*User)(nil),                  // 69: meridian.store.User
+	(*NamedPolicy)(nil),           // 70: meridian.store.NamedPolicy
+	(*Issuer)(nil),                // 71: meridian.store.Issuer
+	(*Link)(nil),                  // 72: meridian.store.Link
+	(Order_Kind)(0),               // 73: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 74: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 75: meridian.store.VersionMaterial
+	(*KeyringRecord)(nil),         // 76: meridian.store.KeyringRecord
+	(Pair_State)(0),               // 77: meridian.store.Pair.State
+	(*PairCursor)(nil),            // 78: meridian.store.PairCursor
+	(*PartnerFacts)(nil),          // 79: meridian.store.PartnerFacts
+	(*PairRequest)(nil),           // 80: meridian.store.PairRequest
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -5287,57 +5379,58 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	37, // 35: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
 	39, // 36: meridian.store.Command.set_user:type_name -> meridian.store.SetUser
 	40, // 37: meridian.store.Command.set_named_policy:type_name -> meridian.store.SetNamedPolicy
-	42, // 38: meridian.store.Command.link_region:type_name -> meridian.store.LinkRegion
-	43, // 39: meridian.store.Command.add_replica:type_name -> meridian.store.AddReplica
-	44, // 40: meridian.store.Command.remove_replica:type_name -> meridian.store.RemoveReplica
-	45, // 41: meridian.store.Command.set_primary_region:type_name -> meridian.store.SetPrimaryRegion
-	46, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
-	47, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
-	48, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
-	50, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
-	51, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
-	53, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
-	54, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
-	55, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
-	57, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
+	43, // 38: meridian.store.Command.link_region:type_name -> meridian.store.LinkRegion
+	44, // 39: meridian.store.Command.add_replica:type_name -> meridian.store.AddReplica
+	45, // 40: meridian.store.Command.remove_replica:type_name -> meridian.store.RemoveReplica
+	46, // 41: meridian.store.Command.set_primary_region:type_name -> meridian.store.SetPrimaryRegion
+	47, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
+	48, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
+	49, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
+	51, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
+	52, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
+	54, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
+	55, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
+	56, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
+	58, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
 	41, // 51: meridian.store.Command.set_issuer:type_name -> meridian.store.SetIssuer
-	56, // 52: meridian.store.Command.record_partner:type_name -> meridian.store.RecordPartner
-	58, // 53: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	59, // 54: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	60, // 55: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	61, // 56: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
-	60, // 57: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	59, // 58: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	62, // 59: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 60: meridian.store.Result.code:type_name -> meridian.store.Code
-	63, // 61: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	64, // 62: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	65, // 63: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
-	49, // 64: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
-	66, // 65: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
-	67, // 66: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	68, // 67: meridian.store.SetUser.user:type_name -> meridian.store.User
-	69, // 68: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	70, // 69: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
-	71, // 70: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
-	72, // 71: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
-	73, // 72: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
-	74, // 73: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	65, // 74: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
-	75, // 75: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
-	58, // 76: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
-	52, // 77: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
-	76, // 78: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
-	66, // 79: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
-	77, // 80: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
-	78, // 81: meridian.store.RecordPartner.facts:type_name -> meridian.store.PartnerFacts
-	79, // 82: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
-	48, // 83: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	57, // 52: meridian.store.Command.record_partner:type_name -> meridian.store.RecordPartner
+	42, // 53: meridian.store.Command.set_lock_outs:type_name -> meridian.store.SetLockOuts
+	59, // 54: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	60, // 55: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	61, // 56: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	62, // 57: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
+	61, // 58: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	60, // 59: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	63, // 60: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 61: meridian.store.Result.code:type_name -> meridian.store.Code
+	64, // 62: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	65, // 63: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	66, // 64: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
+	50, // 65: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	67, // 66: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
+	68, // 67: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	69, // 68: meridian.store.SetUser.user:type_name -> meridian.store.User
+	70, // 69: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	71, // 70: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
+	72, // 71: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	73, // 72: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	74, // 73: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	75, // 74: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	66, // 75: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
+	76, // 76: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
+	59, // 77: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
+	53, // 78: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
+	77, // 79: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
+	67, // 80: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
+	78, // 81: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
+	79, // 82: meridian.store.RecordPartner.facts:type_name -> meridian.store.PartnerFacts
+	80, // 83: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
+	49, // 84: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -5399,6 +5492,7 @@ func file_store_storepb_command_proto_init() {
 		(*Command_SyncPair)(nil),
 		(*Command_SetIssuer)(nil),
 		(*Command_RecordPartner)(nil),
+		(*Command_SetLockOuts)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5406,7 +5500,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

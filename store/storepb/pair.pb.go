@@ -100,6 +100,7 @@ const (
 	PairItem_DELETED_KEY PairItem_Kind = 4 // only in Pair.convert_from: the soft-deleted keys
 	PairItem_KEY         PairItem_Kind = 5 // by its 16-byte id
 	PairItem_ISSUER      PairItem_Kind = 6 // by id
+	PairItem_LOCK_OUT    PairItem_Kind = 7 // by trust.LockOutID
 )
 
 // Enum value maps for PairItem_Kind.
@@ -112,6 +113,7 @@ var (
 		4: "DELETED_KEY",
 		5: "KEY",
 		6: "ISSUER",
+		7: "LOCK_OUT",
 	}
 	PairItem_Kind_value = map[string]int32{
 		"UNSPECIFIED": 0,
@@ -121,6 +123,7 @@ var (
 		"DELETED_KEY": 4,
 		"KEY":         5,
 		"ISSUER":      6,
+		"LOCK_OUT":    7,
 	}
 )
 
@@ -553,7 +556,7 @@ func (x *PartnerFacts) GetSharedName() string {
 // PairCursor is a position in each of the two queues of a region's outbox.
 type PairCursor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Access        []byte                 `protobuf:"bytes,1,opt,name=access,proto3" json:"access,omitempty"` // users, access keys, policies and issuers
+	Access        []byte                 `protobuf:"bytes,1,opt,name=access,proto3" json:"access,omitempty"` // users, access keys, policies, issuers and lock-outs
 	Keys          []byte                 `protobuf:"bytes,2,opt,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -945,6 +948,7 @@ type PairPending struct {
 	Revocations   uint64                 `protobuf:"varint,4,opt,name=revocations,proto3" json:"revocations,omitempty"`
 	AgeMs         int64                  `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"` // of the oldest change
 	Issuers       uint64                 `protobuf:"varint,6,opt,name=issuers,proto3" json:"issuers,omitempty"`
+	LockOuts      uint64                 `protobuf:"varint,7,opt,name=lock_outs,json=lockOuts,proto3" json:"lock_outs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1021,6 +1025,13 @@ func (x *PairPending) GetIssuers() uint64 {
 	return 0
 }
 
+func (x *PairPending) GetLockOuts() uint64 {
+	if x != nil {
+		return x.LockOuts
+	}
+	return 0
+}
+
 // PairChange is the current state of one object. A region that is not the object's home sends only its revocations.
 // Policy documents are in the receiver's terms.
 type PairChange struct {
@@ -1039,6 +1050,7 @@ type PairChange struct {
 	PermissionsChanged []byte                `protobuf:"bytes,11,opt,name=permissions_changed,json=permissionsChanged,proto3" json:"permissions_changed,omitempty"`  // from a returning region: no earlier than the last change of the permissions
 	Comparison         PairChange_Comparison `protobuf:"varint,12,opt,name=comparison,proto3,enum=meridian.store.PairChange_Comparison" json:"comparison,omitempty"` // for a returning region's change; the receiving node sets it
 	Issuer             *Issuer               `protobuf:"bytes,13,opt,name=issuer,proto3" json:"issuer,omitempty"`                                                    // either region sends the whole issuer
+	LockOut            *LockOut              `protobuf:"bytes,14,opt,name=lock_out,json=lockOut,proto3" json:"lock_out,omitempty"`                                   // likewise
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1160,6 +1172,13 @@ func (x *PairChange) GetComparison() PairChange_Comparison {
 func (x *PairChange) GetIssuer() *Issuer {
 	if x != nil {
 		return x.Issuer
+	}
+	return nil
+}
+
+func (x *PairChange) GetLockOut() *LockOut {
+	if x != nil {
+		return x.LockOut
 	}
 	return nil
 }
@@ -1549,10 +1568,10 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"PairCursor\x12\x16\n" +
 	"\x06access\x18\x01 \x01(\fR\x06access\x12\x12\n" +
-	"\x04keys\x18\x02 \x01(\fR\x04keys\"\xb6\x01\n" +
+	"\x04keys\x18\x02 \x01(\fR\x04keys\"\xc4\x01\n" +
 	"\bPairItem\x121\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1d.meridian.store.PairItem.KindR\x04kind\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\fR\x04name\"c\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\"q\n" +
 	"\x04Kind\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -1563,7 +1582,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\vDELETED_KEY\x10\x04\x12\a\n" +
 	"\x03KEY\x10\x05\x12\n" +
 	"\n" +
-	"\x06ISSUER\x10\x06\"\x88\x01\n" +
+	"\x06ISSUER\x10\x06\x12\f\n" +
+	"\bLOCK_OUT\x10\a\"\x88\x01\n" +
 	"\vOutboxEntry\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\fR\bposition\x12 \n" +
 	"\vpermissions\x18\x02 \x01(\fR\vpermissions\x12\x1e\n" +
@@ -1611,14 +1631,15 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\aconfirm\x18\n" +
 	" \x01(\bR\aconfirm\x12*\n" +
 	"\x03ask\x18\v \x03(\v2\x18.meridian.store.PairItemR\x03ask\x12=\n" +
-	"\rproblems_from\x18\f \x01(\v2\x18.meridian.store.PairItemR\fproblemsFrom\"\xa6\x01\n" +
+	"\rproblems_from\x18\f \x01(\v2\x18.meridian.store.PairItemR\fproblemsFrom\"\xc3\x01\n" +
 	"\vPairPending\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x14\n" +
 	"\x05users\x18\x02 \x01(\x04R\x05users\x12\x1a\n" +
 	"\bpolicies\x18\x03 \x01(\x04R\bpolicies\x12 \n" +
 	"\vrevocations\x18\x04 \x01(\x04R\vrevocations\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\x12\x18\n" +
-	"\aissuers\x18\x06 \x01(\x04R\aissuers\"\xdf\x05\n" +
+	"\aissuers\x18\x06 \x01(\x04R\aissuers\x12\x1b\n" +
+	"\tlock_outs\x18\a \x01(\x04R\blockOuts\"\x93\x06\n" +
 	"\n" +
 	"PairChange\x12,\n" +
 	"\x04item\x18\x01 \x01(\v2\x18.meridian.store.PairItemR\x04item\x12\x18\n" +
@@ -1637,7 +1658,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"comparison\x18\f \x01(\x0e2%.meridian.store.PairChange.ComparisonR\n" +
 	"comparison\x12.\n" +
-	"\x06issuer\x18\r \x01(\v2\x16.meridian.store.IssuerR\x06issuer\"?\n" +
+	"\x06issuer\x18\r \x01(\v2\x16.meridian.store.IssuerR\x06issuer\x122\n" +
+	"\block_out\x18\x0e \x01(\v2\x17.meridian.store.LockOutR\alockOut\"?\n" +
 	"\n" +
 	"Comparison\x12\r\n" +
 	"\tDIFFERENT\x10\x00\x12\b\n" +
@@ -1721,8 +1743,9 @@ var file_store_storepb_pair_proto_goTypes = []any{
 	(*User)(nil),               // 19: meridian.store.User
 	(*NamedPolicy)(nil),        // 20: meridian.store.NamedPolicy
 	(*Issuer)(nil),             // 21: meridian.store.Issuer
-	(*PolicyRecord)(nil),       // 22: meridian.store.PolicyRecord
-	(*Attachment)(nil),         // 23: meridian.store.Attachment
+	(*LockOut)(nil),            // 22: meridian.store.LockOut
+	(*PolicyRecord)(nil),       // 23: meridian.store.PolicyRecord
+	(*Attachment)(nil),         // 24: meridian.store.Attachment
 }
 var file_store_storepb_pair_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.Pair.state:type_name -> meridian.store.Pair.State
@@ -1752,20 +1775,21 @@ var file_store_storepb_pair_proto_depIdxs = []int32{
 	2,  // 24: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
 	3,  // 25: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
 	21, // 26: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
-	22, // 27: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
-	23, // 28: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
-	0,  // 29: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
-	6,  // 30: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	6,  // 31: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
-	11, // 32: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	16, // 33: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	9,  // 34: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	9,  // 35: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	22, // 27: meridian.store.PairChange.lock_out:type_name -> meridian.store.LockOut
+	23, // 28: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
+	24, // 29: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
+	0,  // 30: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
+	6,  // 31: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
+	6,  // 32: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
+	11, // 33: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	16, // 34: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	9,  // 35: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	9,  // 36: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }

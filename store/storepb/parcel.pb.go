@@ -35,10 +35,11 @@ type Parcel struct {
 	Aliases        map[string]*Aliases    `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by key id, for the keys that the policies name
 	// The first few keys whose key policy allows or denies the user anything, and the total number of such keys. Key
 	// policies are not exported.
-	KeyPolicies    []string  `protobuf:"bytes,8,rep,name=key_policies,json=keyPolicies,proto3" json:"key_policies,omitempty"`
-	KeyPolicyCount uint32    `protobuf:"varint,9,opt,name=key_policy_count,json=keyPolicyCount,proto3" json:"key_policy_count,omitempty"`
-	Trusts         []*Trust  `protobuf:"bytes,10,rep,name=trusts,proto3" json:"trusts,omitempty"`   // those of the user that are in force; user has no access key for them
-	Issuers        []*Issuer `protobuf:"bytes,11,rep,name=issuers,proto3" json:"issuers,omitempty"` // of the trusts
+	KeyPolicies    []string           `protobuf:"bytes,8,rep,name=key_policies,json=keyPolicies,proto3" json:"key_policies,omitempty"`
+	KeyPolicyCount uint32             `protobuf:"varint,9,opt,name=key_policy_count,json=keyPolicyCount,proto3" json:"key_policy_count,omitempty"`
+	Trusts         []*Trust           `protobuf:"bytes,10,rep,name=trusts,proto3" json:"trusts,omitempty"`                                                                                                  // those of the user that are in force; user has no access key for them
+	Issuers        []*Issuer          `protobuf:"bytes,11,rep,name=issuers,proto3" json:"issuers,omitempty"`                                                                                                // of the trusts
+	LockedOut      map[string]*People `protobuf:"bytes,12,rep,name=locked_out,json=lockedOut,proto3" json:"locked_out,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the id of an issuer
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -150,6 +151,57 @@ func (x *Parcel) GetIssuers() []*Issuer {
 	return nil
 }
 
+func (x *Parcel) GetLockedOut() map[string]*People {
+	if x != nil {
+		return x.LockedOut
+	}
+	return nil
+}
+
+type People struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	People        []string               `protobuf:"bytes,1,rep,name=people,proto3" json:"people,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *People) Reset() {
+	*x = People{}
+	mi := &file_store_storepb_parcel_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *People) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*People) ProtoMessage() {}
+
+func (x *People) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_parcel_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use People.ProtoReflect.Descriptor instead.
+func (*People) Descriptor() ([]byte, []int) {
+	return file_store_storepb_parcel_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *People) GetPeople() []string {
+	if x != nil {
+		return x.People
+	}
+	return nil
+}
+
 type Aliases struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
@@ -159,7 +211,7 @@ type Aliases struct {
 
 func (x *Aliases) Reset() {
 	*x = Aliases{}
-	mi := &file_store_storepb_parcel_proto_msgTypes[1]
+	mi := &file_store_storepb_parcel_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -171,7 +223,7 @@ func (x *Aliases) String() string {
 func (*Aliases) ProtoMessage() {}
 
 func (x *Aliases) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_parcel_proto_msgTypes[1]
+	mi := &file_store_storepb_parcel_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -184,7 +236,7 @@ func (x *Aliases) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aliases.ProtoReflect.Descriptor instead.
 func (*Aliases) Descriptor() ([]byte, []int) {
-	return file_store_storepb_parcel_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_parcel_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Aliases) GetNames() []string {
@@ -198,7 +250,7 @@ var File_store_storepb_parcel_proto protoreflect.FileDescriptor
 
 const file_store_storepb_parcel_proto_rawDesc = "" +
 	"\n" +
-	"\x1astore/storepb/parcel.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x85\x05\n" +
+	"\x1astore/storepb/parcel.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xa1\x06\n" +
 	"\x06Parcel\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x17\n" +
 	"\amade_ms\x18\x02 \x01(\x03R\x06madeMs\x12(\n" +
@@ -211,13 +263,20 @@ const file_store_storepb_parcel_proto_rawDesc = "" +
 	"\x10key_policy_count\x18\t \x01(\rR\x0ekeyPolicyCount\x12-\n" +
 	"\x06trusts\x18\n" +
 	" \x03(\v2\x15.meridian.store.TrustR\x06trusts\x120\n" +
-	"\aissuers\x18\v \x03(\v2\x16.meridian.store.IssuerR\aissuers\x1a:\n" +
+	"\aissuers\x18\v \x03(\v2\x16.meridian.store.IssuerR\aissuers\x12D\n" +
+	"\n" +
+	"locked_out\x18\f \x03(\v2%.meridian.store.Parcel.LockedOutEntryR\tlockedOut\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1aS\n" +
 	"\fAliasesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.meridian.store.AliasesR\x05value:\x028\x01\"\x1f\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.meridian.store.AliasesR\x05value:\x028\x01\x1aT\n" +
+	"\x0eLockedOutEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.meridian.store.PeopleR\x05value:\x028\x01\" \n" +
+	"\x06People\x12\x16\n" +
+	"\x06people\x18\x01 \x03(\tR\x06people\"\x1f\n" +
 	"\aAliases\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05namesB\x18Z\x16meridian/store/storepbb\x06proto3"
 
@@ -233,30 +292,34 @@ func file_store_storepb_parcel_proto_rawDescGZIP() []byte {
 	return file_store_storepb_parcel_proto_rawDescData
 }
 
-var file_store_storepb_parcel_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_store_storepb_parcel_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_store_storepb_parcel_proto_goTypes = []any{
 	(*Parcel)(nil),      // 0: meridian.store.Parcel
-	(*Aliases)(nil),     // 1: meridian.store.Aliases
-	nil,                 // 2: meridian.store.Parcel.SecretsEntry
-	nil,                 // 3: meridian.store.Parcel.AliasesEntry
-	(*User)(nil),        // 4: meridian.store.User
-	(*NamedPolicy)(nil), // 5: meridian.store.NamedPolicy
-	(*Trust)(nil),       // 6: meridian.store.Trust
-	(*Issuer)(nil),      // 7: meridian.store.Issuer
+	(*People)(nil),      // 1: meridian.store.People
+	(*Aliases)(nil),     // 2: meridian.store.Aliases
+	nil,                 // 3: meridian.store.Parcel.SecretsEntry
+	nil,                 // 4: meridian.store.Parcel.AliasesEntry
+	nil,                 // 5: meridian.store.Parcel.LockedOutEntry
+	(*User)(nil),        // 6: meridian.store.User
+	(*NamedPolicy)(nil), // 7: meridian.store.NamedPolicy
+	(*Trust)(nil),       // 8: meridian.store.Trust
+	(*Issuer)(nil),      // 9: meridian.store.Issuer
 }
 var file_store_storepb_parcel_proto_depIdxs = []int32{
-	4, // 0: meridian.store.Parcel.user:type_name -> meridian.store.User
-	2, // 1: meridian.store.Parcel.secrets:type_name -> meridian.store.Parcel.SecretsEntry
-	5, // 2: meridian.store.Parcel.policies:type_name -> meridian.store.NamedPolicy
-	3, // 3: meridian.store.Parcel.aliases:type_name -> meridian.store.Parcel.AliasesEntry
-	6, // 4: meridian.store.Parcel.trusts:type_name -> meridian.store.Trust
-	7, // 5: meridian.store.Parcel.issuers:type_name -> meridian.store.Issuer
-	1, // 6: meridian.store.Parcel.AliasesEntry.value:type_name -> meridian.store.Aliases
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	6, // 0: meridian.store.Parcel.user:type_name -> meridian.store.User
+	3, // 1: meridian.store.Parcel.secrets:type_name -> meridian.store.Parcel.SecretsEntry
+	7, // 2: meridian.store.Parcel.policies:type_name -> meridian.store.NamedPolicy
+	4, // 3: meridian.store.Parcel.aliases:type_name -> meridian.store.Parcel.AliasesEntry
+	8, // 4: meridian.store.Parcel.trusts:type_name -> meridian.store.Trust
+	9, // 5: meridian.store.Parcel.issuers:type_name -> meridian.store.Issuer
+	5, // 6: meridian.store.Parcel.locked_out:type_name -> meridian.store.Parcel.LockedOutEntry
+	2, // 7: meridian.store.Parcel.AliasesEntry.value:type_name -> meridian.store.Aliases
+	1, // 8: meridian.store.Parcel.LockedOutEntry.value:type_name -> meridian.store.People
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_parcel_proto_init() }
@@ -271,7 +334,7 @@ func file_store_storepb_parcel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_parcel_proto_rawDesc), len(file_store_storepb_parcel_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

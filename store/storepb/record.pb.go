@@ -133,6 +133,56 @@ func (RotationType) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_record_proto_rawDescGZIP(), []int{1}
 }
 
+// Grant is a permission of a user's sessions that only root can give.
+type Grant int32
+
+const (
+	Grant_GRANT_UNSPECIFIED Grant = 0
+	Grant_GRANT_OPERATE     Grant = 1 // force a rotation, and take over
+	Grant_GRANT_ADMINISTER  Grant = 2 // create access keys and trusts
+)
+
+// Enum value maps for Grant.
+var (
+	Grant_name = map[int32]string{
+		0: "GRANT_UNSPECIFIED",
+		1: "GRANT_OPERATE",
+		2: "GRANT_ADMINISTER",
+	}
+	Grant_value = map[string]int32{
+		"GRANT_UNSPECIFIED": 0,
+		"GRANT_OPERATE":     1,
+		"GRANT_ADMINISTER":  2,
+	}
+)
+
+func (x Grant) Enum() *Grant {
+	p := new(Grant)
+	*p = x
+	return p
+}
+
+func (x Grant) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Grant) Descriptor() protoreflect.EnumDescriptor {
+	return file_store_storepb_record_proto_enumTypes[2].Descriptor()
+}
+
+func (Grant) Type() protoreflect.EnumType {
+	return &file_store_storepb_record_proto_enumTypes[2]
+}
+
+func (x Grant) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Grant.Descriptor instead.
+func (Grant) EnumDescriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{2}
+}
+
 type Order_Kind int32
 
 const (
@@ -169,11 +219,11 @@ func (x Order_Kind) String() string {
 }
 
 func (Order_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_record_proto_enumTypes[2].Descriptor()
+	return file_store_storepb_record_proto_enumTypes[3].Descriptor()
 }
 
 func (Order_Kind) Type() protoreflect.EnumType {
-	return &file_store_storepb_record_proto_enumTypes[2]
+	return &file_store_storepb_record_proto_enumTypes[3]
 }
 
 func (x Order_Kind) Number() protoreflect.EnumNumber {
@@ -224,11 +274,11 @@ func (x Seat_Role) String() string {
 }
 
 func (Seat_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_record_proto_enumTypes[3].Descriptor()
+	return file_store_storepb_record_proto_enumTypes[4].Descriptor()
 }
 
 func (Seat_Role) Type() protoreflect.EnumType {
-	return &file_store_storepb_record_proto_enumTypes[3]
+	return &file_store_storepb_record_proto_enumTypes[4]
 }
 
 func (x Seat_Role) Number() protoreflect.EnumNumber {
@@ -2825,6 +2875,7 @@ type User struct {
 	// An import does not attach them again.
 	Detached      []*Attachment `protobuf:"bytes,22,rep,name=detached,proto3" json:"detached,omitempty"`
 	Pairing       *Pairing      `protobuf:"bytes,23,opt,name=pairing,proto3" json:"pairing,omitempty"`
+	Grants        []Grant       `protobuf:"varint,24,rep,packed,name=grants,proto3,enum=meridian.store.Grant" json:"grants,omitempty"` // sorted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2985,6 +3036,13 @@ func (x *User) GetPairing() *Pairing {
 	return nil
 }
 
+func (x *User) GetGrants() []Grant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
 // Transfer records another region that has a copy of a user.
 type Transfer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3098,7 +3156,8 @@ type AccessKey struct {
 	Changed      uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`         // log index of the last change; set by the store
 	Revocations  []*Revocation          `protobuf:"bytes,10,rep,name=revocations,proto3" json:"revocations,omitempty"` // as in Pairing
 	// If it is set, the secret is never shown and signs no request. The secrets of the trust's sessions are derived from it.
-	Trust         *Trust `protobuf:"bytes,11,opt,name=trust,proto3" json:"trust,omitempty"`
+	Trust         *Trust  `protobuf:"bytes,11,opt,name=trust,proto3" json:"trust,omitempty"`
+	CreatedBy     *Person `protobuf:"bytes,12,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"` // set if a session has created it, directly or through other access keys
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3210,6 +3269,74 @@ func (x *AccessKey) GetTrust() *Trust {
 	return nil
 }
 
+func (x *AccessKey) GetCreatedBy() *Person {
+	if x != nil {
+		return x.CreatedBy
+	}
+	return nil
+}
+
+// Person is the holder of a session.
+type Person struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IssuerId      string                 `protobuf:"bytes,1,opt,name=issuer_id,json=issuerId,proto3" json:"issuer_id,omitempty"`
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // empty unless the issuer has a name_claim
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Person) Reset() {
+	*x = Person{}
+	mi := &file_store_storepb_record_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Person) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Person) ProtoMessage() {}
+
+func (x *Person) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Person.ProtoReflect.Descriptor instead.
+func (*Person) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Person) GetIssuerId() string {
+	if x != nil {
+		return x.IssuerId
+	}
+	return ""
+}
+
+func (x *Person) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Person) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Trust lets workloads exchange an issuer's token for a session of a user. Package trust has its rules.
 type Trust struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -3219,13 +3346,14 @@ type Trust struct {
 	// These two fields only grow.
 	SessionsEndedMs int64    `protobuf:"varint,4,opt,name=sessions_ended_ms,json=sessionsEndedMs,proto3" json:"sessions_ended_ms,omitempty"` // earlier sessions and tokens are rejected; 0: none is
 	DeniedSubjects  []string `protobuf:"bytes,5,rep,name=denied_subjects,json=deniedSubjects,proto3" json:"denied_subjects,omitempty"`       // sorted: exceptions to subject
+	Claims          []string `protobuf:"bytes,6,rep,name=claims,proto3" json:"claims,omitempty"`                                             // sorted, as NAME=VALUE: a token must have them all
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3237,7 +3365,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3250,7 +3378,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Trust) GetIssuerId() string {
@@ -3288,6 +3416,13 @@ func (x *Trust) GetDeniedSubjects() []string {
 	return nil
 }
 
+func (x *Trust) GetClaims() []string {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
 // Issuer signs the tokens of workloads. Only its keys ever change, until it is removed.
 type Issuer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3298,14 +3433,15 @@ type Issuer struct {
 	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	Removed       bool                   `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"` // the record stays, without keys, so that no other region and no restore revives the issuer
 	KeySet        *KeySet                `protobuf:"bytes,7,opt,name=key_set,json=keySet,proto3" json:"key_set,omitempty"`
-	Revision      uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"` // log index of the last change; set by the store
+	Revision      uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                   // log index of the last change, or of the last lock-out; set by the store
+	NameClaim     string                 `protobuf:"bytes,9,opt,name=name_claim,json=nameClaim,proto3" json:"name_claim,omitempty"` // the claim that names a session; empty: the client chooses the name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3453,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3466,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Issuer) GetId() string {
@@ -3389,6 +3525,75 @@ func (x *Issuer) GetRevision() uint64 {
 	return 0
 }
 
+func (x *Issuer) GetNameClaim() string {
+	if x != nil {
+		return x.NameClaim
+	}
+	return ""
+}
+
+// LockOut keeps a person from getting or using sessions through an issuer. It is a part of the issuer with a record of
+// its own, so that no command or message has to carry all of them.
+type LockOut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IssuerId      string                 `protobuf:"bytes,1,opt,name=issuer_id,json=issuerId,proto3" json:"issuer_id,omitempty"`
+	Person        string                 `protobuf:"bytes,2,opt,name=person,proto3" json:"person,omitempty"`           // a subject, or a value of the issuer's name_claim
+	Revocations   []*Revocation          `protobuf:"bytes,3,rep,name=revocations,proto3" json:"revocations,omitempty"` // either region of a pair may lift them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockOut) Reset() {
+	*x = LockOut{}
+	mi := &file_store_storepb_record_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockOut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockOut) ProtoMessage() {}
+
+func (x *LockOut) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockOut.ProtoReflect.Descriptor instead.
+func (*LockOut) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *LockOut) GetIssuerId() string {
+	if x != nil {
+		return x.IssuerId
+	}
+	return ""
+}
+
+func (x *LockOut) GetPerson() string {
+	if x != nil {
+		return x.Person
+	}
+	return ""
+}
+
+func (x *LockOut) GetRevocations() []*Revocation {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
 // KeySet holds an issuer's public keys, and says where they come from.
 type KeySet struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3408,7 +3613,7 @@ type KeySet struct {
 
 func (x *KeySet) Reset() {
 	*x = KeySet{}
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3625,7 @@ func (x *KeySet) String() string {
 func (*KeySet) ProtoMessage() {}
 
 func (x *KeySet) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3638,7 @@ func (x *KeySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySet.ProtoReflect.Descriptor instead.
 func (*KeySet) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KeySet) GetKeys() []*IssuerKey {
@@ -3510,7 +3715,7 @@ type IssuerKey struct {
 
 func (x *IssuerKey) Reset() {
 	*x = IssuerKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3727,7 @@ func (x *IssuerKey) String() string {
 func (*IssuerKey) ProtoMessage() {}
 
 func (x *IssuerKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[40]
+	mi := &file_store_storepb_record_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3740,7 @@ func (x *IssuerKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerKey.ProtoReflect.Descriptor instead.
 func (*IssuerKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *IssuerKey) GetId() string {
@@ -3569,7 +3774,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[41]
+	mi := &file_store_storepb_record_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3786,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[41]
+	mi := &file_store_storepb_record_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3799,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{41}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -3617,7 +3822,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[42]
+	mi := &file_store_storepb_record_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +3834,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[42]
+	mi := &file_store_storepb_record_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +3847,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{42}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Attachment) GetName() string {
@@ -3686,7 +3891,7 @@ type Rates struct {
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[43]
+	mi := &file_store_storepb_record_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +3903,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[43]
+	mi := &file_store_storepb_record_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +3916,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{43}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -3762,7 +3967,7 @@ type NamedPolicy struct {
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[44]
+	mi := &file_store_storepb_record_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3979,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[44]
+	mi := &file_store_storepb_record_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3992,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{44}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -3872,7 +4077,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[45]
+	mi := &file_store_storepb_record_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +4089,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[45]
+	mi := &file_store_storepb_record_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +4102,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{45}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -3938,7 +4143,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[46]
+	mi := &file_store_storepb_record_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4155,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[46]
+	mi := &file_store_storepb_record_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4168,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{46}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -3983,7 +4188,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[47]
+	mi := &file_store_storepb_record_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3995,7 +4200,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[47]
+	mi := &file_store_storepb_record_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4008,7 +4213,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{47}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Principal) GetName() string {
@@ -4283,7 +4488,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x04Link\x12#\n" +
 	"\rtransport_key\x18\x01 \x01(\fR\ftransportKey\x12+\n" +
 	"\x11transport_version\x18\x02 \x01(\rR\x10transportVersion\x12\x18\n" +
-	"\awrapped\x18\x03 \x01(\fR\awrapped\"\x9e\x05\n" +
+	"\awrapped\x18\x03 \x01(\fR\awrapped\"\xcd\x05\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -4306,12 +4511,13 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\bfirst_id\x18\x14 \x01(\tR\afirstId\x126\n" +
 	"\ttransfers\x18\x15 \x03(\v2\x18.meridian.store.TransferR\ttransfers\x126\n" +
 	"\bdetached\x18\x16 \x03(\v2\x1a.meridian.store.AttachmentR\bdetached\x121\n" +
-	"\apairing\x18\x17 \x01(\v2\x17.meridian.store.PairingR\apairing\"O\n" +
+	"\apairing\x18\x17 \x01(\v2\x17.meridian.store.PairingR\apairing\x12-\n" +
+	"\x06grants\x18\x18 \x03(\x0e2\x15.meridian.store.GrantR\x06grants\"O\n" +
 	"\bTransfer\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12+\n" +
 	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"E\n" +
 	"\vDeletedUser\x126\n" +
-	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\xf3\x02\n" +
+	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\xaa\x03\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -4327,13 +4533,20 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\achanged\x18\t \x01(\x04R\achanged\x12<\n" +
 	"\vrevocations\x18\n" +
 	" \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12+\n" +
-	"\x05trust\x18\v \x01(\v2\x15.meridian.store.TrustR\x05trust\"\xc3\x01\n" +
+	"\x05trust\x18\v \x01(\v2\x15.meridian.store.TrustR\x05trust\x125\n" +
+	"\n" +
+	"created_by\x18\f \x01(\v2\x16.meridian.store.PersonR\tcreatedBy\"S\n" +
+	"\x06Person\x12\x1b\n" +
+	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xdb\x01\n" +
 	"\x05Trust\x12\x1b\n" +
 	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12.\n" +
 	"\x13max_session_seconds\x18\x03 \x01(\rR\x11maxSessionSeconds\x12*\n" +
 	"\x11sessions_ended_ms\x18\x04 \x01(\x03R\x0fsessionsEndedMs\x12'\n" +
-	"\x0fdenied_subjects\x18\x05 \x03(\tR\x0edeniedSubjects\"\xe2\x01\n" +
+	"\x0fdenied_subjects\x18\x05 \x03(\tR\x0edeniedSubjects\x12\x16\n" +
+	"\x06claims\x18\x06 \x03(\tR\x06claims\"\x81\x02\n" +
 	"\x06Issuer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -4343,7 +4556,13 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x18\n" +
 	"\aremoved\x18\x06 \x01(\bR\aremoved\x12/\n" +
 	"\akey_set\x18\a \x01(\v2\x16.meridian.store.KeySetR\x06keySet\x12\x1a\n" +
-	"\brevision\x18\b \x01(\x04R\brevision\"\xf4\x01\n" +
+	"\brevision\x18\b \x01(\x04R\brevision\x12\x1d\n" +
+	"\n" +
+	"name_claim\x18\t \x01(\tR\tnameClaim\"|\n" +
+	"\aLockOut\x12\x1b\n" +
+	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x16\n" +
+	"\x06person\x18\x02 \x01(\tR\x06person\x12<\n" +
+	"\vrevocations\x18\x03 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\"\xf4\x01\n" +
 	"\x06KeySet\x12-\n" +
 	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.IssuerKeyR\x04keys\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x1c\n" +
@@ -4412,7 +4631,11 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\fRotationType\x12\x14\n" +
 	"\x10ROTATION_UNKNOWN\x10\x00\x12\x16\n" +
 	"\x12ROTATION_AUTOMATIC\x10\x01\x12\x16\n" +
-	"\x12ROTATION_ON_DEMAND\x10\x02B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\x12ROTATION_ON_DEMAND\x10\x02*G\n" +
+	"\x05Grant\x12\x15\n" +
+	"\x11GRANT_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rGRANT_OPERATE\x10\x01\x12\x14\n" +
+	"\x10GRANT_ADMINISTER\x10\x02B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_record_proto_rawDescOnce sync.Once
@@ -4426,104 +4649,110 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 	return file_store_storepb_record_proto_rawDescData
 }
 
-var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(RotationType)(0),           // 1: meridian.store.RotationType
-	(Order_Kind)(0),             // 2: meridian.store.Order.Kind
-	(Seat_Role)(0),              // 3: meridian.store.Seat.Role
-	(*KeyRecord)(nil),           // 4: meridian.store.KeyRecord
-	(*Pairing)(nil),             // 5: meridian.store.Pairing
-	(*Revocation)(nil),          // 6: meridian.store.Revocation
-	(*Replication)(nil),         // 7: meridian.store.Replication
-	(*Order)(nil),               // 8: meridian.store.Order
-	(*AwaitedKey)(nil),          // 9: meridian.store.AwaitedKey
-	(*VersionRecord)(nil),       // 10: meridian.store.VersionRecord
-	(*AliasRecord)(nil),         // 11: meridian.store.AliasRecord
-	(*Tag)(nil),                 // 12: meridian.store.Tag
-	(*TagRecord)(nil),           // 13: meridian.store.TagRecord
-	(*PolicyRecord)(nil),        // 14: meridian.store.PolicyRecord
-	(*Tombstone)(nil),           // 15: meridian.store.Tombstone
-	(*ImportTokenRecord)(nil),   // 16: meridian.store.ImportTokenRecord
-	(*WrappedKeyring)(nil),      // 17: meridian.store.WrappedKeyring
-	(*RegionRecord)(nil),        // 18: meridian.store.RegionRecord
-	(*Restore)(nil),             // 19: meridian.store.Restore
-	(*KeyringRecord)(nil),       // 20: meridian.store.KeyringRecord
-	(*TransportKeysRecord)(nil), // 21: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 22: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 23: meridian.store.NodeRecord
-	(*Roster)(nil),              // 24: meridian.store.Roster
-	(*Seat)(nil),                // 25: meridian.store.Seat
-	(*JoinToken)(nil),           // 26: meridian.store.JoinToken
-	(*TokenUse)(nil),            // 27: meridian.store.TokenUse
-	(*Authority)(nil),           // 28: meridian.store.Authority
-	(*NonceRecord)(nil),         // 29: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 30: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 31: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 32: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 33: meridian.store.SnapshotTrailer
-	(*TrustRecord)(nil),         // 34: meridian.store.TrustRecord
-	(*TrustedRegion)(nil),       // 35: meridian.store.TrustedRegion
-	(*Link)(nil),                // 36: meridian.store.Link
-	(*User)(nil),                // 37: meridian.store.User
-	(*Transfer)(nil),            // 38: meridian.store.Transfer
-	(*DeletedUser)(nil),         // 39: meridian.store.DeletedUser
-	(*AccessKey)(nil),           // 40: meridian.store.AccessKey
-	(*Trust)(nil),               // 41: meridian.store.Trust
-	(*Issuer)(nil),              // 42: meridian.store.Issuer
-	(*KeySet)(nil),              // 43: meridian.store.KeySet
-	(*IssuerKey)(nil),           // 44: meridian.store.IssuerKey
-	(*AccessKeyOwner)(nil),      // 45: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 46: meridian.store.Attachment
-	(*Rates)(nil),               // 47: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 48: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 49: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 50: meridian.store.Principals
-	(*Principal)(nil),           // 51: meridian.store.Principal
+	(Grant)(0),                  // 2: meridian.store.Grant
+	(Order_Kind)(0),             // 3: meridian.store.Order.Kind
+	(Seat_Role)(0),              // 4: meridian.store.Seat.Role
+	(*KeyRecord)(nil),           // 5: meridian.store.KeyRecord
+	(*Pairing)(nil),             // 6: meridian.store.Pairing
+	(*Revocation)(nil),          // 7: meridian.store.Revocation
+	(*Replication)(nil),         // 8: meridian.store.Replication
+	(*Order)(nil),               // 9: meridian.store.Order
+	(*AwaitedKey)(nil),          // 10: meridian.store.AwaitedKey
+	(*VersionRecord)(nil),       // 11: meridian.store.VersionRecord
+	(*AliasRecord)(nil),         // 12: meridian.store.AliasRecord
+	(*Tag)(nil),                 // 13: meridian.store.Tag
+	(*TagRecord)(nil),           // 14: meridian.store.TagRecord
+	(*PolicyRecord)(nil),        // 15: meridian.store.PolicyRecord
+	(*Tombstone)(nil),           // 16: meridian.store.Tombstone
+	(*ImportTokenRecord)(nil),   // 17: meridian.store.ImportTokenRecord
+	(*WrappedKeyring)(nil),      // 18: meridian.store.WrappedKeyring
+	(*RegionRecord)(nil),        // 19: meridian.store.RegionRecord
+	(*Restore)(nil),             // 20: meridian.store.Restore
+	(*KeyringRecord)(nil),       // 21: meridian.store.KeyringRecord
+	(*TransportKeysRecord)(nil), // 22: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 23: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 24: meridian.store.NodeRecord
+	(*Roster)(nil),              // 25: meridian.store.Roster
+	(*Seat)(nil),                // 26: meridian.store.Seat
+	(*JoinToken)(nil),           // 27: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 28: meridian.store.TokenUse
+	(*Authority)(nil),           // 29: meridian.store.Authority
+	(*NonceRecord)(nil),         // 30: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 31: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 32: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 33: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 34: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 35: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 36: meridian.store.TrustedRegion
+	(*Link)(nil),                // 37: meridian.store.Link
+	(*User)(nil),                // 38: meridian.store.User
+	(*Transfer)(nil),            // 39: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 40: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 41: meridian.store.AccessKey
+	(*Person)(nil),              // 42: meridian.store.Person
+	(*Trust)(nil),               // 43: meridian.store.Trust
+	(*Issuer)(nil),              // 44: meridian.store.Issuer
+	(*LockOut)(nil),             // 45: meridian.store.LockOut
+	(*KeySet)(nil),              // 46: meridian.store.KeySet
+	(*IssuerKey)(nil),           // 47: meridian.store.IssuerKey
+	(*AccessKeyOwner)(nil),      // 48: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 49: meridian.store.Attachment
+	(*Rates)(nil),               // 50: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 51: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 52: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 53: meridian.store.Principals
+	(*Principal)(nil),           // 54: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	7,  // 1: meridian.store.KeyRecord.replication:type_name -> meridian.store.Replication
-	5,  // 2: meridian.store.KeyRecord.pairing:type_name -> meridian.store.Pairing
-	6,  // 3: meridian.store.Pairing.revocations:type_name -> meridian.store.Revocation
-	8,  // 4: meridian.store.Replication.order:type_name -> meridian.store.Order
+	8,  // 1: meridian.store.KeyRecord.replication:type_name -> meridian.store.Replication
+	6,  // 2: meridian.store.KeyRecord.pairing:type_name -> meridian.store.Pairing
+	7,  // 3: meridian.store.Pairing.revocations:type_name -> meridian.store.Revocation
+	9,  // 4: meridian.store.Replication.order:type_name -> meridian.store.Order
 	0,  // 5: meridian.store.Replication.state_before_order:type_name -> meridian.store.KeyState
-	2,  // 6: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
-	6,  // 7: meridian.store.AwaitedKey.revocations:type_name -> meridian.store.Revocation
+	3,  // 6: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
+	7,  // 7: meridian.store.AwaitedKey.revocations:type_name -> meridian.store.Revocation
 	1,  // 8: meridian.store.VersionRecord.rotation_type:type_name -> meridian.store.RotationType
-	50, // 9: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
-	17, // 10: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	20, // 11: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
-	19, // 12: meridian.store.RegionRecord.restores:type_name -> meridian.store.Restore
-	22, // 13: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	25, // 14: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	26, // 15: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	28, // 16: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	28, // 17: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	3,  // 18: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	27, // 19: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	35, // 20: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	36, // 21: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
-	40, // 22: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	46, // 23: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	47, // 24: meridian.store.User.rates:type_name -> meridian.store.Rates
-	38, // 25: meridian.store.User.transfers:type_name -> meridian.store.Transfer
-	46, // 26: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	5,  // 27: meridian.store.User.pairing:type_name -> meridian.store.Pairing
-	38, // 28: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
-	6,  // 29: meridian.store.AccessKey.revocations:type_name -> meridian.store.Revocation
-	41, // 30: meridian.store.AccessKey.trust:type_name -> meridian.store.Trust
-	43, // 31: meridian.store.Issuer.key_set:type_name -> meridian.store.KeySet
-	44, // 32: meridian.store.KeySet.keys:type_name -> meridian.store.IssuerKey
-	49, // 33: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	5,  // 34: meridian.store.NamedPolicy.pairing:type_name -> meridian.store.Pairing
-	51, // 35: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	53, // 9: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	18, // 10: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
+	21, // 11: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
+	20, // 12: meridian.store.RegionRecord.restores:type_name -> meridian.store.Restore
+	23, // 13: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	26, // 14: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	27, // 15: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	29, // 16: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	29, // 17: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	4,  // 18: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	28, // 19: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	36, // 20: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	37, // 21: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
+	41, // 22: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	49, // 23: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	50, // 24: meridian.store.User.rates:type_name -> meridian.store.Rates
+	39, // 25: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	49, // 26: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	6,  // 27: meridian.store.User.pairing:type_name -> meridian.store.Pairing
+	2,  // 28: meridian.store.User.grants:type_name -> meridian.store.Grant
+	39, // 29: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	7,  // 30: meridian.store.AccessKey.revocations:type_name -> meridian.store.Revocation
+	43, // 31: meridian.store.AccessKey.trust:type_name -> meridian.store.Trust
+	42, // 32: meridian.store.AccessKey.created_by:type_name -> meridian.store.Person
+	46, // 33: meridian.store.Issuer.key_set:type_name -> meridian.store.KeySet
+	7,  // 34: meridian.store.LockOut.revocations:type_name -> meridian.store.Revocation
+	47, // 35: meridian.store.KeySet.keys:type_name -> meridian.store.IssuerKey
+	52, // 36: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	6,  // 37: meridian.store.NamedPolicy.pairing:type_name -> meridian.store.Pairing
+	54, // 38: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -4536,8 +4765,8 @@ func file_store_storepb_record_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   48,
+			NumEnums:      5,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -15,8 +15,9 @@
 // session needs to name neither an audience nor a revision. Many clusters share one iss, so a token is always verified
 // with the keys of the issuer that a trust names, and never looked up by its claim.
 //
-// A trust names one issuer and one pattern for the subject. It is not a policy document: with so little to express, the
-// region can reject a pattern that admits strangers, and two regions can merge their revocations.
+// A trust names one issuer, one pattern for the subject, and the claims that a token must have. These three are its
+// identity, and never change. It is not a policy document: with so little to express, the region can reject a trust
+// that admits strangers, and two regions can merge their revocations. Claims are checked only in the exchange.
 //
 // # Revocation
 //
@@ -29,19 +30,21 @@
 //   - Ending a user's sessions stores a time in each trust. A session repeats the time that it saw, so no clocks are
 //     compared.
 //   - A removed issuer leaves a record without keys, which stays forever.
+//   - A lock-out belongs to the issuer, so it also covers later trusts. A lifted one stays stored, and still rejects
+//     the sessions and tokens from before it was made.
 //
 // Ending the sessions also rejects each token whose iat is not in a later second, or is missing, because a thief would
 // otherwise exchange it again. That check does compare clocks: an issuer whose clock is ahead can have a token accepted
 // that is up to a minute older.
 //
-// A restore ends all sessions. The revocation list has the removed trusts, the exceptions and times, and the latest
-// record of each issuer. The restore takes only revocations from it: an issuer keeps the keys that both the backup and
+// A restore ends all sessions. The revocation list has the removed trusts, the exceptions and times, the
+// lock-outs, the grants, and the latest record of each issuer. The restore takes only revocations from it: an issuer keeps the keys that both the backup and
 // the list have, and its URL is polled only if both name the same.
 //
 // # Other regions
 //
 // In a pair, a trust follows with its secret, so a session works in both regions. The regions recognize a trust by its
-// issuer and subject, because a new secret has a new id. So a trust that is removed and added again during a partition
+// issuer, subject and claims, because a new secret has a new id. So a trust that is removed and added again during a partition
 // keeps its exceptions.
 //
 // An issuer has no home. Its removal wins over every other change, and otherwise the later set of keys does. Only the
@@ -49,6 +52,9 @@
 // polls while the first is unreachable, and after a takeover. In a rejoin, the returning region can remove keys of an
 // issuer but cannot add any. An issuer that only it has is kept, and no enabled user trusts that.
 //
-// A user export carries trusts and issuers, but no secret of a trust, so the workload exchanges its token again in the
+// Lock-outs have no home either. Each follows on its own, and merges like the revocation of a user: a lift undoes only
+// the lock-outs that its region has seen, and a returning region's lifts do not count.
+//
+// A user export carries trusts, issuers and lock-outs, but no grant and no secret of a trust, so the workload exchanges its token again in the
 // other region. A session of an unknown trust gets the error of an expired one, which makes current SDKs do that.
 package trust

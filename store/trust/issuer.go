@@ -31,8 +31,10 @@ const (
 // IssuerIDPrefix starts the id of every issuer. Twenty characters of Base32 follow.
 const IssuerIDPrefix = "MRDI"
 
+const issuerIDPattern = IssuerIDPrefix + `[A-Z2-7]{20}`
+
 var (
-	issuerID   = regexp.MustCompile(`^` + IssuerIDPrefix + `[A-Z2-7]{20}$`)
+	issuerID   = regexp.MustCompile(`^` + issuerIDPattern + `$`)
 	issuerName = regexp.MustCompile(`^[\w.-]{1,64}$`)
 )
 
@@ -45,6 +47,7 @@ func CheckIssuer(i *storepb.Issuer) error {
 	isInvalidTime := func(ms int64) bool { return ms < 0 || ms > maxTimeMs }
 	if !IsIssuerID(i.GetId()) || !issuerName.MatchString(i.Name) || proto.Size(i) > maxIssuerBytes ||
 		i.Removed != (set == nil) || len(set.GetKeys()) > MaxKeys || len(i.Audiences) > MaxAudiences ||
+		i.NameClaim != "" && CheckClaimName(i.NameClaim) != nil ||
 		slices.ContainsFunc([]int64{i.CreatedMs, set.GetSetMs(), set.GetFetchedMs()}, isInvalidTime) {
 		return errors.New("an issuer is malformed")
 	}

@@ -37,9 +37,14 @@ func Admits(t *storepb.Trust, subject string) bool {
 	return Match(t.Subject, subject) && !Denies(t, subject)
 }
 
-// IsSame reports whether two trusts are in the same subjects of the same issuer. Either may be nil.
-func IsSame(a, b *storepb.Trust) bool {
-	return a != nil && b != nil && a.IssuerId == b.IssuerId && a.Subject == b.Subject
+// IsWider reports whether wide admits tokens for some of t's subjects that t does not admit, because it has only some of
+// t's claims, or the same claims and more subjects.
+func IsWider(wide, t *storepb.Trust) bool {
+	isExtra := func(claim string) bool { return !slices.Contains(t.Claims, claim) }
+	if wide.IssuerId != t.IssuerId || wide.IsSame(t) || slices.ContainsFunc(wide.Claims, isExtra) {
+		return false
+	}
+	return Match(wide.Subject, t.Subject) || len(wide.Claims) < len(t.Claims) && Overlap(wide.Subject, t.Subject)
 }
 
 // Restrict returns a copy of t that also has the restrictions of other. Either may be nil.
@@ -70,7 +75,8 @@ func Check(t *storepb.Trust) error {
 	seconds := t.GetMaxSessionSeconds()
 	if !IsIssuerID(t.GetIssuerId()) || isInvalid(t.Subject) || seconds == 0 || float64(seconds) > MaxSession.Seconds() ||
 		t.SessionsEndedMs < 0 || t.SessionsEndedMs > maxTimeMs ||
-		len(t.DeniedSubjects) > 2*MaxDeniedSubjects || slices.ContainsFunc(t.DeniedSubjects, isInvalid) {
+		len(t.DeniedSubjects) > 2*MaxDeniedSubjects || slices.ContainsFunc(t.DeniedSubjects, isInvalid) ||
+		checkClaims(t.Claims) != nil {
 		return errors.New("a trust is malformed")
 	}
 	return nil

@@ -34,6 +34,8 @@ func (c *Call) recordGrant(command *storepb.Command) {
 		m = c.appendNamedPolicy(m, b.SetNamedPolicy)
 	case *storepb.Command_SetIssuer:
 		m = appendIssuer(m, b.SetIssuer.Issuer)
+	case *storepb.Command_SetLockOuts:
+		m = appendList(m.Text("IssuerId", b.SetLockOuts.IssuerId), "People", b.SetLockOuts.People)
 	case *storepb.Command_SetUser:
 		if c.Action.TakesRows { // an import; other actions name their one policy or access key in a parameter
 			m = appendImportedUser(m, b.SetUser.User)

@@ -57,13 +57,21 @@ func (c *Call) RefreshCaller(v *store.View) error {
 	return c.checkNotReplayed()
 }
 
-// RequireRoot denies a permission that no policy can grant, unless the caller is the root user.
-func (c *Call) RequireRoot(permission string) error {
-	if c.Identity.IsRoot() {
-		return nil
+// AuthorizeReserved checks a permission that no policy can grant. Root has it, and a session may have it through the
+// grant operate. It calls RefreshCaller first.
+func (c *Call) AuthorizeReserved(v *store.View, permission string) error {
+	if err := c.RefreshCaller(v); err != nil || c.Identity.IsRoot() {
+		return err
+	}
+	holders := "root"
+	if protocol.IsOperatorPermission(permission) {
+		if c.Identity.HasGrant(storepb.Grant_GRANT_OPERATE) {
+			return nil
+		}
+		holders += ", and for the sessions of a user with the grant " + protocol.GrantOperate
 	}
 	c.Denial = &access.Denial{Action: permission, Resource: string(protocol.ResourceRegion), RootOnly: true}
-	return c.errDenied(permission, "the region: this action is reserved for root")
+	return c.errDenied(permission, "the region: this action is reserved for "+holders)
 }
 
 // authorizeNonKey checks all permissions of the action that are not on a key.
@@ -75,7 +83,7 @@ func (c *Call) authorizeNonKey(v *store.View) error {
 		switch permission.Resource {
 		case protocol.ResourceKey:
 		case protocol.ResourceRegion:
-			return c.RequireRoot(permission.Action)
+			return c.AuthorizeReserved(v, permission.Action)
 		default:
 			if err := c.Authorize(v, permission.Action, c.ResourceARN(permission.Resource)); err != nil {
 				return err

@@ -29,6 +29,7 @@ type Call struct {
 	Stream         io.ReadCloser        // if set, replaces Response; the sender closes it
 	Denial         *access.Denial       // the permission that was denied, if any
 	ExchangeDenial string               // why a token was not exchanged for a session, if it was not
+	TriedTrusts    []access.TriedTrust  // the details of ExchangeDenial
 	Record         *audit.PendingRecord // the audit record, which Wipe does not clear
 	Pending        string               // the value of protocol.HeaderPending, if any
 

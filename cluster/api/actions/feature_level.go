@@ -43,17 +43,19 @@ func (c *Call) RequirePairLevel(ctx context.Context, level uint32, isLocal bool)
 	if level <= store.PairLevel {
 		return nil
 	}
-	return c.Read(ctx, func(v *store.View) error {
-		p, err := v.Pair()
-		err = cmp.Or(err, RequireFeatureLevel(v, level))
-		follows := !isLocal && p.Exists() && p.State != storepb.Pair_SURVIVOR
-		if err != nil || !follows || p.PartnerFacts.GetFeatureLevel() >= level {
-			return err
-		}
-		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, fmt.Sprintf(
-			"this needs feature level %d, which the partner %s has not reported; upgrade that region first",
-			level, p.Partner,
-		))
-		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
-	})
+	return c.Read(ctx, func(v *store.View) error { return c.RequirePairLevelIn(v, level, isLocal) })
+}
+
+// RequirePairLevelIn is like RequirePairLevel for a caller that has a view, and a level above store.PairLevel.
+func (c *Call) RequirePairLevelIn(v *store.View, level uint32, isLocal bool) error {
+	p, err := v.Pair()
+	err = cmp.Or(err, RequireFeatureLevel(v, level))
+	follows := !isLocal && p.Exists() && p.State != storepb.Pair_SURVIVOR
+	if err != nil || !follows || p.PartnerFacts.GetFeatureLevel() >= level {
+		return err
+	}
+	e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, fmt.Sprintf(
+		"this needs feature level %d, which the partner %s has not reported; upgrade that region first", level, p.Partner,
+	))
+	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 }

@@ -157,7 +157,11 @@ func (c *Client) callRegion(ctx context.Context, call *apiCall, opts callOptions
 	if c.cfg.Workload != nil {
 		return c.callWithSession(ctx, call, opts, out)
 	}
-	return c.callEndpoints(ctx, call.signedWith(c.cfg.accessKey()), opts, out)
+	signer, err := c.cfg.signer()
+	if err != nil {
+		return Response{}, err
+	}
+	return c.callEndpoints(ctx, call.signedWith(signer), opts, out)
 }
 
 // callEndpoints tries one endpoint after another, starting with the current one, until each has failed, or an attempt

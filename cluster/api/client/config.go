@@ -35,8 +35,8 @@ const (
 	V1SHA256
 )
 
-// Config names a region's endpoints and the access key that signs requests. It needs Endpoints, and either
-// AccessKeyID and Secret or Workload.
+// Config names a region's endpoints and the access key that signs requests. It needs Endpoints, and one of
+// AccessKeyID and Secret, Workload, or Session.
 type Config struct {
 	// Endpoints lists nodes of one region, as https://HOST:PORT or http://HOST:PORT. A call tries them in order,
 	// starting with the endpoint that responded last, and passes over a silent one: see [Client.Call].
@@ -47,6 +47,9 @@ type Config struct {
 	// Workload, unless nil, takes the place of the access key: the client exchanges the workload's token for sessions.
 	// The endpoints must use TLS.
 	Workload *Workload
+	// Session, unless nil, takes the place of the access key: it returns the session that signs a call. The client
+	// calls it for each call, and concurrently.
+	Session func() (Session, error)
 	// CA holds PEM certificates to trust in addition to the system's root CAs.
 	CA []byte
 	// OnlyCA makes the client trust the certificates in CA and not the system's.
@@ -129,10 +132,13 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Workload != nil {
 		problems = append(problems, cfg.checkWorkload())
 	}
-	if cfg.Workload == nil && cfg.AccessKeyID == "" {
+	if cfg.Session != nil && (cfg.Workload != nil || cfg.AccessKeyID != "") {
+		problems = append(problems, errors.New("client: a session cannot be used with an access key or a workload"))
+	}
+	if !cfg.UsesSessions() && cfg.AccessKeyID == "" {
 		problems = append(problems, errors.New("client: no access key id"))
 	}
-	if cfg.Workload == nil && len(cfg.Secret) == 0 {
+	if !cfg.UsesSessions() && len(cfg.Secret) == 0 {
 		problems = append(problems, errors.New("client: no access key secret"))
 	}
 	if cfg.Signature > V1SHA256 {

@@ -17,6 +17,7 @@ import (
 //
 //   - MERIDIAN_ENDPOINT, which is required;
 //   - ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or else the variables of [WorkloadFromEnv];
+//   - ALIBABA_CLOUD_SECURITY_TOKEN, if that access key is a session's;
 //   - MERIDIAN_CA, with PEM certificates in Base64, and MERIDIAN_CA_FILE;
 //   - MERIDIAN_PAIR and MERIDIAN_PARTNER_ENDPOINT, with which the client fails over to a paired region.
 //
@@ -40,6 +41,12 @@ func ConfigFromEnv() (Config, error) {
 	if cfg.Workload == nil && err == nil {
 		cfg.AccessKeyID = required(envID)
 		cfg.Secret = crypto.Secret(required(envSecret))
+	}
+	if strings.HasPrefix(cfg.AccessKeyID, protocol.SessionKeyPrefix) {
+		s := Session{AccessKeyID: cfg.AccessKeyID, Secret: cfg.Secret, Token: required(protocol.EnvSecurityToken)}
+		cfg.Session = func() (Session, error) { return s, nil }
+		cfg.AccessKeyID = ""
+		cfg.Secret = nil
 	}
 	cfg.CA, err = caFromEnv()
 	problems = append(problems, err)

@@ -238,7 +238,7 @@ func (s *signedRequest) newHTTPRequest(ctx context.Context) (*http.Request, erro
 
 // Explain signs a request as Call would, but returns it as text instead of sending it. The text shows the HTTP request
 // for the current endpoint and the string to sign. It contains all parameters, including any plaintext, but not the
-// secret. With [Config.Workload], placeholders stand for the session.
+// secret. With [Config.Workload] or [Config.Session], placeholders stand for the session.
 func (c *Client) Explain(action string, params map[string]string) (string, error) {
 	return c.explain(&apiCall{action: action, version: c.cfg.Version, params: params})
 }
@@ -263,7 +263,7 @@ func (c *Client) ExplainRows(action string, params map[string]string) (string, e
 // the canonical request, if there is one, and the string to sign.
 func (c *Client) explain(call *apiCall) (string, error) {
 	signer := c.cfg.accessKey()
-	if c.cfg.Workload != nil {
+	if c.cfg.UsesSessions() {
 		signer = &credentials{"{AccessKeyId of the session}", crypto.Secret("{AccessKeySecret}"), "{SecurityToken}"}
 	}
 	s := c.sign(c.endpoints[c.current.Load()].url, call.signedWith(signer))

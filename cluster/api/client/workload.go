@@ -24,14 +24,26 @@ import (
 type Workload struct {
 	// RoleARN names the user, as acs:ram::ACCOUNT:role/NAME. It is required.
 	RoleARN string
-	// TokenFile holds the token. The client reads it for each exchange, so it may be replaced. It is required.
+	// TokenFile holds the token. The client reads it for each exchange, so it may be replaced.
 	TokenFile string
+	// Token takes the place of TokenFile, for a token that is never replaced.
+	Token string
 	// ProviderARN, unless empty, names the issuer, as acs:ram::ACCOUNT:oidc-provider/NAME.
 	ProviderARN string
 	// SessionName appears in the audit log. The default is "meridian".
 	SessionName string
 	// Duration is how long a session should last. The default is one hour. The user's trust may allow less.
 	Duration time.Duration
+	// Cache, unless nil, keeps the sessions beyond the life of the client.
+	Cache SessionCache
+}
+
+// SessionCache keeps a workload's session for later clients, which may run after the token has expired. A client
+// replaces a cached session that the region rejects. Both methods get the workload's current token, and must not keep it.
+type SessionCache interface {
+	// Load returns an unexpired session of the token's workload, or false.
+	Load(token []byte) (Session, bool)
+	Save(token []byte, s Session)
 }
 
 // WorkloadFromEnv returns the workload in ALIBABA_CLOUD_ROLE_ARN and ALIBABA_CLOUD_OIDC_TOKEN_FILE, with the optional
@@ -67,7 +79,7 @@ func (cfg *Config) checkWorkload() error {
 	if _, ok := protocol.ParseRoleARN(cfg.Workload.RoleARN); !ok {
 		problems = append(problems, fmt.Errorf("client: role %q: must be acs:ram::ACCOUNT:role/USER", cfg.Workload.RoleARN))
 	}
-	if cfg.Workload.TokenFile == "" || isToken(cfg.Workload.TokenFile) {
+	if cfg.Workload.TokenFile+cfg.Workload.Token == "" || isToken(cfg.Workload.TokenFile) {
 		problems = append(problems, errors.New("client: no token file"))
 	}
 	if cfg.AccessKeyID != "" || len(cfg.Secret) > 0 {
@@ -92,11 +104,18 @@ type session struct {
 	renewAt, expires time.Time
 }
 
+// useSession makes s the current session.
+func (c *Client) useSession(s Session, now time.Time) *session {
+	current := &session{credentials: s.credentials(), renewAt: now.Add(s.Expires.Sub(now) / 5 * 4), expires: s.Expires}
+	c.session.Store(current)
+	return current
+}
+
 // callWithSession sends a call with the current session. A region applies nothing of a call whose session has ended, so
 // even a write can be sent again.
 func (c *Client) callWithSession(ctx context.Context, call *apiCall, opts callOptions, out any) (Response, error) {
 	for isRetry := false; ; isRetry = true {
-		s, resp, err := c.currentSession(ctx, opts)
+		s, resp, err := c.currentSession(ctx, opts, !isRetry)
 		if err != nil {
 			return resp, err
 		}
@@ -114,7 +133,8 @@ func (c *Client) callWithSession(ctx context.Context, call *apiCall, opts callOp
 // currentSession returns a session that has not expired, or the response and the error of a failed exchange. One call at
 // a time exchanges the token. The others wait for it only if they have no session. If the exchange loses a
 // race to another region, those that may fail over share its error, so that they do not wait for the region in turn.
-func (c *Client) currentSession(ctx context.Context, opts callOptions) (*session, Response, error) {
+// Unless mayLoad is set, it ignores the workload's cache.
+func (c *Client) currentSession(ctx context.Context, opts callOptions, mayLoad bool) (*session, Response, error) {
 	now := c.cfg.Now()
 	if s := c.session.Load(); s != nil && now.Before(s.expires) {
 		postponed := *s
@@ -143,20 +163,41 @@ func (c *Client) currentSession(ctx context.Context, opts callOptions) (*session
 	if s := c.session.Load(); s != nil && c.cfg.Now().Before(s.expires) {
 		return s, Response{}, nil
 	}
+	if w := c.cfg.Workload; w.Cache != nil && mayLoad {
+		token, err := w.readToken()
+		if err != nil {
+			return nil, Response{}, err
+		}
+		defer clear(token)
+		if cached, ok := w.Cache.Load(token); ok && len(cached.Secret) >= minFIPSSecretBytes {
+			return c.useSession(cached, c.cfg.Now()), Response{}, nil
+		}
+	}
 	return c.exchange(ctx, opts)
+}
+
+func (w *Workload) readToken() ([]byte, error) {
+	if w.Token != "" {
+		return []byte(w.Token), nil
+	}
+	token, err := textfile.ReadFile(w.TokenFile, maxTokenFileBytes)
+	if err != nil {
+		return nil, fmt.Errorf("reading the workload's token: %w", err)
+	}
+	if len(bytes.TrimSpace(token)) == 0 {
+		return nil, fmt.Errorf("reading the workload's token: the file %s is empty", w.TokenFile)
+	}
+	return token, nil
 }
 
 // exchange gets a new session, and makes it the current one.
 func (c *Client) exchange(ctx context.Context, opts callOptions) (*session, Response, error) {
 	w := c.cfg.Workload
-	token, err := textfile.ReadFile(w.TokenFile, maxTokenFileBytes)
+	token, err := w.readToken()
 	if err != nil {
-		return nil, Response{}, fmt.Errorf("reading the workload's token: %w", err)
+		return nil, Response{}, err
 	}
 	defer clear(token)
-	if len(bytes.TrimSpace(token)) == 0 {
-		return nil, Response{}, fmt.Errorf("reading the workload's token: the file %s is empty", w.TokenFile)
-	}
 	params := map[string]string{
 		"RoleArn":         w.RoleARN,
 		"OIDCProviderArn": w.ProviderARN,
@@ -185,11 +226,9 @@ func (c *Client) exchange(ctx context.Context, opts callOptions) (*session, Resp
 	if err != nil {
 		return nil, resp, err
 	}
-	s := &session{
-		credentials: credentials{got.AccessKeyId, crypto.Secret(got.AccessKeySecret), got.SecurityToken},
-		renewAt:     now.Add(got.Expiration.Sub(now) / 5 * 4),
-		expires:     got.Expiration,
+	s := Session{got.AccessKeyId, crypto.Secret(got.AccessKeySecret), got.SecurityToken, got.Expiration}
+	if w.Cache != nil {
+		w.Cache.Save(token, s)
 	}
-	c.session.Store(s)
-	return s, resp, nil
+	return c.useSession(s, now), resp, nil
 }

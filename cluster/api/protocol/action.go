@@ -60,7 +60,7 @@ const (
 	ResourcePolicy   Resource = "acs:ram:*:ACCOUNT:policy/POLICYNAME"
 
 	// ResourceRegion marks a permission that only the root user has. No policy can grant it, because the action gives
-	// access to all keys or cannot be undone.
+	// access to all keys or cannot be undone. See also [IsOperatorPermission].
 	ResourceRegion Resource = "the region"
 )
 

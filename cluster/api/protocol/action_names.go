@@ -168,6 +168,12 @@ const (
 	ActionRemoveUserTrust = "RemoveUserTrust"
 	ActionListUserTrusts  = "ListUserTrusts"
 	ActionEndUserSessions = "EndUserSessions"
+
+	ActionSetUserGrant           = "SetUserGrant"
+	ActionLockOutPeople          = "LockOutPeople"
+	ActionUnlockPeople           = "UnlockPeople"
+	ActionListLockOuts           = "ListLockOuts"
+	ActionListCreatedCredentials = "ListCreatedCredentials"
 )
 
 // The parameters of CheckPermissions, in addition to those of the write that it checks.

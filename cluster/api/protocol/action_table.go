@@ -335,6 +335,12 @@ var meridianActions = []Action{
 	{Name: ActionRemoveUserTrust, Kind: KindWrite, Permissions: []Permission{{"ram:DeleteAccessKey", ResourceUser}}},
 	{Name: ActionListUserTrusts, Kind: KindRead, Permissions: []Permission{{"ram:ListAccessKeys", ResourceUser}}},
 	{Name: ActionEndUserSessions, Kind: KindWrite, Permissions: []Permission{{"ram:UpdateAccessKey", ResourceUser}}},
+	{Name: ActionSetUserGrant, Kind: KindWrite, Permissions: []Permission{{"meridian:SetUserGrant", ResourceRegion}}},
+	// A lock-out only revokes, so a caller who may end the sessions of all users may make one.
+	{Name: ActionLockOutPeople, Kind: KindWrite, Permissions: []Permission{{"ram:UpdateAccessKey", ResourceUsers}}},
+	{Name: ActionUnlockPeople, Kind: KindWrite, Permissions: []Permission{{"meridian:UnlockPeople", ResourceRegion}}},
+	{Name: ActionListLockOuts, Kind: KindRead, Permissions: []Permission{{"ram:ListUsers", ResourceUsers}}},
+	{Name: ActionListCreatedCredentials, Kind: KindRead, Permissions: []Permission{{"ram:ListAccessKeys", ResourceUsers}}},
 	// It shares an existing permission, so that policies which cover random values cover this action too.
 	{Name: ActionGenerateRandom, Kind: KindCrypto, Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}}},
 	{Name: ActionGenerateMac, Kind: KindCrypto, Permissions: []Permission{{"kms:GenerateMac", ResourceKey}}},

@@ -109,10 +109,11 @@ type PairCounts struct {
 	Users    int `json:"users"`
 	Policies int `json:"policies"`
 	Issuers  int `json:"issuers,omitempty"`
+	LockOuts int `json:"lock_outs,omitempty"`
 }
 
 // Total returns the sum of the counts.
-func (c PairCounts) Total() int { return c.Keys + c.Users + c.Policies + c.Issuers }
+func (c PairCounts) Total() int { return c.Keys + c.Users + c.Policies + c.Issuers + c.LockOuts }
 
 // PairBacklog is what one region of a pair lacks.
 type PairBacklog struct {
@@ -140,9 +141,10 @@ const (
 	PairPolicy    PairObjectKind = "policy"
 	PairAccessKey PairObjectKind = "access key"
 	PairIssuer    PairObjectKind = "issuer"
+	PairLockOut   PairObjectKind = "lock-out"
 )
 
-// PairObject names a key, an access key or an issuer by its id, or a user or a policy by its name. A user that the
+// PairObject names a key, an access key, an issuer or a lock-out by its id, or a user or a policy by its name. A user that the
 // reporting region does not have is named by its id.
 type PairObject struct {
 	Kind PairObjectKind `json:"kind"`

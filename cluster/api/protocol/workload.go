@@ -23,6 +23,26 @@ const (
 	EnvSessionName = "ALIBABA_CLOUD_ROLE_SESSION_NAME"
 )
 
+// EnvSecurityToken accompanies the access key of a session in the environment.
+const EnvSecurityToken = "ALIBABA_CLOUD_SECURITY_TOKEN"
+
+// The grants that root can give to the sessions of a user.
+const (
+	// GrantOperate gives the permissions of [IsOperatorPermission].
+	GrantOperate = "operate"
+	// GrantAdminister lets sessions create the access keys and trusts that the user's policies allow.
+	GrantAdminister = "administer"
+)
+
+// PermissionForceRotation is needed for the parameter Force of CreateKeyVersion. No policy can grant it.
+const PermissionForceRotation = "meridian:ForceRotation"
+
+// IsOperatorPermission reports whether GrantOperate gives a permission that only root has otherwise. A takeover lists
+// the deleted keys, in order to warn of them.
+func IsOperatorPermission(name string) bool {
+	return name == PermissionForceRotation || name == "meridian:TakeOverRegion" || name == "meridian:ListDeletedKeys"
+}
+
 // RoleARN returns the ARN by which a workload names a user.
 func RoleARN(account, user string) string { return "acs:ram::" + account + ":role/" + user }
 

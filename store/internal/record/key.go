@@ -87,6 +87,9 @@ func NamedPolicyKey(name string) []byte { return []byte("policy/" + name) }
 // IssuerKey returns the key of an issuer in the Region bucket.
 func IssuerKey(id string) []byte { return []byte("issuer/" + id) }
 
+// LockOutKey returns the key of a lock-out in the Region bucket. Its id starts with that of its issuer.
+func LockOutKey(id string) []byte { return []byte("lock-out/" + id) }
+
 // DeletedUserKey is the key of a user's tombstone in Region.
 func DeletedUserKey(originalID string) []byte { return []byte("deleted-user/" + originalID) }
 

@@ -59,7 +59,7 @@ var searchAuditTrailAction = actions.Action{
 		},
 		{Name: actions.ParamIssuer, Max: 64, Note: "the name of the issuer of a workload's session"},
 		{Name: actions.ParamSubject, Max: trust.MaxSubjectBytes, Note: "the whole subject of a session; * is not allowed"},
-		{Name: "Session", Max: 64, Note: "the name of a session"},
+		{Name: "Session", Max: trust.MaxNameBytes, Note: "the name of a session"},
 		{Name: "ActionName", Max: 2048, Note: "comma-separated actions or permissions"},
 		{Name: "Request", Max: 64, Note: "request id"},
 		actions.ContextParam,

@@ -24,7 +24,7 @@ const maxVersions = 50
 
 var forceParam = actions.ParamSpec{
 	Name: "Force", Type: actions.TypeBoolean, Default: "false",
-	Note: "Meridian's own, and only for root: ignore limits.version_interval",
+	Note: "Meridian's own, and only for root and the grant operate: ignore limits.version_interval",
 }
 
 var createKeyVersionAction = actions.Action{
@@ -43,8 +43,8 @@ var createKeyVersionAction = actions.Action{
 		}),
 	Handle: handleCreateKeyVersion,
 	Authorize: func(ctx context.Context, c *actions.Call) error {
-		if isForced(c) {
-			return c.RequireRoot(permissionForceRotation)
+		if err := authorizeForce(ctx, c); err != nil {
+			return err
 		}
 		return c.ReadKey(ctx, func(*store.View, *store.Key) error { return nil })
 	},
@@ -54,10 +54,8 @@ var createKeyVersionAction = actions.Action{
 // under the new version before every serving node can decrypt with it. The first command adds the version and is
 // acknowledged once all serving nodes have it. The second makes the version primary.
 func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
-	if isForced(c) {
-		if err := c.RequireRoot(permissionForceRotation); err != nil {
-			return err
-		}
+	if err := authorizeForce(ctx, c); err != nil {
+		return err
 	}
 	k, recordsType, err := findKeyToRotate(ctx, c)
 	if err != nil {
@@ -112,8 +110,12 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	return nil
 }
 
-// permissionForceRotation names the parameter Force in a denial. No policy can grant it.
-const permissionForceRotation = "meridian:ForceRotation"
+func authorizeForce(ctx context.Context, c *actions.Call) error {
+	if !isForced(c) {
+		return nil
+	}
+	return c.WithAuthView(ctx, func(v *store.View) error { return c.AuthorizeReserved(v, protocol.PermissionForceRotation) })
+}
 
 func isForced(c *actions.Call) bool { return actions.IsTrue(c.Param(forceParam.Name)) }
 

@@ -1,6 +1,7 @@
 package ram
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -39,7 +40,7 @@ var createAccessKeyAction = actions.Action{
 
 // createAccessKey adds a new access key to the command, and writes it with its secret to the response. A caller whose
 // own access key expires cannot create one that outlasts it.
-func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err error) {
+func createAccessKey(c *actions.Call, v *store.View, set *storepb.SetUser) (err error) {
 	id, secret := access.NewAccessKey()
 	defer secret.Wipe()
 	k := &storepb.AccessKey{
@@ -49,7 +50,7 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	if err := checkAccessKeyCreator(c); err != nil {
 		return err
 	}
-	if err := addAccessKey(set.User, k); err != nil {
+	if err := cmp.Or(setCreator(c, v, set.User, k), addAccessKey(set.User, k)); err != nil {
 		return err
 	}
 	k.Wrapped, err = c.Config().Backend.Wrap(crypto.AccessKeyBinding(c.Config().RegionID, set.User.Id, id), secret)
@@ -59,6 +60,15 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	c.Response.Text("AccessKeySecret", wire.UnsafeString(secret))
 	c.Response.End()
 	return err
+}
+
+// setCreator records the person behind the caller, if any, in a new access key or trust of u.
+func setCreator(c *actions.Call, v *store.View, u *storepb.User, k *storepb.AccessKey) error {
+	k.CreatedBy = c.Identity.Person
+	if k.CreatedBy == nil {
+		return nil
+	}
+	return requireSignInLevel(c, v, u)
 }
 
 // accessKeyExpiry returns when the requested access key expires, in Unix milliseconds, or 0 if it is permanent.
@@ -71,9 +81,12 @@ func accessKeyExpiry(c *actions.Call) int64 {
 
 // checkAccessKeyCreator rejects a caller whose own credentials the requested access key would outlast.
 func checkAccessKeyCreator(c *actions.Call) error {
+	if c.Identity.HasGrant(storepb.Grant_GRANT_ADMINISTER) {
+		return nil
+	}
 	if c.Identity.Session != nil {
 		return wire.Invalid(actions.ParamUserName,
-			"a session cannot create an access key, which would survive its revocation")
+			"a session cannot create an access key, which would survive its revocation"+unlessGranted)
 	}
 	expiry := accessKeyExpiry(c)
 	callerExpiry := c.Identity.Expires

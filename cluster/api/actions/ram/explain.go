@@ -46,6 +46,9 @@ var explainRefusalAction = actions.Action{
 		{Path: "Action", Type: "string", Note: "empty if the action does not exist"},
 		{Path: "RefusedWith", Type: "string", Note: "the error code"},
 		{Path: "ExchangeDenial", Type: "string", Note: "only for a workload's token that was not exchanged: the reason"},
+		{Path: "TriedTrusts.TriedTrust[].Trust", Type: "string", Note: "only then: each trust of the user, with its claims"},
+		{Path: "TriedTrusts.TriedTrust[].IssuerName", Type: "string"},
+		{Path: "TriedTrusts.TriedTrust[].Reason", Type: "string"},
 	}, nestFields("Permission", []actions.ResponseField{
 		{Path: "Action", Type: "string", Note: "only if a permission was missing"},
 		{Path: "Resource", Type: "string", Note: "the resource that was evaluated; for an alias, the key that it points to"},
@@ -103,6 +106,11 @@ func writeRejection(ctx context.Context, c *actions.Call, node string, r *access
 	resp.Text("RefusedWith", r.Code)
 	if r.Exchange != "" {
 		resp.Text("ExchangeDenial", r.Exchange)
+		actions.WriteList(c, "TriedTrusts", "TriedTrust", r.Tried, func(t access.TriedTrust) {
+			resp.Text("Trust", t.Trust)
+			resp.Text("IssuerName", t.Issuer)
+			resp.Text("Reason", t.Reason)
+		})
 	}
 	if r.Denial == nil {
 		return nil

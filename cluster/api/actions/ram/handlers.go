@@ -3,6 +3,7 @@ package ram
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
@@ -55,6 +56,20 @@ func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Co
 			return c.Read(ctx, func(v *store.View) error { return respond(c, v) })
 		})
 	}
+}
+
+// requireSignInLevel rejects a change of u that needs store.SignInLevel, unless this region and any partner that gets the
+// user have that. u may be nil.
+func requireSignInLevel(c *actions.Call, v *store.View, u *storepb.User) error {
+	return c.RequirePairLevelIn(v, store.SignInLevel, u.GetPairing().GetLocal())
+}
+
+// stringsParam decodes a parameter that is a JSON array of strings.
+func stringsParam(c *actions.Call, name string) (items []string, _ error) {
+	if json.Unmarshal([]byte(c.Param(name)), &items) != nil || len(items) == 0 {
+		return nil, wire.Invalid(name, "it must be a JSON array with at least one string")
+	}
+	return items, nil
 }
 
 func maxItems(c *actions.Call) int { return int(c.IntParam("MaxItems")) }

@@ -1,6 +1,7 @@
 package ram
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -18,10 +19,11 @@ import (
 )
 
 const (
-	paramKeys     = "Keys"
-	paramKeysURL  = "KeysUrl"
-	paramDiscover = "Discover"
-	paramCA       = "CA"
+	paramKeys      = "Keys"
+	paramKeysURL   = "KeysUrl"
+	paramDiscover  = "Discover"
+	paramCA        = "CA"
+	paramNameClaim = "NameClaim"
 
 	// MaxKeysBytes limits an uploaded JSON Web Key Set.
 	MaxKeysBytes = 32 << 10
@@ -49,6 +51,7 @@ var (
 		{Path: "IssuerName", Type: "string"},
 		{Path: "IssuerUrl", Type: "string"},
 		{Path: "Audiences.Audience[]", Type: "string"},
+		{Path: paramNameClaim, Type: "string"},
 		{Path: "KeyIds.KeyId[]", Type: "string"},
 		{Path: "KeysUrl", Type: "string", Note: "the URL that is polled; empty if the keys were uploaded"},
 		{Path: "KeysDate", Type: "timestamp", Note: "when the keys were last set, or changed by a poll"},
@@ -67,6 +70,10 @@ var createIssuerAction = actions.Action{
 		{Name: "IssuerName", Required: true, Max: issuerParam.Max, Punctuation: issuerParam.Punctuation},
 		{Name: "IssuerUrl", Required: true, Max: maxURLChars, Note: "the claim iss of its tokens"},
 		{Name: "Audiences", Required: true, Max: 1024, Note: "comma-separated; a token's claim aud must have one of them"},
+		{
+			Name: paramNameClaim, Max: trust.MaxClaimNameBytes,
+			Note: "the claim that names each session, in place of RoleSessionName; email counts only with email_verified",
+		},
 	}, keySourceParams...),
 	ResponseFields: changedIssuerFields,
 	Errors: []string{
@@ -81,6 +88,7 @@ func handleCreateIssuer(ctx context.Context, c *actions.Call) error {
 		Name:      c.Param("IssuerName"),
 		Url:       c.Param("IssuerUrl"),
 		Audiences: strings.Split(c.Param("Audiences"), ","),
+		NameClaim: c.Param(paramNameClaim),
 		CreatedMs: c.Arrived.UnixMilli(),
 	}
 	if err := checkNewIssuer(issuer); err != nil {
@@ -97,8 +105,16 @@ func handleCreateIssuer(ctx context.Context, c *actions.Call) error {
 			return nil, wire.NewError(protocol.CodeEntityAlreadyExistsIssuer, issuer.Name)
 		}
 		writeIssuer(c, issuer, skipped)
-		return setIssuerCommand(issuer), err
+		return setIssuerCommand(issuer), cmp.Or(err, requireIssuerLevel(c, v, issuer))
 	})
+}
+
+// requireIssuerLevel rejects a new issuer that this region or its partner could not store.
+func requireIssuerLevel(c *actions.Call, v *store.View, issuer *storepb.Issuer) error {
+	if issuer.NameClaim == "" {
+		return nil
+	}
+	return c.RequirePairLevelIn(v, store.SignInLevel, false)
 }
 
 // kubernetesAudience starts the audience of the tokens that a cluster gives to every pod by default.
@@ -108,6 +124,9 @@ func checkNewIssuer(issuer *storepb.Issuer) error {
 	isBlank := func(text string) bool { return text == "" || strings.ContainsAny(text, " \t\r\n") }
 	isDefault := func(audience string) bool {
 		return audience == issuer.Url || strings.HasPrefix(audience, kubernetesAudience)
+	}
+	if err := trust.CheckClaimName(issuer.NameClaim); issuer.NameClaim != "" && err != nil {
+		return wire.Invalid(paramNameClaim, err.Error())
 	}
 	switch {
 	case trust.IsIssuerID(issuer.Name):
@@ -251,17 +270,27 @@ func handleDeleteIssuer(ctx context.Context, c *actions.Call) error {
 }
 
 var listIssuersAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionListIssuers,
-	Summary:        "Lists the issuers, sorted by name.",
-	ResponseFields: nestFields("Issuers.Issuer[]", issuerFields),
-	Handle:         scanHandler(listIssuers),
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionListIssuers,
+	Summary: "Lists the issuers, sorted by name.",
+	ResponseFields: nestFields("Issuers.Issuer[]", issuerFields, actions.ResponseField{
+		Path: "UnsafeUsers.UserName[]", Type: "string", Note: "the users with a trust that admits strangers through it",
+	}),
+	Handle: scanHandler(listIssuers),
 }
 
 func listIssuers(c *actions.Call, v *store.View) error {
 	all, err := v.Issuers()
-	actions.WriteList(c, "Issuers", "Issuer", all, func(issuer *storepb.Issuer) { writeIssuerFields(c, issuer) })
-	return err
+	unsafe, errUnsafe := v.UnsafeTrusts()
+	users := map[string][]string{}
+	for _, t := range unsafe {
+		users[t.IssuerId] = append(users[t.IssuerId], t.User)
+	}
+	actions.WriteList(c, "Issuers", "Issuer", all, func(issuer *storepb.Issuer) {
+		writeIssuerFields(c, issuer)
+		c.WriteStrings("UnsafeUsers", actions.ParamUserName, slices.Compact(users[issuer.Id]))
+	})
+	return cmp.Or(err, errUnsafe)
 }
 
 func writeIssuer(c *actions.Call, issuer *storepb.Issuer, skippedKeys []string) {
@@ -277,6 +306,7 @@ func writeIssuerFields(c *actions.Call, issuer *storepb.Issuer) {
 	c.Response.Text("IssuerName", issuer.Name)
 	c.Response.Text("IssuerUrl", issuer.Url)
 	c.WriteStrings("Audiences", "Audience", issuer.Audiences)
+	c.Response.Text(paramNameClaim, issuer.NameClaim)
 	c.WriteStrings("KeyIds", "KeyId", set.KeyIDs())
 	c.Response.Text(paramKeysURL, set.Url)
 	c.Response.Time("KeysDate", time.UnixMilli(max(set.SetMs, set.FetchedMs)))

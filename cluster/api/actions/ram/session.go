@@ -3,12 +3,14 @@ package ram
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
 	"meridian/cluster/oidc"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -25,7 +27,7 @@ var assumeRoleWithOIDCAction = actions.Action{
 		{Name: "RoleArn", Required: true, Max: 256, Note: "acs:ram::ACCOUNT:role/USERNAME; the account is not checked"},
 		{Name: "OIDCProviderArn", Max: 256, Note: "acs:ram::ACCOUNT:oidc-provider/ISSUER; default: any trusted issuer"},
 		{Name: "OIDCToken", Required: true, Note: "a JSON Web Token of at most " + actions.Decimal(oidc.MaxTokenBytes) + " bytes"},
-		{Name: "RoleSessionName", Required: true, Max: 64, Punctuation: "._-@+=,", Note: "for the audit log"},
+		{Name: "RoleSessionName", Required: true, Max: 64, Punctuation: "._-@+=,", Note: "for the audit log; an issuer's NameClaim replaces it"},
 		{
 			Name:    paramDuration,
 			Type:    actions.TypeInteger,
@@ -143,6 +145,10 @@ func denyExchange(
 	c *actions.Call, r *access.ExchangeRequest, denial *access.ExchangeDenial, hasCurrentKeys bool,
 ) error {
 	c.ExchangeDenial = actions.Excerpt("user " + r.User + ": " + denial.Error())
+	c.TriedTrusts = denial.Tried
+	for i, t := range denial.Tried { // anybody can make a node remember these
+		c.TriedTrusts[i].Reason = shorten(t.Reason)
+	}
 	c.Record.AddParam("ClaimedSubject", r.Token.Subject)
 	failure := wire.NewError(protocol.CodeExchangeDenied, r.User)
 	switch {
@@ -159,6 +165,11 @@ func denyExchange(
 	}
 	failure.Recommend = "A caller with permission to read policies can see why: meridian explain " + c.RequestID
 	return failure
+}
+
+func shorten(text string) string {
+	const maxBytes = 200
+	return strings.Clone(audit.Truncate(text, maxBytes))
 }
 
 func writeSession(c *actions.Call, id *access.Identity, token *oidc.Token) {

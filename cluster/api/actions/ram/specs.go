@@ -81,6 +81,7 @@ var (
 		{Path: "AsymmetricRate", Type: "integer"},
 		{Path: "KeyMakingRate", Type: "integer"},
 		{Path: "WriteRate", Type: "integer"},
+		{Path: "Grants.Grant[]", Type: "string", Note: extensionNote + "; only if the user has any. See SetUserGrant"},
 		{Path: "OriginalUserId", Type: "string", Note: extensionNote + ": the id in the region that created the user"},
 		{
 			Path: "ImportedFrom",

@@ -18,14 +18,20 @@ import (
 
 var (
 	subjectParam = actions.ParamSpec{
-		Name: actions.ParamSubject, Required: true, Max: trust.MaxSubjectBytes,
-		Note: "the claim sub of the tokens; * stands for any text",
+		Name: actions.ParamSubject, Max: trust.MaxSubjectBytes,
+		Note: "the claim sub of the tokens; * stands for any text. Send either Subject or Claims",
+	}
+	claimsParam = actions.ParamSpec{
+		Name: "Claims", Type: actions.TypeJSON, Max: 8 << 10,
+		Note: `an array such as ["groups=admins"]: the claims that a token must have. Give a subject as "sub=SUBJECT"`,
 	}
 	trustFields = []actions.ResponseField{
 		{Path: "TrustId", Type: "string"},
 		{Path: "IssuerId", Type: "string"},
 		{Path: "IssuerName", Type: "string"},
 		{Path: "Subject", Type: "string"},
+		{Path: "Claims.Claim[]", Type: "string", Note: "as NAME=VALUE"},
+		{Path: "Unsafe", Type: "boolean", Note: "the trust names no owner, although anybody can get a token from its issuer"},
 		{Path: "DeniedSubjects.Subject[]", Type: "string", Note: "exceptions that RemoveUserTrust has made"},
 		{
 			Path: "Status", Type: "string",
@@ -37,6 +43,37 @@ var (
 		{Path: "OtherRegions.RegionId[]", Type: "string", Note: "the regions that it was exported to or imported from"},
 	}
 )
+
+// requestedTrust returns the subject and the claims of the request. The two parameters exclude each other, because an
+// earlier release would ignore Claims, and would apply the request to the wider trust in Subject.
+func requestedTrust(c *actions.Call) (*storepb.Trust, error) {
+	subject := c.Param(actions.ParamSubject)
+	switch hasClaims := c.Param(claimsParam.Name) != ""; {
+	case hasClaims && subject != "":
+		return nil, wire.Invalid(actions.ParamSubject, "it cannot be sent with Claims: add sub=SUBJECT to those instead")
+	case !hasClaims && subject == "":
+		return nil, wire.Missing(actions.ParamSubject)
+	case !hasClaims:
+		if err := trust.CheckSyntax(subject); err != nil {
+			return nil, wire.Invalid(actions.ParamSubject, err.Error())
+		}
+		return &storepb.Trust{Subject: subject}, nil
+	}
+	claims, err := stringsParam(c, claimsParam.Name)
+	if err != nil {
+		return nil, err
+	}
+	t, err := trust.Parse(claims)
+	if err != nil {
+		return nil, wire.Invalid(claimsParam.Name, err.Error())
+	}
+	return t, nil
+}
+
+// widerTrusts returns the trusts of u that are in force and admit more than t, for some of its subjects.
+func widerTrusts(u *storepb.User, t *storepb.Trust) []*storepb.AccessKey {
+	return slices.DeleteFunc(activeTrusts(u), func(k *storepb.AccessKey) bool { return !trust.IsWider(k.Trust, t) })
+}
 
 // activeTrusts returns the trusts of a user that were not removed.
 func activeTrusts(u *storepb.User) []*storepb.AccessKey {
@@ -96,47 +133,101 @@ func renewSecret(c *actions.Call, u *storepb.User, k *storepb.AccessKey) (err er
 var addUserTrustAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionAddUserTrust,
-	Summary: "Lets the workloads with a subject exchange their tokens for sessions of a user. If the user has that trust " +
-		"already, it sets only MaxSessionDuration.",
+	Summary: "Lets the tokens with a subject and claims be exchanged for sessions of a user. If the user has that trust " +
+		"already, it sets only MaxSessionDuration. Only root can add a trust to a user with a grant.",
 	Params: []actions.ParamSpec{
-		userParam, issuerParam, subjectParam,
+		userParam, issuerParam, subjectParam, claimsParam,
+		{Name: "SkipOwnerCheck", Type: actions.TypeBoolean, Default: "false", Note: "add the trust even if it may admit strangers"},
 		{
 			Name: "MaxSessionDuration", Type: actions.TypeInteger, Min: 1, Max: int64(trust.MaxSession.Seconds()),
 			Note: "seconds; one hour for a new trust",
 		},
 	},
-	ResponseFields: nestFields("Trust", trustFields),
+	ResponseFields: append(nestFields("Trust", trustFields), widerTrustFields...),
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistIssuer, protocol.CodeRejectedLimitExceeded,
+		protocol.CodeUnsupportedOperation,
 	},
-	Handle:    userWriteHandler(addUserTrust),
-	Authorize: func(_ context.Context, c *actions.Call) error { return checkTrustCreator(c) },
+	Handle: userWriteHandler(addUserTrust),
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		return c.Read(ctx, func(v *store.View) error {
+			u, err := v.User(c.UserName()) // a dry run may precede the creation of the user
+			if err != nil {
+				return err
+			}
+			_, _, err = planTrust(c, v, u)
+			return err
+		})
+	},
 }
 
-// checkTrustCreator rejects a caller whose own credentials a trust would outlast.
-func checkTrustCreator(c *actions.Call) error {
-	if !c.Identity.Expires.IsZero() {
+var widerTrustFields = []actions.ResponseField{
+	{Path: "Wider.Trust[].Subject", Type: "string", Note: "the trusts that still admit such tokens, and more"},
+	{Path: "Wider.Trust[].Claims.Claim[]", Type: "string"},
+	{Path: "Wider.Trust[].IssuerId", Type: "string"},
+}
+
+func writeWiderTrusts(c *actions.Call, wider []*storepb.AccessKey) {
+	actions.WriteList(c, "Wider", "Trust", wider, func(k *storepb.AccessKey) {
+		c.Response.Text(actions.ParamSubject, k.Trust.Subject)
+		c.WriteStrings("Claims", "Claim", k.Trust.Claims)
+		c.Response.Text("IssuerId", k.Trust.IssuerId)
+	})
+}
+
+// checkTrustCreator rejects a caller whose own credentials a trust would outlast. It also keeps a caller other than
+// root from passing on the grants of u, which may be nil.
+func checkTrustCreator(c *actions.Call, v *store.View, u *storepb.User) error {
+	if !c.Identity.Expires.IsZero() && !c.Identity.HasGrant(storepb.Grant_GRANT_ADMINISTER) {
 		return wire.Invalid(actions.ParamSubject,
-			"a session or a temporary access key cannot add a trust, which would outlast it")
+			"a session or a temporary access key cannot add a trust, which would outlast it"+unlessGranted)
+	}
+	if len(u.GetGrants()) > 0 {
+		return c.AuthorizeReserved(v, "meridian:AddTrustToUserWithGrant")
 	}
 	return nil
 }
 
-func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
-	subject := c.Param(actions.ParamSubject)
-	if err := trust.CheckPattern(subject); err != nil {
-		return wire.Invalid(actions.ParamSubject, err.Error())
-	}
-	if err := checkTrustCreator(c); err != nil {
-		return err
+// planTrust returns the requested trust with its issuer, if the caller may add it to u. u may be nil.
+func planTrust(c *actions.Call, v *store.View, u *storepb.User) (*storepb.Trust, *storepb.Issuer, error) {
+	t, err := requestedTrust(c)
+	if err = cmp.Or(err, checkTrustCreator(c, v, u)); err != nil {
+		return nil, nil, err
 	}
 	issuer, err := findIssuer(c, v)
 	if err != nil {
+		return nil, nil, err
+	}
+	t.IssuerId = issuer.Id
+	t.MaxSessionSeconds = uint32(trust.DefaultSession.Seconds())
+	old := u.TrustIn(t)
+	if old != nil && !old.Inactive {
+		return t, issuer, nil
+	}
+	if err := trust.CheckOwner(issuer.Url, t); err != nil && !actions.IsTrue(c.Param("SkipOwnerCheck")) {
+		failure := wire.Invalid(actions.ParamSubject, err.Error())
+		failure.Recommend = "To add the trust anyway, pass --skip-owner-check (SkipOwnerCheck in the API)."
+		return nil, nil, failure
+	}
+	return t, issuer, requireTrustLevel(c, v, u, t)
+}
+
+// requireTrustLevel rejects a new trust of u whose claims this region or its partner could not enforce.
+func requireTrustLevel(c *actions.Call, v *store.View, u *storepb.User, t *storepb.Trust) error {
+	if len(t.Claims) == 0 {
+		return nil
+	}
+	return requireSignInLevel(c, v, u)
+}
+
+func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
+	u := set.User
+	t, issuer, err := planTrust(c, v, u)
+	if err != nil {
 		return err
 	}
-	u := set.User
-	t := &storepb.Trust{IssuerId: issuer.Id, Subject: subject, MaxSessionSeconds: uint32(trust.DefaultSession.Seconds())}
 	k := u.TrustIn(t)
+	isNew := k == nil || k.Inactive
 	switch {
 	case k == nil:
 		if k, err = addTrust(c, u, t); err == nil {
@@ -149,6 +240,9 @@ func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 		k.ImportedFrom = ""
 		err = renewSecret(c, u, k)
 	}
+	if err == nil && isNew {
+		err = setCreator(c, v, u, k)
+	}
 	if err != nil {
 		return err
 	}
@@ -156,164 +250,7 @@ func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	c.Response.Object("Trust")
 	writeTrustFields(c, k, issuer)
 	c.Response.End()
-	return nil
-}
-
-var removeUserTrustAction = actions.Action{
-	Version: protocol.MeridianVersion,
-	Name:    protocol.ActionRemoveUserTrust,
-	Summary: "Revokes a subject and its sessions. It removes the user's trusts in exactly that subject, and makes the " +
-		"subject an exception in the others that admit it. A trust that is removed leaves narrower ones in place.",
-	Params: []actions.ParamSpec{
-		userParam, subjectParam,
-		{Name: issuerParam.Name, Max: issuerParam.Max, Punctuation: issuerParam.Punctuation, Note: "default: every issuer"},
-	},
-	ResponseFields: append([]actions.ResponseField{
-		{Path: "Removed", Type: "integer", Note: "the number of trusts in exactly that subject"},
-		{Path: "ExceptedFrom.Subject[]", Type: "string", Note: "the subjects of the trusts that now have the exception"},
-		{Path: "Remaining.Subject[]", Type: "string", Note: "those of the trusts that still admit some of these subjects"},
-	}, otherRegionsField),
-	Errors: []string{
-		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserTrust, protocol.CodeRejectedLimitExceeded,
-	},
-	Handle:       userWriteHandler(removeUserTrust),
-	OnlyDisables: func(*actions.Call) bool { return true },
-}
-
-var otherRegionsField = actions.ResponseField{
-	Path: "OtherRegions.RegionId[]", Type: "string",
-	Note: "the regions with an exported copy of an affected trust, which this call does not change",
-}
-
-func removeUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
-	u := set.User
-	subject := c.Param(actions.ParamSubject)
-	if err := trust.CheckSyntax(subject); err != nil {
-		return wire.Invalid(actions.ParamSubject, err.Error())
-	}
-	overlapping, errTrusts := overlappingTrusts(v, u, c.Param(actions.ParamIssuer), subject)
-	pair, errPair := v.Pair()
-	if err := cmp.Or(errTrusts, errPair); err != nil {
-		return err
-	}
-	if len(overlapping) == 0 {
-		return wire.NewError(protocol.CodeEntityNotExistUserTrust, u.Name, "trust that covers "+actions.Quoted(subject))
-	}
-	mayDelete := !u.Pairing.IsPaired() || u.Pairing.Home == c.Config().RegionID && !pair.IsSuspended()
-	isExact := func(k *storepb.AccessKey) bool { return k.Trust.Subject == subject }
-	removesTrust := slices.ContainsFunc(overlapping, isExact)
-	var exceptedFrom, remaining []string
-	for _, k := range overlapping {
-		switch {
-		case isExact(k) && mayDelete && !mustRemember(u, k):
-			u.AccessKeys = without(u.AccessKeys, k)
-		case isExact(k):
-			k.Inactive = true
-		case k.Inactive:
-		case removesTrust && !trust.Match(k.Trust.Subject, subject): // it may be meant to replace the removed one
-			remaining = append(remaining, k.Trust.Subject)
-		default:
-			exceptedFrom = append(exceptedFrom, k.Trust.Subject)
-			if err := denySubject(u, k, subject); err != nil {
-				return err
-			}
-		}
-	}
-	set.Withdraws = true
-	c.Response.Number("Removed", int64(countFunc(overlapping, isExact)))
-	c.WriteStrings("ExceptedFrom", "Subject", exceptedFrom)
-	c.WriteStrings("Remaining", "Subject", remaining)
-	c.WriteStrings("OtherRegions", "RegionId", transferRegions(overlapping...))
-	return nil
-}
-
-// mustRemember reports whether a removed trust must stay stored: an import could bring it back, or it alone knows when the
-// user's sessions were ended.
-func mustRemember(u *storepb.User, k *storepb.AccessKey) bool {
-	knowsEnd := func(other *storepb.AccessKey) bool {
-		return other != k && other.Trust.SessionsEndedMs >= k.Trust.SessionsEndedMs
-	}
-	return len(transferRegions(k)) > 0 || k.Trust.SessionsEndedMs != 0 && !slices.ContainsFunc(u.Trusts(), knowsEnd)
-}
-
-// overlappingTrusts returns the trusts of a user that match any subject of a pattern, in an issuer if one is named. That may be
-// removed.
-func overlappingTrusts(v *store.View, u *storepb.User, issuerName, pattern string) (all []*storepb.AccessKey, _ error) {
-	for _, k := range u.Trusts() {
-		issuer, err := v.Issuer(k.Trust.IssuerId)
-		if err != nil {
-			return nil, err
-		}
-		isOfIssuer := issuerName == "" || issuerName == k.Trust.IssuerId || issuerName == issuer.GetName()
-		if isOfIssuer && trust.Overlap(k.Trust.Subject, pattern) {
-			all = append(all, k)
-		}
-	}
-	return all, nil
-}
-
-// denySubject makes a subject an exception in a trust of u.
-func denySubject(u *storepb.User, k *storepb.AccessKey, subject string) error {
-	if trust.Denies(k.Trust, subject) {
-		return nil
-	}
-	denied := 0
-	for _, other := range u.Trusts() {
-		denied += len(other.Trust.DeniedSubjects)
-	}
-	if denied >= trust.MaxDeniedSubjects {
-		failure := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxDeniedSubjects, "exceptions of a user")
-		failure.Recommend = "Remove the trust in " + k.Trust.Subject + " instead, and add narrower ones."
-		return failure
-	}
-	k.Trust = trust.Restrict(k.Trust, &storepb.Trust{DeniedSubjects: []string{subject}})
-	return nil
-}
-
-// transferRegions returns the sorted regions that trusts were exported to or imported from.
-func transferRegions(trusts ...*storepb.AccessKey) (regions []string) {
-	for _, k := range trusts {
-		regions = append(append(regions, k.ExportedTo...), k.ImportedFrom)
-	}
-	slices.Sort(regions)
-	return without(slices.Compact(regions), "")
-}
-
-var endUserSessionsAction = actions.Action{
-	Version: protocol.MeridianVersion,
-	Name:    protocol.ActionEndUserSessions,
-	Summary: "Ends all sessions of a user, and rejects the tokens that were issued until now, so that a thief cannot " +
-		"exchange one again. The trusts stay.",
-	Params: []actions.ParamSpec{
-		userParam,
-		{
-			Name: "NewSecrets", Type: actions.TypeBoolean, Default: "false",
-			Note: "also replace the secrets of the trusts, which a stolen host knows; only in the user's home region",
-		},
-	},
-	ResponseFields: []actions.ResponseField{{Path: "SessionsEndedDate", Type: "timestamp"}, otherRegionsField},
-	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserTrust},
-	Handle:         userWriteHandler(endUserSessions),
-	OnlyDisables:   func(c *actions.Call) bool { return !actions.IsTrue(c.Param("NewSecrets")) },
-}
-
-func endUserSessions(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
-	u := set.User
-	if len(u.Trusts()) == 0 {
-		return wire.NewError(protocol.CodeEntityNotExistUserTrust, u.Name, "trust, so it has no sessions")
-	}
-	now := c.Config().Now()
-	for _, k := range u.Trusts() {
-		k.Trust = trust.EndSessions(k.Trust, now)
-		if actions.IsTrue(c.Param("NewSecrets")) && !k.Inactive {
-			if err := renewSecret(c, u, k); err != nil {
-				return err
-			}
-		}
-	}
-	set.Withdraws = true
-	c.Response.Time("SessionsEndedDate", now)
-	c.WriteStrings("OtherRegions", "RegionId", transferRegions(u.Trusts()...))
+	writeWiderTrusts(c, widerTrusts(u, t))
 	return nil
 }
 
@@ -373,6 +310,8 @@ func writeTrustFields(c *actions.Call, k *storepb.AccessKey, issuer *storepb.Iss
 	c.Response.Text("IssuerId", t.IssuerId)
 	c.Response.Text("IssuerName", issuer.GetName())
 	c.Response.Text(actions.ParamSubject, t.Subject)
+	c.WriteStrings("Claims", "Claim", t.Claims)
+	c.Response.Bool("Unsafe", !k.Inactive && trust.IsUnsafe(issuer.GetUrl(), t))
 	c.WriteStrings("DeniedSubjects", "Subject", t.DeniedSubjects)
 	c.Response.Text(actions.ParamStatus, status)
 	c.Response.Number("MaxSessionDuration", int64(t.MaxSessionSeconds))

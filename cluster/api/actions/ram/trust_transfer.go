@@ -2,6 +2,7 @@ package ram
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -30,12 +31,31 @@ func exportTrusts(c *actions.Call, v *store.View, p *storepb.Parcel, u *storepb.
 		p.Trusts = append(p.Trusts, k.Trust)
 		if bundleIssuer(p, issuer.Id) == nil {
 			p.Issuers = append(p.Issuers, issuer)
+			if err := exportLockOuts(v, p, issuer.Id); err != nil {
+				return err
+			}
 		}
 		if !slices.Contains(k.ExportedTo, to) {
 			k.ExportedTo = append(k.ExportedTo, to)
 		}
 	}
 	return nil
+}
+
+func exportLockOuts(v *store.View, p *storepb.Parcel, issuerID string) error {
+	all, err := v.LockOuts(issuerID, "", math.MaxInt)
+	if len(all) == 0 {
+		return err
+	}
+	lockedOut := new(storepb.People)
+	for _, l := range all {
+		lockedOut.People = append(lockedOut.People, l.Person)
+	}
+	if p.LockedOut == nil {
+		p.LockedOut = map[string]*storepb.People{}
+	}
+	p.LockedOut[issuerID] = lockedOut
+	return err
 }
 
 func bundleIssuer(p *storepb.Parcel, id string) *storepb.Issuer {
@@ -49,10 +69,11 @@ func bundleIssuer(p *storepb.Parcel, id string) *storepb.Issuer {
 
 func hasValidTrusts(p *storepb.Parcel) bool {
 	isInvalidIssuer := func(i *storepb.Issuer) bool {
-		return trust.CheckIssuer(i) != nil || checkNewIssuer(i) != nil || i.Removed || bundleIssuer(p, i.Id) != i
+		return trust.CheckIssuer(i) != nil || checkNewIssuer(i) != nil || i.Removed || bundleIssuer(p, i.Id) != i ||
+			checkPeople(p.LockedOut[i.Id].GetPeople()) != nil
 	}
 	isInvalidTrust := func(t *storepb.Trust) bool {
-		return trust.Check(t) != nil || trust.CheckPattern(t.Subject) != nil || bundleIssuer(p, t.IssuerId) == nil
+		return trust.Check(t) != nil || trust.CheckSyntax(t.Subject) != nil || bundleIssuer(p, t.IssuerId) == nil
 	}
 	return len(p.Trusts) <= trust.MaxPerUser && len(p.Issuers) <= len(p.Trusts) &&
 		!slices.ContainsFunc(p.Issuers, isInvalidIssuer) && !slices.ContainsFunc(p.Trusts, isInvalidTrust)
@@ -62,7 +83,7 @@ func hasValidTrusts(p *storepb.Parcel) bool {
 // a revocation made in this region.
 func (imp *importPlan) planTrusts() error {
 	for _, k := range activeTrusts(imp.user) {
-		isExported := slices.ContainsFunc(imp.bundle.Trusts, func(t *storepb.Trust) bool { return trust.IsSame(t, k.Trust) })
+		isExported := slices.ContainsFunc(imp.bundle.Trusts, k.Trust.IsSame)
 		switch {
 		case isExported:
 		case k.ImportedFrom == imp.from:
@@ -81,6 +102,9 @@ func (imp *importPlan) planTrusts() error {
 	}
 	for _, issuer := range imp.bundle.Issuers {
 		isUsable, err := imp.planIssuer(issuer)
+		if err == nil && isUsable {
+			err = imp.planLockOuts(issuer)
+		}
 		for _, t := range imp.bundle.Trusts {
 			if err == nil && isUsable && t.IssuerId == issuer.Id {
 				err = imp.planTrust(t, issuer)
@@ -124,18 +148,48 @@ func (imp *importPlan) planIssuer(exported *storepb.Issuer) (isUsable bool, _ er
 			exported.Name, exported.Url, exported.Audiences, keys)
 	}
 	imp.commands = append(imp.commands, setIssuerCommand(merged))
-	return true, nil
+	return true, requireIssuerLevel(imp.Call, imp.view, merged)
+}
+
+// planLockOuts adds the exported lock-outs that this region lacks. Their commands precede that of the user, so an
+// interrupted import never leaves a trust without them.
+func (imp *importPlan) planLockOuts(issuer *storepb.Issuer) error {
+	var people []string
+	for _, person := range imp.bundle.LockedOut[issuer.Id].GetPeople() {
+		l, err := imp.view.LockOut(trust.LockOutID(issuer.Id, person))
+		if err != nil {
+			return err
+		}
+		if !storepb.IsRevoked(l.GetRevocations()) {
+			people = append(people, person)
+		}
+	}
+	if len(people) == 0 {
+		return nil
+	}
+	for part := range slices.Chunk(people, trust.MaxPeoplePerCall) {
+		imp.commands = append(imp.commands, setLockOutsCommand(issuer.Id, part, false))
+	}
+	imp.addChange("issuer %s locks out, FOR ALL ITS USERS, %d more, as in %s: %s", issuer.Name, len(people), imp.from,
+		shorten(strings.Join(people, ", ")))
+	return imp.RequirePairLevelIn(imp.view, store.SignInLevel, false)
 }
 
 func (imp *importPlan) planTrust(exported *storepb.Trust, issuer *storepb.Issuer) (err error) {
 	k := imp.user.TrustIn(exported)
 	switch {
 	case k == nil && checkRoomForTrust(imp.user) != nil:
-		imp.addLeftOut("the trust in %s: the user already has the maximum number of trusts", exported.Subject)
+		imp.addLeftOut("the trust in %s: the user already has the maximum number of trusts", exported.Describe())
 	case k == nil:
+		if err := requireTrustLevel(imp.Call, imp.view, imp.user, exported); err != nil {
+			return err
+		}
 		k, err = addTrust(imp.Call, imp.user, exported)
 		k.ImportedFrom = imp.from
 		imp.addChange("the %s of issuer %s is added%s", k.Describe(), issuer.Name, imp.localUserWarning())
+		if trust.IsUnsafe(issuer.Url, exported) {
+			imp.findings = append(imp.findings, "the "+k.Describe()+" names no owner, so it admits strangers")
+		}
 	case k.Inactive:
 		imp.addLeftOut("the %s stays removed", k.Describe())
 	default:

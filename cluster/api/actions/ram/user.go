@@ -337,6 +337,7 @@ func writeUserFields(c *actions.Call, u *storepb.User) {
 	resp.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
 	resp.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
 	resp.Number("WriteRate", int64(u.Rates.GetWrites()))
+	writeGrants(c, u)
 	resp.Text("OriginalUserId", u.OriginalID())
 	resp.Text("ImportedFrom", strings.Join(importSources(u), ","))
 	c.WritePairing(u.Pairing, u.Pairing.GetHome())

@@ -49,7 +49,7 @@ var describeUsersAction = actions.Action{
 					": the permanent ones, then the newest. Both require ram:ListAccessKeys",
 			},
 			actions.ResponseField{
-				Path: "TrustedSubjects.Subject[]", Type: "string", Note: "of the active trusts; requires ram:ListAccessKeys",
+				Path: "TrustedSubjects.Subject[]", Type: "string", Note: "of the active trusts, with their claims; requires ram:ListAccessKeys",
 			},
 			actions.WithheldField,
 		),
@@ -118,7 +118,7 @@ func describeUser(c *actions.Call, u *storepb.User) describedUser {
 		d.accessKeyCount = len(keys)
 		d.accessKeys = keys[:min(len(keys), maxShownAccessKeys)]
 		for _, k := range activeTrusts(u) {
-			d.subjects = append(d.subjects, k.Trust.Subject)
+			d.subjects = append(d.subjects, k.Trust.Describe())
 		}
 	}
 	d.showsLastUse = isAllowed("ram:GetAccessKeyLastUsed")

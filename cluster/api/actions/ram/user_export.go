@@ -97,6 +97,7 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	// user came from needs the detachments, because its own attachments are not marked as imported.
 	to := c.Param(actions.ParamTo)
 	p.User.Transfers = nil
+	p.User.Grants = nil // only the destination's root can give them there
 	if !actions.HasFeatureLevel(v, store.PolicyLevel) || set.User.TransferWith(to).ImportedRevision == 0 {
 		p.User.Detached = nil
 	}
@@ -111,7 +112,8 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	}
 	if len(plaintext) > batch.MaxBytes/2 {
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name,
-			"the keys that the user's policies name have too many aliases to include in the export")
+			"the keys that the user's policies name have too many aliases, or its issuers too many lock-outs, to "+
+				"include in the export")
 	}
 	message, err := public.Seal(
 		crypto.TransferContext{
@@ -165,6 +167,7 @@ func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err 
 			return err
 		}
 		p.User.AccessKeys[i].Wrapped = nil
+		p.User.AccessKeys[i].CreatedBy = nil // the destination may lack the issuer, or the feature level
 		if !slices.Contains(k.ExportedTo, c.Param(actions.ParamTo)) {
 			k.ExportedTo = append(k.ExportedTo, c.Param(actions.ParamTo))
 		}

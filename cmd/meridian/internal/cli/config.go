@@ -12,12 +12,13 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/signin"
 )
 
 // clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
 	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, ParentPipe,
-	protocol.EnvPair, protocol.EnvPartnerEndpoint,
+	protocol.EnvPair, protocol.EnvPartnerEndpoint, signin.DirVariable,
 }
 
 // ConfigFlags holds the flags of every command that reads a server's configuration.

@@ -7,9 +7,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"golang.org/x/term"
 
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/bounded"
@@ -62,19 +65,25 @@ var secretVariables = []string{
 // IsSecretVariable reports whether name is an environment variable for an access key secret.
 func IsSecretVariable(name string) bool { return slices.Contains(secretVariables, name) }
 
-// keySourceFlags is the Target.KeySource of an access key that the flags name.
-const keySourceFlags = "the flags"
+// The values of Target.KeySource that change what a command does or advises.
+const (
+	keySourceFlags    = "the flags"
+	keySourceEnv      = "the environment"
+	keySourceLogin    = "meridian login"
+	keySourceProvider = "the identity provider"
+)
 
 // useAccessKey replaces the target's credentials with an access key. source says in messages where that came from.
 func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 	t.AccessKeyID = id
 	t.Secret = secret
 	t.Workload = nil
+	t.Session = nil
 	t.KeySource = source
 }
 
 // findAccessKey sets the target's credentials from the first source that has any: the flags, the key that the target
-// already has from a regions file, an access key in the environment, a workload's token, the profile, or the dev
+// already has from a regions file, an access key in the environment, a workload's token, a login, the profile, or the dev
 // instance. It returns ErrNoAccessKey if none does.
 func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 	envID := firstEnv(idVariables...)
@@ -94,10 +103,12 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		if envSecret == "" {
 			return clierr.UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
 		}
-		t.useAccessKey(envID, crypto.Secret(envSecret), "the environment")
-		return nil
+		return t.useKeyFromEnv(envID, crypto.Secret(envSecret))
 	case f.selectsWorkload():
 		return t.useWorkloadFromEnv()
+	}
+	if isUsed, err := f.useLoginSession(t); isUsed || err != nil {
+		return err
 	}
 	p, err := f.readProfile()
 	if err != nil {
@@ -112,6 +123,21 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		return nil
 	}
 	return ErrNoAccessKey
+}
+
+// useKeyFromEnv signs with the access key of the environment. That of a session needs its token too.
+func (t *Target) useKeyFromEnv(id string, secret crypto.Secret) error {
+	if !strings.HasPrefix(id, protocol.SessionKeyPrefix) {
+		t.useAccessKey(id, secret, keySourceEnv)
+		return nil
+	}
+	s := client.Session{AccessKeyID: id, Secret: secret, Token: Getenv(protocol.EnvSecurityToken)}
+	if s.Token == "" {
+		return clierr.UsageError("the access key in the environment is a session's, but %s is not set", protocol.EnvSecurityToken)
+	}
+	t.useAccessKey("", nil, keySourceEnv)
+	t.Session = func() (client.Session, error) { return s, nil }
+	return nil
 }
 
 // maxSecretBytes limits the length of a secret that is read from a file.

@@ -69,9 +69,11 @@ func awsUserVariable(regions []ReadyRegion) string {
 }
 
 func warnOfDevRoot(t *Target, reason error) {
-	warning := fmt.Sprintf("Warning: signing as root of the dev region %s: %v", t.Known.ID, reason)
-	fmt.Fprintln(os.Stderr, cliout.Printable(warning))
+	warnOnStderr(fmt.Errorf("signing as root of the dev region %s: %w", t.Known.ID, reason))
 }
+
+// warnOnStderr prints a warning about credentials, which are found before a command has its printer.
+func warnOnStderr(err error) { fmt.Fprintln(os.Stderr, cliout.Printable("Warning: "+err.Error())) }
 
 // checkAccessKeyKnown fails if the region does not have the target's access key. It ignores other errors of the call,
 // because the command's own request will report them.

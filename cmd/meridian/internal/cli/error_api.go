@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/signin"
 )
 
 // CallError converts the error of an API call into an error with an exit code and a one-line message that says what
@@ -155,7 +156,18 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 	case protocol.CodeExchangeDenied:
 		return "Denied: " + PlainMessage(e) + keySourceSuffix(keySource)
 	case protocol.CodeOIDCTokenExpired, protocol.CodeOIDCTokenInvalid:
+		if keySource == keySourceProvider {
+			return PlainMessage(e) + keySourceSuffix(keySource)
+		}
 		return PlainMessage(e) + keySourceSuffix(keySource) + ". Write a new token from its issuer to the file"
+	case protocol.CodeInvalidSecurityTokenExpired:
+		switch keySource {
+		case keySourceLogin:
+			return "Your session has ended or was revoked. " + signin.LogInAgain
+		case keySourceEnv:
+			return "The session in the environment has ended or was revoked. Log in again with meridian login, and " +
+				"replace the variables with those of meridian credentials"
+		}
 	case protocol.CodeEntityNotExistIssuer:
 		return PlainMessage(e) + ". To list issuers: meridian issuer list"
 	case protocol.CodeEntityNotExistUserTrust:

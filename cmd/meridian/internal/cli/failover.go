@@ -123,11 +123,13 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 	}
 	saved := &kms.Trust{Trusted: []kms.RegionDescriptor{d}, ResponseInfo: kms.ResponseInfo{Region: h.Region.ID}}
 	t, err := f.trustedTarget(home, saved, id, s.In)
-	if err == nil && v.Flags.hasExplicitKey() && s.Target.AccessKeyID != t.AccessKeyID {
+	isCallersOwn := v.Flags.hasExplicitKey() || s.Target.Session != nil
+	if err == nil && isCallersOwn && s.Target.AccessKeyID != t.AccessKeyID {
 		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the
 		// caller's user.
 		t.useAccessKey(s.Target.AccessKeyID, slices.Clone(s.Target.Secret), s.Target.KeySource)
 		t.Workload = s.Target.Workload
+		t.Session = s.Target.Session
 	}
 	return t, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/signin"
 )
 
 // Annotations for the exceptions to the rules of checkedValue.
@@ -179,8 +180,10 @@ func checkTargetVariables() error {
 			return clierr.UsageError("%s is blank: give it a value or unset it", name)
 		}
 	}
-	if err := config.CheckPath(Getenv(DirVariable)); err != nil {
-		return clierr.UsageError("%s: %w", DirVariable, err)
+	for _, name := range []string{DirVariable, signin.DirVariable} {
+		if err := config.CheckPath(Getenv(name)); err != nil {
+			return clierr.UsageError("%s: %w", name, err)
+		}
 	}
 	return nil
 }

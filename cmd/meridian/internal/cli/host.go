@@ -136,7 +136,7 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 		return h, nil, err
 	}
 	return nil, nil, clierr.UsageError(
-		"%w: pass --endpoint, set MERIDIAN_ENDPOINT, or start a local instance with meridian dev. "+
+		"%w: pass --endpoint, set MERIDIAN_ENDPOINT, run meridian login, or start a local instance with meridian dev. "+
 			"No node was found in %s",
 		ErrNoEndpoint, strings.Join(NodeDirs(), " or "))
 }

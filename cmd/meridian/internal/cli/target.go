@@ -22,8 +22,8 @@ import (
 )
 
 // ClientFlags holds the flags that select the endpoints and the access key. Missing values come from the environment
-// and then from the profile of Alibaba Cloud's CLI. Without any endpoint, the target is this host's node or the running
-// dev instance, with its root access key.
+// and then from the profile of Alibaba Cloud's CLI. Without any endpoint, the target is that of a login, or else this host's
+// node or the running dev instance, with its root access key.
 type ClientFlags struct {
 	Endpoints   []string
 	Region      string
@@ -68,6 +68,7 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 type Target struct {
 	client.Config
 	KeySource string         // where the access key or the token came from, for error messages
+	LoginUser string         // the user of the session, if that comes from a login
 	Known     *ReadyRegion   // the region's description, or nil if only its endpoints are known
 	File      *ReadyFile     // the file that Known came from; nil for this host's node
 	Partner   *PartnerRegion // the region that is paired with Config.Region, if the environment or File names it
@@ -126,7 +127,7 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
 		return nil, clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or "+
-			"pass --access-key-id and --access-key-secret-file, or --profile", err)
+			"pass --access-key-id and --access-key-secret-file, or --profile, or run meridian login", err)
 	}
 	if err == nil && !v.Explain {
 		err = f.preferExplicitKey(ctx, t, in)
@@ -147,7 +148,7 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 	return client.V3, false
 }
 
-// findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, or the node or dev instance on
+// findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, a login, or the node or dev instance on
 // this host. If explicit endpoints belong to the dev instance, the target also gets that region's description and CA.
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
@@ -166,6 +167,9 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	}
 	t.caFile = cmp.Or(t.caFile, firstEnv("MERIDIAN_CA_FILE"))
 	if len(t.Endpoints) == 0 {
+		if isUsed, err := f.useLoginRegion(t); isUsed || err != nil {
+			return err
+		}
 		return f.useLocal(t)
 	}
 	if err := t.readCAVariable(); err != nil {

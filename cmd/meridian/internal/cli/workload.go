@@ -7,12 +7,17 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/signin"
 )
 
 // selectsWorkload reports whether the environment names a token file, and nothing asks for a profile by name. An access
 // key in the flags or the environment still takes precedence.
 func (f *ClientFlags) selectsWorkload() bool {
-	return Getenv(protocol.EnvTokenFile) != "" && cmp.Or(f.profile, f.profileFile, firstEnv(profileVariables...)) == ""
+	return Getenv(protocol.EnvTokenFile) != "" && !f.namesProfile()
+}
+
+func (f *ClientFlags) namesProfile() bool {
+	return cmp.Or(f.profile, f.profileFile, firstEnv(profileVariables...)) != ""
 }
 
 // useWorkloadFromEnv makes the target exchange the token that the environment names for its sessions.
@@ -23,6 +28,9 @@ func (t *Target) useWorkloadFromEnv() error {
 	}
 	if _, err := os.Stat(w.TokenFile); err != nil {
 		return clierr.UsageError("%s: %w", protocol.EnvTokenFile, err)
+	}
+	if dir := Getenv(signin.DirVariable); dir != "" {
+		w.Cache = signin.NewWorkloadCache(signin.Dir(dir), *w, t.Endpoints, warnOnStderr)
 	}
 	t.useAccessKey("", nil, "the file "+w.TokenFile)
 	t.Workload = w

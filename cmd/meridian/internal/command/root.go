@@ -22,6 +22,7 @@ import (
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
 	"meridian/cmd/meridian/internal/command/kubernetes"
+	"meridian/cmd/meridian/internal/command/login"
 	"meridian/cmd/meridian/internal/command/migrate"
 	"meridian/cmd/meridian/internal/command/region"
 	"meridian/cmd/meridian/internal/command/server"
@@ -112,6 +113,9 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		key.NewAliasCommand(),
 	)
 	addGroup(root, "Control and audit access",
+		login.NewCommand(),
+		login.NewLogoutCommand(),
+		login.NewCredentialsCommand(),
 		user.NewCommand(),
 		user.NewAccessKeyCommand(),
 		user.NewIssuerCommand(),

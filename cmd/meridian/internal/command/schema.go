@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/command/bench"
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
+	"meridian/cmd/meridian/internal/command/login"
 	"meridian/cmd/meridian/internal/command/migrate"
 	"meridian/cmd/meridian/internal/command/region"
 	"meridian/cmd/meridian/internal/command/setup"
@@ -38,7 +39,7 @@ func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
 	for _, part := range []map[string]any{
 		key.Results(), region.Results(), migrate.Results(), bench.Results(),
-		setup.Results(), backup.Results(), user.Results(), audit.Results(), keyring.Results(),
+		setup.Results(), backup.Results(), user.Results(), audit.Results(), keyring.Results(), login.Results(),
 	} {
 		maps.Copy(all, part)
 	}

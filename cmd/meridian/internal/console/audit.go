@@ -105,7 +105,7 @@ func withAliasPrefix(key string) string {
 // isOwnCall reports whether a call was made with the console's access key or, if that has a token instead, with a session
 // of the same user.
 func isOwnCall(f *frame, r *kms.AuditRecord) bool {
-	if f.session.Target.Workload != nil {
+	if f.session.Target.UsesSessions() {
 		return r.Subject != "" && r.CallerText() == f.Region.Caller
 	}
 	return r.AccessKey == f.session.Target.AccessKeyID

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
@@ -44,7 +45,9 @@ func newFailure(err error) *failure {
 		f.Title = "The region is unreachable or not serving"
 	case clierr.ExitDenied:
 		f.Title = "The access key was rejected"
-		if apiErr, ok := errors.AsType[*client.Error](err); ok && kms.IsSessionRejected(apiErr.Code) {
+		if apiErr, ok := errors.AsType[*client.Error](err); !ok || apiErr.Code == protocol.CodeInvalidSecurityTokenExpired {
+			f.Title = "The session has ended"
+		} else if kms.IsSessionRejected(apiErr.Code) {
 			f.Title = "The workload's token was rejected"
 		}
 		f.Rejected = true

@@ -118,7 +118,7 @@ func (r *Region) issueCertificates(hosts []string) error {
 			return err
 		}
 		if kind.name == "api" {
-			if err := writeFile(cli.TrustFile(r.CAFile), trustBundle(ca.CertPEM())); err != nil {
+			if err := writeFile(cli.TrustFile(r.CAFile), cli.TrustBundle(ca.CertPEM())); err != nil {
 				return err
 			}
 		}

@@ -26,9 +26,17 @@ type Explanation struct {
 
 	Permission *MissingPermission `json:"permission,omitempty"` // set if a permission was missing
 	// ExchangeDenial says why a workload's token was not exchanged for a session.
-	ExchangeDenial string `json:"exchange_denial,omitempty"`
+	ExchangeDenial string       `json:"exchange_denial,omitempty"`
+	TriedTrusts    []TriedTrust `json:"tried_trusts,omitempty"`
 
 	isFromPartner bool
+}
+
+// TriedTrust says why one trust of the user has not admitted a token.
+type TriedTrust struct {
+	Trust  string `json:"trust"`
+	Issuer string `json:"issuer" api:"IssuerName"`
+	Reason string `json:"reason"`
 }
 
 // MissingPermission is the permission that a denied request lacked, and the statement that explains the decision.
@@ -91,12 +99,16 @@ func (e Explanation) Fields() []string {
 		request += " in " + e.Region
 	}
 	if e.Action == protocol.ActionAssumeRoleWithOIDC { // such a request has no access key or timestamp
-		return []string{
+		pairs := []string{
 			"request", request,
-			"caller", "a workload, from " + e.Source,
+			"caller", "a workload or a person, from " + e.Source,
 			"denied", e.ErrorCode,
 			"why", e.ExchangeDenial,
 		}
+		for _, t := range e.TriedTrusts {
+			pairs = append(pairs, "tried", t.Trust+" of issuer "+t.Issuer+": "+t.Reason)
+		}
+		return pairs
 	}
 	pairs := []string{
 		"request", request,
@@ -121,7 +133,8 @@ var authenticationCauses = map[string]string{
 	protocol.CodeSignatureNonceUsed: "the same signed request was already received; sign each attempt again",
 	protocol.CodeForbiddenAccessKey: "the access key has expired, or it or its user is disabled; " +
 		"see meridian ak list",
-	protocol.CodeInvalidSecurityTokenExpired: "the session has expired or was revoked; see meridian user trust list",
+	protocol.CodeInvalidSecurityTokenExpired: "the session has expired or was revoked; see meridian user trust list and " +
+		"meridian issuer lock-outs",
 }
 
 // IsDenial reports whether an error code means that a call lacked a permission or failed authentication. The region
@@ -160,6 +173,8 @@ func (p *MissingPermission) reasonFields() []string {
 		statement = fmt.Sprintf("statement %d of the key's policy", p.Number)
 	}
 	switch {
+	case p.Decision == "RootOnly" && protocol.IsOperatorPermission(p.Action):
+		return []string{"why", "only root can do this, or a session of a user with the grant operate; no policy can allow it"}
 	case p.Decision == "RootOnly":
 		return []string{"why", "only root can do this; no policy can allow it"}
 	case p.Decision == "Denied":

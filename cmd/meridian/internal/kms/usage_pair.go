@@ -54,7 +54,7 @@ func (c *Client) addPartnerTrustUses(ctx context.Context, user string, trusts []
 		t := &trusts[i]
 		t.UncountedRegions = missing
 		for _, other := range others {
-			if other.IssuerID == t.IssuerID && other.Subject == t.Subject {
+			if other.IssuerID == t.IssuerID && other.Selector().Equal(t.Selector()) {
 				t.LastUsed = max(t.LastUsed, other.LastUsed)
 				t.UnreachableNodes = slices.Concat(t.UnreachableNodes, other.UnreachableNodes)
 			}

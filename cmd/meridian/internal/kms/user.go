@@ -24,6 +24,7 @@ type User struct {
 	KeyMakingRate  int `json:"key_making_rate"`
 	WriteRate      int `json:"write_rate"`
 
+	Grants         []string `json:"grants,omitempty"`
 	ImportedFrom   []string `json:"imported_from,omitempty"` // regions
 	Pairing        *Pairing `json:"pairing,omitempty"`       // set if the user is local or paired
 	OriginalUserID string   `json:"-"`                       // see OriginalID

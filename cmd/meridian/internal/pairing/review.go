@@ -34,7 +34,7 @@ func (rs Regions) ReviewPair(ctx context.Context) ([]Review, error) {
 
 // ReviewRejoin reviews how Here would merge the state of There. It changes nothing.
 func (rs Regions) ReviewRejoin(ctx context.Context) (Review, error) {
-	if rs.There.level < rs.Here.level { // Here may have created keys that There cannot hold
+	if rs.There.level < rs.Here.level { // Here may have created objects that There cannot hold
 		for page, err := range rs.Here.Client.ListPairContents(ctx, rs.Here.request(), protocol.PurposeRejoin) {
 			if err := rs.Here.checkPage(page, err); err != nil {
 				return Review{}, err
@@ -76,6 +76,7 @@ func add(sum *protocol.PairCounts, counts protocol.PairCounts) {
 	sum.Users += counts.Users
 	sum.Policies += counts.Policies
 	sum.Issuers += counts.Issuers
+	sum.LockOuts += counts.LockOuts
 }
 
 // Filter returns the findings of one kind.
@@ -88,6 +89,9 @@ func FormatCounts(c protocol.PairCounts) string {
 	issuers := ""
 	if c.Issuers > 0 {
 		issuers = cliout.FormatCount(uint64(c.Issuers), "issuer", "issuers") + ", "
+	}
+	if c.LockOuts > 0 {
+		issuers += cliout.FormatCount(uint64(c.LockOuts), "lock-out", "lock-outs") + ", "
 	}
 	return cliout.FormatCount(uint64(c.Keys), "key", "keys") + ", " + issuers +
 		cliout.FormatCount(uint64(c.Users), "user", "users") + " and " +

@@ -50,6 +50,20 @@ func (r *Status) addIssuerProblems(members []*member) {
 	}
 }
 
+// addUnsafeTrusts reports the trusts that admit strangers. That does not change the region's state either.
+func (r *Status) addUnsafeTrusts(members []*member) {
+	var count uint64
+	for _, m := range members {
+		if m.Status != nil {
+			count = max(count, m.Status.UnsafeTrusts)
+		}
+	}
+	if count > 0 {
+		r.addProblem(runbookUnsafeTrust, cliout.FormatCount(count, "trust is", "trusts are")+" unsafe: the issuer gives "+
+			"tokens to strangers too, and the trust names no owner. To find the users: meridian issuer list")
+	}
+}
+
 // precedes orders the problems of one issuer: failures before skipped keys, and then the oldest first.
 func precedes(a, b protocol.IssuerProblem) bool {
 	if a.OnlySkipsKeys != b.OnlySkipsKeys {

@@ -199,6 +199,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addReplicationStatus(members, summary.leader)
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	view.addIssuerProblems(members)
+	view.addUnsafeTrusts(members)
 	view.addOverdueKeys(summary.leader)
 	view.addNearLimits(members)
 	view.addShortAuditLogs(members)

@@ -53,6 +53,7 @@ const (
 	runbookSlowRotation   Runbook = "keyring-rotation-slow"
 	runbookStorageFault   Runbook = "storage-fault"
 	runbookUnreachable    Runbook = "replica-unreachable"
+	runbookUnsafeTrust    Runbook = "unsafe-trust"
 	runbookVersionPending Runbook = "version-pending"
 	runbookWritesStalled  Runbook = "writes-stalled"
 )

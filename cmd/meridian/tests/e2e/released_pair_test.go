@@ -88,7 +88,7 @@ func (r *releasedRegions) exchangeTokens(region *devregion.Region) {
 // expiry, so it tells the right secret from a wrong one only if it reads the token and derives the secret as the release did.
 func (r *releasedRegions) useSession(region *devregion.Region) {
 	r.T.Helper()
-	var saved struct{ Credentials kms.SessionKey }
+	var saved struct{ Credentials sessionKey }
 	if err := json.Unmarshal([]byte(readTrimmed(r.T, "workload/session.json")), &saved); err != nil {
 		r.T.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func Isolate(t *testing.T) (home string) {
 		"ALIBABACLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_SECRET",
 		"ALICLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_SECRET",
 		"ALIBABA_CLOUD_ROLE_ARN", "ALIBABA_CLOUD_OIDC_PROVIDER_ARN", "ALIBABA_CLOUD_OIDC_TOKEN_FILE",
-		"ALIBABA_CLOUD_ROLE_SESSION_NAME",
+		"ALIBABA_CLOUD_ROLE_SESSION_NAME", "ALIBABA_CLOUD_SECURITY_TOKEN", "MERIDIAN_SESSION_DIR", "XDG_CACHE_HOME",
 	} {
 		// The variable must be absent, because a server of an older release rejects names that it does not know.
 		t.Setenv(name, "") // restores the value when the test ends

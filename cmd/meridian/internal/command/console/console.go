@@ -64,7 +64,7 @@ forward the same port with ssh -L.`,
 			return fmt.Errorf("printing the URL: %w", err)
 		}
 		if !noOpen {
-			openBrowser(server.URL(), s.Printer)
+			cli.OpenBrowser(server.URL(), s.Printer)
 		}
 		return server.Serve(ctx)
 	})

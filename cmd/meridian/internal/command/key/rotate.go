@@ -63,7 +63,7 @@ name its version.
 
 The newest version must be at least 7 days old, even if it is the first one.
 The setting limits.version_interval changes that minimum. If a key has leaked,
-root can rotate it at once with --force.
+root or a session with the grant operate can rotate it at once with --force.
 
 A replicated key rotates in its primary region. The new version is pending, and
 the old one stays in use, until every region has it. If a region is away, the
@@ -94,7 +94,7 @@ version.`,
 	fl := c.Flags()
 	fl.StringVar(&f.every, "every", "", "`TIME` between automatic rotations, 7d to 730d")
 	fl.BoolVar(&f.off, "off", false, "turn automatic rotation off")
-	fl.BoolVar(&f.force, "force", false, "rotate even if the newest version is too recent; only for root")
+	fl.BoolVar(&f.force, "force", false, "rotate even if the newest version is too recent; needs root or the grant operate")
 	cli.CompleteFlag(c, "every", suggestedRotationIntervals)
 	cli.AddDryRun(c, &f.dryRun)
 	return c

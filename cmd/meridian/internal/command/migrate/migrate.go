@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/signin"
 	"meridian/crypto"
 )
 
@@ -143,7 +144,7 @@ func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*r
 	f.keySources[id] = t.KeySource
 	f.secrets = append(f.secrets, t.Secret)
 	if t.Workload != nil {
-		f.secrets = append(f.secrets, crypto.Secret(t.Workload.TokenFile))
+		f.secrets = append(f.secrets, crypto.Secret(t.Workload.TokenFile), crypto.Secret(cli.Getenv(signin.DirVariable)))
 	}
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {

@@ -30,9 +30,9 @@ uses.`,
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		if withKey && s.Target.Workload != nil {
-			return clierr.UsageError("--with-access-key needs an access key, but the command uses a workload's token: " +
-				"pass --access-key-id, or unset ALIBABA_CLOUD_OIDC_TOKEN_FILE")
+		if withKey && s.Target.UsesSessions() {
+			return clierr.UsageError("--with-access-key needs an access key, but the command uses a session (from %s): "+
+				"pass --access-key-id", s.Target.KeySource)
 		}
 		d, err := s.RegionDescriptor(ctx)
 		if err != nil || s.Explain {

@@ -197,7 +197,8 @@ func revokedTrustLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, l := range s.Lockouts {
 		for _, k := range l.AccessKeys {
 			if k.Subject != "" && k.Fate != "" {
-				lines = append(lines, cliout.Printable(k.Subject+" of user "+l.User))
+				trust := strings.TrimSuffix(k.Subject+" with "+k.Claims, " with ")
+				lines = append(lines, cliout.Printable(trust+" of user "+l.User))
 			}
 		}
 	}

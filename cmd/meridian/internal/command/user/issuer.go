@@ -3,6 +3,7 @@ package user
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -22,17 +24,21 @@ func NewIssuerCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "issuer",
-		Short: "Manage the issuers of workloads' tokens",
-		Long: `Manages the OpenID Connect issuers, such as a Kubernetes cluster or a CI system,
-whose tokens a workload can use in place of an access key. An issuer admits no
-workload until a user trusts one of its subjects ("meridian user trust").
+		Short: "Manage the issuers of tokens, and lock people out",
+		Long: `Manages the OpenID Connect issuers, such as a Kubernetes cluster, a CI system or
+your identity provider, whose tokens take the place of an access key. An issuer
+admits nobody until a user trusts some of its tokens ("meridian user trust").
 
-Only root can change issuers. Paired regions share them.`,
+Only root can change issuers, apart from locking people out. Paired regions
+share them.`,
 		Example: `  meridian issuer add github --issuer https://token.actions.githubusercontent.com --audience meridian
   meridian issuer list`,
 	}
 	v.AddTo(c)
-	c.AddCommand(newIssuerAddCommand(v), newIssuerUpdateCommand(v), newIssuerListCommand(v), newIssuerRemoveCommand(v))
+	c.AddCommand(
+		newIssuerAddCommand(v), newIssuerUpdateCommand(v), newIssuerListCommand(v), newIssuerRemoveCommand(v),
+		newIssuerLockOutCommand(v), newIssuerUnlockCommand(v), newIssuerLockOutsCommand(v),
+	)
 	return c
 }
 
@@ -44,6 +50,20 @@ func completeIssuers(v *cli.APICommand) cobra.CompletionFunc {
 func requireWorkloadIdentity(err error) error {
 	if cli.IsUnknownAction(err) {
 		return clierr.Fail(clierr.ExitFailed, cli.ErrNoWorkloadIdentity)
+	}
+	return err
+}
+
+var errNoSignIn = clierr.Fail(clierr.ExitFailed, errors.New("the node runs a release without claims, grants and "+
+	"lock-outs: upgrade all nodes of the region, and then run meridian cluster upgrade"))
+
+// requireSignIn replaces the error of a node that lacks claims, grants and lock-outs with one that says so. Such a node
+// misses the parameter Subject in a request with claims.
+func requireSignIn(err error) error {
+	apiErr, isAPIError := errors.AsType[*client.Error](err)
+	lacksSubject := isAPIError && apiErr.Code == protocol.CodeMissingParameter && apiErr.Details.Parameter == "Subject"
+	if lacksSubject || cli.IsUnknownAction(err) {
+		return errNoSignIn
 	}
 	return err
 }
@@ -90,6 +110,7 @@ func issuerFields(i kms.Issuer) []string {
 		"id", i.ID,
 		"iss", i.URL,
 		"audiences", strings.Join(i.Audiences, ", "),
+		"name claim", i.NameClaim,
 		"keys", keySourceText(i),
 		"key ids", strings.Join(i.KeyIDs, ", "),
 	}
@@ -103,9 +124,9 @@ func newIssuerAddCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME --issuer ISS --audience AUD",
 		Short: "Add an issuer",
-		Long: `Adds an issuer. Its claim iss and its audiences can never change. Choose an
-audience that only this region or pair uses: any other service that receives a
-token for that audience could use it here.
+		Long: `Adds an issuer. Its claim iss, audiences and name claim can never change. Choose
+an audience that only this region or pair uses: any other service that receives
+a token for that audience could use it here.
 
 By default, the region finds the public keys through the issuer's OpenID
 configuration. ` + keySourceHelp,
@@ -116,7 +137,9 @@ configuration. ` + keySourceHelp,
 	c.Flags().StringVar(&issuer.URL, "issuer", "", "`ISS`, the claim iss of the tokens, exactly as they have it")
 	c.Flags().StringSliceVar(&issuer.Audiences, "audience", nil,
 		"`AUD` that a token's claim aud must have; if repeated, any one of them")
-	cli.OnlyOnce(c, "issuer")
+	c.Flags().StringVar(&issuer.NameClaim, "name-claim", "",
+		"`CLAIM` that names each session in the audit log, such as email, which must be verified")
+	cli.OnlyOnce(c, "issuer", "name-claim")
 	keys.addTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
 		if issuer.URL == "" || len(issuer.Audiences) == 0 {
@@ -133,10 +156,20 @@ configuration. ` + keySourceHelp,
 		if err != nil {
 			return requireWorkloadIdentity(err)
 		}
+		if result.NameClaim != issuer.NameClaim && !s.Explain { // an earlier release has ignored it
+			if _, err := s.DeleteIssuer(ctx, result.ID); err != nil {
+				return clierr.Wrap(err, "issuer %s lacks its name claim, and could not be removed again: ", name)
+			}
+			return errNoSignIn
+		}
 		if err := result.print(s); err != nil {
 			return err
 		}
-		s.Hint("Next: meridian user create USER --key KEY --allow encrypt,decrypt --issuer %s --subject SUBJECT", name)
+		if issuer.NameClaim == "" {
+			s.Hint("Next: meridian user create USER --key KEY --allow encrypt,decrypt --issuer %s --subject SUBJECT", name)
+		} else {
+			s.Hint("Next: meridian user create USER --policy POLICY --issuer %s --claim groups=GROUP", name)
+		}
 		return nil
 	})
 }
@@ -186,6 +219,11 @@ func newIssuerListCommand(v *cli.APICommand) *cobra.Command {
 			all, err := s.Issuers(ctx)
 			if err != nil {
 				return requireWorkloadIdentity(err)
+			}
+			for _, i := range all {
+				for _, user := range i.UnsafeUsers {
+					s.WarnAlways("user %s admits strangers through issuer %s: see meridian user trust list %[1]s", user, i.Name)
+				}
 			}
 			header := []string{"ISSUER", "ID", "ISS", "AUDIENCES", "KEYS", "KEYS CHANGED", "KEY SOURCE"}
 			return printRows(s, issuerList{all, len(all)}, all, header, func(i kms.Issuer) []string {
@@ -252,11 +290,17 @@ func removeIssuer(ctx context.Context, s *cli.Session, issuer kms.Issuer, f *cli
 			s.WarnAlways("could not check whether other regions have a copy of the issuer: %v", err)
 		}
 	}
-	for _, t := range trusts {
-		result.OtherRegions = union(result.OtherRegions, withoutPartner(ctx, s, t.User, t.OtherRegions))
-	}
+	result.OtherRegions = regionsWithTrusts(ctx, s, trusts)
 	defer warnOtherRegions(s, result.OtherRegions, "issuer", "issuer remove "+issuer.ID)
 	return result.report(s, "issuer "+issuer.Name, f.DryRun)
+}
+
+// regionsWithTrusts returns the regions, other than a partner, that may have a copy of any of the trusts.
+func regionsWithTrusts(ctx context.Context, s *cli.Session, trusts []kms.UserTrust) (regions []string) {
+	for _, t := range trusts {
+		regions = union(regions, withoutPartner(ctx, s, t.User, t.OtherRegions))
+	}
+	return regions
 }
 
 // trustsOfIssuer returns the trusts of all users in an issuer's subjects, except for those that were removed.

@@ -7,33 +7,38 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/signin"
 )
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
-		"user create, ak create": issuedAccessKey{},
-		"user create --issuer":   workloadSettings{},
-		"user trust add":         addedTrust{},
-		"user trust list":        trustList{},
-		"user trust remove":      trustRemoval{},
-		"user end-sessions":      endedSessions{},
-		"issuer add, update":     issuerResult{},
-		"issuer list":            issuerList{},
+		"user create, ak create":  issuedAccessKey{},
+		"user create --issuer":    workloadSettings{},
+		"user trust add":          addedTrust{},
+		"user trust list":         trustList{},
+		"user trust remove":       trustRemoval{},
+		"user end-sessions":       endedSessions{},
+		"issuer add, update":      issuerResult{},
+		"issuer lock-out, unlock": lockOutResult{},
+		"issuer lock-outs":        lockOutList{},
+		"user login-settings":     signin.Settings{},
+		"issuer list":             issuerList{},
 		"issuer remove; its --dry-run, and that of user trust add": changeResult{},
-		"whoami":                         callerView{},
-		"user list":                      userList{},
-		"user describe":                  userDetails{},
-		"user export":                    exportFile{},
-		"user import":                    importResult{},
-		"policy check":                   checkResult{},
-		"policy check without arguments": regionFindings{},
-		"ak list":                        accessKeyList{},
-		"policy list":                    policyList{},
-		"policy get":                     kms.PolicyVersion{},
-		"policy versions":                versionList{},
-		"policy diff":                    policyDiff{},
-		"explain":                        kms.Explanation{},
+		"user grant add, remove":                                   changeResult{},
+		"whoami":                                                   callerView{},
+		"user list":                                                userList{},
+		"user describe":                                            userDetails{},
+		"user export":                                              exportFile{},
+		"user import":                                              importResult{},
+		"policy check":                                             checkResult{},
+		"policy check without arguments":                           regionFindings{},
+		"ak list":                                                  accessKeyList{},
+		"policy list":                                              policyList{},
+		"policy get":                                               kms.PolicyVersion{},
+		"policy versions":                                          versionList{},
+		"policy diff":                                              policyDiff{},
+		"explain":                                                  kms.Explanation{},
 		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; " +
 			"their --dry-run, and that of user create, user export and ak create": changeResult{},
 	}

@@ -18,54 +18,62 @@ import (
 
 // trustRemoval is the result of `meridian user trust remove`, or of its dry run.
 type trustRemoval struct {
-	Done    string `json:"done"` // "removed", or "would be removed" in a dry run
-	User    string `json:"user"`
-	Issuer  string `json:"issuer,omitempty"` // empty means every issuer
-	Subject string `json:"subject"`
-	Reason  string `json:"reason,omitempty"`
+	Done   string `json:"done"` // "removed", or "would be removed" in a dry run
+	User   string `json:"user"`
+	Issuer string `json:"issuer,omitempty"` // empty means every issuer
+	kms.TrustSelector
+	Reason string `json:"reason,omitempty"`
 	kms.TrustRemoval
+
+	isExact bool // only the trust with exactly the selector is removed
 }
 
 func newTrustRemoveCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	var r trustRemoval
+	var selector selectorFlags
 	c := &cobra.Command{
-		Use:   "remove USER --subject SUBJECT",
-		Short: "Revoke a subject and end its sessions",
-		Long: `Removes the user's trust in exactly this subject, and makes the subject an
-exception in the other trusts that admit it. Its sessions end, and its tokens are
-rejected. If you remove a trust with a wildcard, narrower trusts stay, and the
-command names them.
+		Use:   "remove USER (--subject SUBJECT | --claim NAME=VALUE)",
+		Short: "Revoke a subject or a trust, and end its sessions",
+		Long: `Removes the user's trusts in exactly this subject, whatever their claims, and makes
+the subject an exception in the other trusts that admit it. Its sessions end, and
+its tokens are rejected. If you remove a trust with a wildcard, narrower trusts
+stay, and the command names them. With --claim or --exact, it removes only the
+trust with exactly that subject and those claims.
 
 The change also reaches the partner of a paired user. The command lists any other
 regions that the trust was exported to or imported from.`,
 		Example: `  meridian user trust remove payments-app --subject system:serviceaccount:payments:api \
     --yes --reason "pod was compromised"`,
 	}
-	c.Flags().StringVar(&r.Subject, "subject", "", "`SUBJECT` to revoke")
+	c.Flags().StringVar(&selector.subject, "subject", "", "`SUBJECT` to revoke")
+	c.Flags().StringArrayVar(&selector.claims, "claim", nil, "`NAME=VALUE` of each claim of the trust to remove (repeatable)")
+	c.Flags().BoolVar(&r.isExact, "exact", false, "remove only the trust in exactly this subject that has no claims")
 	c.Flags().StringVar(&r.Issuer, "issuer", "", "`NAME` of the only issuer whose trusts change (default: every issuer)")
 	cli.OnlyOnce(c, "issuer", "subject")
 	_ = c.RegisterFlagCompletionFunc("issuer", completeIssuers(v)) // fails only for an unknown flag
 	f.AddTo(c)
-	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, user string) error {
-		if r.Subject == "" {
-			return clierr.UsageError("--subject SUBJECT is required; to list subjects: meridian user trust list %s", user)
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, user string) (err error) {
+		if selector.isEmpty() {
+			return clierr.UsageError("--subject SUBJECT or --claim NAME=VALUE is required; to list the trusts: meridian "+
+				"user trust list %s", user)
 		}
-		if err := trust.CheckSyntax(r.Subject); err != nil {
-			return clierr.UsageError("--subject %q: %w", r.Subject, err)
+		if r.TrustSelector, err = selector.selector(); err != nil {
+			return err
 		}
+		r.isExact = r.isExact || len(r.Claims) > 0
 		if err := f.Check(s); err != nil {
 			return err
 		}
 		r.User = user
 		r.Reason = f.Reason
-		return requireWorkloadIdentity(r.run(ctx, s, &f))
+		return requireSignIn(requireWorkloadIdentity(r.run(ctx, s, &f)))
 	})
 }
 
 func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) (err error) {
 	if skipsWrite(s, f.DryRun) {
-		if _, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.Subject); err != nil {
+		if _, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.TrustSelector, r.isExact); err != nil {
 			return err
 		}
 	}
@@ -76,11 +84,12 @@ func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFl
 		}
 	}
 	r.Done = "would be removed"
-	text := "subject %s would be removed from user %s; nothing was done"
+	text := "%s would be removed from user %s; nothing was done"
 	if !skipsWrite(s, f.DryRun) {
 		r.Done = "removed"
-		text = "subject %s is removed from user %s"
-		if r.TrustRemoval, err = s.WithReason(f.Reason).RemoveUserTrust(ctx, r.User, r.Issuer, r.Subject); err != nil {
+		text = "%s is removed from user %s"
+		r.TrustRemoval, err = s.WithReason(f.Reason).RemoveUserTrust(ctx, r.User, r.Issuer, r.TrustSelector, r.isExact)
+		if err != nil {
 			return err
 		}
 	}
@@ -89,13 +98,14 @@ func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFl
 		s.WarnAlways("the trust in %s is not affected, and admits some of these subjects. To remove it too: "+
 			"meridian user trust remove %s --subject %s", pattern, r.User, cliout.ShellQuote(pattern))
 	}
-	command := "user trust remove " + r.User + " --subject " + cliout.ShellQuote(r.Subject)
-	if r.Issuer != "" {
-		command += " --issuer " + r.Issuer
+	warnOfWiderTrusts(s, r.User, r.Wider)
+	defer warnOtherRegions(s, r.OtherRegions, "trust", removalCommand(r.User, r.Issuer, r.TrustSelector, r.isExact))
+	removed := "subject " + r.Subject
+	if r.isExact {
+		removed = "the trust in " + r.TrustSelector.String()
 	}
-	defer warnOtherRegions(s, r.OtherRegions, "trust", command)
 	return printResult(s, r, func(w io.Writer) {
-		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf(text, r.Subject, r.User)))
+		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf(text, removed, r.User)))
 		for _, pattern := range r.ExceptedFrom {
 			fmt.Fprintln(w, cliout.Printable("the trust in "+pattern+" stays for other subjects"))
 		}
@@ -109,13 +119,15 @@ func (r *trustRemoval) preview(ctx context.Context, s *cli.Session, f *cli.Confi
 		return err
 	}
 	trusts = slices.DeleteFunc(trusts, func(t kms.UserTrust) bool {
-		return !trust.Overlap(t.Subject, r.Subject) || r.Issuer != "" && !hasIssuer(t, r.Issuer)
+		return !trust.Overlap(t.Subject, r.Subject) || r.Issuer != "" && !hasIssuer(t, r.Issuer) ||
+			r.isExact && !t.Selector().Equal(r.TrustSelector)
 	})
 	if len(trusts) == 0 {
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"user %s has no trust that covers %q. To list its trusts: meridian user trust list %[1]s", r.User, r.Subject))
+			"user %s has no trust that covers %q. To list its trusts: meridian user trust list %[1]s", r.User,
+			r.TrustSelector))
 	}
-	pairs := []string{"user", r.User, "subject", r.Subject}
+	pairs := []string{"user", r.User, "subject", r.TrustSelector.String()}
 	removesTrust := slices.ContainsFunc(trusts, func(t kms.UserTrust) bool { return t.Subject == r.Subject })
 	for _, t := range trusts {
 		r.OtherRegions = union(r.OtherRegions, t.OtherRegions)

@@ -34,7 +34,7 @@ of workloads ("meridian user trust"). It gets permissions from its policies
 		newUserCreateCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
 		newUserEnableCommand(v), newUserDisableCommand(v), newUserLimitCommand(v), newUserDeleteCommand(v),
 		newUserExportCommand(v), newUserImportCommand(v), newTrustCommand(v), newUserEndSessionsCommand(v),
-		newUserEnvCommand(v),
+		newUserEnvCommand(v), newUserLoginSettingsCommand(v), newGrantCommand(v),
 	)
 	return c
 }
@@ -150,6 +150,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 		"imported from", strings.Join(d.ImportedFrom, ", "),
 		"limits", d.User.LimitsText(),
 		"policies", cmp.Or(policies, "none"),
+		"grants", strings.Join(d.Grants, ", "),
 	}
 	for _, k := range d.AccessKeys {
 		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.LastUseText()))

@@ -18,9 +18,9 @@ import (
 const (
 	defaultTokenFile = "/var/run/secrets/meridian/token"
 
-	workloadHelp = `With --issuer and --subject, the user gets a trust in place of an access key, and
-the output contains no secret: the workload exchanges the token in --token-file
-for sessions. See "meridian issuer" and "meridian user trust".
+	workloadHelp = `With --issuer, the user gets a trust in place of an access key, and the output
+contains no secret: the workload exchanges the token in --token-file for
+sessions. See "meridian issuer" and "meridian user trust".
 ` + subjectHelp
 )
 
@@ -38,7 +38,8 @@ func (f *workloadFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 
 // checkCombination sets isUsed, and rejects the flags for an access key together with those for a workload.
 func (f *workloadFlags) checkCombination(c *cobra.Command) error {
-	f.isUsed = slices.ContainsFunc([]string{"issuer", "subject", "max-session", "token-file"}, c.Flags().Changed)
+	f.isUsed = slices.ContainsFunc(
+		[]string{"issuer", "subject", "claim", "skip-owner-check", "max-session", "token-file"}, c.Flags().Changed)
 	if f.isUsed && slices.ContainsFunc([]string{"for", "min-signature"}, c.Flags().Changed) {
 		return clierr.UsageError("--for and --min-signature are for an access key, but a user with --issuer gets none")
 	}
@@ -56,7 +57,7 @@ func (f *workloadFlags) check(ctx context.Context, s *cli.Session) error {
 	if !s.Explain && slices.ContainsFunc(s.Target.Endpoints, cli.LacksTLS) {
 		return clierr.UsageError("--issuer needs an https endpoint to print: a token is accepted only over TLS")
 	}
-	return f.checkIssuer(ctx, s)
+	return f.checkNew(ctx, s)
 }
 
 func checkTokenFile(path string) error {
@@ -91,7 +92,7 @@ func (f *workloadFlags) provision(
 
 func (r workloadSettings) writeEnvFile(w io.Writer) {
 	fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("# User %s in %s, for %s of issuer %s. This file has no secret.",
-		r.User, r.regionsText(), r.Subject, r.Issuer)))
+		r.User, r.regionsText(), r.Selector(), r.Issuer)))
 	r.writeVariables(w)
 	if r.AWSEnviron == nil {
 		fmt.Fprintln(w, "# In Alibaba Cloud's SDKs, also set the STS endpoint to ALIBABA_CLOUD_ENDPOINT in your code.\n"+

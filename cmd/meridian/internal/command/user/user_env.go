@@ -49,21 +49,11 @@ func (f *envFlags) run(ctx context.Context, s *cli.Session, name string) error {
 	if err := checkTokenFile(f.tokenFile); err != nil {
 		return err
 	}
-	u, err := s.GetUser(ctx, name)
+	region, err := regionOfUser(ctx, s, name)
 	if err != nil {
 		return err
 	}
-	issuer, err := f.findIssuer(ctx, s, name)
-	if err != nil {
-		return err
-	}
-	region, err := s.ConnectionInfo(ctx)
-	if err == nil && u.Pairing.IsPaired() {
-		region.Partner, err = describePartner(ctx, s)
-	}
-	if err == nil {
-		err = addHostName(ctx, s, region, u.Pairing.IsLocal())
-	}
+	issuer, err := trustedIssuer(ctx, s, name, f.issuer)
 	if err != nil {
 		return err
 	}
@@ -80,8 +70,24 @@ func (f *envFlags) run(ctx context.Context, s *cli.Session, name string) error {
 	})
 }
 
-// findIssuer returns the issuer of the user's active trusts, or "" if the user has none.
-func (f *envFlags) findIssuer(ctx context.Context, s *cli.Session, name string) (string, error) {
+// regionOfUser returns how a client of a user reaches the region and, for a paired user, the partner.
+func regionOfUser(ctx context.Context, s *cli.Session, name string) (*cli.ReadyRegion, error) {
+	u, err := s.GetUser(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	region, err := s.ConnectionInfo(ctx)
+	if err == nil && u.Pairing.IsPaired() {
+		region.Partner, err = describePartner(ctx, s)
+	}
+	if err == nil {
+		err = addHostName(ctx, s, region, u.Pairing.IsLocal())
+	}
+	return region, err
+}
+
+// trustedIssuer returns the issuer of a user's active trusts, or "" if the user has none. wanted selects one of several.
+func trustedIssuer(ctx context.Context, s *cli.Session, name, wanted string) (string, error) {
 	trusts, err := s.RegionalUserTrusts(ctx, name)
 	if cli.IsUnknownAction(err) || s.Explain { // a region without workloads
 		return "", nil
@@ -98,10 +104,10 @@ func (f *envFlags) findIssuer(ctx context.Context, s *cli.Session, name string) 
 	slices.Sort(issuers)
 	issuers = slices.Compact(issuers)
 	switch {
-	case f.issuer != "" && !slices.Contains(issuers, f.issuer):
-		return "", clierr.Fail(clierr.ExitNotFound, fmt.Errorf("user %s has no trust in the issuer %q", name, f.issuer))
-	case f.issuer != "", len(issuers) == 0:
-		return f.issuer, nil
+	case wanted != "" && !slices.Contains(issuers, wanted):
+		return "", clierr.Fail(clierr.ExitNotFound, fmt.Errorf("user %s has no trust in the issuer %q", name, wanted))
+	case wanted != "", len(issuers) == 0:
+		return wanted, nil
 	case len(issuers) > 1:
 		return "", clierr.UsageError("user %s has trusts in several issuers (%s): pass --issuer", name,
 			strings.Join(issuers, ", "))

@@ -18,7 +18,7 @@ type callerView struct {
 	Caller      string `json:"caller"` // root, or the name of a user
 	ARN         string `json:"arn"`
 	Account     string `json:"account"`
-	AccessKeyID string `json:"access_key_id,omitempty"` // empty for a workload
+	AccessKeyID string `json:"access_key_id,omitempty"` // empty for a session
 	Source      string `json:"credentials_from"`
 	kms.WorkloadSession
 	Expires string `json:"expires,omitempty"`
@@ -31,14 +31,14 @@ func NewWhoamiCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "whoami",
 		Short: "Show who the region takes you for",
-		Long: `Shows the caller and where its credentials come from. For a workload, it also
-shows the issuer, the subject and when the session expires. It needs no permission.
+		Long: `Shows the caller and where its credentials come from. For a session, it also
+shows the issuer, the subject and when it expires. It needs no permission.
 
 Commands use the first of these: an access key in the flags, a regions file or the
 environment; a profile that you name; the token in ALIBABA_CLOUD_OIDC_TOKEN_FILE,
-for the user in ALIBABA_CLOUD_ROLE_ARN; the current profile. On the host of a node
-or of a dev instance, the default is root. On a node's host, a token counts only
-together with an endpoint.`,
+for the user in ALIBABA_CLOUD_ROLE_ARN; the session of "meridian login"; the
+current profile. On the host of a node or of a dev instance, the default is root.
+On a node's host, a token counts only together with an endpoint.`,
 		Example: `  meridian whoami`,
 		Args:    cli.NoArgs,
 		RunE:    v.Run(showCaller),

@@ -1,4 +1,4 @@
-package devregion
+package cli
 
 import (
 	"slices"
@@ -14,9 +14,9 @@ var systemBundles = []string{
 	"/etc/ssl/cert.pem",                  // macOS, BSD
 }
 
-// trustBundle returns the system's CAs, if it finds them, followed by ca. Variables such as SSL_CERT_FILE replace a
+// TrustBundle returns the system's CAs, if it finds them, followed by ca. Variables such as SSL_CERT_FILE replace a
 // client's trust store, so with ca alone the client could reach nothing but the region.
-func trustBundle(ca []byte) []byte {
+func TrustBundle(ca []byte) []byte {
 	for _, path := range systemBundles {
 		if system, err := bounded.ReadFile(path, bounded.MaxConfigBytes); err == nil {
 			return slices.Concat(system, []byte("\n"), ca)

@@ -1,4 +1,4 @@
-package console
+package cli
 
 import (
 	"os"
@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// openBrowser shows the URL in the user's browser, and warns if that fails. It starts nothing without a display, where
+// OpenBrowser shows the URL in the user's browser, and warns if that fails. It starts nothing without a display, where
 // xdg-open would run a text browser that takes over the terminal and uses up the URL.
-func openBrowser(url string, p *cliout.Printer) {
+func OpenBrowser(url string, p *cliout.Printer) {
 	program := "open"
 	if runtime.GOOS != "darwin" {
 		if os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {

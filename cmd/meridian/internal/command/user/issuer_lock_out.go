@@ -1,0 +1,214 @@
+package user
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/trust"
+)
+
+// lockOutResult is the result of `meridian issuer lock-out` and `unlock`, or of their dry runs.
+type lockOutResult struct {
+	Done   string   `json:"done"` // "locked out" or "unlocked"; "would be ..." in a dry run
+	Issuer string   `json:"issuer"`
+	People []string `json:"people"`
+	Reason string   `json:"reason,omitempty"`
+	// Created lists the access keys and trusts that the people have created, and that a lock-out does not revoke.
+	Created          []kms.CreatedCredential `json:"created,omitempty"`
+	UncountedRegions []string                `json:"uncounted_regions,omitempty"` // may have more of those
+	OtherRegions     []string                `json:"other_regions,omitempty"`     // have a copy of the issuer, unchanged
+}
+
+// lockOutChange is one run of `meridian issuer lock-out` or `unlock`.
+type lockOutChange struct {
+	lockOutResult
+	confirm cli.ConfirmFlags
+	lifts   bool
+}
+
+func newIssuerLockOutCommand(v *cli.APICommand) *cobra.Command {
+	return new(lockOutChange).attach(v, &cobra.Command{
+		Use:   "lock-out ISSUER PERSON...",
+		Short: "Lock people out of an issuer, and list the credentials that they created",
+		Long: `Ends the sessions that people have through an issuer, and rejects their tokens for
+every trust, including later ones, in this region and in its partner.
+
+PERSON is a subject, or a value of the issuer's --name-claim, in any case. The
+region cannot tell whether it is misspelled, so copy it from "meridian audit
+search". Use the subject if people can change their names at the provider.
+
+The access keys and trusts that these people have created keep working, because
+applications may need them. The command lists them for you to replace.`,
+		Example: `  meridian issuer lock-out company ada@example.com --yes --reason "has left"`,
+	})
+}
+
+func newIssuerUnlockCommand(v *cli.APICommand) *cobra.Command {
+	return (&lockOutChange{lifts: true}).attach(v, &cobra.Command{
+		Use:   "unlock ISSUER PERSON...",
+		Short: "Lift lock-outs",
+		Long: `Lifts lock-outs, in this region and in its partner. The earlier sessions stay
+revoked, so these people must log in again. Only root can unlock.`,
+		Example: `  meridian issuer unlock company ada@example.com --yes --reason "the laptop was wiped"`,
+	})
+}
+
+func (l *lockOutChange) attach(v *cli.APICommand, c *cobra.Command) *cobra.Command {
+	l.confirm.AddTo(c)
+	c.Args = cobra.MinimumNArgs(2)
+	c.ValidArgsFunction = completeByPosition(completeIssuers(v))
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		l.People = union(args[1:], nil)
+		for _, person := range l.People {
+			if err := trust.CheckPerson(person); err != nil {
+				return clierr.UsageError("the person %q: %w", person, err)
+			}
+		}
+		if err := l.confirm.Check(s); err != nil {
+			return err
+		}
+		return requireSignIn(l.run(ctx, s, args[0]))
+	})
+	return c
+}
+
+func (l *lockOutChange) run(ctx context.Context, s *cli.Session, issuerName string) error {
+	issuer, err := findIssuer(ctx, s, issuerName)
+	if err != nil {
+		return err
+	}
+	l.Issuer = issuer.Name
+	l.Reason = l.confirm.Reason
+	l.Done = "locked out"
+	if l.lifts {
+		l.Done = "unlocked"
+	}
+	err = l.confirm.Prompt(s, issuer.Name, "confirm", func(w io.Writer) {
+		cliout.Fields(w, "issuer", issuer.Name, "to be "+l.Done, strings.Join(l.People, ", "), "takes effect", takesEffect)
+	})
+	if err != nil {
+		return err
+	}
+	if err := l.send(ctx, s, issuer.ID); err != nil {
+		return err
+	}
+	if l.confirm.DryRun {
+		l.Done = "would be " + l.Done
+	}
+	if l.lifts {
+		return printResult(s, l.lockOutResult, l.write)
+	}
+	isAddress := func(person string) bool { return strings.Contains(person, "@") }
+	if issuer.NameClaim == "" && !s.Explain && slices.ContainsFunc(l.People, isAddress) {
+		s.WarnAlways("issuer %s has no name claim, so an e-mail address locks nobody out, unless it is a subject", issuer.Name)
+	}
+	errRest := l.findRest(ctx, s, issuer.ID)
+	defer warnOtherRegions(s, l.OtherRegions, "issuer", "issuer lock-out "+issuer.ID+" PERSON...")
+	return cmp.Or(printResult(s, l.lockOutResult, l.write), errRest)
+}
+
+// send makes the change in parts. A repetition does no harm.
+func (l *lockOutChange) send(ctx context.Context, s *cli.Session, issuerID string) error {
+	c := s.CheckOnlyIf(l.confirm.DryRun).WithReason(l.Reason)
+	change := c.LockOutPeople
+	if l.lifts {
+		change = c.UnlockPeople
+	}
+	done := 0
+	for part := range slices.Chunk(l.People, trust.MaxPeoplePerCall) {
+		_, err := change(ctx, issuerID, part)
+		switch {
+		case err != nil && done > 0 && !l.confirm.DryRun:
+			return clierr.Wrap(err, "only %d of %d people are %s; run the command again: ", done, len(l.People), l.Done)
+		case err != nil:
+			return err
+		}
+		done += len(part)
+	}
+	if l.lifts && !l.confirm.DryRun && !s.Explain {
+		// A token's time of issue has no fraction, so one from the second of the lock-out would still be rejected.
+		time.Sleep(time.Second)
+	}
+	return nil
+}
+
+// findRest finds the access that the lock-out leaves: the created credentials, and the unpaired copies of the issuer.
+func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID string) (err error) {
+	l.Created, err = s.CreatedCredentials(ctx, issuerID, l.People)
+	if err == nil {
+		var trusts []kms.UserTrust
+		trusts, err = trustsOfIssuer(ctx, s, issuerID)
+		l.OtherRegions = regionsWithTrusts(ctx, s, trusts)
+	}
+	l.UncountedRegions = s.AskPartner(ctx, func(partner *kms.Client) error {
+		theirs, err := partner.CreatedCredentials(ctx, issuerID, l.People)
+		l.Created = append(l.Created, theirs...)
+		return err
+	})
+	// Both regions list the credentials of a paired user, and two parts may each list one under the subject and the name.
+	isListed := map[kms.CreatedCredential]bool{}
+	l.Created = slices.DeleteFunc(l.Created, func(k kms.CreatedCredential) bool {
+		k.Region = ""
+		wasListed := isListed[k]
+		isListed[k] = true
+		return wasListed
+	})
+	if err != nil {
+		return clierr.Wrap(err, "the list of the access that remains is incomplete: ")
+	}
+	return nil
+}
+
+func (r *lockOutResult) write(w io.Writer) {
+	who := cliout.FormatCount(uint64(len(r.People)), "person", "people")
+	if len(r.People) == 1 {
+		who = r.People[0]
+	}
+	fmt.Fprintln(w, cliout.Printable("issuer "+r.Issuer+": "+who+" "+r.Done))
+	for _, k := range r.Created {
+		what := "access key " + k.AccessKeyID + " (" + k.Status + ")"
+		if k.Trust != "" {
+			what = "the trust in " + k.Trust
+		}
+		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("! %s created %s of user %s in %s at %s; it is not revoked",
+			k.CreatedBy, what, k.User, k.Region, k.Created)))
+	}
+	for _, region := range r.UncountedRegions {
+		fmt.Fprintf(w, "! %s was not asked, and may have more credentials of theirs\n", cliout.Printable(region))
+	}
+}
+
+// lockOutList is the result of `meridian issuer lock-outs`.
+type lockOutList struct {
+	LockOuts []kms.LockOut `json:"lock_outs"`
+	Total    int           `json:"total"`
+}
+
+func newIssuerLockOutsCommand(v *cli.APICommand) *cobra.Command {
+	c := &cobra.Command{
+		Use:     "lock-outs ISSUER",
+		Short:   "List the people who are locked out of an issuer",
+		Example: `  meridian issuer lock-outs company`,
+	}
+	return withOneArg(v, c, completeIssuers(v), func(ctx context.Context, s *cli.Session, issuer string) error {
+		all, err := s.LockOuts(ctx, issuer)
+		if err != nil {
+			return requireSignIn(err)
+		}
+		slices.SortFunc(all, func(a, b kms.LockOut) int { return cmp.Compare(a.Person, b.Person) })
+		return printRows(s, lockOutList{all, len(all)}, all, []string{"PERSON", "SINCE"}, func(l kms.LockOut) []string {
+			return []string{l.Person, cliout.FormatDate(l.Since)}
+		})
+	})
+}
