@@ -43,8 +43,8 @@ func (r Record) Equal(other Record) bool {
 }
 
 // Decode returns the record's content as a *Key, *Version, Alias, AccessKeyOwner, KeyPolicy or KeyTag, or as a pointer
-// to a storepb.User, NamedPolicy, Issuer, LockOut, Roster, TrustRecord, Pair or TransportKeysRecord. It returns nil for any other
-// record. The records of soft-deleted keys are decoded like those of live keys.
+// to a storepb.User, NamedPolicy, Issuer, LockOut, Roster, TrustRecord, Pair or TransportKeysRecord. It returns nil for
+// any other record. The records of soft-deleted keys are decoded like those of live keys.
 func (r Record) Decode() (any, error) {
 	const idLen = record.IDBytes
 	if from, key, softDeleted := record.ParseSoftDeletedKey(r.key); softDeleted && r.bucket == record.Region {

@@ -259,6 +259,8 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_SetUser{SetUser: b}
 	case *storepb.SetIssuer:
 		c.Body = &storepb.Command_SetIssuer{SetIssuer: b}
+	case *storepb.SetLockOuts:
+		c.Body = &storepb.Command_SetLockOuts{SetLockOuts: b}
 	case *storepb.SetNamedPolicy:
 		c.Body = &storepb.Command_SetNamedPolicy{SetNamedPolicy: b}
 	case *storepb.LinkRegion:

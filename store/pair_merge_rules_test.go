@@ -25,7 +25,7 @@ const (
 	permission mergeRule = "pair.Settle decides"
 	deletion   mergeRule = "pair.MergeKey decides"
 	rotation   mergeRule = "pair.HasReplaced decides"
-	restricted mergeRule = "package trust keeps the stricter one"
+	restricted mergeRule = "the stricter one is kept"
 	byField    mergeRule = "its own fields have rules"
 )
 
@@ -65,17 +65,18 @@ var mergeRules = map[proto.Message]map[mergeRule]string{
 		survivors:  "name display_name mobile_phone email comments updated_ms rates",
 		revocation: "disabled",
 		permission: "policies",
+		restricted: "grants",
 		byField:    "access_keys pairing",
 	},
 	(*storepb.AccessKey)(nil): {
-		fixed:      "id created_ms",
+		fixed:      "id created_ms created_by",
 		regional:   "wrapped exported_to imported_from changed",
 		survivors:  "only_v3 expires_ms",
 		revocation: "inactive revocations",
 		byField:    "trust",
 	},
 	(*storepb.Trust)(nil): {
-		fixed:      "issuer_id subject",
+		fixed:      "issuer_id subject claims",
 		survivors:  "max_session_seconds",
 		restricted: "sessions_ended_ms denied_subjects",
 	},
@@ -86,10 +87,11 @@ var mergeRules = map[proto.Message]map[mergeRule]string{
 		byField:    "pairing",
 	},
 	(*storepb.Issuer)(nil): {
-		fixed:      "id name url audiences created_ms",
+		fixed:      "id name url audiences name_claim created_ms",
 		regional:   "revision",
 		restricted: "removed key_set",
 	},
+	(*storepb.LockOut)(nil): {fixed: "issuer_id person", revocation: "revocations"},
 }
 
 // A new field needs a decision in pair_send.go, pair_follow*.go and pair_merge.go, and then an entry above.
@@ -134,6 +136,7 @@ func TestEveryKindHasAMergeRule(t *testing.T) {
 	}
 	kinds := []storepb.PairItem_Kind{
 		storepb.PairItem_POLICY, storepb.PairItem_USER, storepb.PairItem_ACCESS_KEY, storepb.PairItem_KEY, storepb.PairItem_ISSUER,
+		storepb.PairItem_LOCK_OUT,
 		storepb.PairItem_UNSPECIFIED, storepb.PairItem_DELETED_KEY, // these two only name steps of a conversion
 	}
 	for number, name := range storepb.PairItem_Kind_name {

@@ -12,8 +12,8 @@ import (
 	"meridian/store/trust"
 )
 
-// TrustNote is what the revocation list records about issuers and trusts, so that a restore from an older backup does not
-// admit a workload again. The list has removed trusts among the access keys.
+// TrustNote is what the revocation list records about issuers and trusts, so that a restore from an older backup does
+// not admit a workload again. The list has removed trusts among the access keys.
 type TrustNote struct {
 	Issuers    []*storepb.Issuer          `json:"issuers"`              // including the removed ones
 	Restricted map[string]*storepb.Trust  `json:"restricted,omitempty"` // by id: the trusts that have restrictions

@@ -5,11 +5,11 @@
 // are in the replicated state, and [Users] looks them up and caches them. The two kinds of ids have different forms, so
 // neither can shadow the other. The package also defines the built-in [SystemPolicies].
 //
-// A workload gets a [Session] from [Users.Exchange]. Sessions are not stored: a session's token names a trust of its
-// user, and its secret is a MAC of the token under that trust's secret. So any node can compute the secret, and a token
-// alone is useless. The secret does not derive from the keyring, because a stolen host knows the region secret forever,
-// and retiring a key-encryption key would end all sessions. An exchange is a read under the lease. Nonces, rate limits
-// and memory are charged to the user, so many sessions get no larger share than one.
+// A workload or a person gets a [Session] from [Users.Exchange]. Sessions are not stored: a session's token names a
+// trust of its user, and its secret is a MAC of the token under that trust's secret. So any node can compute the
+// secret, and a token alone is useless. The secret does not derive from the keyring, because a stolen host knows the
+// region secret forever, and retiring a key-encryption key would end all sessions. An exchange is a read under the
+// lease. Nonces, rate limits and memory are charged to the user, so many sessions get no larger share than one.
 //
 // [Activity] is node-local: it records when each access key was last used, and the most recent rejected requests.
 package access

@@ -158,8 +158,8 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	return nil
 }
 
-// admit returns a session for a token that has passed checkExchange. It returns an *ExchangeDenial if the token does not
-// name its person, or if that person is locked out.
+// admit returns a session for a token that has passed checkExchange. It returns an *ExchangeDenial if the token does
+// not name its person, or if that person is locked out.
 func admit(v *store.View, parent *Identity, r *ExchangeRequest) (_ *Identity, err error) {
 	t := parent.trust
 	name := r.Name

@@ -167,6 +167,9 @@ var moreFixtures = map[string]fixture{
 	"RemoveUserTrust":                     trustFixture(),
 	"ListUserTrusts":                      trustFixture(),
 	"EndUserSessions":                     trustFixture("NewSecrets", "true"),
+	"LockOutPeople":                       trustFixture("People", people("eve")),
+	"ListLockOuts":                        trustFixture(),
+	"ListCreatedCredentials":              trustFixture("People", people("eve")),
 	"SaveBackup":                          func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
 }
 
@@ -192,6 +195,8 @@ func fixtureOf(tb testing.TB, h *harness, a *actions.Action) params {
 			p[spec.Name] = spec.Enum[0]
 		} else if spec.Required && spec.Type == actions.TypeBase64 && spec.Min > 0 {
 			p[spec.Name] = b64(strings.Repeat("x", int(spec.Min)))
+		} else if spec.Required && spec.Type == actions.TypeBoolean {
+			p[spec.Name] = "true"
 		} else if spec.Required {
 			p[spec.Name] = "1111" // a text, a number and Base64
 		}

@@ -25,6 +25,7 @@ type workload struct {
 	user, issuer string
 	key          *oidctest.Key
 	subject      string // of its tokens
+	claims       string // a JSON object with their further claims, or empty
 }
 
 // addIssuer adds an issuer with one key, and returns its name.
@@ -77,7 +78,7 @@ func (w workload) in(region *harness) *workload {
 
 func (w *workload) token(tb testing.TB) string {
 	tb.Helper()
-	return w.key.Sign(tb, oidctest.Claims(w.subject, w.region.clock.now()))
+	return w.key.Sign(tb, oidctest.Claims(w.subject, w.region.clock.now()), w.claims)
 }
 
 func (w *workload) exchangeParams(token string, more ...string) params {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 type workloadRevocation struct {
 	name       string
 	trusts     string // the pattern that the workload's user trusts
+	claims     string // the parameter Claims of a trust that takes the place of that one
 	action     string
 	more       []string
 	code       string // of a call with a session afterwards
@@ -26,6 +28,12 @@ type workloadRevocation struct {
 var workloadRevocations = []workloadRevocation{
 	{name: "the trust", trusts: podSubject, action: "RemoveUserTrust", code: sessionEnded},
 	{name: "one subject", trusts: anyPod, action: "RemoveUserTrust", code: sessionEnded},
+	{
+		name: "a trust with claims", claims: `["groups=admins"]`, action: "RemoveUserTrust", code: sessionEnded,
+		more: []string{"Subject", "", "Claims", `["groups=admins"]`},
+	},
+	{name: "one subject of a group", claims: `["groups=admins"]`, action: "RemoveUserTrust", code: sessionEnded},
+	{name: "a lock-out", trusts: anyPod, action: "LockOutPeople", more: []string{"People", people(podSubject)}, code: sessionEnded},
 	{name: "the issuer", trusts: podSubject, action: "DeleteIssuer", code: sessionEnded},
 	{name: "the sessions", trusts: podSubject, action: "EndUserSessions", code: sessionEnded},
 	{
@@ -54,7 +62,11 @@ type stolenWorkload struct {
 
 func (v workloadRevocation) newWorkload(t *testing.T, h *harness) *stolenWorkload {
 	t.Helper()
-	w := &stolenWorkload{workload: h.newWorkload(t, v.trusts), workloadRevocation: v}
+	w := &stolenWorkload{workload: h.newWorkload(t, cmp.Or(v.trusts, otherSubject)), workloadRevocation: v}
+	if v.claims != "" {
+		w.workload.claims = `{"groups": ["admins"]}`
+		h.ok(t, "AddUserTrust", w.requiring(v.claims))
+	}
 	w.jwt = w.token(t)
 	w.session = w.newSession(t)
 	return w

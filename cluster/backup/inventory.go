@@ -169,8 +169,8 @@ func accessKeyStatus(k *storepb.AccessKey) string {
 	return status
 }
 
-// keyItems returns the items of a decoded record that concern keys or lock-outs. The inventory omits them, because there
-// can be so many.
+// keyItems returns the items of a decoded record that concern keys or lock-outs. The inventory omits them, because
+// there can be so many.
 func keyItems(decoded any) (items []Item) {
 	switch it := decoded.(type) {
 	case *store.Key:
@@ -246,8 +246,8 @@ func compareItems(backup, region []Item) []Difference {
 }
 
 // Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users,
-// access keys, trusts, grants and issuers that the restore revokes again, the links, which it always deletes, and a later pair,
-// which it keeps. It returns nil if the newest list has no inventory.
+// access keys, trusts, grants and issuers that the restore revokes again, the links, which it always deletes, and a
+// later pair, which it keeps. It returns nil if the newest list has no inventory.
 func (s *Revocations) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil

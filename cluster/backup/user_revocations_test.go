@@ -42,7 +42,7 @@ func disable(u *storepb.User) { u.Disabled = true }
 func (r *region) wantUserRevocations(backup, list []byte, want string) {
 	r.Helper()
 	got := fmt.Sprint(must(r.check(backup, list)).Changes.Lockouts)
-	if got = strings.ReplaceAll(got, " }", "}"); got != want { // without the empty subjects
+	if got = strings.ReplaceAll(got, "  }", "}"); got != want { // without the empty subjects and claims
 		r.Errorf("locked out: %s\nwant %s", got, want)
 	}
 }

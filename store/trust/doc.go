@@ -38,14 +38,14 @@
 // that is up to a minute older.
 //
 // A restore ends all sessions. The revocation list has the removed trusts, the exceptions and times, the
-// lock-outs, the grants, and the latest record of each issuer. The restore takes only revocations from it: an issuer keeps the keys that both the backup and
-// the list have, and its URL is polled only if both name the same.
+// lock-outs, the grants, and the latest record of each issuer. The restore takes only revocations from it: an issuer
+// keeps the keys that both the backup and the list have, and its URL is polled only if both name the same.
 //
 // # Other regions
 //
 // In a pair, a trust follows with its secret, so a session works in both regions. The regions recognize a trust by its
-// issuer, subject and claims, because a new secret has a new id. So a trust that is removed and added again during a partition
-// keeps its exceptions.
+// issuer, subject and claims, because a new secret has a new id. So a trust that is removed and added again during a
+// partition keeps its exceptions.
 //
 // An issuer has no home. Its removal wins over every other change, and otherwise the later set of keys does. Only the
 // region in which root set the URL polls it, because the same URL may name another server elsewhere. The other region
@@ -55,6 +55,7 @@
 // Lock-outs have no home either. Each follows on its own, and merges like the revocation of a user: a lift undoes only
 // the lock-outs that its region has seen, and a returning region's lifts do not count.
 //
-// A user export carries trusts, issuers and lock-outs, but no grant and no secret of a trust, so the workload exchanges its token again in the
-// other region. A session of an unknown trust gets the error of an expired one, which makes current SDKs do that.
+// A user export carries trusts, issuers and lock-outs, but no grant and no secret of a trust, so the workload exchanges
+// its token again in the other region. A session of an unknown trust gets the error of an expired one, which makes
+// current SDKs do that.
 package trust

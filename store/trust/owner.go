@@ -87,8 +87,8 @@ func CheckOwner(iss string, t *storepb.Trust) error {
 	isOwned := slices.ContainsFunc(ownedIssuers, func(pattern string) bool { return Match(pattern, iss) })
 	start, _, hasWildcard := strings.Cut(t.Subject, "*")
 	if hasWildcard && !isOwned && len(t.Claims) == 0 && !hasLikelyOwner(start) {
-		return errors.New("it may admit strangers: require a claim, or start the subject with the whole owner or " +
-			"namespace, as in project_path:GROUP/* or system:serviceaccount:NAMESPACE:*")
+		return errors.New("it would admit strangers if the issuer serves any: require a claim, or start the subject " +
+			"with the whole owner or namespace, as in project_path:GROUP/* or system:serviceaccount:NAMESPACE:*")
 	}
 	return nil
 }
@@ -122,7 +122,8 @@ func (s sharedIssuer) isOwner(claim, value string, isWhole bool) bool {
 }
 
 // hasLikelyOwner reports whether the start of a subject has all its parts up to the owner, each with its separator. The
-// owner is the second part, as in repo:OWNER/. In system:serviceaccount:NAMESPACE: and https://HOST/OWNER/ it is the third.
+// owner is the second part, as in repo:OWNER/. In system:serviceaccount:NAMESPACE: and https://HOST/OWNER/ it is the
+// third.
 func hasLikelyOwner(start string) bool {
 	const separators = ":/"
 	complete := start[:strings.LastIndexAny(start, separators)+1]

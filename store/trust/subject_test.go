@@ -7,36 +7,17 @@ import (
 	"unicode/utf8"
 )
 
-func TestCheckPattern(t *testing.T) {
-	for _, pattern := range []string{
-		"system:serviceaccount:shop:orders",
-		"system:serviceaccount:shop:*",
-		"system:serviceaccount:shop:orders-*",
-		"repo:acme/*",
-		"repo:acme/app:*",
-		"repo:acme@123/*:ref:refs/heads/main",
-		"project_path:acme/*:ref_type:branch:ref:main",
-		"https://ci.example/acme/*",
-		"spiffe://example.org/*",
-		"a subject with spaces",
-		strings.Repeat("s", MaxSubjectBytes),
-	} {
-		if err := CheckPattern(pattern); err != nil {
+func TestCheckSyntax(t *testing.T) {
+	for _, pattern := range []string{"*", "repo:acme/*", "a subject with spaces", strings.Repeat("s", MaxSubjectBytes)} {
+		if err := CheckSyntax(pattern); err != nil {
 			t.Errorf("%q: %v", pattern, err)
 		}
 	}
 	for _, pattern := range []string{
-		"", "*", "**", "*:orders", "orders*",
-		"system:*", "system:serviceaccount:*", "system:serviceaccount:shop*", "system:serviceaccount:*:orders",
-		"system:serviceaccount::*",
-		"repo:*", "repo:acme*", "repo:*/app:ref:refs/heads/main", "repo:/*", "repo:acm?/app",
-		"project_path:*", "project_path:acme*/app",
-		"https://ci.example/*",
-		"ref:refs/heads/*", "environment:prod",
-		"repo:acme/app\n", " repo:acme/app", "repo:acme/\u202eapp", "\xff",
+		"", "repo:acm?/app", "repo:acme/app\n", " repo:acme/app", "repo:acme/\u202eapp", "\xff",
 		strings.Repeat("s", MaxSubjectBytes+1),
 	} {
-		if CheckPattern(pattern) == nil {
+		if CheckSyntax(pattern) == nil {
 			t.Errorf("%q is accepted", pattern)
 		}
 	}

@@ -37,8 +37,8 @@ func Admits(t *storepb.Trust, subject string) bool {
 	return Match(t.Subject, subject) && !Denies(t, subject)
 }
 
-// IsWider reports whether wide admits tokens for some of t's subjects that t does not admit, because it has only some of
-// t's claims, or the same claims and more subjects.
+// IsWider reports whether wide admits tokens for some of t's subjects that t does not admit, because it has only some
+// of t's claims, or the same claims and more subjects.
 func IsWider(wide, t *storepb.Trust) bool {
 	isExtra := func(claim string) bool { return !slices.Contains(t.Claims, claim) }
 	if wide.IssuerId != t.IssuerId || wide.IsSame(t) || slices.ContainsFunc(wide.Claims, isExtra) {

@@ -17,7 +17,7 @@
 // [ErrOutcomeUnknown].
 //
 // With [Config.Workload], a pod or a CI job needs no access key. The client exchanges the workload's token for sessions,
-// and renews them.
+// and renews them. With [Config.Session], the caller supplies the session.
 //
 // With [Config.PartnerEndpoints], a paired region serves the cryptographic calls while the first is unreachable.
 // [ConfigFromEnv] reads both regions from the variables that "meridian user create" prints. For single replicas,

@@ -39,7 +39,8 @@ type Workload struct {
 }
 
 // SessionCache keeps a workload's session for later clients, which may run after the token has expired. A client
-// replaces a cached session that the region rejects. Both methods get the workload's current token, and must not keep it.
+// replaces a cached session that the region rejects. Both methods get the workload's current token, and must not keep
+// it.
 type SessionCache interface {
 	// Load returns an unexpired session of the token's workload, or false.
 	Load(token []byte) (Session, bool)

@@ -144,8 +144,8 @@ const (
 	PairLockOut   PairObjectKind = "lock-out"
 )
 
-// PairObject names a key, an access key, an issuer or a lock-out by its id, or a user or a policy by its name. A user that the
-// reporting region does not have is named by its id.
+// PairObject names a key, an access key, an issuer or a lock-out by its id, or a user or a policy by its name. A user
+// that the reporting region does not have is named by its id.
 type PairObject struct {
 	Kind PairObjectKind `json:"kind"`
 	Name string         `json:"name"`

@@ -97,7 +97,8 @@ type NodeStatus struct {
 	Issuers      []IssuerProblem    `json:"issuer_problems,omitempty"`
 	Keyring      *KeyringStatus     `json:"keyring,omitempty"` // nil while the node is sealed
 	NearLimits   []LimitUsage       `json:"near_limits,omitempty"`
-	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no credentials.
+	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no
+	// credentials.
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
 	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
 	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`

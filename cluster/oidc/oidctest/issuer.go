@@ -2,6 +2,7 @@
 package oidctest
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -67,13 +68,23 @@ func Claims(subject string, now time.Time) jwt.Claims {
 	}
 }
 
-// Sign returns a token with the claims.
-func (k *Key) Sign(tb testing.TB, claims jwt.Claims) string {
+// Sign returns a token with the claims, and with those of any JSON objects, which replace them.
+func (k *Key) Sign(tb testing.TB, claims jwt.Claims, objects ...string) string {
 	tb.Helper()
 	key := jose.SigningKey{Algorithm: k.algorithm, Key: jose.JSONWebKey{Key: k.private, KeyID: k.ID}}
 	signer, err := jose.NewSigner(key, nil)
 	must(tb, err)
-	token, err := jwt.Signed(signer).Claims(claims).Serialize()
+	builder := jwt.Signed(signer).Claims(claims)
+	for _, object := range objects {
+		var fields map[string]json.RawMessage
+		must(tb, json.Unmarshal([]byte(cmp.Or(object, "{}")), &fields))
+		more := map[string]any{}
+		for name, value := range fields {
+			more[name] = value
+		}
+		builder = builder.Claims(more)
+	}
+	token, err := builder.Serialize()
 	must(tb, err)
 	return token
 }

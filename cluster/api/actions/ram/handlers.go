@@ -58,8 +58,8 @@ func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Co
 	}
 }
 
-// requireSignInLevel rejects a change of u that needs store.SignInLevel, unless this region and any partner that gets the
-// user have that. u may be nil.
+// requireSignInLevel rejects a change of u that needs store.SignInLevel, unless this region and any partner that gets
+// the user have that. u may be nil.
 func requireSignInLevel(c *actions.Call, v *store.View, u *storepb.User) error {
 	return c.RequirePairLevelIn(v, store.SignInLevel, u.GetPairing().GetLocal())
 }

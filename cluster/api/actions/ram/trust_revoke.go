@@ -96,8 +96,8 @@ func removeUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error
 	return nil
 }
 
-// mustRemember reports whether a removed trust must stay stored: an import could bring it back, or it alone knows when the
-// user's sessions were ended.
+// mustRemember reports whether a removed trust must stay stored: an import could bring it back, or it alone knows when
+// the user's sessions were ended.
 func mustRemember(u *storepb.User, k *storepb.AccessKey) bool {
 	knowsEnd := func(other *storepb.AccessKey) bool {
 		return other != k && other.Trust.SessionsEndedMs >= k.Trust.SessionsEndedMs
@@ -105,8 +105,8 @@ func mustRemember(u *storepb.User, k *storepb.AccessKey) bool {
 	return len(transferRegions(k)) > 0 || k.Trust.SessionsEndedMs != 0 && !slices.ContainsFunc(u.Trusts(), knowsEnd)
 }
 
-// overlappingTrusts returns the trusts of a user that match any subject of a pattern, in an issuer if one is named. That may be
-// removed.
+// overlappingTrusts returns the trusts of a user that match any subject of a pattern, in an issuer if one is named.
+// That may be removed.
 func overlappingTrusts(v *store.View, u *storepb.User, issuerName, pattern string) (all []*storepb.AccessKey, _ error) {
 	for _, k := range u.Trusts() {
 		issuer, err := v.Issuer(k.Trust.IssuerId)

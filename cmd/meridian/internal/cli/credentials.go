@@ -83,8 +83,8 @@ func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 }
 
 // findAccessKey sets the target's credentials from the first source that has any: the flags, the key that the target
-// already has from a regions file, an access key in the environment, a workload's token, a login, the profile, or the dev
-// instance. It returns ErrNoAccessKey if none does.
+// already has from a regions file, an access key in the environment, a workload's token, a login, the profile, or the
+// dev instance. It returns ErrNoAccessKey if none does.
 func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 	envID := firstEnv(idVariables...)
 	envSecret := firstEnv(secretVariables...)

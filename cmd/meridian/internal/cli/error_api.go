@@ -154,6 +154,9 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 	}
 	switch e.Code {
 	case protocol.CodeExchangeDenied:
+		if keySource == keySourceProvider {
+			return "Denied by " + node + ": " + PlainMessage(e) + ". Your account may lack the group, or be locked out"
+		}
 		return "Denied: " + PlainMessage(e) + keySourceSuffix(keySource)
 	case protocol.CodeOIDCTokenExpired, protocol.CodeOIDCTokenInvalid:
 		if keySource == keySourceProvider {

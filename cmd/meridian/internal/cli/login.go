@@ -15,8 +15,8 @@ import (
 	"meridian/cmd/meridian/internal/signin"
 )
 
-// LoginDir returns the directory of this user's login, or "" if the user has no home. It is a cache, so that backups and
-// repositories of settings leave the session out.
+// LoginDir returns the directory of this user's login, or "" if the user has no home. It is a cache, so that backups
+// and repositories of settings leave the session out.
 func LoginDir() signin.Dir {
 	if dir := Getenv(signin.DirVariable); dir != "" {
 		return signin.Dir(dir)
@@ -61,8 +61,8 @@ func (t *Target) useSettings(s *signin.Settings, region string) {
 	t.CA = t.caText
 }
 
-// useLoginRegion makes the region of the login the target of a command without an endpoint. It does nothing if the flags
-// or the environment select another region.
+// useLoginRegion makes the region of the login the target of a command without an endpoint. It does nothing if the
+// flags or the environment select another region.
 func (f *ClientFlags) useLoginRegion(t *Target) (isUsed bool, _ error) {
 	if Getenv(DevFileVariable) != "" {
 		return false, nil

@@ -22,8 +22,8 @@ import (
 )
 
 // ClientFlags holds the flags that select the endpoints and the access key. Missing values come from the environment
-// and then from the profile of Alibaba Cloud's CLI. Without any endpoint, the target is that of a login, or else this host's
-// node or the running dev instance, with its root access key.
+// and then from the profile of Alibaba Cloud's CLI. Without any endpoint, the target is that of a login, or else this
+// host's node or the running dev instance, with its root access key.
 type ClientFlags struct {
 	Endpoints   []string
 	Region      string
@@ -148,8 +148,9 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 	return client.V3, false
 }
 
-// findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, a login, or the node or dev instance on
-// this host. If explicit endpoints belong to the dev instance, the target also gets that region's description and CA.
+// findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, a login, or the node or dev
+// instance on this host. If explicit endpoints belong to the dev instance, the target also gets that region's
+// description and CA.
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
 	case len(f.Endpoints) > 0 && f.RegionsFile != "":

@@ -162,8 +162,8 @@ type TrustRemoval struct {
 	ResponseInfo
 }
 
-// RemoveUserTrust revokes a subject and its sessions. With claims or isExact, it removes only the trust with exactly that
-// selector. An empty issuer means every issuer.
+// RemoveUserTrust revokes a subject and its sessions. With claims or isExact, it removes only the trust with exactly
+// that selector. An empty issuer means every issuer.
 func (c *Client) RemoveUserTrust(
 	ctx context.Context, user, issuer string, s TrustSelector, isExact bool,
 ) (TrustRemoval, error) {

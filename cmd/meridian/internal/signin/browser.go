@@ -15,8 +15,8 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// BrowserToken gets an ID token with the authorization code flow. It calls open with the URL that the person must visit,
-// and waits for the browser to return to a listener on the loopback interface.
+// BrowserToken gets an ID token with the authorization code flow. It calls open with the URL that the person must
+// visit, and waits for the browser to return to a listener on the loopback interface.
 func BrowserToken(ctx context.Context, s *Settings, open func(url string)) (string, error) {
 	if s.Browser.ID == "" {
 		return "", errors.New("the settings have no client for a browser on this machine: pass --device")
@@ -58,7 +58,7 @@ func BrowserToken(ctx context.Context, s *Settings, open func(url string)) (stri
 	if err != nil {
 		return "", providerError(err)
 	}
-	return p.idToken(response, "nonce="+nonce)
+	return p.idToken(response, nonce)
 }
 
 // awaitRedirect returns the query of the first request that looks like the provider's response. It closes the listener.

@@ -39,5 +39,5 @@ func DeviceToken(ctx context.Context, s *Settings, show func(url, code string)) 
 	case err != nil:
 		return "", providerError(err)
 	}
-	return p.idToken(response)
+	return p.idToken(response, "")
 }

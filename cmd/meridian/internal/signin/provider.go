@@ -1,8 +1,10 @@
 package signin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,10 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/oidc"
 )
 
 const (
@@ -56,7 +58,8 @@ func discover(ctx context.Context, s *Settings, c Client) (*provider, error) {
 }
 
 func (p *provider) fetchEndpoints(ctx context.Context) (e oauth2.Endpoint, _ error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, oidc.DiscoveryURL(p.issuer), nil)
+	url := strings.TrimSuffix(p.issuer, "/") + "/.well-known/openid-configuration"
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return e, err
 	}
@@ -93,23 +96,40 @@ func (p *provider) withClient(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(context.WithValue(ctx, oauth2.HTTPClient, p.http), maxWait, errTooLate)
 }
 
-// idToken returns the ID token of a response, if it is from this provider, for this client, and has the further claims.
-func (p *provider) idToken(response *oauth2.Token, claims ...string) (string, error) {
-	text, _ := response.Extra("id_token").(string)
-	if text == "" {
+// idToken returns the ID token of a response, if it is from this provider, for this client, and has the nonce, if any.
+func (p *provider) idToken(response *oauth2.Token, nonce string) (string, error) {
+	token, _ := response.Extra("id_token").(string)
+	var claims struct {
+		Issuer   string       `json:"iss"`
+		Audience jwt.Audience `json:"aud"`
+		Nonce    string       `json:"nonce"`
+	}
+	var wrong string
+	switch {
+	case token == "":
 		return "", errors.New("the identity provider has sent no ID token: allow the scope openid for the client")
+	case !readClaims([]byte(token), &claims):
+		return "", errors.New("the identity provider's ID token is not a signed JSON Web Token")
+	case claims.Issuer != p.issuer:
+		wrong = "issuer"
+	case !claims.Audience.Contains(p.ClientID):
+		wrong = "audience"
+	case nonce != "" && claims.Nonce != nonce:
+		wrong = "nonce"
+	default:
+		return token, nil
 	}
-	token, err := oidc.ParseToken(text)
-	if err != nil {
-		return "", fmt.Errorf("the identity provider's ID token is invalid: %w", err)
+	return "", fmt.Errorf("%w: the ID token belongs to another login, because its %s is wrong", ErrRejected, wrong)
+}
+
+// readClaims decodes the claims of a token without verifying it, and reports whether it is well formed.
+func readClaims(token []byte, claims any) bool {
+	parts := bytes.Split(token, []byte("."))
+	if len(parts) != 3 {
+		return false
 	}
-	for _, claim := range append(claims, "iss="+p.issuer, "aud="+p.ClientID) {
-		if token.Require(claim) != nil {
-			name, _, _ := strings.Cut(claim, "=")
-			return "", fmt.Errorf("%w: the ID token belongs to another login, because its claim %s is wrong", ErrRejected, name)
-		}
-	}
-	return text, nil
+	payload, err := base64.RawURLEncoding.AppendDecode(nil, parts[1])
+	return err == nil && json.Unmarshal(payload, claims) == nil
 }
 
 // providerError converts an error of package oauth2, which may quote a response that has a token.

@@ -1,9 +1,7 @@
 package signin
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,8 +27,8 @@ type WorkloadCache struct {
 	warn     func(error)
 }
 
-// NewWorkloadCache returns the cache for a workload that calls the endpoints. It reports its failures to warn, because a
-// command works without it as long as the token does.
+// NewWorkloadCache returns the cache for a workload that calls the endpoints. It reports its failures to warn, because
+// a command works without it as long as the token does.
 func NewWorkloadCache(dir Dir, w client.Workload, endpoints []string, warn func(error)) *WorkloadCache {
 	return &WorkloadCache{
 		dir:      dir,
@@ -47,13 +45,8 @@ func digest(parts []string) string {
 // prefix returns the start of the names of a workload's files. It depends on the token's claims, so that a token with
 // another subject or group never gets the session. It returns "" for a malformed token.
 func (c *WorkloadCache) prefix(token []byte) string {
-	parts := bytes.Split(token, []byte("."))
-	if len(parts) != 3 {
-		return ""
-	}
 	var claims map[string]json.RawMessage
-	payload, err := base64.RawURLEncoding.AppendDecode(nil, parts[1])
-	if err != nil || json.Unmarshal(payload, &claims) != nil {
+	if !readClaims(token, &claims) {
 		return ""
 	}
 	var stable []string

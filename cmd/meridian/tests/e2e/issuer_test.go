@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func writeKeySet(t *testing.T) scriptCommand {
 }
 
 // writeToken returns the command that replaces a token file: token FILE KEY SUBJECT [AGE]. The token is valid for ten
-// minutes from its issue, and its issuer is $ISSUER if that is set.
+// minutes from its issue, and its issuer is $ISSUER if that is set. $CLAIMS may hold further claims.
 func writeToken(t *testing.T) scriptCommand {
 	return func(ts *testscript.TestScript, _ bool, args []string) {
 		issued := time.Now()
@@ -53,7 +54,32 @@ func writeToken(t *testing.T) scriptCommand {
 		}
 		claims := oidctest.Claims(args[2], issued)
 		claims.Issuer = cmp.Or(ts.Getenv("ISSUER"), claims.Issuer)
-		ts.Check(durable.WriteSecret(ts.MkAbs(args[0]), []byte(signingKey(t, args[1]).Sign(t, claims)+"\n")))
+		token := signingKey(t, args[1]).Sign(t, claims, ts.Getenv("CLAIMS"))
+		ts.Check(durable.WriteSecret(ts.MkAbs(args[0]), []byte(token+"\n")))
+	}
+}
+
+// startProvider returns the command that starts an OpenID provider, and sets $ISSUER: provider KEY CLAIMS-FILE. The
+// provider reads the file for each login, and lists the tokens that it has sent in the file "issued".
+func startProvider(t *testing.T) scriptCommand {
+	return func(ts *testscript.TestScript, _ bool, args []string) {
+		claimsFile := ts.MkAbs(args[1])
+		issuedFile := ts.MkAbs("issued")
+		p := oidctest.NewProvider(t, signingKey(t, args[0]), func() string {
+			claims, err := os.ReadFile(claimsFile)
+			if err != nil {
+				t.Error(err)
+			}
+			return string(claims)
+		})
+		serve := p.Config.Handler
+		p.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			serve.ServeHTTP(w, r)
+			if err := os.WriteFile(issuedFile, []byte(strings.Join(p.Issued(), "\n")), 0o600); err != nil {
+				t.Error(err)
+			}
+		})
+		ts.Setenv("ISSUER", p.URL)
 	}
 }
 

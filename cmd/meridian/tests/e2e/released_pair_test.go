@@ -16,7 +16,6 @@ import (
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -88,7 +87,12 @@ func (r *releasedRegions) exchangeTokens(region *devregion.Region) {
 // expiry, so it tells the right secret from a wrong one only if it reads the token and derives the secret as the release did.
 func (r *releasedRegions) useSession(region *devregion.Region) {
 	r.T.Helper()
-	var saved struct{ Credentials sessionKey }
+	var saved struct {
+		Credentials struct {
+			AccessKeyID, AccessKeySecret, SecurityToken string
+			Expiration                                  time.Time
+		}
+	}
 	if err := json.Unmarshal([]byte(readTrimmed(r.T, "workload/session.json")), &saved); err != nil {
 		r.T.Fatal(err)
 	}

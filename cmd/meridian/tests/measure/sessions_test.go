@@ -4,6 +4,7 @@ package measure
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -37,6 +39,7 @@ const (
 type pod struct {
 	*user
 	token string
+	key   *oidctest.Key
 }
 
 func newPod(r *harness.Regions) *pod {
@@ -52,7 +55,31 @@ func newPod(r *harness.Regions) *pod {
 	claims := oidctest.Claims(podSubject, time.Now())
 	*claims.Expiry += 3600
 	p.token = key.Sign(r.T, claims)
+	p.key = key
 	return p
+}
+
+// asPerson returns a member of a group that the same user trusts, through an issuer with 10,000 lock-outs.
+func (p pod) asPerson() *pod {
+	t := p.regions.T
+	call := func(action string, params map[string]string) {
+		harness.MustMeridian[struct{}](t, p.regions.Client(p.region), action, params)
+	}
+	call(protocol.ActionCreateIssuer, map[string]string{
+		"IssuerName": "company", "IssuerUrl": oidctest.URL, "Audiences": oidctest.Audience, "Keys": oidctest.KeySet(t, p.key),
+		"NameClaim": "email",
+	})
+	call(protocol.ActionAddUserTrust, map[string]string{"UserName": p.name, "Issuer": "company", "Claims": `["groups=admins"]`})
+	for range 100 {
+		var people []string
+		for range 100 {
+			people = append(people, strconv.Quote(rand.Text()))
+		}
+		call(protocol.ActionLockOutPeople, map[string]string{"Issuer": "company", "People": "[" + strings.Join(people, ",") + "]"})
+	}
+	p.token = p.key.Sign(t, oidctest.Claims("f81d4fae-7dec-11d0-a765-00a0c91e6bf6", time.Now()),
+		`{"email": "ada.lovelace@example.com", "email_verified": true, "groups": ["staff", "admins"]}`)
+	return &p
 }
 
 // exchangeRequest returns the wire bytes of a request for a session.
@@ -138,12 +165,16 @@ func BenchmarkSessions(b *testing.B) {
 	sessions, _ := p.newSessions(1)
 	session := *p.user
 	session.accessKey = sessions[0]
+	logins, _ := p.asPerson().newSessions(1)
+	login := *p.user
+	login.accessKey = logins[0]
 	settle(p.regions)
 	compare := func(name string, withSession, withAccessKey func() measured) {
 		results := alternate(withSession, withAccessKey)
 		reportRatio(b, name, cpuMicroseconds, results[0], results[1])
 	}
 	compare("v3", session.encryptOverTLS(client.V3), p.encryptOverTLS(client.V3))
+	compare("login", login.encryptOverTLS(client.V3), p.encryptOverTLS(client.V3))
 	compare("v1", session.encryptOverTLS(client.V1), p.encryptOverTLS(client.V1))
 	compare("aws", session.encryptThroughAWS, p.encryptThroughAWS)
 	compare("noise", p.encryptOverTLS(client.V3), p.encryptOverTLS(client.V3))

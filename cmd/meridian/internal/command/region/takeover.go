@@ -89,6 +89,14 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	if err := f.Check(s); err != nil {
 		return err
 	}
+	if t := s.Target; t.LoginUser != "" && t.Region == f.lost && t.Partner != nil { // the login has chosen the region
+		survivor, err := s.InPartner()
+		if err != nil {
+			return err
+		}
+		defer survivor.Client.Close()
+		s = survivor
+	}
 	status, info, err := pairing.Describe(ctx, &s.Client, f.lost)
 	if err != nil {
 		return err

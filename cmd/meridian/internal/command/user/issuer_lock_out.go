@@ -156,7 +156,8 @@ func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID s
 		l.Created = append(l.Created, theirs...)
 		return err
 	})
-	// Both regions list the credentials of a paired user, and two parts may each list one under the subject and the name.
+	// Both regions list the credentials of a paired user, and two parts may each list one under the subject and the
+	// name.
 	isListed := map[kms.CreatedCredential]bool{}
 	l.Created = slices.DeleteFunc(l.Created, func(k kms.CreatedCredential) bool {
 		k.Region = ""
@@ -185,7 +186,8 @@ func (r *lockOutResult) write(w io.Writer) {
 			k.CreatedBy, what, k.User, k.Region, k.Created)))
 	}
 	for _, region := range r.UncountedRegions {
-		fmt.Fprintf(w, "! %s was not asked, and may have more credentials of theirs\n", cliout.Printable(region))
+		fmt.Fprintf(w, "! %s was not asked for credentials that only it has: run the command there with --dry-run\n",
+			cliout.Printable(region))
 	}
 }
 

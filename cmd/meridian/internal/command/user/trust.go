@@ -117,8 +117,8 @@ func (f *trustFlags) request(user string) (r kms.UserTrustRequest, err error) {
 	return r, nil
 }
 
-// checkNew fails if the issuer does not exist, or if a new trust may admit strangers. If the caller may not list issuers,
-// AddUserTrust finds that out.
+// checkNew fails if the issuer does not exist, or if a new trust may admit strangers. If the caller may not list
+// issuers, AddUserTrust finds that out.
 func (f *trustFlags) checkNew(ctx context.Context, s *cli.Session) error {
 	r, err := f.request("")
 	if err != nil {

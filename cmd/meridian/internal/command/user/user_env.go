@@ -86,7 +86,8 @@ func regionOfUser(ctx context.Context, s *cli.Session, name string) (*cli.ReadyR
 	return region, err
 }
 
-// trustedIssuer returns the issuer of a user's active trusts, or "" if the user has none. wanted selects one of several.
+// trustedIssuer returns the issuer of a user's active trusts, or "" if the user has none. wanted selects one of
+// several.
 func trustedIssuer(ctx context.Context, s *cli.Session, name, wanted string) (string, error) {
 	trusts, err := s.RegionalUserTrusts(ctx, name)
 	if cli.IsUnknownAction(err) || s.Explain { // a region without workloads

@@ -73,10 +73,10 @@ func setGrant(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, user, gr
 	if err := f.CheckOptional(s); err != nil {
 		return err
 	}
-	result := changeResult{Done: "withdrawn", User: user, Reason: f.Reason}
+	result := changeResult{Done: "removed", User: user, Reason: f.Reason}
 	label := "sessions cannot"
 	if isGranted {
-		result.Done = "given"
+		result.Done = "added"
 		label = "sessions can"
 	}
 	if f.NeedsPreview(s) {

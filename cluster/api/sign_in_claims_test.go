@@ -1,0 +1,203 @@
+package api
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/oidc/oidctest"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/trust"
+)
+
+const (
+	adaSubject = "b1c2-ada"
+	adaEmail   = "Ada@example.com"
+	ofAdmins   = `["groups=admins"]`
+	github     = "https://token.actions.githubusercontent.com"
+)
+
+// newPerson returns a member of a group whose user has all permissions, with an issuer that takes names from a claim.
+func (h *harness) newPerson(tb testing.TB) *workload {
+	tb.Helper()
+	h.allowUsers(tb)
+	w := &workload{region: h.root(), user: freshName(), issuer: freshName(), key: oidctest.NewKey(tb, "first")}
+	w.region.ok(tb, "CreateIssuer", issuerParams(w.issuer, "Keys", oidctest.KeySet(tb, w.key), "NameClaim", "email"))
+	w.region.ok(tb, "CreateUser", params{"UserName": w.user})
+	w.may(tb, allow("*", "*"))
+	w.region.ok(tb, "AddUserTrust", w.requiring(ofAdmins))
+	return w.asPerson(adaSubject, adaEmail, "admins")
+}
+
+func (w workload) asPerson(subject, email, group string) *workload {
+	w.subject = subject
+	w.claims = `{"email": "` + email + `", "email_verified": true, "groups": ["staff", "` + group + `"]}`
+	return &w
+}
+
+// requiring returns the parameters that name the user's trust with these claims.
+func (w *workload) requiring(claims string, more ...string) params {
+	return with(params{"UserName": w.user, "Issuer": w.issuer, "Claims": claims}, more...)
+}
+
+func people(names ...string) string {
+	text, _ := json.Marshal(names) // cannot fail for strings
+	return string(text)
+}
+
+func TestTrustNeedsAllItsClaims(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, otherSubject)
+	h.ok(t, "AddUserTrust", w.requiring(`["owner_id=42", "sub=`+anyPod+`", "protected=true"]`))
+	w.claims = `{"owner_id": 42, "protected": true}`
+	w.newSession(t).wantSession(t, "")
+	w.exchange(t, exchangeDenied, w.as("system:serviceaccount:other:orders").token(t))
+	for _, w.claims = range []string{`{"owner_id": 42}`, `{"owner_id": 43, "protected": true}`, `{"owner_id": {"42": 42}, "protected": true}`} {
+		w.exchange(t, exchangeDenied, w.token(t))
+	}
+}
+
+func TestClaimsArePartOfATrustsIdentity(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, anyPod)
+	narrow := w.requiring(`["sub=` + anyPod + `", "groups=admins"]`)
+	says(t, h.ok(t, "AddUserTrust", narrow), `"Wider":{"Trust":[{"Subject":"`+anyPod+`","Claims":{"Claim":[]}`)
+	says(t, h.ok(t, "RemoveUserTrust", narrow), `"Removed":1`, `"Wider":{"Trust":[{"Subject":"`+anyPod)
+	h.fails(t, protocol.CodeEntityNotExistUserTrust, "RemoveUserTrust", narrow)
+	w.newSession(t)
+
+	h.ok(t, "AddUserTrust", narrow)
+	says(t, h.ok(t, "RemoveUserTrust", w.requiring(`["sub=`+anyPod+`"]`)), `"Removed":1`, `"Wider":{"Trust":[]}`)
+	w.exchange(t, exchangeDenied, w.token(t))
+	w.claims = `{"groups": "admins"}`
+	w.newSession(t)
+	says(t, h.ok(t, "RemoveUserTrust", w.named("Subject", anyPod)), `"Removed":1`)
+	w.exchange(t, exchangeDenied, w.token(t))
+}
+
+// An earlier release ignores Claims, so it must miss its required parameter.
+func TestClaimsCannotBeSentWithSubject(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, anyPod)
+	for _, action := range []string{"AddUserTrust", "RemoveUserTrust"} {
+		h.fails(t, protocol.CodeInvalidParameter, action, w.named("Claims", ofAdmins))
+		h.fails(t, protocol.CodeMissingParameter, action, w.named("Subject", ""))
+		for _, claims := range []string{`[]`, `{"groups": "admins"}`, `["groups"]`, `[1]`} {
+			h.fails(t, protocol.CodeInvalidParameter, action, w.requiring(claims))
+		}
+	}
+}
+
+func TestForgedRecordCannotDropAClaimOrTheNameClaim(t *testing.T) {
+	r := newPairWorld(t, 1, 0).a
+	ada := r.newPerson(t)
+	stranger := ada.asPerson("eve", "eve@example.com", "guests")
+	u := r.storedUser(ada.user)
+	u.Trusts()[0].Trust.Claims = nil
+	r.forgeUser(u)
+	ada.exchange(t, exchangeDenied, stranger.token(t))
+
+	r = newPairWorld(t, 1, 0).a
+	ada = r.newPerson(t)
+	r.forgeIssuer(func(issuer *storepb.Issuer) { issuer.NameClaim = "" })
+	ada.exchange(t, exchangeDenied, ada.token(t))
+}
+
+func TestClaimsFollowToThePartnerAndIntoAnExport(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	far := &userTransfer{here: p.a.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
+	far.key = far.here.pin(t, far.there)
+	far.carryWorkload(t, ada, "groups=admins")
+	far.carryWorkload(t, ada, noChanges)
+	for _, h := range []*harness{p.b.harness, far.there} {
+		says(t, ada.in(h).newSession(t).ok(t, "GetCallerIdentity", nil), adaEmail)
+		ada.in(h).exchange(t, exchangeDenied, ada.asPerson("eve", "eve@example.com", "guests").token(t))
+	}
+}
+
+func TestSignInNeedsFeatureLevel9InBothRegions(t *testing.T) {
+	const tooLow = protocol.CodeUnsupportedOperation
+	old := newHarnessAtPairLevel(t, regionB, otherAccount)
+	wantRejected := func(h *harness, reason string) {
+		w := h.newWorkload(t, anyPod)
+		h.failsSaying(t, tooLow, reason, "AddUserTrust", w.requiring(ofAdmins))
+		h.failsSaying(t, tooLow, reason, "SetUserGrant", w.grant("operate", "true"))
+		h.failsSaying(t, tooLow, reason, "LockOutPeople", w.named("People", people(podSubject)))
+		h.failsSaying(t, tooLow, reason, "CreateIssuer", issuerParams("named", "Keys", oidctest.KeySet(t, w.key), "NameClaim", "upn"))
+	}
+	wantRejected(old, "level 9")
+
+	j := &userTransfer{here: newHarness(t, Limits{}), there: old}
+	j.key = j.here.pin(t, old)
+	for _, change := range []func(*workload){
+		func(w *workload) { j.here.ok(t, "AddUserTrust", w.requiring(ofAdmins)) },
+		func(w *workload) { j.here.ok(t, "LockOutPeople", w.named("People", people(podSubject))) },
+	} {
+		w := j.here.newWorkload(t, anyPod)
+		change(w)
+		user := j.here.root()
+		user.user = w.user
+		old.failsSaying(t, tooLow, "level 9", "ImportUser", j.export(t, user))
+		old.fails(t, protocol.CodeEntityNotExistUser, "GetUser", w.named())
+	}
+
+	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, old)).lost
+	upgraded.learnPartnerLevel(t)
+	wantRejected(upgraded.harness, "the partner "+regionB)
+}
+
+func TestSharedIssuerNeedsAnOwnerInNewTrusts(t *testing.T) {
+	r := newPairWorld(t, 1, 0).a
+	w := r.newWorkload(t, podSubject)
+	w.issuer = "github"
+	w.subject = "environment:prod"
+	r.ok(t, "CreateIssuer", issuerParams(w.issuer, "IssuerUrl", github, "Keys", oidctest.KeySet(t, w.key)))
+	wantUnsafe := func(want uint64) {
+		t.Helper()
+		if got := read(r, (*store.View).AccessTotals).UnsafeTrusts; got != want {
+			t.Errorf("the region counts %d unsafe trusts, want %d", got, want)
+		}
+	}
+	says(t, r.fails(t, protocol.CodeInvalidParameter, "AddUserTrust", w.named()), "strangers", "--skip-owner-check")
+	r.ok(t, "AddUserTrust", w.requiring(`["sub=environment:prod", "repository_owner_id=42"]`))
+	wantUnsafe(0)
+	says(t, r.ok(t, "AddUserTrust", w.named("SkipOwnerCheck", "true")), `"Unsafe":true`)
+	r.ok(t, "AddUserTrust", w.named("MaxSessionDuration", "600")) // the trust is not new
+	wantUnsafe(1)
+	says(t, r.ok(t, "ListIssuers", nil), `"UnsafeUsers":{"UserName":["`+w.user+`"]}`)
+
+	far := &userTransfer{here: r.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
+	far.key = far.here.pin(t, far.there)
+	far.carryWorkload(t, w, "admits strangers")
+	w.claims = `{"iss": "` + github + `"}`
+	w.in(far.there).newSession(t)
+	r.ok(t, "RemoveUserTrust", w.requiring(`["sub=environment:prod"]`))
+	wantUnsafe(0)
+}
+
+func TestSessionTakesItsNameFromTheClaim(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	says(t, ada.newSession(t, "RoleSessionName", "ceo@example.com").ok(t, "GetCallerIdentity", nil), `"Name":"`+adaEmail)
+	longest := ada.asPerson(strings.Repeat("s", trust.MaxSubjectBytes), strings.Repeat("n", trust.MaxNameBytes), "admins")
+	longest.newSession(t).wantSession(t, "")
+	ada.claims = `{"groups": "admins", "email": "ceo@example.com"}`
+	ada.exchange(t, exchangeDenied, ada.token(t))
+}
+
+func TestExplainShowsEachTrustThatWasTried(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	h.ok(t, "AddUserTrust", ada.named("Subject", "grace"))
+	h.ok(t, "AddUserTrust", ada.requiring(`["roles=auditor"]`))
+	token := ada.asPerson("eve", "eve@example.com", "guests").token(t)
+	denied := ada.exchange(t, exchangeDenied, token)
+	r := h.ok(t, "ExplainRefusal", params{"Request": denied.text("RequestId")})
+	says(t, r, `"Trust":"* with groups=admins"`, `guests`, `"Trust":"grace"`, "has no claim roles")
+	if strings.Contains(denied.raw, "groups") || strings.Contains(r.raw, token) {
+		t.Errorf("the denial reveals the trust, or the explanation the token:\n%s\n%s", denied.raw, r.raw)
+	}
+}

@@ -1,0 +1,171 @@
+package api
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storepb"
+)
+
+const noPermission = protocol.CodeForbiddenNoPermission
+
+func (w *workload) grant(name, isGranted string) params {
+	return params{"UserName": w.user, "Grant": name, "Granted": isGranted}
+}
+
+func wantGrants(t *testing.T, user string, want []string, regions ...*simRegion) {
+	t.Helper()
+	for _, r := range regions {
+		var got []string
+		for _, g := range r.storedUser(user).Grants {
+			got = append(got, g.Name())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: the user has the grants %v, want %v", r.id, got, want)
+		}
+	}
+}
+
+func TestGrantOperateLetsOnlySessionsForceARotation(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	session := ada.newSession(t)
+	force := params{"KeyId": h.newKey(t), "Force": "true"}
+	says(t, session.fails(t, noPermission, "CreateKeyVersion", force), "the grant operate")
+	h.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+	session.fails(t, noPermission, "CreateKeyVersion", force)
+	h.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	session.ok(t, "CreateKeyVersion", force)
+	withKey := h.signingWith(h.ok(t, "CreateAccessKey", ada.named()), ada.user)
+	withKey.fails(t, noPermission, "CreateKeyVersion", force)
+
+	h.proposing = func(*storepb.Command) {
+		h.proposing = nil
+		h.ok(t, "SetUserGrant", ada.grant("operate", "false"))
+	}
+	session.fails(t, noPermission, "CreateKeyVersion", force)
+}
+
+// signingWith returns a harness that signs with the access key in a response of CreateAccessKey.
+func (h *harness) signingWith(created reply, user string) *harness {
+	s := h.root()
+	s.user = user
+	s.accessKey = created.text("AccessKey.AccessKeyId")
+	s.secret = created.text("AccessKey.AccessKeySecret")
+	return s
+}
+
+func TestGrantsReplaceNoPolicy(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, podSubject)
+	w.may(t, allow("kms:Encrypt", "*"))
+	h.ok(t, "SetUserGrant", w.grant("operate", "true"))
+	h.ok(t, "SetUserGrant", w.grant("administer", "true"))
+	session := w.newSession(t)
+	session.fails(t, noPermission, "CreateKeyVersion", params{"KeyId": h.newKey(t), "Force": "true"})
+	session.fails(t, protocol.CodeNoPermission, "CreateAccessKey", w.named())
+	h.fails(t, protocol.CodeEntityNotExistUserTrust, "SetUserGrant", h.newUser(t).named("Grant", "operate", "Granted", "true"))
+	h.fails(t, protocol.CodeEntityNotExistUser, "SetUserGrant", with(w.grant("operate", "true"), "UserName", "absent"))
+}
+
+func TestOnlyRootPassesOnAGrant(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	session := ada.newSession(t)
+	app := h.newUser(t)
+	appTrust := ada.named("UserName", app.user)
+	h.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	says(t, session.fails(t, protocol.CodeInvalidParameter, "CreateAccessKey", app.named()), "the grant administer")
+	session.fails(t, protocol.CodeInvalidParameter, "AddUserTrust", appTrust)
+	h.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+	session.ok(t, "AddUserTrust", appTrust)
+	admin := h.signingWith(session.ok(t, "CreateAccessKey", ada.named()), ada.user)
+	for _, caller := range []*harness{session, admin} {
+		caller.fails(t, noPermission, "SetUserGrant", with(ada.grant("operate", "true"), "UserName", app.user))
+		caller.fails(t, noPermission, "AddUserTrust", ada.named("Subject", "eve"))
+	}
+}
+
+func TestGrantsReachNoOtherActionOfRoot(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	h.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	h.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+	session := ada.newSession(t)
+	session.fails(t, noPermission, "DeleteIssuer", ada.named())
+	session.fails(t, noPermission, "UnlockPeople", ada.named("People", people("eve")))
+	var granted []string
+	for _, a := range protocol.Actions() {
+		if slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return protocol.IsOperatorPermission(p.Action) }) {
+			granted = append(granted, a.Name)
+		}
+	}
+	if !slices.Equal(granted, []string{"TakeOverRegion", "ListDeletedKeys"}) {
+		t.Errorf("the grant operate covers %v", granted)
+	}
+}
+
+func TestSessionTakesOverInThePartner(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	session := ada.newSession(t).signingIn(p.b.harness)
+	lost := params{"Region": p.a.id}
+	session.fails(t, noPermission, "TakeOverRegion", lost)
+	p.a.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	p.b.fails(t, rejectedReplication, "SetUserGrant", ada.grant("administer", "true"))
+	p.setCut(true)
+	session.ok(t, "TakeOverRegion", lost)
+	p.settle()
+	p.advance(time.Second)
+	session.ok(t, "CreateKey", nil)
+}
+
+func TestWithdrawalOfAGrantIsARevocation(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	p.a.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	p.a.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+	wantGrants(t, ada.user, []string{"operate", "administer"}, p.a, p.b)
+	p.setCut(true)
+	wantPending(t, p.a.ok(t, "SetUserGrant", ada.grant("administer", "false")), p.b.id+protocol.PendingRevocation)
+	p.setCut(false)
+	p.requireReady()
+	wantGrants(t, ada.user, []string{"operate"}, p.a, p.b)
+}
+
+func TestReturningRegionWithdrawsGrantsButGivesNone(t *testing.T) {
+	for _, isRestored := range []bool{false, true} {
+		p := newPairedWorld(t, 0)
+		ada := p.a.newPerson(t)
+		bystander := p.a.newPerson(t)
+		p.a.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+		p.a.ok(t, "SetUserGrant", bystander.grant("operate", "true"))
+		backup := p.a.backUp()
+		p.setCut(true)
+		p.a.ok(t, "SetUserGrant", ada.grant("operate", "false"))
+		p.a.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+		p.b.takeOver()
+		if isRestored {
+			p.a.restore(backup, true)
+			wantGrants(t, ada.user, nil, p.a)
+		}
+		p.setCut(false)
+		p.b.rejoin()
+		p.requireReady()
+		wantGrants(t, ada.user, nil, p.a, p.b)
+		wantGrants(t, bystander.user, []string{"operate"}, p.a, p.b)
+	}
+}
+
+func TestExportCarriesNoGrantAndNoCreator(t *testing.T) {
+	j := &userTransfer{here: newHarness(t, Limits{}), there: newHarnessAtPairLevel(t, farRegion, farAccount)}
+	j.key = j.here.pin(t, j.there)
+	w := j.here.newWorkload(t, podSubject)
+	w.may(t, allow("*", "*"))
+	j.here.ok(t, "SetUserGrant", w.grant("administer", "true"))
+	w.newSession(t).ok(t, "CreateAccessKey", w.named())
+	j.carryWorkload(t, w)
+	w.in(j.there).newSession(t).fails(t, protocol.CodeInvalidParameter, "CreateAccessKey", w.named())
+}

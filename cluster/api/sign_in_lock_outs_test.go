@@ -1,0 +1,185 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/trust"
+)
+
+// The table workloadRevocations has a lock-out too, which covers partitions, restores, rejoins and imports.
+
+func (w *workload) about(names ...string) params { return w.named("People", people(names...)) }
+
+func TestLockOutByNameOrSubjectCoversLaterTrusts(t *testing.T) {
+	for _, person := range []string{adaSubject, adaEmail, strings.ToUpper(adaEmail)} {
+		h := newHarness(t, Limits{})
+		ada := h.newPerson(t)
+		session := ada.newSession(t)
+		grace := ada.asPerson("grace", "grace@example.com", "admins").newSession(t)
+		ofOtherIssuer := h.newPerson(t).newSession(t)
+		grace.ok(t, "LockOutPeople", ada.about(person))
+		session.wantSession(t, sessionEnded)
+		grace.wantSession(t, "")
+		ofOtherIssuer.wantSession(t, "")
+		ada.user = h.newUser(t).user
+		h.ok(t, "AddUserTrust", ada.named())
+		ada.exchange(t, exchangeDenied, ada.token(t))
+	}
+}
+
+func TestLockOutIgnoresANameThatTheClientHasChosen(t *testing.T) {
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, podSubject)
+	h.ok(t, "LockOutPeople", w.about("job-1"))
+	w.newSession(t, "RoleSessionName", "job-1").wantSession(t, "")
+}
+
+func TestUnlockAdmitsOnlyLaterTokensInBothRegions(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	stolenToken := ada.token(t)
+	stolenSession := ada.newSession(t)
+	p.a.fails(t, protocol.CodeForbiddenResourceNotFound, "UnlockPeople", ada.about(adaEmail))
+	p.a.ok(t, "LockOutPeople", ada.about(adaEmail))
+	p.advance(2 * time.Second)
+	p.b.ok(t, "UnlockPeople", ada.about(strings.ToLower(adaEmail)))
+	p.requireReady()
+	for _, r := range p.regions() {
+		stolenSession.signingIn(r.harness).wantSession(t, sessionEnded)
+		ada.in(r.harness).exchange(t, exchangeDenied, stolenToken)
+		ada.in(r.harness).newSession(t).wantSession(t, "")
+		says(t, r.ok(t, "ListLockOuts", ada.named()), `"LockOut":[]`)
+	}
+}
+
+func TestUnlockDoesNotUndoALockOutThatItHasNotSeen(t *testing.T) {
+	for _, takesOver := range []bool{false, true} {
+		p := newPairedWorld(t, 0)
+		ada := p.a.newPerson(t)
+		p.a.ok(t, "LockOutPeople", ada.about(adaEmail))
+		p.setCut(true)
+		if takesOver { // the survivor has not received the lift, so that does not count
+			p.b.takeOver()
+		} else {
+			p.b.ok(t, "LockOutPeople", ada.about(adaEmail))
+		}
+		p.advance(2 * time.Second)
+		p.a.ok(t, "UnlockPeople", ada.about(adaEmail))
+		p.setCut(false)
+		if takesOver {
+			p.b.rejoin()
+		}
+		p.requireReady()
+		for _, r := range p.regions() {
+			ada.in(r.harness).exchange(t, exchangeDenied, ada.token(t))
+		}
+	}
+}
+
+func (h *harness) countLockOuts(t *testing.T, w *workload) (count int) {
+	t.Helper()
+	for marker := ""; ; {
+		r := h.ok(t, "ListLockOuts", w.named("MaxItems", "1000", "Marker", marker))
+		count += len(r.list("LockOuts", "LockOut", "Person"))
+		if !strings.Contains(r.raw, `"IsTruncated":true`) {
+			return count
+		}
+		marker = r.text("Marker")
+	}
+}
+
+func TestTenThousandLockOutsTravelInParts(t *testing.T) {
+	const total = 10_000
+	p := newPairWorld(t, 1, 0)
+	ada := p.a.newPerson(t)
+	backup := p.a.backUp()
+	var all []string
+	for i := range total - 1 {
+		all = append(all, fmt.Sprintf("%036d", i))
+	}
+	for part := range slices.Chunk(append(all, adaSubject), trust.MaxPeoplePerCall) {
+		p.a.ok(t, "LockOutPeople", ada.about(part...))
+	}
+	far := &userTransfer{here: p.a.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
+	far.key = far.here.pin(t, far.there)
+	far.carryWorkload(t, ada, "10000 more")
+	p.pair()
+	p.requireReady()
+	if got := p.b.countLockOuts(t, ada); got != total {
+		t.Errorf("the partner has %d lock-outs", got)
+	}
+	p.a.restore(backup, true)
+	if got := p.a.countLockOuts(t, ada); got != total {
+		t.Errorf("the restored region has %d lock-outs", got)
+	}
+	p.b.rejoin()
+	p.requireReady()
+	for _, h := range []*harness{p.a.harness, p.b.harness, far.there} {
+		if got := h.countLockOuts(t, ada); got != total {
+			t.Errorf("a region has %d lock-outs", got)
+		}
+		ada.in(h).exchange(t, exchangeDenied, ada.token(t))
+		ada.in(h).asPerson("grace", "grace@example.com", "admins").newSession(t)
+	}
+}
+
+func TestLimitsOfLockOuts(t *testing.T) {
+	r := newPairWorld(t, 1, 0).a
+	ada := r.newPerson(t)
+	longest := strings.Repeat("s", trust.MaxSubjectBytes)
+	most := slices.Repeat([]string{longest}, trust.MaxPeoplePerCall)
+	r.ok(t, "LockOutPeople", ada.about(most...))
+	for _, names := range [][]string{append(most, "x"), {longest + "s"}, {""}, {"*@example.com"}, {"ada "}, {"a\nb"}} {
+		r.fails(t, protocol.CodeInvalidParameter, "LockOutPeople", ada.about(names...))
+	}
+	for _, action := range []string{"LockOutPeople", "UnlockPeople", "ListLockOuts", "ListCreatedCredentials"} {
+		r.fails(t, protocol.CodeEntityNotExistIssuer, action, with(ada.about("eve"), "Issuer", "absent"))
+	}
+	limit := uint64(2)
+	r.proposing = func(c *storepb.Command) { c.GetSetLockOuts().Limit = limit }
+	r.fails(t, protocol.CodeRejectedLimitExceeded, "LockOutPeople", ada.about("second", "third"))
+	r.ok(t, "LockOutPeople", ada.about("second", "SECOND", longest))
+	limit = 1
+	r.ok(t, "LockOutPeople", ada.about("second"))
+}
+
+func TestCreatedCredentialsAreListedInBothRegions(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	p.a.ok(t, "SetUserGrant", ada.grant("administer", "true"))
+	session := ada.newSession(t)
+	app := p.a.newUser(t)
+	first := session.ok(t, "CreateAccessKey", ada.named())
+	second := p.a.signingWith(first, ada.user).ok(t, "CreateAccessKey", app.named())
+	session.ok(t, "AddUserTrust", ada.requiring(`["groups=friends"]`, "UserName", app.user))
+	ada.asPerson("grace", "grace@example.com", "admins").newSession(t).ok(t, "CreateAccessKey", ada.named())
+	want := []string{"", first.text("AccessKey.AccessKeyId"), second.text("AccessKey.AccessKeyId")}
+	slices.Sort(want)
+	for _, r := range p.regions() {
+		for _, person := range []string{adaSubject, strings.ToLower(adaEmail)} {
+			listed := r.ok(t, "ListCreatedCredentials", ada.about(person))
+			says(t, listed, `"Trust":"* with groups=friends"`, `"CreatedBy":"`+adaEmail)
+			if got := slices.Sorted(slices.Values(listed.list("Credentials", "Credential", "AccessKeyId"))); !slices.Equal(got, want) {
+				t.Errorf("%s lists %q for %s, want %q", r.id, got, person, want)
+			}
+		}
+	}
+}
+
+func TestRestoredLockOutsEnterTheNextList(t *testing.T) {
+	r := newPairWorld(t, 1, 0).a
+	ada := r.newPerson(t)
+	backup := r.backUp()
+	r.ok(t, "LockOutPeople", ada.about(adaEmail))
+	r.restore(backup, true)
+	if note := read(r, (*store.View).TrustNote); len(note.LockOuts) != 1 {
+		t.Errorf("the next revocation list would have the lock-outs %v", note.LockOuts)
+	}
+}

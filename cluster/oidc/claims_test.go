@@ -1,0 +1,66 @@
+package oidc
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/oidc/oidctest"
+	"meridian/store/trust"
+)
+
+func tokenWith(t *testing.T, claims string) *Token {
+	t.Helper()
+	token, err := ParseToken(oidctest.NewKey(t, "k").Sign(t, oidctest.Claims("ada", time.Now()), claims))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+func TestRequire(t *testing.T) {
+	token := tokenWith(t, `{"text": "a<b", "list": ["x", 7, true, ["deep"], {"k": "v"}, null], "yes": true, "id": 9007199254740993,
+		"real": 1.0, "object": {"k": "v"}, "nothing": null, "empty": [], "quoted": "true", "words": "x y"}`)
+	for _, claim := range []string{
+		"text=a<b", "list=x", "list=7", "list=true", "yes=true", "id=9007199254740993", "real=1.0", "quoted=true", "aud=meridian",
+	} {
+		if err := token.Require(claim); err != nil {
+			t.Errorf("%s: %v", claim, err)
+		}
+	}
+	for _, claim := range []string{
+		"text=a", "text=A<B", `text="a<b"`, "Text=a<b", "text=*", "list=deep", `list=["deep"]`, "list=null", "yes=1", "yes=True",
+		"id=9007199254740992", "real=1", "object=k", "object=v", `object={"k":"v"}`, "nothing=null", "empty=[]", "words=x",
+		"absent=x",
+	} {
+		if token.Require(claim) == nil {
+			t.Errorf("%s matches", claim)
+		}
+	}
+}
+
+func TestRequireExplainsGroupsThatEntraHasOmitted(t *testing.T) {
+	err := tokenWith(t, `{"_claim_names": {"groups": "src1"}}`).Require("groups=admins")
+	if err == nil || !strings.Contains(err.Error(), "200 groups") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestName(t *testing.T) {
+	longest := strings.Repeat("n", trust.MaxNameBytes)
+	for _, c := range []struct{ claims, name, want string }{
+		{`{"email": "ada@example.com", "email_verified": true}`, "email", "ada@example.com"},
+		{`{"email": "ada@example.com", "email_verified": false}`, "email", ""},
+		{`{"email": "ada@example.com"}`, "email", ""},
+		{`{"upn": "` + longest + `"}`, "upn", longest},
+		{`{"upn": "` + longest + `n"}`, "upn", ""},
+		{`{"upn": "a\nb"}`, "upn", ""},
+		{`{"upn": ["ada"]}`, "upn", ""},
+		{`{"upn": null}`, "upn", ""},
+		{`{}`, "upn", ""},
+	} {
+		if got, err := tokenWith(t, c.claims).Name(c.name); got != c.want || (err != nil) != (c.want == "") {
+			t.Errorf("%.80s: the name is %q, and the error %v", c.claims, got, err)
+		}
+	}
+}

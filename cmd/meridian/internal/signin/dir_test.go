@@ -1,0 +1,211 @@
+package signin
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/oidc/oidctest"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
+)
+
+const sessionSecret = "the-secret-of-the-session"
+
+func newSession(id string, lifetime time.Duration) client.Session {
+	return client.Session{AccessKeyID: id, Secret: crypto.Secret(sessionSecret), Token: "t", Expires: time.Now().Add(lifetime)}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func logIn(t *testing.T, d Dir, id string) *Login {
+	t.Helper()
+	must(t, d.SaveLogin(*newSettings("https://idp.test"), "east", newSession(id, time.Hour)))
+	l, err := d.ReadLogin()
+	must(t, err)
+	return l
+}
+
+func wantDenial(t *testing.T, err error, words string) {
+	t.Helper()
+	if clierr.ExitCode(err) != clierr.ExitDenied || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), sessionSecret) {
+		t.Errorf("the error is %v, want a denial with %q and without the secret", err, words)
+	}
+}
+
+func TestLoginIsPrivateAndLogoutKeepsOnlyTheSettings(t *testing.T) {
+	d := Dir(filepath.Join(t.TempDir(), "new"))
+	logIn(t, d, "first")
+	for path, want := range map[string]os.FileMode{string(d): 0o700, d.Path(loginFile): 0o600} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: %v, %v", path, info, err)
+		}
+	}
+	for _, want := range []bool{true, false} {
+		if got, err := d.LogOut(); got != want || err != nil {
+			t.Errorf("LogOut returned %t and %v", got, err)
+		}
+	}
+	text, err := os.ReadFile(d.Path(loginFile))
+	must(t, err)
+	if strings.Contains(string(text), sessionSecret) || !strings.Contains(string(text), "idp.test") {
+		t.Errorf("the file is %s", text)
+	}
+}
+
+func TestDamagedLoginSaysToLogInAgain(t *testing.T) {
+	d := Dir(t.TempDir())
+	logIn(t, d, "first")
+	whole, err := os.ReadFile(d.Path(loginFile))
+	must(t, err)
+	for _, text := range []string{
+		"", "null", "{}", string(whole[:len(whole)-2]), strings.Replace(string(whole), "security_token", "x", 1),
+		strings.Replace(string(whole), `"region":"east"`, `"region":"west"`, 1),
+	} {
+		must(t, os.WriteFile(d.Path(loginFile), []byte(text), 0o600))
+		_, err := d.ReadLogin()
+		wantDenial(t, err, "it is damaged. Log in again")
+		_, err = d.LogOut()
+		must(t, err)
+		if l, err := d.ReadLogin(); l != nil || err != nil {
+			t.Errorf("after the logout, the login is %v with %v", l, err)
+		}
+	}
+	logIn(t, d, "second")
+	must(t, os.Chmod(d.Path(loginFile), 0o640))
+	_, err = d.ReadLogin()
+	wantDenial(t, err, "other users can access it")
+	logIn(t, d, "third")
+}
+
+func TestLoginOfAnotherUserIsIgnored(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give a file away")
+	}
+	d := Dir(t.TempDir())
+	logIn(t, d, "first")
+	must(t, os.Chown(d.Path(loginFile), 1, 1))
+	if l, err := d.ReadLogin(); l != nil || err != nil {
+		t.Errorf("the login is %v with %v", l, err)
+	}
+}
+
+func TestRunningCommandFollowsTheLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := Dir(t.TempDir())
+		session := d.Follow(logIn(t, d, "first"))
+		later := func(by time.Duration) (string, error) {
+			time.Sleep(by)
+			s, err := session()
+			return s.AccessKeyID, err
+		}
+		if id, err := later(time.Hour - time.Second); id != "first" {
+			t.Errorf("got %q and %v", id, err)
+		}
+		_, err := later(time.Second)
+		wantDenial(t, err, "Log in again")
+		logIn(t, d, "second")
+		if id, err := later(time.Second); id != "second" {
+			t.Errorf("got %q and %v", id, err)
+		}
+		_, err = d.LogOut()
+		must(t, err)
+		_, err = later(time.Second)
+		wantDenial(t, err, "not logged in")
+		other := newSettings("https://idp.test")
+		other.User = "auditors"
+		must(t, d.SaveLogin(*other, "east", newSession("third", time.Hour)))
+		_, err = later(time.Second)
+		wantDenial(t, err, "other settings")
+	})
+}
+
+func newCache(d Dir, role, endpoint string, warn func(error)) *WorkloadCache {
+	return NewWorkloadCache(d, client.Workload{RoleARN: role}, []string{endpoint}, warn)
+}
+
+func TestCachedSessionBelongsToOneWorkload(t *testing.T) {
+	d := Dir(t.TempDir())
+	key := oidctest.NewKey(t, "k")
+	token := func(subject string, age time.Duration, claims string) []byte {
+		return []byte(key.Sign(t, oidctest.Claims(subject, time.Now().Add(-age)), claims) + "\n")
+	}
+	fail := func(err error) { t.Error(err) }
+	east := newCache(d, "app", "https://east", fail)
+	west := newCache(d, "app", "https://west", fail)
+	want := func(c *WorkloadCache, token []byte, id string) {
+		t.Helper()
+		if s, _ := c.Load(token); s.AccessKeyID != id {
+			t.Errorf("got the session %q, want %q", s.AccessKeyID, id)
+		}
+	}
+	job := token("job", 0, `{"jti": "1"}`)
+	want(east, job, "")
+	east.Save(job, newSession("first", time.Hour))
+	want(east, token("job", time.Hour, `{"jti": "2"}`), "first")
+	want(east, token("other", 0, ""), "")
+	want(east, token("job", 0, `{"ref": "fork"}`), "")
+	want(east, []byte("not a token"), "")
+	want(newCache(d, "other", "https://east", fail), job, "")
+	want(west, job, "first")
+	west.Save(job, newSession("second", time.Hour))
+	want(west, job, "second")
+	want(east, job, "first")
+
+	old := token("old", 0, "")
+	east.Save(old, newSession("expired", -2*time.Hour))
+	want(east, old, "")
+	if names := east.list(workloadPrefix); len(names) != 2 {
+		t.Errorf("the directory has %v", names)
+	}
+}
+
+func TestCacheWarnsOfADamagedFileAndAnUnusableDirectory(t *testing.T) {
+	d := Dir(t.TempDir())
+	var warnings []error
+	warn := func(err error) { warnings = append(warnings, err) }
+	token := []byte(oidctest.NewKey(t, "k").Sign(t, oidctest.Claims("job", time.Now())))
+	c := newCache(d, "app", "https://east", warn)
+	c.Save(token, newSession("first", time.Hour))
+	file := d.Path(c.list(workloadPrefix)[0])
+	must(t, os.WriteFile(file, []byte(`{"access_key_secret": "`+sessionSecret), 0o600))
+	if _, ok := c.Load(token); ok {
+		t.Error("a damaged session is used")
+	}
+	newCache(Dir(file), "app", "https://east", warn).Save(token, newSession("second", time.Hour))
+	if text := fmt.Sprint(warnings); len(warnings) != 2 || strings.Contains(text, sessionSecret) {
+		t.Errorf("the warnings are %s", text)
+	}
+}
+
+func TestCommandsAtOnceNeverSeeAPartialFile(t *testing.T) {
+	d := Dir(filepath.Join(t.TempDir(), "new"))
+	token := []byte(oidctest.NewKey(t, "k").Sign(t, oidctest.Claims("job", time.Now())))
+	var commands sync.WaitGroup
+	for i := range 4 {
+		commands.Go(func() {
+			c := newCache(d, "app", "https://east", func(err error) { t.Error(err) })
+			s := newSession(strings.Repeat("k", 1+1000*i), time.Hour)
+			for range 10 {
+				c.Save(token, s)
+				errSave := d.SaveLogin(*newSettings("https://idp.test"), "east", s)
+				_, isCached := c.Load(token)
+				if l, err := d.ReadLogin(); !isCached || !l.IsActive() {
+					t.Errorf("cached: %t; the login failed with %v and %v", isCached, errSave, err)
+				}
+			}
+		})
+	}
+	commands.Wait()
+}

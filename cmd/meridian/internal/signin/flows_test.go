@@ -1,0 +1,197 @@
+package signin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+
+	"meridian/cluster/oidc/oidctest"
+)
+
+func newSettings(issuer string) *Settings {
+	return &Settings{
+		User: "admins", IssuerName: "company", Issuer: issuer, Scopes: []string{"openid"},
+		Browser: Client{ID: "desktop"}, Device: Client{ID: "tv", Secret: "public"},
+		Regions: []Region{{ID: "east", Endpoints: []string{"https://east.test"}}},
+	}
+}
+
+func newProvider(t *testing.T, claims string) *oidctest.Provider {
+	return oidctest.NewProvider(t, oidctest.NewKey(t, "k"), func() string { return claims })
+}
+
+// browse runs the browser's flow with a browser that visits the URL after edit has changed its query.
+func browse(t *testing.T, s *Settings, edit func(url.Values)) (string, error) {
+	var browser sync.WaitGroup
+	defer browser.Wait()
+	return BrowserToken(t.Context(), s, func(text string) {
+		browser.Go(func() {
+			base, rawQuery, _ := strings.Cut(text, "?")
+			query, _ := url.ParseQuery(rawQuery)
+			edit(query)
+			for _, visited := range []string{query.Get("redirect_uri") + "/../favicon.ico", base + "?" + query.Encode()} {
+				response, err := http.Get(visited)
+				if err != nil {
+					t.Errorf("the browser failed: %v", err)
+					return
+				}
+				response.Body.Close()
+			}
+		})
+	})
+}
+
+var flows = map[string]func(*testing.T, *Settings) (string, error){
+	"browser": func(t *testing.T, s *Settings) (string, error) { return browse(t, s, func(url.Values) {}) },
+	"device": func(t *testing.T, s *Settings) (string, error) {
+		return DeviceToken(t.Context(), s, func(url, code string) {
+			if url != s.Issuer+"/enter" || code != "WXYZ" {
+				t.Errorf("the person is told to enter %s at %s", code, url)
+			}
+		})
+	},
+}
+
+func wantFailure(t *testing.T, p *oidctest.Provider, token string, err error, words string) {
+	t.Helper()
+	if token != "" || err == nil || !strings.Contains(err.Error(), words) {
+		t.Fatalf("got a token of %d bytes and the error %v, want an error with %q", len(token), err, words)
+	}
+	for _, issued := range p.Issued() {
+		if strings.Contains(err.Error(), issued) {
+			t.Errorf("the error has a token: %v", err)
+		}
+	}
+}
+
+func TestBothFlowsReturnOnlyATokenForTheirClient(t *testing.T) {
+	for name, flow := range flows {
+		for claims, wrong := range map[string]string{
+			`{}`:                                  "",
+			`{"aud": ["other", "desktop", "tv"]}`: "",
+			`{"aud": "other"}`:                    "audience",
+			`{"iss": "https://other.test"}`:       "issuer",
+		} {
+			t.Run(name+claims, func(t *testing.T) {
+				t.Parallel()
+				p := newProvider(t, claims)
+				token, err := flow(t, newSettings(p.URL))
+				if wrong != "" {
+					wantFailure(t, p, token, err, "its "+wrong+" is wrong")
+				} else if err != nil || strings.Count(token, ".") != 2 {
+					t.Errorf("got %q and %v", token, err)
+				}
+			})
+		}
+	}
+}
+
+func TestBrowserFlowRejectsTheResponseToAnotherLogin(t *testing.T) {
+	for _, c := range []struct{ parameter, value, words string }{
+		{"state", "other", "its state is wrong"},
+		{"state", "", "its state is wrong"},
+		{"nonce", "other", "its nonce is wrong"},
+		{"nonce", "", "its nonce is wrong"},
+		{"code_challenge", "other", "invalid_grant"},
+	} {
+		p := newProvider(t, "")
+		token, err := browse(t, newSettings(p.URL), func(query url.Values) { query.Set(c.parameter, c.value) })
+		wantFailure(t, p, token, err, c.words)
+		if !errors.Is(err, ErrRejected) || c.parameter == "state" && len(p.Issued()) > 0 {
+			t.Errorf("%s: the error is %v, after the provider has issued %d tokens", c.parameter, err, len(p.Issued()))
+		}
+	}
+}
+
+// intercept replaces the provider's responses for one path.
+func intercept(p *oidctest.Provider, path string, handler http.HandlerFunc) {
+	usual := p.Config.Handler
+	p.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == path {
+			handler(w, r)
+		} else {
+			usual.ServeHTTP(w, r)
+		}
+	})
+}
+
+func TestFailuresOfTheProviderQuoteNoResponse(t *testing.T) {
+	const configuration = "/.well-known/openid-configuration"
+	for _, c := range []struct {
+		path   string
+		status int
+		body   string // URL stands for the provider's
+		words  string
+	}{
+		{"/token", 500, `{"id_token": "leaked"}`, "status 500"},
+		{"/token", 200, `{"id_token": "leaked"`, "the identity provider failed"},
+		{"/token", 200, `{"access_token": "leaked"}`, "no ID token"},
+		{"/token", 200, `{"access_token": "a", "id_token": "leaked"}`, "not a signed"},
+		{configuration, 404, ``, "status 404"},
+		{configuration, 200, `{"issuer": "https://other.test"}`, "that of the issuer"},
+		{configuration, 200, `{"issuer": "URL", "token_endpoint": "http://other.test/token"}`, "not an https URL"},
+		{configuration, 200, `{"issuer": "URL", "token_endpoint": "URL", "authorization_endpoint": "file:///x"}`, "not an https URL"},
+	} {
+		p := newProvider(t, "")
+		intercept(p, c.path, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(c.status)
+			fmt.Fprint(w, strings.ReplaceAll(c.body, "URL", p.URL))
+		})
+		token, err := flows["browser"](t, newSettings(p.URL))
+		wantFailure(t, p, token, err, c.words)
+		if strings.Contains(err.Error(), "leaked") {
+			t.Errorf("the error quotes the response: %v", err)
+		}
+	}
+}
+
+func TestBrowserFlowReportsADenialAndAnInterrupt(t *testing.T) {
+	p := newProvider(t, "")
+	intercept(p, "/authorize", func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, r.FormValue("redirect_uri")+"?error=access_denied&state="+r.FormValue("state"), http.StatusFound)
+	})
+	token, err := flows["browser"](t, newSettings(p.URL))
+	wantFailure(t, p, token, err, "access_denied")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	if _, err := BrowserToken(ctx, newSettings(p.URL), func(string) { cancel() }); !errors.Is(err, context.Canceled) {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestSettingsKeepTokensPrivate(t *testing.T) {
+	for name, change := range map[string]func(*Settings){
+		"plain issuer":    func(s *Settings) { s.Issuer = "http://idp.test" },
+		"plain endpoint":  func(s *Settings) { s.Regions[0].Endpoints = []string{"http://east.test"} },
+		"remote redirect": func(s *Settings) { s.RedirectURI = "http://0.0.0.0/callback" },
+		"no openid":       func(s *Settings) { s.Scopes = []string{"email"} },
+		"no region":       func(s *Settings) { s.Regions = nil },
+		"bad CA":          func(s *Settings) { s.IssuerCA = "text" },
+	} {
+		s := newSettings("https://idp.test")
+		if err := s.Check(); err != nil {
+			t.Fatal(err)
+		}
+		change(s)
+		if s.Check() == nil {
+			t.Errorf("%s is accepted", name)
+		}
+	}
+}
+
+func FuzzParseSettings(f *testing.F) {
+	f.Add([]byte(`{"user":"u","issuer":"i","iss":"https://i","scopes":["openid"],"device":{"client_id":"c"},` +
+		`"regions":[{"id":"r","endpoints":["https://r"]}]}`))
+	f.Add([]byte(`{"redirect_uri":"http://[::1"} x`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if s, err := ParseSettings(text); err == nil && (!s.HasRegion(s.Regions[0].ID) || !isSecureURL(s.Issuer)) {
+			t.Errorf("%q is accepted", text)
+		}
+	})
+}
