@@ -33,6 +33,9 @@ var setUserGrantAction = actions.Action{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserTrust, protocol.CodeUnsupportedOperation,
 	},
 	Handle: userWriteHandler(setUserGrant),
+	Authorize: userReadHandler(func(c *actions.Call, v *store.View, u *storepb.User) error {
+		return setUserGrant(c, v, &storepb.SetUser{User: u})
+	}),
 }
 
 func setUserGrant(c *actions.Call, v *store.View, set *storepb.SetUser) error {

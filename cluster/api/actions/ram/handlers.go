@@ -36,6 +36,16 @@ func readModifyWrite(
 	})
 }
 
+// planOnly builds an [actions.Action.Authorize] that makes all checks of a write, and drops its command.
+func planOnly(plan func(*actions.Call, *store.View) (*storepb.Command, error)) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		return c.Read(ctx, func(v *store.View) error {
+			_, err := plan(c, v)
+			return err
+		})
+	}
+}
+
 // newPairing returns the Pairing that a new user or policy is going to have, for the command and the response.
 func newPairing(c *actions.Call, v *store.View) (*storepb.Pairing, error) {
 	p, err := v.Pair()

@@ -54,17 +54,18 @@ var lockOutPeopleAction = actions.Action{
 	Errors: []string{
 		protocol.CodeEntityNotExistIssuer, protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation,
 	},
-	Handle:       handleLockOutPeople,
+	Handle: func(ctx context.Context, c *actions.Call) error {
+		limitErr := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxLockOuts, "lock-outs of an issuer")
+		return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) { return planLockOut(c, v) })
+	},
+	Authorize:    planOnly(planLockOut),
 	OnlyDisables: func(*actions.Call) bool { return true },
 }
 
-func handleLockOutPeople(ctx context.Context, c *actions.Call) error {
-	limitErr := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxLockOuts, "lock-outs of an issuer")
-	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
-		issuer, people, err := requestedPeople(c, v)
-		err = cmp.Or(err, c.RequirePairLevelIn(v, store.SignInLevel, false))
-		return setLockOutsCommand(issuer.GetId(), people, false), err
-	})
+func planLockOut(c *actions.Call, v *store.View) (*storepb.Command, error) {
+	issuer, people, err := requestedPeople(c, v)
+	err = cmp.Or(err, c.RequirePairLevelIn(v, store.SignInLevel, false))
+	return setLockOutsCommand(issuer.GetId(), people, false), err
 }
 
 var unlockPeopleAction = actions.Action{
@@ -73,24 +74,25 @@ var unlockPeopleAction = actions.Action{
 	Summary: "Lifts lock-outs. The sessions and tokens from before a lock-out stay rejected.",
 	Params:  []actions.ParamSpec{issuerParam, peopleParam},
 	Errors:  []string{protocol.CodeEntityNotExistIssuer, protocol.CodeForbiddenResourceNotFound},
-	Handle:  handleUnlockPeople,
+	Handle: func(ctx context.Context, c *actions.Call) error {
+		return readModifyWrite(ctx, c, nil, func(v *store.View) (*storepb.Command, error) { return planUnlock(c, v) })
+	},
+	Authorize: planOnly(planUnlock),
 }
 
-func handleUnlockPeople(ctx context.Context, c *actions.Call) error {
-	return readModifyWrite(ctx, c, nil, func(v *store.View) (*storepb.Command, error) {
-		issuer, people, err := requestedPeople(c, v)
-		if err != nil {
-			return nil, err
+func planUnlock(c *actions.Call, v *store.View) (*storepb.Command, error) {
+	issuer, people, err := requestedPeople(c, v)
+	if err != nil {
+		return nil, err
+	}
+	for _, person := range people {
+		l, err := v.LockOut(trust.LockOutID(issuer.Id, person))
+		if l == nil {
+			missing := wire.NewError(protocol.CodeForbiddenResourceNotFound, "lock-out of", actions.Quoted(person))
+			return nil, cmp.Or[error](err, missing)
 		}
-		for _, person := range people {
-			l, err := v.LockOut(trust.LockOutID(issuer.Id, person))
-			if l == nil {
-				missing := wire.NewError(protocol.CodeForbiddenResourceNotFound, "lock-out of", actions.Quoted(person))
-				return nil, cmp.Or[error](err, missing)
-			}
-		}
-		return setLockOutsCommand(issuer.Id, people, true), nil
-	})
+	}
+	return setLockOutsCommand(issuer.Id, people, true), nil
 }
 
 var listLockOutsAction = actions.Action{

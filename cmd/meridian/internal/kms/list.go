@@ -13,7 +13,7 @@ const MaxPageSize = 100
 
 // listBody is the response of a list action. Each action sets one of the lists, and the fields of its paging style.
 type listBody[T any] struct {
-	Keys, Aliases, KeyVersions, Tags, Users, AccessKeys, Policies, PolicyVersions, Transfers, Issuers []T
+	Keys, Aliases, KeyVersions, Tags, Users, AccessKeys, Policies, PolicyVersions, Transfers, Issuers, LockOuts []T
 
 	TotalCount   int
 	Marker, Next string
@@ -23,7 +23,7 @@ type listBody[T any] struct {
 func (b listBody[T]) items() []T {
 	all := slices.Concat(
 		b.Keys, b.Aliases, b.KeyVersions, b.Tags, b.Users, b.AccessKeys, b.Policies, b.PolicyVersions, b.Transfers,
-		b.Issuers,
+		b.Issuers, b.LockOuts,
 	)
 	return append([]T{}, all...)
 }

@@ -37,6 +37,8 @@ var textInputs = map[string]string{
 	"key import --in":          "key import alias/external --dry-run --format hex --in <material.hex>",
 	"--jwks":                   "issuer update absent --jwks <jwks.json>",
 	"--jwks-ca":                "issuer update absent --discover --jwks-ca <node/ca.crt>",
+	"--issuer-ca":              "user login-settings absent --client-id cli --issuer-ca <node/ca.crt>",
+	"login SETTINGS":           "login --region absent <login.json>",
 	"--wrapped":                "key import alias/external --dry-run --wrapped <wrapped.b64> --import-token parameters/import-token",
 	"--import-token":           "key import alias/external --dry-run --wrapped wrapped.b64 --import-token <parameters/import-token>",
 	"decrypt --in":             "decrypt --in <blob>",

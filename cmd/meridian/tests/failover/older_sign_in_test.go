@@ -1,0 +1,63 @@
+//go:build faults && upgrade
+
+package failover
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cluster/oidc/oidctest"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// The last release has trusts and pairs, but would ignore claims and lock-outs.
+func TestOlderReleaseGetsNoTrustWithoutItsClaims(t *testing.T) {
+	r, newer, older := startWithOlderRelease(t)
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	jwks := filepath.Join(t.TempDir(), "jwks.json")
+	if err := os.WriteFile(jwks, []byte(oidctest.KeySet(t, oidctest.NewKey(t, "k"))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := func(in *devregion.Region, line string) string { return o.run(in, strings.Fields(line)...) }
+	wantRefused := func(in *devregion.Region, line, reason string) {
+		t.Helper()
+		out, err := o.command(in, strings.Fields(line)...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), reason) {
+			t.Errorf("%s: %v: %s\nwant a failure that says %q", line, err, out, reason)
+		}
+	}
+	const confirmed = " --yes --reason test"
+	const narrow = " --issuer ci --subject repo:acme/* --claim ref=main"
+	addIssuer := " --issuer " + oidctest.URL + " --audience meridian --jwks " + jwks
+
+	run(older, "key create --alias alias/older")
+	wantRefused(older, "issuer add named --name-claim email"+addIssuer, "a release without claims")
+	run(older, "issuer add old"+addIssuer)
+	run(older, "user create plain --issuer old --subject repo:other/*")
+	wantRefused(older, "user trust add plain --issuer old --subject repo:acme/* --claim ref=main", "a release without claims")
+	wantRefused(older, "user trust remove plain --subject repo:other/* --claim ref=main"+confirmed, "a release without claims")
+	if out := run(older, "user trust list plain --quiet") + " " + run(older, "issuer list --quiet"); out != "repo:other/* old" {
+		t.Errorf("the older region has the trusts and issuers %q", out)
+	}
+
+	run(newer, "issuer add ci"+addIssuer)
+	run(newer, "user create narrow"+narrow)
+	wantRefused(newer, "region pair "+o.regionsFile, "user narrow cannot follow")
+	run(newer, "region pair --leave-out-user narrow "+o.regionsFile)
+	run(newer, "user create paired --issuer ci --subject repo:other/*")
+	wantRefused(newer, "user trust add paired"+narrow, "the partner")
+	wantRefused(newer, "user grant add paired operate", "the partner")
+	wantRefused(newer, "issuer lock-out ci ada"+confirmed, "the partner")
+
+	run(newer, "region takeover --lost "+older.ID+confirmed)
+	run(newer, "issuer lock-out ci ada"+confirmed)
+	wantRefused(newer, "region rejoin "+o.regionsFile+confirmed, "feature level 9")
+	restartWithThisBuild(r, older, "alias/older")
+	run(older, "cluster upgrade")
+	run(newer, "region rejoin "+o.regionsFile+confirmed)
+	if out := run(older, "issuer lock-outs ci --quiet"); out != "ada" {
+		t.Errorf("the returning region has the lock-outs %q", out)
+	}
+}
