@@ -15,7 +15,8 @@ import (
 // setLockOuts locks people out, or lifts their lock-outs. It skips the lift of a person who has none.
 func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
 	isInvalid := func(person string) bool { return trust.CheckPerson(person) != nil }
-	if a.findIssuer(c.IssuerId) == nil || len(c.People) > trust.MaxPeoplePerCall || slices.ContainsFunc(c.People, isInvalid) {
+	if a.findIssuer(c.IssuerId) == nil || len(c.People) > trust.MaxPeoplePerCall ||
+		slices.ContainsFunc(c.People, isInvalid) {
 		return nil, rejectInvalid("malformed lock-outs")
 	}
 	added := map[string]bool{}

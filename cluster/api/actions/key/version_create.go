@@ -114,7 +114,9 @@ func authorizeForce(ctx context.Context, c *actions.Call) error {
 	if !isForced(c) {
 		return nil
 	}
-	return c.WithAuthView(ctx, func(v *store.View) error { return c.AuthorizeReserved(v, protocol.PermissionForceRotation) })
+	return c.WithAuthView(ctx, func(v *store.View) error {
+		return c.AuthorizeReserved(v, protocol.PermissionForceRotation)
+	})
 }
 
 func isForced(c *actions.Call) bool { return actions.IsTrue(c.Param(forceParam.Name)) }

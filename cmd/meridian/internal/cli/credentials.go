@@ -20,7 +20,8 @@ import (
 )
 
 // findCredentials sets the target's CA and access key, and may read the secret from in. If the target is this host's
-// node and neither the flags nor the environment select a key, it uses the node's root access key, even if a profile
+// node and neither the flags nor the environment select a key, it uses a login to its region, or else the node's
+// root access key, even if a profile
 // exists, and trusts only the node's CA. Other endpoints without a key get the same only if all use TLS, no other CA is
 // set, and the target is not a region from a file. The error is ErrNoAccessKey if no source has a key.
 func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
@@ -28,6 +29,9 @@ func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 		return err
 	}
 	if t.IsHostNode() && !f.hasExplicitKey() {
+		if isUsed, err := f.useLoginSession(t); isUsed || err != nil {
+			return err
+		}
 		return t.useHostCredentials(t.host)
 	}
 	err := f.findAccessKey(t, in)
@@ -79,6 +83,7 @@ func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 	t.Secret = secret
 	t.Workload = nil
 	t.Session = nil
+	t.Login = nil
 	t.KeySource = source
 }
 

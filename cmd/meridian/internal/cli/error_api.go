@@ -55,6 +55,10 @@ func CallError(err error, node, keySource string, now time.Time) error {
 			"no response was received, so the outcome is unknown: "+
 				"check whether the change was applied before you retry (%w)", err))
 	}
+	if isNetworkError(err) && keySource == keySourceLogin {
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
+			"no node responded: %w. If the region has a partner, pass its id with --region", err))
+	}
 	if isNetworkError(err) {
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"no node responded: %w. Check --endpoint and that the servers are running%s", err, PortHint(err)))

@@ -130,6 +130,7 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 		t.useAccessKey(s.Target.AccessKeyID, slices.Clone(s.Target.Secret), s.Target.KeySource)
 		t.Workload = s.Target.Workload
 		t.Session = s.Target.Session
+		t.Login = s.Target.Login
 	}
 	return t, err
 }

@@ -3,12 +3,16 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
@@ -19,7 +23,8 @@ import (
 // and repositories of settings leave the session out.
 func LoginDir() signin.Dir {
 	if dir := Getenv(signin.DirVariable); dir != "" {
-		return signin.Dir(dir)
+		absolute, _ := filepath.Abs(dir) // without a working directory, the first use of the path fails
+		return signin.Dir(cmp.Or(absolute, dir))
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -75,44 +80,80 @@ func (f *ClientFlags) useLoginRegion(t *Target) (isUsed bool, _ error) {
 		return false, err
 	}
 	region := cmp.Or(f.Region, l.Region)
-	if !l.Settings.HasRegion(region) || namesOtherNode(&l.Settings) {
+	if !l.Settings.HasRegion(region) {
+		if _, _, err := findLocal(); errors.Is(err, ErrNoEndpoint) {
+			return false, ErrLoginLacksRegion(&l.Settings, region)
+		}
 		return false, nil
+	}
+	if Getenv(DirVariable) != "" || config.DefinesNode(os.Environ()) { // that node is the target, unless --region differs
+		h, err := loadHostNode()
+		if err != nil || h != nil && (cmp.Or(f.Region, h.Region.ID) == h.Region.ID || !l.Settings.HasRegion(h.Region.ID)) {
+			return false, nil
+		}
 	}
 	t.useSettings(&l.Settings, region)
 	return true, nil
 }
 
-// namesOtherNode reports whether the environment selects a node that may belong to another region than the settings.
-func namesOtherNode(s *signin.Settings) bool {
-	if Getenv(DirVariable) == "" && !config.DefinesNode(os.Environ()) {
-		return false
+// ErrLoginLacksRegion returns the error for a region that the settings of a login do not describe.
+func ErrLoginLacksRegion(s *signin.Settings, id string) error {
+	var ids []string
+	for _, r := range s.Regions {
+		ids = append(ids, r.ID)
 	}
-	h, err := loadHostNode()
-	return err != nil || h != nil && !s.HasRegion(h.Region.ID)
+	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("the login has no region %q, only %s", id, strings.Join(ids, " and ")))
 }
 
-// useLoginSession signs with the session of the login, unless the target is known to be another region. A session that
-// has ended still counts, because the command would otherwise run as root on a node's host.
+// useLoginSession signs with the session of the login, unless the target is another region. A session that has ended
+// still counts, because the command would otherwise run as root on a node's host.
 func (f *ClientFlags) useLoginSession(t *Target) (isUsed bool, _ error) {
 	if f.namesProfile() {
 		return false, nil
 	}
 	l, err := LoginDir().ReadLogin()
-	if !l.IsActive() {
+	if !l.IsActive() || !t.mayBelongTo(&l.Settings) {
 		return false, err
-	}
-	region := t.Region
-	if t.Known != nil {
-		region = t.Known.ID
-	}
-	if region != "" && !l.Settings.HasRegion(region) {
-		return false, nil
 	}
 	t.useAccessKey("", nil, keySourceLogin)
 	t.Session = LoginDir().Follow(l)
-	t.LoginUser = l.Settings.User
+	t.Login = &l.Settings
 	t.CA = []byte(joinCAs(string(t.CA), LoginRegion(&l.Settings, l.Region).CA))
 	return true, nil
+}
+
+// mayBelongTo reports whether the target may be a region of a login. An unknown endpoint may be that of a new node,
+// unless this host has a node of another region.
+func (t *Target) mayBelongTo(s *signin.Settings) bool {
+	isListed := func(endpoint string) bool {
+		return slices.ContainsFunc(s.Regions, func(r signin.Region) bool { return slices.Contains(r.Endpoints, endpoint) })
+	}
+	switch {
+	case slices.ContainsFunc(t.Endpoints, isListed):
+		return true
+	case t.File != nil && t.File.isDev: // all dev instances have the same ids
+		return false
+	case t.Known != nil:
+		return s.HasRegion(t.Known.ID)
+	case t.Region != "":
+		return s.HasRegion(t.Region)
+	}
+	h, _ := loadHostNode() // a person need not be able to read a node's files
+	return h == nil || s.HasRegion(h.Region.ID)
+}
+
+// CheckLogin returns an error if the session of the target's login has ended, for a command that would otherwise mistake
+// that for an outage. It ignores other failures.
+func (s *Session) CheckLogin(ctx context.Context) error {
+	if s.Target.Login == nil || s.Explain {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	defer cancel()
+	if _, _, err := s.CallerIdentity(ctx); clierr.ExitCode(err) == clierr.ExitDenied {
+		return err
+	}
+	return nil
 }
 
 // SignedIn is the result of exchanging a person's token.
@@ -123,7 +164,9 @@ type SignedIn struct {
 }
 
 // ExchangeLoginToken exchanges a person's token in a region of the settings, or in its partner if that is unreachable.
-func ExchangeLoginToken(ctx context.Context, p *cliout.Printer, s *signin.Settings, region, token string) (*SignedIn, error) {
+func ExchangeLoginToken(
+	ctx context.Context, p *cliout.Printer, s *signin.Settings, region, token string,
+) (*SignedIn, error) {
 	t := &Target{KeySource: keySourceProvider}
 	t.useSettings(s, region)
 	t.Workload = s.Workload(token)

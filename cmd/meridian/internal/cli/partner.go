@@ -83,7 +83,7 @@ func (t *Target) IsInPair(region string) bool {
 
 // partnerTarget returns the target that calls the partner with t's access key.
 func (t *Target) partnerTarget() *Target {
-	other := &Target{Config: t.Config, KeySource: t.KeySource}
+	other := &Target{Config: t.Config, KeySource: t.KeySource, Login: t.Login}
 	other.Region = t.Partner.ID
 	other.Endpoints = t.Partner.Endpoints
 	other.CA = []byte(joinCAs(string(t.CA), t.Partner.CA))

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/signin"
 	"meridian/crypto"
 )
 
@@ -67,11 +68,11 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 // Target is the client configuration for one region, together with where its parts came from.
 type Target struct {
 	client.Config
-	KeySource string         // where the access key or the token came from, for error messages
-	LoginUser string         // the user of the session, if that comes from a login
-	Known     *ReadyRegion   // the region's description, or nil if only its endpoints are known
-	File      *ReadyFile     // the file that Known came from; nil for this host's node
-	Partner   *PartnerRegion // the region that is paired with Config.Region, if the environment or File names it
+	KeySource string           // where the access key or the token came from, for error messages
+	Login     *signin.Settings // set if the session comes from a login
+	Known     *ReadyRegion     // the region's description, or nil if only its endpoints are known
+	File      *ReadyFile       // the file that Known came from; nil for this host's node
+	Partner   *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it
 
 	caFile string    // the PEM file that CA is read from, if any
 	caText []byte    // the PEM from caVariable, which is trusted in addition to caFile

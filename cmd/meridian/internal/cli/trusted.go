@@ -34,7 +34,8 @@ const (
 func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
 	// The environment holds only one access key. If another region has no access key file, the environment's key must
 	// be meant for that region, so use the host's own key for the home region.
-	if home.IsHostNode() && home.KeySource != keySourceFlags && slices.ContainsFunc(ids, home.lacksKeyFileFor) {
+	if home.IsHostNode() && home.KeySource != keySourceFlags && home.Login == nil &&
+		slices.ContainsFunc(ids, home.lacksKeyFileFor) {
 		if err := home.useHostCredentials(home.host); err != nil {
 			return nil, err
 		}
@@ -70,7 +71,8 @@ func (t *Target) lacksKeyFileFor(id string) bool {
 }
 
 // trustedTarget returns the target for a region that home trusts, with the endpoints and CA that home has pinned. The
-// access key comes from the flags, the region's access key file, the environment or a profile, in that order.
+// access key comes from the flags, the region's access key file, the environment or a profile, in that order. A
+// login to that region takes the place of the file.
 func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, in io.Reader) (*Target, error) {
 	pinned := trust.Find(id)
 	if pinned == nil {
@@ -81,7 +83,7 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, i
 	}
 	d := *pinned
 	keyFile := AccessKeyFileFor(trust.Region, id)
-	if !f.hasKeyFlags() {
+	if hasLogin := home.Login != nil && home.Login.HasRegion(id); !f.hasKeyFlags() && !hasLogin {
 		stored, err := keyFile.Read()
 		d.Credentials = stored.Credentials
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -44,11 +44,15 @@ func newFailure(err error) *failure {
 	case clierr.ExitUnavailable:
 		f.Title = "The region is unreachable or not serving"
 	case clierr.ExitDenied:
-		f.Title = "The access key was rejected"
-		if apiErr, ok := errors.AsType[*client.Error](err); !ok || apiErr.Code == protocol.CodeInvalidSecurityTokenExpired {
+		switch apiErr, isResponse := errors.AsType[*client.Error](err); {
+		case !isResponse:
+			f.Title = "The credentials cannot be used"
+		case apiErr.Code == protocol.CodeInvalidSecurityTokenExpired:
 			f.Title = "The session has ended"
-		} else if kms.IsSessionRejected(apiErr.Code) {
+		case kms.IsSessionRejected(apiErr.Code):
 			f.Title = "The workload's token was rejected"
+		default:
+			f.Title = "The access key was rejected"
 		}
 		f.Rejected = true
 	case clierr.ExitNotFound:

@@ -18,11 +18,10 @@ func (b *benchRun) findSigningKey(ctx context.Context) (loadgen.Key, error) {
 		return key, nil
 	}
 	t := *b.Target
-	if t.Workload != nil {
+	if t.Workload != nil && t.Workload.Cache == nil { // a kept session may have outlived its token
 		longest := *t.Workload
 		longest.SessionName = cmp.Or(longest.SessionName, "meridian-bench")
 		longest.Duration = trust.MaxSession
-		longest.Cache = nil
 		t.Workload = &longest
 	}
 	s, err := b.WithTarget(&t)

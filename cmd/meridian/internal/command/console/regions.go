@@ -152,8 +152,10 @@ func introduce(ctx context.Context, r *console.Region) {
 	switch {
 	case err == nil:
 		r.Caller = kms.CallerName(caller.ARN)
+	case s.Target.Login != nil:
+		r.Caller = s.Target.Login.User
 	case s.Target.Session != nil:
-		r.Caller = cmp.Or(s.Target.LoginUser, "a session")
+		r.Caller = "a session"
 	case s.Target.Workload != nil:
 		r.Caller, _ = protocol.ParseRoleARN(s.Target.Workload.RoleARN) // the client has checked it
 	}

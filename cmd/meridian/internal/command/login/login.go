@@ -74,18 +74,19 @@ the session ends.`,
 		},
 	}
 	c.Flags().BoolVar(&f.device, "device", false, "print a code to enter on any device, instead of opening a browser here")
-	c.Flags().StringVar(&f.region, "region", "", "`ID` of the region of a pair that commands call (default: the first)")
+	c.Flags().StringVar(&f.region, "region", "", "`ID` of the region of a pair that commands call (default: the same as before)")
 	f.output.AddTo(c)
 	return c
 }
 
 func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) error {
 	dir := cli.LoginDir()
-	settings, err := readSettings(dir, args)
+	last, err := readSettings(dir, args)
 	if err != nil {
 		return err
 	}
-	region, err := pickRegion(&settings, cmp.Or(f.region, settings.Regions[0].ID))
+	settings := last.Settings
+	region, err := pickRegion(&settings, cmp.Or(f.region, last.Region))
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,11 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(writeCAFiles(dir, region.CA), dir.SaveLogin(settings, in.Region, in.Session)); err != nil {
+	err = writeCAFiles(dir, region.CA)
+	if err == nil {
+		err = dir.SaveLogin(settings, in.Region, in.Session)
+	}
+	if err != nil {
 		return fmt.Errorf("cannot store the session: %w", err)
 	}
 	if name := cli.CredentialsVariable(); name != "" {
@@ -113,32 +118,32 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	})
 }
 
-// readSettings returns the settings in the file that args names, or else those of the last login.
-func readSettings(dir signin.Dir, args []string) (s signin.Settings, _ error) {
+// readSettings returns the settings in the file that args names, with their first region, or else the last login.
+func readSettings(dir signin.Dir, args []string) (*signin.Login, error) {
 	if dir == "" {
-		return s, clierr.UsageError("there is no home directory for the session: set %s", signin.DirVariable)
+		return nil, clierr.UsageError("there is no home directory for the session: set %s", signin.DirVariable)
 	}
 	if len(args) == 0 {
 		last, err := dir.ReadLogin()
-		if last == nil {
-			return s, cmp.Or(err, clierr.UsageError("the first login needs the settings file from your administrator: "+
-				"meridian login SETTINGS"))
+		if last == nil && err == nil {
+			err = clierr.UsageError("the first login needs the settings file from your administrator: meridian login SETTINGS")
 		}
-		return last.Settings, nil
+		return last, err
 	}
 	text, err := textfile.ReadFile(args[0], bounded.MaxConfigBytes)
 	if err != nil {
-		return s, clierr.UsageError("the settings: %w", err)
+		return nil, clierr.UsageError("the settings: %w", err)
 	}
-	if s, err = signin.ParseSettings(text); err != nil {
-		return s, clierr.UsageError("%s: %w", args[0], err)
+	s, err := signin.ParseSettings(text)
+	if err != nil {
+		return nil, clierr.UsageError("%s: %w", args[0], err)
 	}
-	return s, nil
+	return &signin.Login{Settings: s, Region: s.Regions[0].ID}, nil
 }
 
 func pickRegion(s *signin.Settings, id string) (*cli.ReadyRegion, error) {
 	if !s.HasRegion(id) {
-		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf("the settings of the login have no region %q", id))
+		return nil, cli.ErrLoginLacksRegion(s, id)
 	}
 	return cli.LoginRegion(s, id), nil
 }
@@ -180,7 +185,11 @@ session, see "meridian issuer lock-out".`,
 			if err != nil {
 				return err
 			}
-			return o.Printer(c).Value(logoutResult{wasLoggedIn}, func(w io.Writer) {
+			p := o.Printer(c)
+			if name := cli.CredentialsVariable(); name != "" {
+				p.WarnAlways("commands still have credentials while %s is set", name)
+			}
+			return p.Value(logoutResult{wasLoggedIn}, func(w io.Writer) {
 				if wasLoggedIn {
 					fmt.Fprintln(w, "you are logged out")
 				} else {

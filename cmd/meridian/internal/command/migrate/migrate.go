@@ -144,7 +144,8 @@ func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*r
 	f.keySources[id] = t.KeySource
 	f.secrets = append(f.secrets, t.Secret)
 	if t.Workload != nil {
-		f.secrets = append(f.secrets, crypto.Secret(t.Workload.TokenFile), crypto.Secret(cli.Getenv(signin.DirVariable)))
+		sessionDir := cli.Getenv(signin.DirVariable)
+		f.secrets = append(f.secrets, crypto.Secret(t.Workload.TokenFile), crypto.Secret(sessionDir))
 	}
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {

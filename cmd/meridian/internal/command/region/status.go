@@ -55,6 +55,9 @@ at most: it waits for an election in progress, but not for a node that hangs.`,
 			_, _, err := s.RegionIDs(ctx)
 			return err
 		}
+		if err := s.CheckLogin(ctx); err != nil {
+			return err
+		}
 		regions := statusTargets(ctx, s, v)
 		partner := s.Target.Partner
 		isPartner := func(r regionstatus.Target) bool { return r.ID == partner.ID }

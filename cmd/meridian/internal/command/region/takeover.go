@@ -89,7 +89,7 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	if err := f.Check(s); err != nil {
 		return err
 	}
-	if t := s.Target; t.LoginUser != "" && t.Region == f.lost && t.Partner != nil { // the login has chosen the region
+	if t := s.Target; t.Login != nil && t.Region == f.lost && t.Partner != nil { // the login has chosen the region
 		survivor, err := s.InPartner()
 		if err != nil {
 			return err
