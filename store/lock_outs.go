@@ -30,17 +30,20 @@ func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
 	}
 	for _, person := range c.People {
 		old := a.findLockOut(trust.LockOutID(c.IssuerId, person)).GetRevocations()
-		revocations := pair.Revoke(old, a.replicaEnv())
-		if c.Lift {
-			revocations = pair.Lift(old)
+		l := &storepb.LockOut{IssuerId: c.IssuerId, Person: person}
+		switch {
+		case !c.Lift:
+			a.mergeLockOut(l, pair.Revoke(old, a.replicaEnv()))
+		case storepb.IsRevoked(old):
+			l.LiftedMs = a.timestamp
+			a.mergeLockOut(l, pair.Lift(old))
 		}
-		a.mergeLockOut(&storepb.LockOut{IssuerId: c.IssuerId, Person: person}, revocations)
 	}
 	return okResult(), nil
 }
 
-// mergeLockOut merges revocations into the stored lock-out for the issuer and person of l, and reports whether that has
-// revoked anything. The issuer may not have arrived from the partner yet.
+// mergeLockOut merges revocations and l.LiftedMs into the stored lock-out for the issuer and person of l, and reports
+// whether that has revoked anything. The issuer may not have arrived from the partner yet.
 func (a *applier) mergeLockOut(l *storepb.LockOut, revocations pair.Revocations) (revokes bool) {
 	id := trust.LockOutID(l.IssuerId, l.Person)
 	old := a.findLockOut(id)
@@ -49,7 +52,8 @@ func (a *applier) mergeLockOut(l *storepb.LockOut, revocations pair.Revocations)
 		merged = &storepb.LockOut{IssuerId: l.IssuerId, Person: l.Person}
 	}
 	merged.Revocations = pair.Merge(merged.Revocations, revocations)
-	if len(merged.Revocations) == 0 || proto.Equal(old, merged) {
+	merged.LiftedMs = max(merged.LiftedMs, l.LiftedMs)
+	if proto.Equal(old, merged) {
 		return false
 	}
 	a.state.AccessIndex = a.index

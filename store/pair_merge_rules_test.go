@@ -91,7 +91,7 @@ var mergeRules = map[proto.Message]map[mergeRule]string{
 		regional:   "revision",
 		restricted: "removed key_set",
 	},
-	(*storepb.LockOut)(nil): {fixed: "issuer_id person", revocation: "revocations"},
+	(*storepb.LockOut)(nil): {fixed: "issuer_id person", revocation: "revocations", restricted: "lifted_ms"},
 }
 
 // A new field needs a decision in pair_send.go, pair_follow*.go and pair_merge.go, and then an entry above.

@@ -17,7 +17,7 @@ import (
 type TrustNote struct {
 	Issuers    []*storepb.Issuer          `json:"issuers"`              // including the removed ones
 	Restricted map[string]*storepb.Trust  `json:"restricted,omitempty"` // by id: the trusts that have restrictions
-	LockOuts   []*storepb.LockOut         `json:"lock_outs,omitempty"`  // those in force
+	LockOuts   []*storepb.LockOut         `json:"lock_outs,omitempty"`  // including the lifted ones
 	Grants     map[string][]storepb.Grant `json:"grants,omitempty"`     // by the id of each user that has any
 }
 
@@ -30,7 +30,8 @@ func (v *View) TrustNote() (*TrustNote, error) {
 	note := &TrustNote{Issuers: issuers, Restricted: map[string]*storepb.Trust{}, Grants: map[string][]storepb.Grant{}}
 	for _, i := range issuers {
 		if !i.Removed {
-			lockOuts, errLockOuts := v.LockOuts(i.Id, "", math.MaxInt)
+			keyOf := func(string) []byte { return record.LockOutKey(i.Id) }
+			lockOuts, errLockOuts := listRegionRecords[storepb.LockOut](v, keyOf, "", math.MaxInt)
 			note.LockOuts = append(note.LockOuts, lockOuts...)
 			err = cmp.Or(err, errLockOuts)
 		}

@@ -49,11 +49,15 @@ func TestUnlockAdmitsOnlyLaterTokensInBothRegions(t *testing.T) {
 	p.a.fails(t, protocol.CodeForbiddenResourceNotFound, "UnlockPeople", ada.about(adaEmail))
 	p.a.ok(t, "LockOutPeople", ada.about(adaEmail))
 	p.advance(2 * time.Second)
+	whileLockedOut := ada.token(t)
+	p.advance(time.Second)
 	p.b.ok(t, "UnlockPeople", ada.about(strings.ToLower(adaEmail)))
+	p.advance(2 * time.Second)
 	p.requireReady()
 	for _, r := range p.regions() {
 		stolenSession.signingIn(r.harness).wantSession(t, sessionEnded)
 		ada.in(r.harness).exchange(t, exchangeDenied, stolenToken)
+		ada.in(r.harness).exchange(t, exchangeDenied, whileLockedOut)
 		ada.in(r.harness).newSession(t).wantSession(t, "")
 		says(t, r.ok(t, "ListLockOuts", ada.named()), `"LockOut":[]`)
 	}
@@ -182,4 +186,43 @@ func TestRestoredLockOutsEnterTheNextList(t *testing.T) {
 	if note := read(r, (*store.View).TrustNote); len(note.LockOuts) != 1 {
 		t.Errorf("the next revocation list would have the lock-outs %v", note.LockOuts)
 	}
+}
+
+func TestLiftedLockOutSurvivesARejoinAndARestore(t *testing.T) {
+	for _, isRestored := range []bool{false, true} {
+		p := newPairedWorld(t, 0)
+		ada := p.a.newPerson(t)
+		stolenToken := ada.token(t)
+		stolenSession := ada.newSession(t)
+		backup := p.a.backUp()
+		p.setCut(true)
+		p.b.takeOver()
+		p.a.ok(t, "LockOutPeople", ada.about(adaEmail))
+		p.a.ok(t, "UnlockPeople", ada.about(adaEmail))
+		if isRestored {
+			p.a.restore(backup, true)
+		}
+		p.setCut(false)
+		p.b.rejoin()
+		p.requireReady()
+		p.advance(2 * time.Second)
+		for _, r := range p.regions() {
+			stolenSession.signingIn(r.harness).wantSession(t, sessionEnded)
+			ada.in(r.harness).exchange(t, exchangeDenied, stolenToken)
+			ada.in(r.harness).newSession(t)
+		}
+	}
+}
+
+func TestLockOutNeedsNoReportOfThePartnersLevel(t *testing.T) {
+	p := newPairWorld(t, 1, 0)
+	ada := p.a.newPerson(t)
+	backup := p.a.backUp()
+	p.pair()
+	p.requireReady()
+	p.a.restore(backup, true)
+	p.a.ok(t, "LockOutPeople", ada.about(adaEmail))
+	p.b.rejoin()
+	p.requireReady()
+	ada.in(p.b.harness).exchange(t, exchangeDenied, ada.token(t))
 }

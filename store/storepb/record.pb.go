@@ -3537,8 +3537,9 @@ func (x *Issuer) GetNameClaim() string {
 type LockOut struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	IssuerId      string                 `protobuf:"bytes,1,opt,name=issuer_id,json=issuerId,proto3" json:"issuer_id,omitempty"`
-	Person        string                 `protobuf:"bytes,2,opt,name=person,proto3" json:"person,omitempty"`           // a subject, or a value of the issuer's name_claim
-	Revocations   []*Revocation          `protobuf:"bytes,3,rep,name=revocations,proto3" json:"revocations,omitempty"` // either region of a pair may lift them
+	Person        string                 `protobuf:"bytes,2,opt,name=person,proto3" json:"person,omitempty"`                      // a subject, or a value of the issuer's name_claim
+	Revocations   []*Revocation          `protobuf:"bytes,3,rep,name=revocations,proto3" json:"revocations,omitempty"`            // either region of a pair may lift them
+	LiftedMs      int64                  `protobuf:"varint,4,opt,name=lifted_ms,json=liftedMs,proto3" json:"lifted_ms,omitempty"` // the last lift; earlier sessions and tokens stay rejected. It only grows.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3592,6 +3593,13 @@ func (x *LockOut) GetRevocations() []*Revocation {
 		return x.Revocations
 	}
 	return nil
+}
+
+func (x *LockOut) GetLiftedMs() int64 {
+	if x != nil {
+		return x.LiftedMs
+	}
+	return 0
 }
 
 // KeySet holds an issuer's public keys, and says where they come from.
@@ -4558,11 +4566,12 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\akey_set\x18\a \x01(\v2\x16.meridian.store.KeySetR\x06keySet\x12\x1a\n" +
 	"\brevision\x18\b \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
-	"name_claim\x18\t \x01(\tR\tnameClaim\"|\n" +
+	"name_claim\x18\t \x01(\tR\tnameClaim\"\x99\x01\n" +
 	"\aLockOut\x12\x1b\n" +
 	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x16\n" +
 	"\x06person\x18\x02 \x01(\tR\x06person\x12<\n" +
-	"\vrevocations\x18\x03 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\"\xf4\x01\n" +
+	"\vrevocations\x18\x03 \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12\x1b\n" +
+	"\tlifted_ms\x18\x04 \x01(\x03R\bliftedMs\"\xf4\x01\n" +
 	"\x06KeySet\x12-\n" +
 	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.IssuerKeyR\x04keys\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x1c\n" +

@@ -31,7 +31,7 @@
 //     compared.
 //   - A removed issuer leaves a record without keys, which stays forever.
 //   - A lock-out belongs to the issuer, so it also covers later trusts. A lifted one stays stored, and still rejects
-//     the sessions and tokens from before it was made.
+//     the sessions and tokens from before the lift.
 //
 // Ending the sessions also rejects each token whose iat is not in a later second, or is missing, because a thief would
 // otherwise exchange it again. That check does compare clocks: an issuer whose clock is ahead can have a token accepted

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -72,7 +71,5 @@ func LockOutIDs(p *storepb.Person) (ids []string) {
 
 // Rejects reports whether a lock-out rejects a token or a session that was issued at a time. l may be nil.
 func Rejects(l *storepb.LockOut, issued time.Time) bool {
-	return slices.ContainsFunc(l.GetRevocations(), func(r *storepb.Revocation) bool {
-		return r.IsActive() || issued.UnixMilli() <= r.MadeMs
-	})
+	return l != nil && (storepb.IsRevoked(l.Revocations) || issued.UnixMilli() <= l.LiftedMs)
 }

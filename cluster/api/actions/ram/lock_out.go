@@ -64,14 +64,18 @@ var lockOutPeopleAction = actions.Action{
 
 func planLockOut(c *actions.Call, v *store.View) (*storepb.Command, error) {
 	issuer, people, err := requestedPeople(c, v)
-	err = cmp.Or(err, c.RequirePairLevelIn(v, store.SignInLevel, false))
+	// An issuer with a name claim cannot follow to an older partner either. So its lock-outs need not wait until the
+	// partner has reported its level, which a rejoin or a restore makes the region forget.
+	if err == nil && issuer.NameClaim == "" {
+		err = c.RequirePairLevelIn(v, store.SignInLevel, false)
+	}
 	return setLockOutsCommand(issuer.GetId(), people, false), err
 }
 
 var unlockPeopleAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionUnlockPeople,
-	Summary: "Lifts lock-outs. The sessions and tokens from before a lock-out stay rejected.",
+	Summary: "Lifts lock-outs. The sessions and tokens from before the lift stay rejected.",
 	Params:  []actions.ParamSpec{issuerParam, peopleParam},
 	Errors:  []string{protocol.CodeEntityNotExistIssuer, protocol.CodeForbiddenResourceNotFound},
 	Handle: func(ctx context.Context, c *actions.Call) error {

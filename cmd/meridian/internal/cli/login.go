@@ -142,8 +142,8 @@ func (t *Target) mayBelongTo(s *signin.Settings) bool {
 	return h == nil || s.HasRegion(h.Region.ID)
 }
 
-// CheckLogin returns an error if the session of the target's login has ended, for a command that would otherwise mistake
-// that for an outage. It ignores other failures.
+// CheckLogin returns an error if the session of the target's login has ended, for a command that would otherwise
+// mistake that for an outage. It ignores other failures.
 func (s *Session) CheckLogin(ctx context.Context) error {
 	if s.Target.Login == nil || s.Explain {
 		return nil

@@ -160,7 +160,7 @@ var explained = []struct{ line, actions string }{
 	{"issuer update ci --jwks-url https://issuer.test/keys --jwks-ca AUTHORITY", "UpdateIssuer"},
 	{"issuer list", "ListIssuers"},
 	{"issuer remove ci", "ListIssuers DescribeUsers DeleteIssuer"},
-	{"issuer lock-out ci ada", "ListIssuers LockOutPeople ListCreatedCredentials DescribeUsers DescribeRegions"},
+	{"issuer lock-out ci ada", "ListIssuers LockOutPeople ListCreatedCredentials DescribeUsers DescribeRegions ListIssuers"},
 	{"issuer unlock ci ada", "ListIssuers UnlockPeople"},
 	{"issuer lock-outs ci", "ListLockOuts"},
 	{"user grant add app operate", "GetUser ListPoliciesForUser ListAccessKeys ListUserTrusts SetUserGrant"},

@@ -243,7 +243,7 @@ func newIssuerRemoveCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Remove an issuer and end its sessions",
 		Long: `Removes an issuer permanently, in this region and in its partner. Its sessions
 end, and its tokens are rejected. A later issuer with the same name inherits no
-trust. The command lists any other regions that its trusts were exported to or
+trust or lock-out. The command lists any other regions that its trusts were exported to or
 imported from.`,
 		Example: `  meridian issuer remove prod --yes --reason "cluster was shut down"`,
 	}

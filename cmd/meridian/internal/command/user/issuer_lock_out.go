@@ -113,7 +113,7 @@ func (l *lockOutChange) run(ctx context.Context, s *cli.Session, issuerName stri
 	if issuer.NameClaim == "" && !s.Explain && slices.ContainsFunc(l.People, isAddress) {
 		s.WarnAlways("issuer %s has no name claim, so an e-mail address locks nobody out, unless it is a subject", issuer.Name)
 	}
-	errRest := l.findRest(ctx, s, issuer.ID)
+	errRest := cmp.Or(l.findRest(ctx, s, issuer.ID), warnOfSameProvider(ctx, s, issuer))
 	defer warnOtherRegions(s, l.OtherRegions, "issuer", "issuer lock-out "+issuer.ID+" PERSON...")
 	return cmp.Or(printResult(s, l.lockOutResult, l.write), errRest)
 }
@@ -137,7 +137,7 @@ func (l *lockOutChange) send(ctx context.Context, s *cli.Session, issuerID strin
 		done += len(part)
 	}
 	if l.lifts && !l.confirm.DryRun && !s.Explain {
-		// A token's time of issue has no fraction, so one from the second of the lock-out would still be rejected.
+		// A token's time of issue has no fraction, so one from the second of the lift would still be rejected.
 		time.Sleep(time.Second)
 	}
 	return nil
@@ -169,6 +169,17 @@ func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID s
 		return clierr.Wrap(err, "the list of the access that remains is incomplete: ")
 	}
 	return nil
+}
+
+// warnOfSameProvider names the other issuers with the same claim iss, through which the same people may still get in.
+func warnOfSameProvider(ctx context.Context, s *cli.Session, issuer kms.Issuer) error {
+	all, err := s.Issuers(ctx)
+	for _, other := range all {
+		if other.URL == issuer.URL && other.ID != issuer.ID {
+			s.WarnAlways("issuer %s has the same claim iss, and its own lock-outs: repeat the command for it", other.Name)
+		}
+	}
+	return err
 }
 
 func (r *lockOutResult) write(w io.Writer) {
