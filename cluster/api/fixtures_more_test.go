@@ -75,7 +75,8 @@ func linkFixture(tb testing.TB, h *harness) params {
 	return params{"KeyId": h.newKey(tb), "Region": other.id}
 }
 
-// moreFixtures are of RAM, STS and Meridian's own actions. One that is for the root alone needs none.
+// moreFixtures are of RAM, STS and Meridian's own actions. One that is for the root alone needs a fixture only if its
+// permission check reads the state.
 var moreFixtures = map[string]fixture{
 	"CreateUser":              newUserFixture,
 	"GetUser":                 userFixture(),
@@ -167,6 +168,8 @@ var moreFixtures = map[string]fixture{
 	"RemoveUserTrust":                     trustFixture(),
 	"ListUserTrusts":                      trustFixture(),
 	"EndUserSessions":                     trustFixture("NewSecrets", "true"),
+	"SetUserGrant":                        trustFixture("Grant", "operate", "Granted", "true"),
+	"UnlockPeople":                        after(trustFixture("People", people("eve")), "LockOutPeople"),
 	"LockOutPeople":                       trustFixture("People", people("eve")),
 	"ListLockOuts":                        trustFixture(),
 	"ListCreatedCredentials":              trustFixture("People", people("eve")),
