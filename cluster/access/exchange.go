@@ -82,7 +82,8 @@ func (u *Users) Exchange(v *store.View, r *ExchangeRequest) (*Identity, error) {
 		if denial == nil {
 			id, err := admit(v, parent, r)
 			var isDenied bool
-			if denial, isDenied = errors.AsType[*ExchangeDenial](err); !isDenied {
+			denial, isDenied = errors.AsType[*ExchangeDenial](err)
+			if !isDenied {
 				return id, err
 			}
 		}

@@ -37,7 +37,9 @@ func readModifyWrite(
 }
 
 // planOnly builds an [actions.Action.Authorize] that makes all checks of a write, and drops its command.
-func planOnly(plan func(*actions.Call, *store.View) (*storepb.Command, error)) func(context.Context, *actions.Call) error {
+func planOnly(
+	plan func(*actions.Call, *store.View) (*storepb.Command, error),
+) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		return c.Read(ctx, func(v *store.View) error {
 			_, err := plan(c, v)

@@ -56,7 +56,8 @@ var lockOutPeopleAction = actions.Action{
 	},
 	Handle: func(ctx context.Context, c *actions.Call) error {
 		limitErr := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxLockOuts, "lock-outs of an issuer")
-		return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) { return planLockOut(c, v) })
+		plan := func(v *store.View) (*storepb.Command, error) { return planLockOut(c, v) }
+		return readModifyWrite(ctx, c, limitErr, plan)
 	},
 	Authorize:    planOnly(planLockOut),
 	OnlyDisables: func(*actions.Call) bool { return true },

@@ -88,7 +88,10 @@ func (f *ClientFlags) useLoginRegion(t *Target) (isUsed bool, _ error) {
 	}
 	if Getenv(DirVariable) != "" || config.DefinesNode(os.Environ()) { // that node is the target, unless --region differs
 		h, err := loadHostNode()
-		if err != nil || h != nil && (cmp.Or(f.Region, h.Region.ID) == h.Region.ID || !l.Settings.HasRegion(h.Region.ID)) {
+		if err != nil {
+			return false, nil // the search for the local node reports it
+		}
+		if h != nil && (cmp.Or(f.Region, h.Region.ID) == h.Region.ID || !l.Settings.HasRegion(h.Region.ID)) {
 			return false, nil
 		}
 	}
@@ -126,7 +129,9 @@ func (f *ClientFlags) useLoginSession(t *Target) (isUsed bool, _ error) {
 // unless this host has a node of another region.
 func (t *Target) mayBelongTo(s *signin.Settings) bool {
 	isListed := func(endpoint string) bool {
-		return slices.ContainsFunc(s.Regions, func(r signin.Region) bool { return slices.Contains(r.Endpoints, endpoint) })
+		return slices.ContainsFunc(s.Regions, func(r signin.Region) bool {
+			return slices.Contains(r.Endpoints, endpoint)
+		})
 	}
 	switch {
 	case slices.ContainsFunc(t.Endpoints, isListed):

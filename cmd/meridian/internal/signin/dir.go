@@ -38,7 +38,12 @@ func newStoredSession(s client.Session) *storedSession {
 }
 
 func (s *storedSession) session() client.Session {
-	return client.Session{AccessKeyID: s.AccessKeyID, Secret: crypto.Secret(s.Secret), Token: s.Token, Expires: s.Expires}
+	return client.Session{
+		AccessKeyID: s.AccessKeyID,
+		Secret:      crypto.Secret(s.Secret),
+		Token:       s.Token,
+		Expires:     s.Expires,
+	}
 }
 
 func (s *storedSession) isComplete() bool {

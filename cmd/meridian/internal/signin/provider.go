@@ -45,8 +45,9 @@ func discover(ctx context.Context, s *Settings, c Client) (*provider, error) {
 	if err != nil {
 		return nil, err
 	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true}
 	p := &provider{issuer: s.Issuer, http: &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true},
+		Transport:     transport,
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
@@ -87,7 +88,10 @@ func (p *provider) fetchEndpoints(ctx context.Context) (e oauth2.Endpoint, _ err
 		return e, errors.New("it has an endpoint that is missing, or is not an https URL")
 	}
 	return oauth2.Endpoint{
-		AuthURL: found.Authorize, DeviceAuthURL: found.Device, TokenURL: found.Token, AuthStyle: oauth2.AuthStyleInParams,
+		AuthURL:       found.Authorize,
+		DeviceAuthURL: found.Device,
+		TokenURL:      found.Token,
+		AuthStyle:     oauth2.AuthStyleInParams,
 	}, nil
 }
 

@@ -73,7 +73,8 @@ regions that the trust was exported to or imported from.`,
 
 func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) (err error) {
 	if skipsWrite(s, f.DryRun) {
-		if _, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.TrustSelector, r.isExact); err != nil {
+		_, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.TrustSelector, r.isExact)
+		if err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,8 @@ func newSetGrantCommand(v *cli.APICommand, isGranted bool, c *cobra.Command) *co
 	var f cli.ConfirmFlags
 	f.AddTo(c)
 	c.Args = cobra.ExactArgs(2)
-	grants := cobra.FixedCompletions([]string{protocol.GrantOperate, protocol.GrantAdminister}, cobra.ShellCompDirectiveNoFileComp)
+	names := []string{protocol.GrantOperate, protocol.GrantAdminister}
+	grants := cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)
 	c.ValidArgsFunction = completeByPosition(completeUsers(v), grants)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		return requireSignIn(setGrant(ctx, s, &f, args[0], args[1], isGranted))
