@@ -276,29 +276,29 @@ func TestOrderlyStopHandsLeadershipOver(t *testing.T) {
 	})
 }
 
+// This test must not run in parallel, and so not in a simulation: a process has one sink for Raft's metrics, and the
+// node that starts last gets it.
 func TestMetricsShowTheNodeAndRaft(t *testing.T) {
-	clustertest.Simulate(t, func(t *testing.T) {
-		registry := prometheus.NewRegistry()
-		r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) { c.Metrics = registry }})
-		ctx := within(t, 30*time.Second)
-		_, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-		must(t, err)
-		values := gather(t, registry)
-		// raft_apply vanishes silently when Raft's metrics go to another sink.
-		for _, name := range []string{"raft_apply", "raft_commitTime", "raft_fsm_applyBatch", "meridian_cluster_write_seconds", "meridian_cluster_storage_seconds"} {
-			if _, ok := values[name]; !ok {
-				t.Errorf("%s is missing", name)
-			}
+	registry := prometheus.NewRegistry()
+	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) { c.Metrics = registry }})
+	ctx := within(t, 30*time.Second)
+	_, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+	must(t, err)
+	values := gather(t, registry)
+	// raft_apply vanishes silently when Raft's metrics go to another sink.
+	for _, name := range []string{"raft_apply", "raft_commitTime", "raft_fsm_applyBatch", "meridian_cluster_write_seconds", "meridian_cluster_storage_seconds"} {
+		if _, ok := values[name]; !ok {
+			t.Errorf("%s is missing", name)
 		}
-		for name, want := range map[string]float64{"meridian_raft_is_leader": 1, "meridian_cluster_sealed": 0, "meridian_cluster_healthy": 1} {
-			if got, ok := values[name]; !ok || got != want {
-				t.Errorf("%s is %v, want %v", name, got, want)
-			}
+	}
+	for name, want := range map[string]float64{"meridian_raft_is_leader": 1, "meridian_cluster_sealed": 0, "meridian_cluster_healthy": 1} {
+		if got, ok := values[name]; !ok || got != want {
+			t.Errorf("%s is %v, want %v", name, got, want)
 		}
-		r.Kill(0) // takes its figures away, so that the next start can bring them
-		must(t, r.Start(0))
-		r.WaitReady()
-	})
+	}
+	r.Kill(0) // takes its figures away, so that the next start can bring them
+	must(t, r.Start(0))
+	r.WaitReady()
 }
 
 func gather(t *testing.T, g prometheus.Gatherer) map[string]float64 {

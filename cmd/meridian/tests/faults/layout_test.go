@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -170,19 +169,19 @@ func place(values map[string]any, path string, value any) {
 	place(inner, rest, value)
 }
 
-// givenPorts keeps regions that run side by side from the ports of each other's stopped nodes.
-var givenPorts sync.Map
-
-// freePorts returns addresses on loopback that nobody listens on, below the
-// range from which the system takes the ports of outgoing connections.
+// freePorts returns addresses on loopback that nobody listens on, below the range from which the system takes the ports
+// of outgoing connections. Like devregion, it holds the UDP ports with the same numbers, so that no other test takes the
+// ports of a stopped node.
 func freePorts(t testing.TB, count int) []string {
 	t.Helper()
 	var addresses []string
 	for range 1000 * count {
 		address := fmt.Sprintf("127.0.0.1:%d", 15_000+rand.IntN(17_000))
-		if _, given := givenPorts.LoadOrStore(address, true); given {
+		held, err := net.ListenPacket("udp", address)
+		if err != nil {
 			continue
 		}
+		t.Cleanup(func() { _ = held.Close() })
 		l, err := net.Listen("tcp", address)
 		if err != nil {
 			continue
