@@ -107,9 +107,9 @@ move_host() {
 # on HOST COMMAND runs a command on a host, as the user $login or else as root.
 on() { timeout --foreground 3m ssh -n "${login:-root}@${address[$1]}" "$2"; }
 
-# eventually COMMAND... retries a command until it succeeds, and fails after one minute.
+# eventually COMMAND... retries a command until it succeeds, and fails after two minutes. A backup alone can take one.
 eventually() {
-  local end=$((SECONDS + 60))
+  local end=$((SECONDS + 120))
   until "$@" >"$folder/tried" 2>&1; do
     if ((SECONDS > end)); then
       echo "still failing: $*" | cat - "$folder/tried" >&2
