@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	consoleUsers    = 1000 // the most that a region can have
+	consoleUsers    = 1000 // the default of limits.users
 	pagesPerRound   = 5
 	maxCallsPerPage = 54 // the Users page: 14, and 40 for the linter
 )
@@ -39,7 +39,7 @@ func BenchmarkConsole(b *testing.B) {
 	settle(small.regions)
 	settle(large.regions)
 	for _, page := range []struct{ name, path, text string }{
-		{"overview", "", "Serving, without a backup"},
+		{"overview", "", "Serving, with warnings"}, // it has reached its limit of users
 		{"keys", "keys", "1 to 50 of"},
 		{"keys-last-page", "keys?page=LAST", "Previous"},
 		{"key", "key?id=alias/key-00500", "user-500"},
