@@ -58,7 +58,7 @@ func dropLargePackets(r *run) {
 func dropConnections(r *run) {
 	for range rounds(1, 10) {
 		r.broken("dead connections", nil, func() {
-			r.must(dropOnPorts(r.dialingPorts(), ""))
+			r.must(drop("tcp sport . tcp dport " + nftSet(r.openConnections())))
 			r.settle(leaseLength + leaseMargin) // No earlier lease is left.
 			took := leaseLength + leaseMargin + r.awaitService(r.region.nodes, "")
 			r.atMost("replacing the connections", took, 3*leaseLength)
@@ -69,16 +69,19 @@ func dropConnections(r *run) {
 	}
 }
 
-// dialingPorts returns the local ports of the nodes' connections to the proxies.
-func (r *run) dialingPorts() (ports []string) {
+// openConnections returns the port pairs of the nodes' connections to the proxies, in both directions. A local port alone
+// would also match a later connection from a proxy to a node. The proxy accepts nothing while it waits for that one.
+func (r *run) openConnections() (pairs []string) {
 	for _, proxy := range r.region.links.proxies {
-		out, err := exec.Command("ss", "-Htn", "state", "established", "dport = :"+portOf(proxy.Listen)).Output()
+		remote := portOf(proxy.Listen)
+		out, err := exec.Command("ss", "-Htn", "state", "established", "dport = :"+remote).Output()
 		r.must(err)
 		for line := range strings.Lines(string(out)) {
-			ports = append(ports, portOf(strings.Fields(line)[2]))
+			local := portOf(strings.Fields(line)[2])
+			pairs = append(pairs, local+" . "+remote, remote+" . "+local)
 		}
 	}
-	return ports
+	return pairs
 }
 
 const packetTable = "meridian_faults"
@@ -90,18 +93,21 @@ func (g *region) dropPackets(n *node, condition string) error {
 	for _, other := range g.without(n) {
 		ports = append(ports, portOf(g.links.address(n, other)))
 	}
-	return dropOnPorts(ports, condition)
+	selected := nftSet(ports) + " " + condition
+	return drop("tcp dport "+selected, "tcp sport "+selected)
 }
 
-func dropOnPorts(ports []string, condition string) error {
+// drop drops the packets that match any of these nft expressions.
+func drop(matches ...string) error {
 	return nft(fmt.Sprintf(`table inet %s {
 	chain lost {
 		type filter hook input priority 0; policy accept;
-		tcp dport { %[2]s } %[3]s drop
-		tcp sport { %[2]s } %[3]s drop
+		%s drop
 	}
-}`, packetTable, strings.Join(ports, ", "), condition))
+}`, packetTable, strings.Join(matches, " drop\n")))
 }
+
+func nftSet(elements []string) string { return "{ " + strings.Join(elements, ", ") + " }" }
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
