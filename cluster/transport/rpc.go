@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	grpccredentials "google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/stats"
@@ -70,7 +71,9 @@ func (t *Transport) redial(nodeID string) {
 	t.mu.Lock()
 	conn := t.clients[nodeID]
 	t.mu.Unlock()
-	if conn != nil {
+	// ResetConnectBackoff reads gRPC's map of subchannels without a lock, and the first dial writes to that map. A
+	// connection that is in a backoff has made its first dial.
+	if conn != nil && conn.GetState() == connectivity.TransientFailure {
 		conn.ResetConnectBackoff()
 	}
 }

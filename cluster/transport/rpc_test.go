@@ -3,7 +3,9 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,11 +42,7 @@ func TestNodeThatConnectsIsDialedWithoutBackoff(t *testing.T) {
 	a.mu.Unlock()
 	shared.Connect()
 	<-dials
-	for state := shared.GetState(); state != connectivity.TransientFailure; state = shared.GetState() {
-		if !shared.WaitForStateChange(ctx, state) {
-			t.Fatalf("the connection stays in the state %v", state)
-		}
-	}
+	awaitBackoff(ctx, t, shared)
 
 	conn, err := connect(t, b, "a", a.Addr().String())
 	if err != nil {
@@ -57,5 +55,37 @@ func TestNodeThatConnectsIsDialedWithoutBackoff(t *testing.T) {
 	case <-dials:
 	case <-ctx.Done():
 		t.Error("b has connected, but a does not dial it")
+	}
+}
+
+// Two nodes that start together dial each other at once. The race detector finds the fault that this test guards against.
+func TestNodeConnectsDuringTheFirstDialToIt(t *testing.T) {
+	cfg := newTestCA(t, "r1").config("a")
+	cfg.Locate = func(string) (string, bool) { return "", false }
+	a, _ := open(t, cfg)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	for i := range 100 {
+		peer := fmt.Sprint("n", i)
+		shared, err := a.Client(peer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var accepted sync.WaitGroup
+		accepted.Go(func() { a.redial(peer) })
+		shared.Connect()
+		awaitBackoff(ctx, t, shared)
+		accepted.Wait()
+		a.Disconnect(peer)
+	}
+}
+
+func awaitBackoff(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
+	t.Helper()
+	for state := conn.GetState(); state != connectivity.TransientFailure; state = conn.GetState() {
+		if !conn.WaitForStateChange(ctx, state) {
+			t.Fatalf("the connection stays in the state %v", state)
+		}
 	}
 }
