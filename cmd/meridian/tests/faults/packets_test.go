@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -58,14 +59,24 @@ func dropLargePackets(r *run) {
 func dropConnections(r *run) {
 	for range rounds(1, 10) {
 		r.broken("dead connections", nil, func() {
-			r.must(drop("tcp sport . tcp dport " + nftSet(r.openConnections())))
+			r.must(drop("tcp sport . tcp dport " + nftSet(r.openConnections()) + " counter"))
 			r.settle(leaseLength + leaseMargin) // No earlier lease is left.
 			took := leaseLength + leaseMargin + r.awaitService(r.region.nodes, "")
 			r.atMost("replacing the connections", took, 3*leaseLength)
 			r.number("all nodes served again", "%v", took.Round(time.Millisecond))
+			r.requireDroppedPackets()
 			r.must(nft("delete table inet " + packetTable))
 		})
 		r.settle(leaseLength)
+	}
+}
+
+// requireDroppedPackets fails the run unless the rule's counter shows that the fault has happened.
+func (r *run) requireDroppedPackets() {
+	rules, err := exec.Command("nft", "list", "table", "inet", packetTable).Output()
+	r.must(err)
+	if !regexp.MustCompile(`counter packets [1-9]`).Match(rules) {
+		r.Errorf("no packet was dropped:\n%s", rules)
 	}
 }
 
