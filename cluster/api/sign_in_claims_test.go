@@ -149,6 +149,27 @@ func TestSignInNeedsFeatureLevel9InBothRegions(t *testing.T) {
 	wantRejected(upgraded.harness, "the partner "+regionB)
 }
 
+func TestCheckPermissionsOfACredentialWhoseCreatorThePartnerCannotRecord(t *testing.T) {
+	old := newHarnessAtPairLevel(t, regionB, otherAccount)
+	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, old)).lost
+	upgraded.learnPartnerLevel(t)
+	paired := upgraded.newWorkload(t, podSubject)
+	local := paired.as(podSubject)
+	local.user = freshName()
+	upgraded.ok(t, "CreateUser", local.named("Local", "true"))
+	upgraded.ok(t, "AttachPolicyToUser", local.named("PolicyName", "AdministratorAccess", "PolicyType", "System"))
+	upgraded.ok(t, "AddUserTrust", local.named())
+	upgraded.ok(t, "SetUserGrant", local.grant("administer", "true"))
+	session := local.newSession(t)
+	for _, write := range []string{"CreateAccessKey", "AddUserTrust"} {
+		p := paired.named("Subject", otherSubject, protocol.ParamCheckedAction, write)
+		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", write, p)
+		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
+		upgraded.ok(t, "CheckPermissions", p)
+	}
+	session.ok(t, "CheckPermissions", local.named(protocol.ParamCheckedAction, "CreateAccessKey"))
+}
+
 func TestSharedIssuerNeedsAnOwnerInNewTrusts(t *testing.T) {
 	r := newPairWorld(t, 1, 0).a
 	w := r.newWorkload(t, podSubject)

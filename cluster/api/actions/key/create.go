@@ -55,7 +55,10 @@ var createKeyAction = actions.Action{
 		if err != nil {
 			return err
 		}
-		return authorizeTagsAndPolicy(ctx, c, body)
+		if err := authorizeTagsAndPolicy(ctx, c, body); err != nil {
+			return err
+		}
+		return requireKeyLevel(ctx, c, body)
 	},
 }
 
@@ -84,8 +87,7 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	level := max(store.KeyLevel(body.Spec, body.Origin), store.KeyPolicyLevel(body.Policy))
-	if err := c.RequirePairLevel(ctx, level, body.Local); err != nil {
+	if err := requireKeyLevel(ctx, c, body); err != nil {
 		return err
 	}
 	if body.Origin == actions.OriginKMS {
@@ -107,6 +109,12 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 	}
 	writeKeyMetadata(c, k)
 	return nil
+}
+
+// requireKeyLevel rejects a new key that a node of this region could not use, or a partner that gets the key.
+func requireKeyLevel(ctx context.Context, c *actions.Call, body *storepb.CreateKey) error {
+	level := max(store.KeyLevel(body.Spec, body.Origin), store.KeyPolicyLevel(body.Policy))
+	return c.RequirePairLevel(ctx, level, body.Local)
 }
 
 // authorizeTagsAndPolicy authorizes a new key's tags and policy as if the caller set them afterwards, because both can

@@ -81,6 +81,12 @@ var getParametersForImportAction = actions.Action{
 	},
 	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation),
 	Handle: handleGetParametersForImport,
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		if _, err := c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0]); err != nil {
+			return err
+		}
+		return c.Read(ctx, func(v *store.View) error { return requireWrappingLevel(c, v) })
+	},
 }
 
 func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
@@ -94,7 +100,7 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 	case scheme.Available() != nil:
 		return wire.Invalid(paramWrappingScheme, string(scheme)+" is not supported in FIPS-only mode")
 	}
-	k, err := findKeyForToken(ctx, c, scheme, wrapping)
+	k, err := findKeyForToken(ctx, c, scheme)
 	if err != nil {
 		return err
 	}
@@ -143,9 +149,7 @@ func errTooManyTokens() *wire.Error {
 // findKeyForToken finds the request's key like findExternalKey, and checks that the key and every node can use the
 // token. It fails early if the region has reached its limit of tokens and the key has none to replace, so that no key
 // pair is generated in vain.
-func findKeyForToken(
-	ctx context.Context, c *actions.Call, scheme crypto.EncryptionScheme, wrapping crypto.Algorithm,
-) (found *store.Key, err error) {
+func findKeyForToken(ctx context.Context, c *actions.Call, scheme crypto.EncryptionScheme) (found *store.Key, err error) {
 	err = c.Read(ctx, func(v *store.View) error {
 		found, err = findExternalKey(c, v)
 		if err != nil {
@@ -156,10 +160,8 @@ func findKeyForToken(
 				"%s cannot wrap a key of spec %s; use %s", scheme, found.Spec, schemes[0],
 			))
 		}
-		if scheme.WrapsKey() || wrapping != crypto.AlgorithmRSA2048 {
-			if err := actions.RequireFeatureLevel(v, store.KeyWrapLevel); err != nil {
-				return err
-			}
+		if err := requireWrappingLevel(c, v); err != nil {
+			return err
 		}
 		if found.ImportTokens == 0 && v.Totals().ImportTokens >= protocol.MaxImportTokens {
 			return errTooManyTokens()
@@ -167,6 +169,15 @@ func findKeyForToken(
 		return nil
 	})
 	return found, err
+}
+
+// requireWrappingLevel rejects a request for a token that a node of this region could not use.
+func requireWrappingLevel(c *actions.Call, v *store.View) error {
+	scheme := crypto.EncryptionScheme(c.Param(paramWrappingScheme))
+	if !scheme.WrapsKey() && c.Param(paramWrappingSpec) == crypto.AlgorithmRSA2048.Spec() {
+		return nil
+	}
+	return actions.RequireFeatureLevel(v, store.KeyWrapLevel)
 }
 
 // findExternalKey finds and authorizes the request's key, and checks its state and that its origin is EXTERNAL.

@@ -27,6 +27,7 @@ var checkPermissionsAction = actions.Action{
 	Errors: []string{
 		protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission,
 		protocol.CodeForbiddenExportNotAllowed, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound,
+		protocol.CodeUnsupportedOperation,
 	},
 	Handle: handleCheckPermissions,
 }

@@ -63,6 +63,13 @@ var setKeyPolicyAction = actions.Action{
 	States: editStates,
 	Errors: keyErrors(protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedPendingDeletion),
 	Handle: handleSetKeyPolicy,
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		id, err := c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0])
+		if err != nil {
+			return err
+		}
+		return requirePolicyLevel(ctx, c, id, c.Param(actions.ParamPolicy))
+	},
 }
 
 func handleSetKeyPolicy(ctx context.Context, c *actions.Call) error {

@@ -33,9 +33,16 @@ var createAccessKeyAction = actions.Action{
 	ResponseFields: nestFields(
 		"AccessKey", accessKeyFields, actions.ResponseField{Path: "AccessKeySecret", Type: "string"},
 	),
-	Errors:    []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
-	Handle:    userWriteHandler(createAccessKey),
-	Authorize: func(_ context.Context, c *actions.Call) error { return checkAccessKeyCreator(c) },
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey, protocol.CodeUnsupportedOperation,
+	},
+	Handle: userWriteHandler(createAccessKey),
+	Authorize: func(ctx context.Context, c *actions.Call) error {
+		return c.Read(ctx, func(v *store.View) error {
+			u, err := v.User(c.UserName()) // a dry run may precede the creation of the user
+			return cmp.Or(err, checkAccessKeyCreator(c), requireCreatorLevel(c, v, u))
+		})
+	},
 }
 
 // createAccessKey adds a new access key to the command, and writes it with its secret to the response. A caller whose
@@ -47,10 +54,11 @@ func createAccessKey(c *actions.Call, v *store.View, set *storepb.SetUser) (err 
 		Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == protocol.SignatureV3.String(),
 	}
 	k.ExpiresMs = accessKeyExpiry(c)
+	k.CreatedBy = c.Identity.Person
 	if err := checkAccessKeyCreator(c); err != nil {
 		return err
 	}
-	if err := cmp.Or(setCreator(c, v, set.User, k), addAccessKey(set.User, k)); err != nil {
+	if err := cmp.Or(requireCreatorLevel(c, v, set.User), addAccessKey(set.User, k)); err != nil {
 		return err
 	}
 	k.Wrapped, err = c.Config().Backend.Wrap(crypto.AccessKeyBinding(c.Config().RegionID, set.User.Id, id), secret)
@@ -62,10 +70,10 @@ func createAccessKey(c *actions.Call, v *store.View, set *storepb.SetUser) (err 
 	return err
 }
 
-// setCreator records the person behind the caller, if any, in a new access key or trust of u.
-func setCreator(c *actions.Call, v *store.View, u *storepb.User, k *storepb.AccessKey) error {
-	k.CreatedBy = c.Identity.Person
-	if k.CreatedBy == nil {
+// requireCreatorLevel rejects a new access key or trust of u if this region or its partner could not record the person
+// behind the caller as its creator. u may be nil.
+func requireCreatorLevel(c *actions.Call, v *store.View, u *storepb.User) error {
+	if c.Identity.Person == nil {
 		return nil
 	}
 	return requireSignInLevel(c, v, u)

@@ -209,7 +209,7 @@ func planTrust(c *actions.Call, v *store.View, u *storepb.User) (*storepb.Trust,
 		failure.Recommend = "To add the trust anyway, pass --skip-owner-check (SkipOwnerCheck in the API)."
 		return nil, nil, failure
 	}
-	return t, issuer, requireTrustLevel(c, v, u, t)
+	return t, issuer, cmp.Or(requireTrustLevel(c, v, u, t), requireCreatorLevel(c, v, u))
 }
 
 // requireTrustLevel rejects a new trust of u whose claims this region or its partner could not enforce.
@@ -240,11 +240,11 @@ func addUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 		k.ImportedFrom = ""
 		err = renewSecret(c, u, k)
 	}
-	if err == nil && isNew {
-		err = setCreator(c, v, u, k)
-	}
 	if err != nil {
 		return err
+	}
+	if isNew {
+		k.CreatedBy = c.Identity.Person
 	}
 	k.Trust.MaxSessionSeconds = cmp.Or(uint32(c.IntParam("MaxSessionDuration")), k.Trust.MaxSessionSeconds)
 	c.Response.Object("Trust")
