@@ -243,7 +243,11 @@ test('a restore of an earlier backup with the revocation list keeps a lock-out',
   await lost.startNode(`meridian init --region north --set backups.to='${lost.path('backups')}'`);
   await setUp(lost, [lockedOut]);
   await logIn(lockedOut, guideBlock('log-in'));
-  await lost.run('meridian backup save north.backup');
+  await lost.run(`meridian issuer lock-out company returned --yes --reason left
+    meridian user grant add kms-admins operate
+    meridian backup save north.backup
+    meridian issuer unlock company returned --yes --reason returned
+    meridian user grant remove kms-admins operate`);
   await lost.run(guideBlock('lock-out'));
   const list = 'backups/north.destroyed';
   await eventually('the revocation list has the lock-out', () => lost.read(list).includes(ada.account.email));
@@ -251,6 +255,11 @@ test('a restore of an earlier backup with the revocation list keeps a lock-out',
 
   ['north.backup', list, 'meridian/root.key'].forEach((name) => lost.copyTo(restored, name));
   await restored.startNode('meridian backup restore north.backup --destroyed north.destroyed --root-key root.key');
+  const report = `${restored.node}`;
+  assert.match(report, /remain withdrawn:\n +operate of user kms-admins\n/);
+  assert.match(report, /remain locked out:\n +ada@example.com of issuer company\n/);
+  assert.match(report, /are locked out again .*:\n +returned of issuer company\n/);
+  assert.equal(await restored.run('meridian issuer lock-outs company --quiet'), 'ada@example.com\nreturned\n');
   await restored.run(`meridian user login-settings kms-admins --client-id meridian-cli \
     --issuer-ca '${provider.caFile}' >acme.json`);
   [lockedOut, member].forEach((person) => restored.copyTo(person, 'acme.json'));

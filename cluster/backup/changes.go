@@ -14,7 +14,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// Changes lists the keys and users that a restore does not bring back unchanged, or that are about to be destroyed.
+// Changes lists the keys, users and issuers that a restore does not bring back unchanged, and the keys that are about to
+// be destroyed.
 type Changes struct {
 	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
 	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
@@ -30,6 +31,16 @@ type Changes struct {
 	// HeldElsewhere lists the keys that the restored state lacks, but that other regions hold. From
 	// store.CompactListLevel on, it omits the paired keys in use, which return with the rejoin.
 	HeldElsewhere []crypto.KeyID `json:"held_elsewhere,omitempty"`
+
+	RemovedIssuers  []string    `json:"removed_issuers,omitempty"` // by name
+	WithdrawnGrants []UserGrant `json:"withdrawn_grants,omitempty"`
+	// PeopleLockedOut lists the people who were locked out later, and stay locked out.
+	PeopleLockedOut []Person `json:"people_locked_out,omitempty"`
+	// PeopleLockedOutAgain lists the people who were unlocked later. A restore lifts no lock-out.
+	PeopleLockedOutAgain []Person `json:"people_locked_out_again,omitempty"`
+	// PeopleOfLostIssuers lists the people who were locked out of an issuer that the restored state lacks. An issuer that
+	// is added in its place has a new id, and would admit them.
+	PeopleOfLostIssuers []Person `json:"people_of_lost_issuers,omitempty"`
 
 	keyCountDelta int                   // change in the number of keys that the API shows
 	replicated    map[crypto.KeyID]bool // the state's keys that a list has as replicated; nil after addAbsentKeys
@@ -129,9 +140,11 @@ func (c *Changes) addRevocationEffect(k *store.Key, later *Revocations) {
 func ChangesOf(v *store.View, later *Revocations) (c Changes, err error) {
 	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
 	users, errUsers := v.Users("", math.MaxInt)
-	if err := cmp.Or(err, errUsers); err != nil {
+	issuers, errIssuers := v.TrustNote()
+	if err := cmp.Or(err, errUsers, errIssuers); err != nil {
 		return c, err
 	}
+	c.addIssuers(issuers, later)
 	region, _ := v.Region()
 	for _, u := range users {
 		c.addUser(u, later)

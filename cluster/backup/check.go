@@ -28,6 +28,7 @@ type Checked struct {
 
 	Users, AccessKeys uint64
 
+	issuers        store.TrustNote // only the issuers and their lock-outs
 	ring           keys.Ring
 	keyring        *keys.Keyring // set by Check
 	sum            []byte        // SHA-256 of the whole file, for Load
@@ -73,6 +74,7 @@ func (r *Reader) check(ring keys.Ring, lists *RevocationFile) (c *Checked, err e
 		return nil, err
 	}
 	c.Changes.addAbsentKeys(c.Region, &c.Sequel)
+	c.Changes.addIssuers(&c.issuers, &c.Sequel)
 	c.Bytes = r.Bytes()
 	c.sum = r.in.sum.Sum(nil)
 	c.Settings, err = c.unwrapSettings(ring)
@@ -93,6 +95,10 @@ func (c *Checked) checkRecord(r store.Record) error {
 		c.Users++
 		c.AccessKeys += uint64(len(d.SigningKeys()))
 		c.Changes.addUser(d, &c.Sequel)
+	case *storepb.Issuer:
+		c.issuers.Issuers = append(c.issuers.Issuers, d)
+	case *storepb.LockOut:
+		c.issuers.LockOuts = append(c.issuers.LockOuts, d)
 	case *storepb.Roster:
 		c.Roster = d
 	}

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/regionstatus"
@@ -91,6 +92,9 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w, "Users and access keys that were revoked later and remain revoked", revocationLines(s))
 	printList(w, "Trusts that were removed later, or got a new secret, and admit no workload now; add those that you "+
 		"need again (meridian user trust add)", revokedTrustLines(s))
+	printList(w, "Issuers that were removed later and remain removed", s.RemovedIssuers)
+	printList(w, "Grants that were withdrawn later and remain withdrawn", grantLines(s))
+	printLockOuts(w, s)
 	printList(w,
 		"! Keys whose deletion was cancelled later, restored as disabled (meridian key enable KEY)", s.Cancelled)
 	printList(w,
@@ -107,7 +111,8 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	fmt.Fprintf(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
 		"them%s. Everything else is as it was at that time.\n", exception)
 	fmt.Fprintf(w, "! Deletions and revocations after %s are unknown: keys, users and access keys that were destroyed "+
-		"or disabled after that time are usable again, and so are trusts and issuers.\n", cliout.FormatTime(s.Known))
+		"or disabled after that time are usable again, and so are trusts, issuers and grants. People who were locked out "+
+		"after that time can log in again. The revocations listed above still apply.\n", cliout.FormatTime(s.Known))
 	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
 		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
@@ -118,6 +123,23 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))
 	}
+}
+
+// printLockOuts prints the later lock-outs and unlocks. It shortens only the list that needs no action.
+func printLockOuts(w io.Writer, s *cluster.RecoveryReport) {
+	const maxKeptLines = 20
+	kept := personLines(s.PeopleLockedOut)
+	if more := len(kept) - maxKeptLines; more > 0 {
+		kept = append(kept[:maxKeptLines], fmt.Sprintf("and %d more (meridian issuer lock-outs ISSUER)", more))
+	}
+	printList(w, "People who were locked out later and remain locked out", kept)
+	unlock := "(meridian issuer unlock ISSUER PERSON)"
+	if s.Partner != "" {
+		unlock = "only in this region, until a rejoin brings the partner's unlocks " + unlock
+	}
+	printList(w, "! People who were unlocked later, and are locked out again "+unlock, personLines(s.PeopleLockedOutAgain))
+	printList(w, "! People who were locked out of an issuer that is lost; if you add it again, lock them out before you "+
+		"add a trust (meridian issuer lock-out ISSUER PERSON...)", personLines(s.PeopleOfLostIssuers))
 }
 
 // printKeyHolders prints the keys that open the region from now on, unless it has a single root key.
@@ -201,6 +223,20 @@ func revokedTrustLines(s *cluster.RecoveryReport) (lines []string) {
 				lines = append(lines, cliout.Printable(trust+" of user "+l.User))
 			}
 		}
+	}
+	return lines
+}
+
+func grantLines(s *cluster.RecoveryReport) (lines []string) {
+	for _, g := range s.WithdrawnGrants {
+		lines = append(lines, cliout.Printable(g.Grant+" of user "+g.User))
+	}
+	return lines
+}
+
+func personLines(people []backup.Person) (lines []string) {
+	for _, p := range people {
+		lines = append(lines, cliout.Printable(p.Person+" of issuer "+p.Issuer))
 	}
 	return lines
 }

@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/trust"
+)
+
+func (r *region) setIssuer(issuer *storepb.Issuer) {
+	set := &storepb.SetIssuer{Issuer: issuer, Limit: trust.MaxIssuers}
+	r.apply(&storepb.Command{Body: &storepb.Command_SetIssuer{SetIssuer: set}})
+}
+
+// issuer adds an issuer, whose name must consist of letters, and returns its id.
+func (r *region) issuer(name string) string {
+	id := trust.IssuerIDPrefix + strings.Repeat(strings.ToUpper(name), 20)[:20]
+	r.setIssuer(&storepb.Issuer{Id: id, Name: name, KeySet: new(storepb.KeySet)})
+	return id
+}
+
+func (r *region) removeIssuer(id string) {
+	issuer := must(store.FromView(r.state, func(v *store.View) (*storepb.Issuer, error) { return v.Issuer(id) }))
+	r.setIssuer(trust.Removed(issuer))
+}
+
+func (r *region) lockOut(issuerID string, people ...string) {
+	set := &storepb.SetLockOuts{IssuerId: issuerID, People: people, Limit: trust.MaxLockOuts}
+	r.apply(&storepb.Command{Body: &storepb.Command_SetLockOuts{SetLockOuts: set}})
+}
+
+func (r *region) unlock(issuerID string, people ...string) {
+	set := &storepb.SetLockOuts{IssuerId: issuerID, People: people, Lift: true}
+	r.apply(&storepb.Command{Body: &storepb.Command_SetLockOuts{SetLockOuts: set}})
+}
+
+func TestRestoreAndRecoveryReportIssuersGrantsAndLockOuts(t *testing.T) {
+	r := newRegion(t)
+	raise := &storepb.RaiseFeatureLevel{Level: store.SignInLevel}
+	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: raise}})
+	company := r.issuer("company")
+	retired := r.issuer("retired")
+	r.removeIssuer(r.issuer("former"))
+	for _, name := range []string{"admins", "deleted"} {
+		r.user(name)
+		r.editUser(name, func(u *storepb.User) {
+			u.Grants = []storepb.Grant{storepb.Grant_GRANT_OPERATE, storepb.Grant_GRANT_ADMINISTER}
+		})
+	}
+	r.lockOut(company, "always", "returned", "twice", "earlier")
+	r.unlock(company, "twice", "earlier")
+	backup := r.backup()
+	state := must(r.state.Snapshot())
+	defer state.Close()
+	wantReport := func(want string) {
+		t.Helper()
+		checked := must(r.check(backup, r.listFile()))
+		reports := map[string]Changes{"restore": checked.Changes, "recovery": must(ChangesOf(state, &checked.Sequel))}
+		for name, c := range reports {
+			got := fmt.Sprint(c.RemovedIssuers, c.WithdrawnGrants, c.PeopleLockedOut, c.PeopleLockedOutAgain, c.PeopleOfLostIssuers)
+			if got != want {
+				t.Errorf("a %s reports %s\nwant %s", name, got, want)
+			}
+		}
+	}
+	wantReport("[] [] [] [] []")
+
+	r.lockOut(company, "ALWAYS", "twice", "later", "briefly")
+	r.unlock(company, "returned", "briefly")
+	r.lockOut(r.issuer("lost"), "eve")
+	r.lockOut(retired, "of a removed issuer")
+	r.removeIssuer(retired)
+	r.editUser("admins", func(u *storepb.User) { u.Grants = u.Grants[:1] })
+	r.editUser("deleted", nil)
+	wantReport("[retired] [{admins administer}] [{company later} {company twice}] [{company returned}] [{lost eve}]")
+}

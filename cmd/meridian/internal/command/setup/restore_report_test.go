@@ -1,0 +1,35 @@
+package setup
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+)
+
+func TestRestoreSummaryShortensOnlyTheLockOutsThatNeedNoAction(t *testing.T) {
+	for _, count := range []int{20, 21} {
+		people := func(name string) []backup.Person {
+			return slices.Repeat([]backup.Person{{Issuer: "company", Person: name}}, count)
+		}
+		report := &cluster.RecoveryReport{Partner: "west"}
+		report.PeopleLockedOut = people("ada")
+		report.PeopleLockedOutAgain = people("bob")
+		report.PeopleOfLostIssuers = people("eve")
+		var out strings.Builder
+		printRestoreSummary(&out, report)
+		for text, want := range map[string]int{
+			"ada of issuer company": 20,
+			" more (meridian":       count - 20,
+			"bob of issuer company": count,
+			"eve of issuer company": count,
+			"until a rejoin brings": 1,
+		} {
+			if got := strings.Count(out.String(), text); got != want {
+				t.Errorf("the summary has %q %d times, want %d:\n%s", text, got, want, &out)
+			}
+		}
+	}
+}
