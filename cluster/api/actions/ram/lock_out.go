@@ -144,6 +144,7 @@ var listCreatedCredentialsAction = actions.Action{
 		{Path: "Status", Type: "string", Note: "Active or Inactive"},
 		{Path: "CreateDate", Type: "timestamp"},
 		{Path: "CreatedBy", Type: "string", Note: "the person's name, or else the subject"},
+		{Path: "ExportedTo.RegionId[]", Type: "string", Note: "these regions may have a copy, which names no creator"},
 	}),
 	Errors: []string{protocol.CodeEntityNotExistIssuer},
 	Handle: scanHandler(listCreatedCredentials),
@@ -190,4 +191,5 @@ func (k userCredential) write(c *actions.Call) {
 	c.Response.Text(actions.ParamStatus, activeStatus(k.Inactive))
 	c.Response.Time("CreateDate", time.UnixMilli(k.CreatedMs))
 	c.Response.Text("CreatedBy", cmp.Or(k.CreatedBy.Name, k.CreatedBy.Subject))
+	c.WriteStrings("ExportedTo", "RegionId", k.ExportedTo)
 }

@@ -85,6 +85,8 @@ type CreatedCredential struct {
 	Status      string `json:"status"`
 	Created     string `json:"created" api:"CreateDate"`
 	CreatedBy   string `json:"created_by"`
+	// ExportedTo lists the regions that may have a copy. Those regions do not know who created it.
+	ExportedTo []string `json:"exported_to,omitempty"`
 }
 
 func peopleParams(issuer string, people []string) params {

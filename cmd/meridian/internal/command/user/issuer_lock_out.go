@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -24,6 +25,8 @@ type lockOutResult struct {
 	Issuer string   `json:"issuer"`
 	People []string `json:"people"`
 	Reason string   `json:"reason,omitempty"`
+	// Unconfirmed lists the people for whom no login was found, and who may therefore be misspelled.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
 	// Created lists the access keys and trusts that the people have created, and that a lock-out does not revoke.
 	Created          []kms.CreatedCredential `json:"created,omitempty"`
 	UncountedRegions []string                `json:"uncounted_regions,omitempty"` // may have more of those
@@ -45,8 +48,8 @@ func newIssuerLockOutCommand(v *cli.APICommand) *cobra.Command {
 every trust, including later ones, in this region and in its partner.
 
 PERSON is a subject, or a value of the issuer's --name-claim, in any case. The
-region cannot tell whether it is misspelled, so copy it from "meridian audit
-search". Use the subject if people can change their names at the provider.
+command warns of a possible misspelling if it finds no recent login of a person in
+the audit log. Use the subject if people can change their names at the provider.
 
 The access keys and trusts that these people have created keep working, because
 applications may need them. The command lists them for you to replace.`,
@@ -109,9 +112,8 @@ func (l *lockOutChange) run(ctx context.Context, s *cli.Session, issuerName stri
 	if l.lifts {
 		return printResult(s, l.lockOutResult, l.write)
 	}
-	isAddress := func(person string) bool { return strings.Contains(person, "@") }
-	if issuer.NameClaim == "" && !s.Explain && slices.ContainsFunc(l.People, isAddress) {
-		s.WarnAlways("issuer %s has no name claim, so an e-mail address locks nobody out, unless it is a subject", issuer.Name)
+	if !s.Explain {
+		l.checkSpelling(ctx, s, issuer)
 	}
 	errRest := cmp.Or(l.findRest(ctx, s, issuer.ID), warnOfSameProvider(ctx, s, issuer))
 	defer warnOtherRegions(s, l.OtherRegions, "issuer", "issuer lock-out "+issuer.ID+" PERSON...")
@@ -143,6 +145,35 @@ func (l *lockOutChange) send(ctx context.Context, s *cli.Session, issuerID strin
 	return nil
 }
 
+// checkSpelling warns of the people for whom it finds no login. That is no error, because a person can be locked out
+// before the first login, and a lock-out must not depend on the audit log.
+func (l *lockOutChange) checkSpelling(ctx context.Context, s *cli.Session, issuer kms.Issuer) {
+	missing, err := s.Probe().FindMissingLogins(ctx, issuer, l.People, time.Now())
+	l.Unconfirmed = missing.People
+	if len(missing.People) == 0 {
+		return
+	}
+	const maxNamed = 10
+	who := strings.Join(missing.People[:min(len(missing.People), maxNamed)], ", ")
+	if more := len(missing.People) - maxNamed; more > 0 {
+		who += fmt.Sprintf(" and %d more", more)
+	}
+	if err != nil {
+		s.WarnAlways("the spelling of %s was not checked, because the search of the audit log failed: %v", who, err)
+	} else {
+		s.WarnAlways("found no login of %s in the audit log since %s. A misspelled lock-out stops nobody, so compare "+
+			"with: meridian audit search --issuer %s --action %s", who, missing.Since, issuer.Name,
+			protocol.ActionAssumeRoleWithOIDC)
+	}
+	for _, note := range missing.Notes {
+		s.WarnAlways("%s", note)
+	}
+	isAddress := func(person string) bool { return strings.Contains(person, "@") }
+	if issuer.NameClaim == "" && slices.ContainsFunc(missing.People, isAddress) {
+		s.WarnAlways("issuer %s has no name claim, so an e-mail address locks nobody out, unless it is a subject", issuer.Name)
+	}
+}
+
 // findRest finds the access that the lock-out leaves: the created credentials, and the unpaired copies of the issuer.
 func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID string) (err error) {
 	l.Created, err = s.CreatedCredentials(ctx, issuerID, l.People)
@@ -156,26 +187,40 @@ func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID s
 		l.Created = append(l.Created, theirs...)
 		return err
 	})
-	// Both regions list the credentials of a paired user, and two parts may each list one under the subject and the
-	// name.
-	isListed := map[kms.CreatedCredential]bool{}
-	l.Created = slices.DeleteFunc(l.Created, func(k kms.CreatedCredential) bool {
-		k.Region = ""
-		wasListed := isListed[k]
-		isListed[k] = true
-		return wasListed
-	})
+	l.Created = mergeCredentials(l.Created)
 	if err != nil {
 		return clierr.Wrap(err, "the list of the access that remains is incomplete: ")
 	}
 	return nil
 }
 
-// warnOfSameProvider names the other issuers with the same claim iss, through which the same people may still get in.
+// mergeCredentials lists each credential once. Both regions list those of a paired user, each with its own exports, and
+// two calls may list one under the subject and under the name.
+func mergeCredentials(all []kms.CreatedCredential) (merged []kms.CreatedCredential) {
+	type identity struct{ user, accessKeyID, trust, status, created, createdBy string }
+	positions := map[identity]int{}
+	for _, k := range all {
+		id := identity{k.User, k.AccessKeyID, k.Trust, k.Status, k.Created, k.CreatedBy}
+		if i, isListed := positions[id]; isListed {
+			merged[i].ExportedTo = union(merged[i].ExportedTo, k.ExportedTo)
+			continue
+		}
+		positions[id] = len(merged)
+		merged = append(merged, k)
+	}
+	return merged
+}
+
+// warnOfSameProvider names the other issuers with the same name or claim iss, through which the same people may still
+// get in.
 func warnOfSameProvider(ctx context.Context, s *cli.Session, issuer kms.Issuer) error {
 	all, err := s.Issuers(ctx)
 	for _, other := range all {
-		if other.URL == issuer.URL && other.ID != issuer.ID {
+		switch {
+		case other.ID == issuer.ID:
+		case other.Name == issuer.Name: // the audit log does not tell their logins apart
+			s.WarnAlways("issuer %s has the same name, and its own lock-outs: repeat the command for it", other.ID)
+		case other.URL == issuer.URL:
 			s.WarnAlways("issuer %s has the same claim iss, and its own lock-outs: repeat the command for it", other.Name)
 		}
 	}
@@ -195,9 +240,12 @@ func (r *lockOutResult) write(w io.Writer) {
 		}
 		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("! %s created %s of user %s in %s at %s; it is not revoked",
 			k.CreatedBy, what, k.User, k.Region, k.Created)))
+		if len(k.ExportedTo) > 0 {
+			fmt.Fprintf(w, "  It was exported to %s: replace it there too.\n", cliout.Printable(strings.Join(k.ExportedTo, ", ")))
+		}
 	}
 	for _, region := range r.UncountedRegions {
-		fmt.Fprintf(w, "! %s was not asked for credentials that only it has: run the command there with --dry-run\n",
+		fmt.Fprintf(w, "! %s was not asked for its own credentials and exports: run the command there with --dry-run\n",
 			cliout.Printable(region))
 	}
 }
