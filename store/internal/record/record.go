@@ -92,9 +92,19 @@ func DigestOf(b Bucket, key, message []byte) Digest {
 	in := append(buf[:0], byte(len(name)))
 	in = append(in, name...)
 	in = binary.BigEndian.AppendUint32(in, uint32(len(key)))
-	in = append(in, key...)
-	in = append(in, message...)
-	return sha256.Sum256(in)
+	if len(in)+len(key)+len(message) <= len(buf) {
+		in = append(in, key...)
+		in = append(in, message...)
+		return sha256.Sum256(in)
+	}
+	// A larger record is not copied, because a corrupt page can claim a length of gigabytes.
+	hash := sha256.New()
+	hash.Write(in)
+	hash.Write(key)
+	hash.Write(message)
+	var d Digest
+	hash.Sum(d[:0])
+	return d
 }
 
 // AppendChecksum appends the checksum to message. It returns the value to store, which may share memory with message,

@@ -2,7 +2,10 @@ package record
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"runtime"
 	"sort"
 	"testing"
 
@@ -93,5 +96,24 @@ func TestTimedKeysSortByTime(t *testing.T) {
 func TestNonceKeysAreApart(t *testing.T) {
 	if NonceKey("AK1", "2x") == NonceKey("AK12", "x") {
 		t.Error("AK1 with 2x is AK12 with x")
+	}
+}
+
+func TestDigestOfAnySizeHasOneLayoutAndCopiesNothing(t *testing.T) {
+	key := []byte("key")
+	prefix := fmt.Sprintf("%c%s\x00\x00\x00\x03key", len(Keys.Name()), Keys.Name())
+	message := bytes.Repeat([]byte("message"), 100)
+	for size := range message {
+		if DigestOf(Keys, key, message[:size]) != sha256.Sum256(append([]byte(prefix), message[:size]...)) {
+			t.Fatalf("a message of %d bytes has the wrong digest", size)
+		}
+	}
+	huge := make([]byte, 8<<20)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	DigestOf(Keys, huge, huge)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated >= uint64(len(huge)) {
+		t.Errorf("the digest of a huge record has allocated %d bytes", allocated)
 	}
 }
