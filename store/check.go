@@ -66,12 +66,9 @@ func (v *View) forEachRecord(f func(Record) error) error {
 			if err != nil {
 				return err
 			}
-			c := t.b.Cursor()
-			key, value, err := t.seek(c, nil)
-			if err != nil {
-				return err
-			}
-			for ; key != nil; key, value = c.Next() {
+			c := t.forwardCursor()
+			key, value, err := c.seek(nil)
+			for ; key != nil; key, value, err = c.next() {
 				r := Record{id, key, value}
 				if err := verifier.add(r); err != nil {
 					return err
@@ -79,6 +76,9 @@ func (v *View) forEachRecord(f func(Record) error) error {
 				if err := f(r); err != nil {
 					return err
 				}
+			}
+			if err != nil {
+				return err
 			}
 		}
 		return verifier.check(v.state)

@@ -24,6 +24,6 @@
 //
 // bbolt trusts its pages, so package boltfile verifies them first. A start reads all of raft.db, but only the branch
 // pages and the free list of state.db, unless a crash has left it without that list. Each lookup verifies the pages on
-// its path. A corrupt state is rebuilt, a corrupt usage.db is deleted, and a corrupt raft.db stops the node until an
-// operator rejoins it.
+// its path, and a scan verifies each leaf before it steps there. A corrupt state is rebuilt, a corrupt usage.db is
+// deleted, and a corrupt raft.db stops the node until an operator rejoins it.
 package store

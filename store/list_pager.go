@@ -57,7 +57,9 @@ func (p *pager) readPage(offset, limit int, f func(row []byte) error) (err error
 		}
 	}
 	if rows := min(limit, p.total-offset); rows > 0 {
-		p.skipToEnd(offset)
+		if err := p.skipToEnd(offset); err != nil {
+			return err
+		}
 		if err := p.seekBack(offset); err != nil {
 			return err
 		}
@@ -132,11 +134,12 @@ func (p *pager) startAtFirstRow() error {
 
 // skipToEnd places the cursor after the last key if the page is nearer to the end of the list than to the cursor, so
 // that the last page costs no more than the first.
-func (p *pager) skipToEnd(offset int) {
+func (p *pager) skipToEnd(offset int) (err error) {
 	if p.list.bucket == record.Created && p.total-offset < offset-p.rowsBefore {
-		p.position = p.table.afterLastKey()
+		p.position, err = p.table.afterLastKey()
 		p.rowsBefore = p.total
 	}
+	return err
 }
 
 // seekBack moves the cursor backward until at most offset rows precede it.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -162,5 +163,52 @@ func TestPagesOnThePathToAKeyAreVerified(t *testing.T) {
 		if !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("%s: Apply returned %v; want ErrCorrupt", name, err)
 		}
+	}
+}
+
+// A cursor that steps onto such a page would descend until the memory is exhausted.
+func TestCursorVerifiesTheLeafThatItStepsOnto(t *testing.T) {
+	const typeAt, countAt, firstChildAt, elementBytes, branchType = 8, 10, 24, 16, 1
+	for _, keys := range []int{200, 4000} { // two levels, and three
+		r := newRegion(t)
+		r.createKeys(0, keys)
+		var root int
+		r.read(func(v *View) { root = int(v.tx.Bucket([]byte(record.Keys.Name())).Root()) })
+		file, err := os.ReadFile(r.path)
+		r.must(err)
+		page := func(id int) []byte { return file[id*os.Getpagesize():] }
+		child := func(id, i int) int { return int(binary.NativeEndian.Uint64(page(id)[firstChildAt+i*elementBytes:])) }
+		count := func(id int) int { return int(binary.NativeEndian.Uint16(page(id)[countAt:])) }
+		middle := child(root, 1)
+		last := child(root, count(root)-1)
+		for page(middle)[typeAt] == branchType {
+			middle = child(middle, 0)
+			last = child(last, count(last)-1)
+		}
+		for _, leaf := range []int{middle, last} {
+			binary.NativeEndian.PutUint16(page(leaf)[typeAt:], branchType)
+			binary.NativeEndian.PutUint16(page(leaf)[countAt:], 1)
+			binary.NativeEndian.PutUint64(page(leaf)[firstChildAt:], uint64(leaf))
+		}
+		r.must(os.WriteFile(r.path, file, 0o600))
+		r.read(func(v *View) {
+			table, err := v.table(record.Keys)
+			r.must(err)
+			errs := map[string]error{"dump": v.Dump(io.Discard)}
+			_, errs["scan"] = table.names(nil, nil, keys)
+			_, errs["count"] = table.count(nil)
+			_, errs["last key"] = table.afterLastKey()
+			for n := range keys {
+				_, errBack := table.previousKey(idOf(n))
+				_, _, errBetween := table.get(append(idOf(n), 0))
+				errs["step back"] = cmp.Or(errs["step back"], errBack)
+				errs["absent key"] = cmp.Or(errs["absent key"], errBetween)
+			}
+			for name, err := range errs {
+				if !errors.Is(err, ErrCorrupt) {
+					t.Errorf("%d keys: %s: got %v; want ErrCorrupt", keys, name, err)
+				}
+			}
+		})
 	}
 }

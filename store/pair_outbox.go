@@ -200,12 +200,9 @@ func (v *View) Pending(
 		for _, kind := range outboxQueues {
 			prefix := queueKey(kind, nil)
 			cursor := pair.PositionIn(after, kind)
-			c := t.b.Cursor()
-			key, value, err := t.seek(c, append(queueKey(kind, cursor), 0))
-			if err != nil {
-				return err
-			}
-			for ; bytes.HasPrefix(key, prefix); key, value = c.Next() {
+			c := t.forwardCursor()
+			key, value, err := c.seek(append(queueKey(kind, cursor), 0))
+			for ; bytes.HasPrefix(key, prefix); key, value, err = c.next() {
 				position := key[len(prefix):]
 				count := counts[storepb.PairItem_Kind(position[positionTimeBytes])]
 				if count == nil { // the access key's user is counted
@@ -225,6 +222,9 @@ func (v *View) Pending(
 					revocations = append(revocations, entry)
 					revocations = revocations[:min(len(revocations), limit)]
 				}
+			}
+			if err != nil {
+				return err
 			}
 		}
 		return nil

@@ -29,7 +29,8 @@ func (t table) checkPath(key []byte, siblings bool) error {
 	if t.pages == nil {
 		return nil
 	}
-	return asCorrupt(t.pages.CheckPath(t.b, key, siblings))
+	_, err := t.pages.CheckPath(t.b, key, siblings)
+	return asCorrupt(err)
 }
 
 // seek moves c to the first key that is not less than key, and returns that record without verifying it.
@@ -38,6 +39,35 @@ func (t table) seek(c *bbolt.Cursor, key []byte) (found, value []byte, err error
 		return nil, nil, err
 	}
 	return move(func() ([]byte, []byte) { return c.Seek(key) })
+}
+
+// A forwardCursor reads a table's records in order. It verifies the pages that it steps onto, but not the records.
+type forwardCursor struct {
+	table   table
+	cursor  *bbolt.Cursor
+	key     []byte // the current one
+	leafEnd []byte // a step from a smaller key stays within a verified leaf
+}
+
+func (t table) forwardCursor() forwardCursor { return forwardCursor{table: t, cursor: t.b.Cursor()} }
+
+// seek moves to the first key that is not less than from.
+func (c *forwardCursor) seek(from []byte) (key, value []byte, err error) {
+	c.leafEnd = nil
+	c.key, value, err = c.table.seek(c.cursor, from)
+	return c.key, value, err
+}
+
+// next moves to the next key. It returns a nil key at the end of the table, and with an error.
+func (c *forwardCursor) next() (key, value []byte, err error) {
+	if pages := c.table.pages; pages != nil && bytes.Compare(c.key, c.leafEnd) >= 0 {
+		c.leafEnd, err = pages.CheckPath(c.table.b, c.key, false)
+		if err != nil {
+			return nil, nil, asCorrupt(err)
+		}
+	}
+	c.key, value, err = move(c.cursor.Next)
+	return c.key, value, err
 }
 
 // move calls a method of a cursor, which may reach a corrupt page.
@@ -125,10 +155,13 @@ func (t table) previousKey(key []byte) ([]byte, error) {
 	return t.stepBack(c, key, next)
 }
 
-// afterLastKey returns a key that is greater than all keys of the table.
-func (t table) afterLastKey() []byte {
-	last, _ := t.b.Cursor().Last()
-	return slices.Concat(last, []byte{0})
+// afterLastKey returns a key that is greater than all keys of a view's table.
+func (t table) afterLastKey() ([]byte, error) {
+	if err := t.pages.CheckLast(t.b); err != nil {
+		return nil, asCorrupt(err)
+	}
+	last, _, err := move(t.b.Cursor().Last)
+	return slices.Concat(last, []byte{0}), err
 }
 
 // stepBack verifies and returns the key that precedes key. The cursor must be positioned by Seek(key), and next is the
@@ -174,10 +207,10 @@ func (t table) scan(prefix []byte, f func(key, message []byte) (bool, error)) er
 
 // scanFrom is like scan, but starts at the first key that is not less than from.
 func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, error)) error {
-	c := t.b.Cursor()
+	c := t.forwardCursor()
 	var last []byte
-	key, value, err := t.seek(c, from)
-	for ; key != nil && bytes.HasPrefix(key, prefix); key, value, err = move(c.Next) {
+	key, value, err := c.seek(from)
+	for ; key != nil && bytes.HasPrefix(key, prefix); key, value, err = c.next() {
 		message, _, err := t.verify(key, value)
 		if err != nil {
 			return err
@@ -204,17 +237,11 @@ func (t table) names(from, prefix []byte, limit int) (names [][]byte, _ error) {
 
 // count counts the records whose key starts with prefix. It does not verify or decode them.
 func (t table) count(prefix []byte) (n uint64, err error) {
-	c := t.b.Cursor()
-	key, _, err := t.seek(c, prefix)
-	if err != nil {
-		return 0, err
+	c := t.forwardCursor()
+	key, _, err := c.seek(prefix)
+	for ; key != nil && bytes.HasPrefix(key, prefix); key, _, err = c.next() {
+		n++
 	}
-	err = catchCorruption(func() error {
-		for ; key != nil && bytes.HasPrefix(key, prefix); key, _ = c.Next() {
-			n++
-		}
-		return nil
-	})
 	return n, err
 }
 

@@ -5,7 +5,7 @@
 // bbolt reads the page:
 //
 //   - To open a file that stores no free list, bbolt reads all pages in a goroutine of its own.
-//   - A branch page that leads back to itself overflows the stack.
+//   - A branch page that leads back to itself overflows the stack in a lookup, and exhausts the memory in a scan.
 //   - A page with a huge overflow count exhausts the memory when a write frees it.
 package boltfile
 

@@ -3,9 +3,6 @@ package boltfile
 import (
 	"bytes"
 	"context"
-	"sort"
-
-	"go.etcd.io/bbolt"
 )
 
 // Check verifies all pages: their layout, the order of the keys, and that each page is either free or used exactly
@@ -20,36 +17,6 @@ func (p *Pages) CheckRoot() error {
 			return err
 		}
 		return (&walker{Pages: p, ctx: context.Background(), scope: rootPages}).tree(p.root)
-	})
-}
-
-// maxDepth is far more than the depth of any tree, because a branch page has at least two children.
-const maxDepth = 64
-
-// CheckPath verifies the pages that bbolt reads to find key in b, and frees when it changes that key. With siblings, it
-// also verifies the adjacent pages, which a deletion may merge with them.
-func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) error {
-	id := uint64(b.Root())
-	if id == 0 { // an inline bucket
-		return nil
-	}
-	return Guard(func() error {
-		var first []byte
-		for range maxDepth {
-			page, err := p.treePage(id, first)
-			if err != nil || page.kind() == leafType {
-				return err
-			}
-			i := sort.Search(page.count()-1, func(i int) bool { return bytes.Compare(page.key(i+1), key) > 0 })
-			for j := max(i-1, 0); siblings && j < min(i+2, page.count()); j++ {
-				if _, err := p.treePage(page.child(j), page.key(j)); err != nil {
-					return err
-				}
-			}
-			id = page.child(i)
-			first = page.key(i)
-		}
-		return corruptf("page %d leads back to itself", id)
 	})
 }
 
