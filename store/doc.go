@@ -13,6 +13,9 @@
 // verified on read. A mismatch is ErrCorrupt. That is a storage error, and must never be reported to a client as "not
 // found". A rolling hash combines all records; nodes at the same index have the same hash.
 //
+// If a disk returns an earlier version of a whole page, its records have valid checksums. A lookup can then return an
+// outdated result, and only [Store.Check] reliably finds the damage.
+//
 // A storage error during a write leaves the store unusable. The caller must exit the process, and after the restart the
 // log determines which writes took effect.
 //

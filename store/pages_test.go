@@ -51,8 +51,8 @@ func fileToDamage(t *testing.T, storesFreelist bool) (file []byte, next []Entry)
 	return file[:size], next
 }
 
-// useAll uses a store in each way that a node does, and returns the errors.
-func useAll(t *testing.T, s *Store, next []Entry) []error {
+// useAll uses a store with the damage d in each way that a node does, and returns the errors.
+func useAll(t *testing.T, s *Store, d damage.Damage, next []Entry) []error {
 	if applied, _ := s.Applied(); applied+1 < next[0].Index { // a stale root page: the log applies the rest again
 		return []error{s.Close()}
 	}
@@ -66,6 +66,10 @@ func useAll(t *testing.T, s *Store, next []Entry) []error {
 	})
 	_, errDump := FromView(s, func(v *View) (bool, error) { return false, v.Dump(io.Discard) })
 	errCheck := s.Check(t.Context())
+	isMissing := errors.Is(errRead, ErrKeyNotFound) || errors.Is(errRead, ErrAliasNotFound)
+	if d.IsStale() && isMissing && errors.Is(errCheck, ErrCorrupt) {
+		errRead = nil // a lookup cannot recognize an earlier version of a page, so Check must
+	}
 	_, errApply := s.Apply(next)
 	return []error{errRead, errDump, errCheck, errApply, s.Compact(t.Context()), s.Close()}
 }
@@ -93,7 +97,7 @@ func TestDamagedPageIsHarmlessOrErrCorrupt(t *testing.T) {
 						if test.whileOpen {
 							d.Apply(t, path)
 						}
-						errs = useAll(t, s, next)
+						errs = useAll(t, s, d, next)
 					}
 					for step, err := range errs {
 						if errors.Is(err, ErrCorrupt) {

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -17,6 +18,11 @@ type Damage struct {
 	offset int
 	page   []byte
 }
+
+const staleKind = "stale, with the right id"
+
+// IsStale reports whether the new content may be an intact earlier version of the page.
+func (d Damage) IsStale() bool { return strings.HasSuffix(d.Name, staleKind) }
 
 // Apply overwrites the page in the file at path, which may be open.
 func (d Damage) Apply(tb testing.TB, path string) {
@@ -52,7 +58,7 @@ var kinds = []kind{
 	{"random after the header", func(r *rand.Rand, _ int, page, _ []byte) { randomize(r, page[elementsAt:]) }},
 	{"second half zeroed", func(_ *rand.Rand, _ int, page, _ []byte) { clear(page[len(page)/2:]) }},
 	{"copied from elsewhere", func(_ *rand.Rand, _ int, page, other []byte) { copy(page, other) }},
-	{"stale, with the right id", func(_ *rand.Rand, _ int, page, other []byte) { copy(page[typeAt:], other[typeAt:]) }},
+	{staleKind, func(_ *rand.Rand, _ int, page, other []byte) { copy(page[typeAt:], other[typeAt:]) }},
 	{"bit in the header", func(r *rand.Rand, _ int, page, _ []byte) { flip(r, page[:elementsAt]) }},
 	{"bit in the count", func(r *rand.Rand, _ int, page, _ []byte) { flip(r, page[countAt:countAt+1]) }},
 	{"one overflow page more or less", func(_ *rand.Rand, _ int, page, _ []byte) { page[overflowAt] ^= 1 }},
