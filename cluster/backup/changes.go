@@ -14,8 +14,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// Changes lists the keys, users and issuers that a restore does not bring back unchanged, and the keys that are about to
-// be destroyed.
+// Changes lists the keys, users and issuers that a restore does not bring back unchanged, and the keys that are about
+// to be destroyed.
 type Changes struct {
 	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
 	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
@@ -38,8 +38,8 @@ type Changes struct {
 	PeopleLockedOut []Person `json:"people_locked_out,omitempty"`
 	// PeopleLockedOutAgain lists the people who were unlocked later. A restore lifts no lock-out.
 	PeopleLockedOutAgain []Person `json:"people_locked_out_again,omitempty"`
-	// PeopleOfLostIssuers lists the people who were locked out of an issuer that the restored state lacks. An issuer that
-	// is added in its place has a new id, and would admit them.
+	// PeopleOfLostIssuers lists the people who were locked out of an issuer that the restored state lacks. An issuer
+	// that is added in its place has a new id, and would admit them.
 	PeopleOfLostIssuers []Person `json:"people_of_lost_issuers,omitempty"`
 
 	keyCountDelta int                   // change in the number of keys that the API shows

@@ -74,8 +74,8 @@ func (s *Revocations) hasExpired(k *storepb.AccessKey) bool {
 	return slices.ContainsFunc(s.userLists, func(list userList) bool { return k.Expired(list.time) })
 }
 
-// addUser adds the revocations of a user, its access keys and its grants. If the user is revoked, its active access keys
-// are listed too. Expired access keys are omitted.
+// addUser adds the revocations of a user, its access keys and its grants. If the user is revoked, its active access
+// keys are listed too. Expired access keys are omitted.
 func (c *Changes) addUser(u *storepb.User, later *Revocations) {
 	userStatus := later.restoredStatus(u.Disabled, func(s userList) string { return s.userStatus(u) })
 	l := store.UserRevocation{User: u.Name, Fate: userStatus}

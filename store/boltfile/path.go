@@ -11,8 +11,8 @@ import (
 const maxDepth = 64
 
 // CheckPath verifies the pages that bbolt reads to find key in b and to move a cursor one step from there, and those
-// that it frees when it changes that key. With siblings, it also verifies the adjacent pages, which a deletion may merge
-// with them. It returns the last key of the leaf, up to which a cursor needs no further check, or nil.
+// that it frees when it changes that key. With siblings, it also verifies the adjacent pages, which a deletion may
+// merge with them. It returns the last key of the leaf, up to which a cursor needs no further check, or nil.
 func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) (last []byte, err error) {
 	if b.Root() == 0 { // an inline bucket
 		return nil, nil

@@ -149,7 +149,9 @@ func errTooManyTokens() *wire.Error {
 // findKeyForToken finds the request's key like findExternalKey, and checks that the key and every node can use the
 // token. It fails early if the region has reached its limit of tokens and the key has none to replace, so that no key
 // pair is generated in vain.
-func findKeyForToken(ctx context.Context, c *actions.Call, scheme crypto.EncryptionScheme) (found *store.Key, err error) {
+func findKeyForToken(
+	ctx context.Context, c *actions.Call, scheme crypto.EncryptionScheme,
+) (found *store.Key, err error) {
 	err = c.Read(ctx, func(v *store.View) error {
 		found, err = findExternalKey(c, v)
 		if err != nil {

@@ -33,8 +33,8 @@ const permissionCheckLevel = 9
 var errNeedsLaterRelease = errors.New("this change needs feature level 9, but the node runs a release before 0.4.0: " +
 	"upgrade all nodes of the region, and then run meridian cluster upgrade")
 
-// checkPermissions calls CheckPermissions in place of a write. If the node lacks that action, checkPermissions fails for
-// a write that such a node cannot make, and otherwise tells OnUnchecked.
+// checkPermissions calls CheckPermissions in place of a write. If the node lacks that action, checkPermissions fails
+// for a write that such a node cannot make, and otherwise tells OnUnchecked.
 func (c *Client) checkPermissions(ctx context.Context, write string, p params) error {
 	maps.Copy(p, c.newKey)
 	p.set(protocol.ParamCheckedAction, write)
