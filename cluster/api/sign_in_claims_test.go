@@ -161,11 +161,19 @@ func TestCheckPermissionsOfACredentialWhoseCreatorThePartnerCannotRecord(t *test
 	upgraded.ok(t, "AddUserTrust", local.named())
 	upgraded.ok(t, "SetUserGrant", local.grant("administer", "true"))
 	session := local.newSession(t)
+	planned := paired.as(podSubject)
+	planned.user = freshName()
 	for _, write := range []string{"CreateAccessKey", "AddUserTrust"} {
 		p := paired.named("Subject", otherSubject, protocol.ParamCheckedAction, write)
 		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", write, p)
 		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
 		upgraded.ok(t, "CheckPermissions", p)
+
+		p = paired.named("Subject", otherSubject, protocol.ParamCheckedAction, write, "Local", "true")
+		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
+		p = planned.named(protocol.ParamCheckedAction, write)
+		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
+		session.ok(t, "CheckPermissions", planned.named(protocol.ParamCheckedAction, write, "Local", "true"))
 	}
 	session.ok(t, "CheckPermissions", local.named(protocol.ParamCheckedAction, "CreateAccessKey"))
 }

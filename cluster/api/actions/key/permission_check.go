@@ -23,6 +23,10 @@ var checkPermissionsAction = actions.Action{
 			Name: protocol.ParamNewKey, Type: actions.TypeBoolean, Default: "false",
 			Note: "KeyId stands for the key that CreateKey would create with this request's Tags, Policy and Local",
 		},
+		{
+			Name: actions.LocalParam.Name, Type: actions.TypeBoolean, Default: "false",
+			Note: "a key or user that does not exist yet would be local",
+		},
 	},
 	Errors: []string{
 		protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission,

@@ -37,7 +37,7 @@ type Client struct {
 	probes     bool   // see Probe
 	reason     string // see WithReason
 	checksOnly bool   // see CheckOnlyIf
-	newKey     params // see CheckOnNewKey
+	assumed    params // describes to each check the key or user that the dry run has not created
 }
 
 // ErrExplained ends a command whose requests were printed instead of sent. It counts as success.

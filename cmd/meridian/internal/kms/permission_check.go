@@ -21,7 +21,7 @@ func (c Client) CheckOnlyIf(dryRun bool) *Client {
 
 // CheckOnNewKey is like CheckOnlyIf(true) for writes to the key that r would create. It returns an id for that key.
 func (c Client) CheckOnNewKey(r CreateKeyRequest) (_ *Client, id string) {
-	c.newKey = params{protocol.ParamNewKey: "true", "Local": strconv.FormatBool(r.Local)}.
+	c.assumed = params{protocol.ParamNewKey: "true", "Local": strconv.FormatBool(r.Local)}.
 		with("Tags", encode(r)["Tags"]).
 		with("Policy", r.Policy)
 	return c.CheckOnlyIf(true), crypto.NewKeyID().String()
@@ -36,7 +36,7 @@ var errNeedsLaterRelease = errors.New("this change needs feature level 9, but th
 // checkPermissions calls CheckPermissions in place of a write. If the node lacks that action, checkPermissions fails
 // for a write that such a node cannot make, and otherwise tells OnUnchecked.
 func (c *Client) checkPermissions(ctx context.Context, write string, p params) error {
-	maps.Copy(p, c.newKey)
+	maps.Copy(p, c.assumed)
 	p.set(protocol.ParamCheckedAction, write)
 	_, err := c.exchange(ctx, nil, func(out any) (client.Response, error) {
 		return c.Conn.CallVersion(ctx, protocol.MeridianVersion, protocol.ActionCheckPermissions, p, out)

@@ -124,8 +124,11 @@ func (c *Client) CreateUser(ctx context.Context, name, comments string) (User, R
 }
 
 // CreateLocalUser is like CreateUser for a user that never follows to a paired region. A region that does not support
-// pairs ignores that, and the result's Pairing is then nil.
+// pairs ignores that, and the result's Pairing is then nil. In a dry run, the later checks of c assume a local user.
 func (c *Client) CreateLocalUser(ctx context.Context, name, comments string) (User, ResponseInfo, error) {
+	if c.checksOnly {
+		c.assumed = params{"Local": "true"}
+	}
 	p := userParams(name).set("Comments", comments).set("Local", "true")
 	body, info, err := call[struct{ User User }](ctx, c, protocol.ActionCreateUser, p)
 	return body.User, info, err

@@ -48,6 +48,10 @@ func TestOlderReleaseGetsNoTrustWithoutItsClaims(t *testing.T) {
 	run(newer, "region pair --leave-out-user narrow "+o.regionsFile)
 	run(newer, "user create paired --issuer ci --subject repo:other/*")
 	wantRefused(newer, "user trust add paired"+narrow, "the partner")
+	for _, mode := range []string{" --dry-run", ""} {
+		wantRefused(newer, "user create job"+narrow+mode, "the partner")
+		run(newer, "user create job --local"+narrow+mode)
+	}
 	wantRefused(newer, "user grant add paired operate", "the partner")
 	wantRefused(newer, "issuer lock-out ci ada"+confirmed, "the partner")
 
