@@ -167,6 +167,12 @@ func (t table) afterLastKey() ([]byte, error) {
 // stepBack verifies and returns the key that precedes key. The cursor must be positioned by Seek(key), and next is the
 // key that Seek returned.
 func (t table) stepBack(c *bbolt.Cursor, key, next []byte) ([]byte, error) {
+	if next == nil && t.b.Writable() {
+		// Last never returns if this transaction has emptied a tree of several leaves.
+		if first, _, err := t.seek(c, nil); first == nil {
+			return nil, err
+		}
+	}
 	step := c.Prev
 	if next == nil {
 		step = c.Last
