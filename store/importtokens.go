@@ -160,7 +160,11 @@ func (v *View) readToken(hash [record.IDBytes]byte) (*ImportToken, error) {
 	case err != nil:
 		return nil, err
 	case !found:
-		if n := uint64(t.b.Stats().KeyN); n != v.state.ImportTokens {
+		n, err := t.count(nil)
+		if err != nil {
+			return nil, err
+		}
+		if n != v.state.ImportTokens {
 			return nil, corruptf("%d import tokens, not %d", n, v.state.ImportTokens)
 		}
 		return nil, ErrTokenNotFound

@@ -21,6 +21,16 @@ import (
 
 const sweptKeys = 40
 
+// The layout of a page of bbolt.
+const (
+	typeAt       = 8
+	countAt      = 10
+	overflowAt   = 12
+	firstChildAt = 24
+	elementBytes = 16
+	branchType   = 1
+)
+
 // fileToDamage returns a state file with every type of page, and the next batch for it, which writes, deletes and scans.
 func fileToDamage(t *testing.T, storesFreelist bool) (file []byte, next []Entry) {
 	r := newRegion(t)
@@ -145,7 +155,6 @@ func TestMetaPagesThatAreDamagedWhileOpen(t *testing.T) {
 
 // Open does not read leaves, and cannot know of later damage. bbolt itself would notice neither of these.
 func TestPagesOnThePathToAKeyAreVerified(t *testing.T) {
-	const overflowAt, firstChildAt = 12, 24
 	for name, spoil := range map[string]func(file []byte, root int){
 		"a leaf claims the next page": func(file []byte, root int) {
 			leaf := binary.NativeEndian.Uint64(file[root*os.Getpagesize()+firstChildAt:])
@@ -170,31 +179,61 @@ func TestPagesOnThePathToAKeyAreVerified(t *testing.T) {
 	}
 }
 
-// A cursor that steps onto such a page would descend until the memory is exhausted.
+// damageLeaves changes a leaf in the middle of a bucket, and its last leaf.
+func (r *testRegion) damageLeaves(bucket record.Bucket, change func(page []byte, id int)) {
+	var root int
+	r.read(func(v *View) { root = int(v.tx.Bucket([]byte(bucket.Name())).Root()) })
+	file, err := os.ReadFile(r.path)
+	r.must(err)
+	page := func(id int) []byte { return file[id*os.Getpagesize():] }
+	child := func(id, i int) int { return int(binary.NativeEndian.Uint64(page(id)[firstChildAt+i*elementBytes:])) }
+	count := func(id int) int { return int(binary.NativeEndian.Uint16(page(id)[countAt:])) }
+	middle := child(root, 1)
+	last := child(root, count(root)-1)
+	for page(middle)[typeAt] == branchType {
+		middle = child(middle, 0)
+		last = child(last, count(last)-1)
+	}
+	change(page(middle), middle)
+	change(page(last), last)
+	r.must(os.WriteFile(r.path, file, 0o600))
+}
+
+// leadToItself makes a page into which bbolt would descend until the memory is exhausted.
+func leadToItself(page []byte, id int) {
+	binary.NativeEndian.PutUint16(page[typeAt:], branchType)
+	binary.NativeEndian.PutUint16(page[countAt:], 1)
+	binary.NativeEndian.PutUint64(page[firstChildAt:], uint64(id))
+}
+
+// loseRecords makes a leaf that bbolt would skip.
+func loseRecords(page []byte, _ int) { clear(page[countAt:os.Getpagesize()]) }
+
+func TestUnknownImportTokenBesideADamagedLeaf(t *testing.T) {
+	r := newRegion(t)
+	for n := 1; n <= 200; n++ {
+		r.mustApply(importKey(n))
+		r.mustApply(createToken(n, n))
+	}
+	r.damageLeaves(record.ImportTokens, leadToItself)
+	r.read(func(v *View) {
+		var inFirstLeaf [record.IDBytes]byte
+		if _, err := v.ImportToken(inFirstLeaf); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("got %v; want ErrCorrupt", err)
+		}
+	})
+}
+
 func TestCursorVerifiesTheLeafThatItStepsOnto(t *testing.T) {
-	const typeAt, countAt, firstChildAt, elementBytes, branchType = 8, 10, 24, 16, 1
+	t.Run("a cycle", func(t *testing.T) { testCursorsAfter(t, leadToItself) })
+	t.Run("an empty leaf", func(t *testing.T) { testCursorsAfter(t, loseRecords) })
+}
+
+func testCursorsAfter(t *testing.T, change func(page []byte, id int)) {
 	for _, keys := range []int{200, 4000} { // two levels, and three
 		r := newRegion(t)
 		r.createKeys(0, keys)
-		var root int
-		r.read(func(v *View) { root = int(v.tx.Bucket([]byte(record.Keys.Name())).Root()) })
-		file, err := os.ReadFile(r.path)
-		r.must(err)
-		page := func(id int) []byte { return file[id*os.Getpagesize():] }
-		child := func(id, i int) int { return int(binary.NativeEndian.Uint64(page(id)[firstChildAt+i*elementBytes:])) }
-		count := func(id int) int { return int(binary.NativeEndian.Uint16(page(id)[countAt:])) }
-		middle := child(root, 1)
-		last := child(root, count(root)-1)
-		for page(middle)[typeAt] == branchType {
-			middle = child(middle, 0)
-			last = child(last, count(last)-1)
-		}
-		for _, leaf := range []int{middle, last} {
-			binary.NativeEndian.PutUint16(page(leaf)[typeAt:], branchType)
-			binary.NativeEndian.PutUint16(page(leaf)[countAt:], 1)
-			binary.NativeEndian.PutUint64(page(leaf)[firstChildAt:], uint64(leaf))
-		}
-		r.must(os.WriteFile(r.path, file, 0o600))
+		r.damageLeaves(record.Keys, change)
 		r.read(func(v *View) {
 			table, err := v.table(record.Keys)
 			r.must(err)

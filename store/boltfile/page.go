@@ -154,7 +154,7 @@ func (p *Pages) page(id uint64) (page, error) {
 
 // treePage returns a branch or leaf page whose overflow count matches its content. It verifies the elements of a leaf
 // only, so that a lookup stays cheap. first is the page's key in its parent, or nil for a root. It must be the page's
-// first key, by which a write finds the reference to replace.
+// first key, by which a write finds the reference to replace. Only a root can be empty.
 func (p *Pages) treePage(id uint64, first []byte) (page, error) {
 	page, err := p.page(id)
 	if err != nil {
@@ -164,7 +164,7 @@ func (p *Pages) treePage(id uint64, first []byte) (page, error) {
 	if !isBranch && page.kind() != leafType || !page.hasSize(p.pageSize-1) || !isBranch && !page.hasValidElements() {
 		return nil, corruptf("page %d is not a valid branch or leaf page", id)
 	}
-	if first != nil && page.count() > 0 && !bytes.Equal(page.key(0), first) {
+	if first != nil && (page.count() == 0 || !bytes.Equal(page.key(0), first)) {
 		return nil, corruptf("page %d does not match its parent", id)
 	}
 	return page, nil
