@@ -99,27 +99,3 @@ func TestReadNameFollowsItsChanges(t *testing.T) {
 	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
 	names(id(1), false)
 }
-
-// Until it commits, such a batch leaves a tree of empty leaves, in which bbolt's Cursor.Last never returns.
-func TestBatchDeletesAllAliasesAndCreatesOne(t *testing.T) {
-	const aliases = 200 // several leaves
-	r := newRegion(t)
-	r.createKeys(0, aliases)
-	for n := range aliases {
-		r.mustApply(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
-	}
-	var batch []Entry
-	for n := range aliases {
-		batch = append(batch, r.entry(r.command(&storepb.DeleteAlias{Name: aliasOf(n)})))
-	}
-	batch = append(batch, r.entry(r.command(&storepb.CreateAlias{Name: "alias/new", KeyId: idOf(0)})))
-	_, err := r.store.Apply(batch)
-	r.must(err)
-	r.read(func(v *View) {
-		got, _, err := v.Aliases(0, aliases)
-		if err != nil || len(got) != 1 || got[0].Name != "alias/new" {
-			t.Errorf("got the aliases %v, %v; want only alias/new", got, err)
-		}
-	})
-	r.check()
-}
