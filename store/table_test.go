@@ -13,7 +13,6 @@ import (
 // and Last never returns if there are no others. The tables of the property tests are too small to have such leaves.
 func TestBatchLooksUpAmongEmptyLeaves(t *testing.T) {
 	const aliases = 150
-	name := func(n int) string { return fmt.Sprintf("alias/%0240d", n) } // A leaf holds few such names.
 	for _, deleted := range []struct {
 		name     string
 		from, to int
@@ -30,8 +29,9 @@ func TestBatchLooksUpAmongEmptyLeaves(t *testing.T) {
 			r.mustApply(createKey(1))
 			var names []string
 			for n := range aliases {
-				names = append(names, name(n))
-				r.mustApply(&storepb.CreateAlias{Name: name(n), KeyId: idOf(1)})
+				name := fmt.Sprintf("alias/%0240d", n) // A leaf holds few such names.
+				names = append(names, name)
+				r.mustApply(&storepb.CreateAlias{Name: name, KeyId: idOf(1)})
 			}
 			r.read(func(v *View) {
 				table, err := v.table(record.Aliases)
