@@ -152,8 +152,8 @@ func (r *releasedRegions) rememberNonces() {
 	}
 }
 
-// run runs a command and returns its exit code and what it printed. The command gets a process of its own, because cobra
-// never frees a command tree, and migrate limits the memory of its process.
+// run runs a command and returns its exit code and what it printed. The command gets a process of its own, because
+// migrate limits the memory of its process.
 func (r *releasedRegions) run(args ...string) (code int, out, said string) {
 	r.T.Helper()
 	var stdout, stderr bytes.Buffer
@@ -207,12 +207,16 @@ func (r *releasedRegions) compareAnswers(only ...string) {
 		}
 		args := append(slices.Clone(before.Run), "--regions", r.file, "--output", "json")
 		if slices.ContainsFunc(before.Run, func(arg string) bool { return slices.Contains(destroyed, arg) }) {
-			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == clierr.ExitNotFound }) {
+			isGone := func() bool {
+				code, _, _ := runInProcess(r.T, args...)
+				return code == clierr.ExitNotFound
+			}
+			if r.reprieve == 0 && !clitest.Eventually(isGone) {
 				r.T.Errorf("%q: the key had to be destroyed by now", before.Run)
 			}
 			continue
 		}
-		code, out, said := r.run(args...)
+		code, out, said := runInProcess(r.T, args...)
 		var now map[string]any
 		if err := json.Unmarshal([]byte(out), &now); code != 0 || err != nil {
 			r.T.Errorf("%q: exit code %d, %v: %s; want code 0 and no error", before.Run, code, err, said)

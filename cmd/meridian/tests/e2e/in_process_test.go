@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+	_ "unsafe" // for go:linkname
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/command"
+)
+
+// flagCompletions is cobra's global registry of completions. It keeps every command tree alive, at over 1 MB each, and
+// cobra has no function that removes an entry.
+//
+//go:linkname flagCompletions github.com/spf13/cobra.flagCompletionFunctions
+var flagCompletions map[*pflag.Flag]cobra.CompletionFunc
+
+// runInProcess runs a command without the cost of starting a process, and returns its exit code and output. The test
+// must not be parallel, and the command must not change the settings of its process, as migrate does.
+func runInProcess(t testing.TB, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	root := command.NewRoot()
+	if len(flagCompletions) == 0 {
+		t.Fatal("cobra no longer stores completions in flagCompletionFunctions: update or remove flagCompletions")
+	}
+	clear(flagCompletions)
+
+	var out, errOut strings.Builder
+	root.SetArgs(args)
+	root.SetIn(strings.NewReader(""))
+	root.SetOut(&out)
+	root.SetErr(&errOut)
+	code = cli.ReportError(&errOut, cli.Execute(t.Context(), root))
+	return code, out.String(), errOut.String()
+}
