@@ -33,6 +33,7 @@ import (
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
 //	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use;
 //	   imported key pairs and HMAC keys; NotPrincipal in key policies; claims in trusts, grants and lock-outs
+//	10 no change to the state
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -93,7 +94,7 @@ const (
 	// SignInLevel is the first level with claims in trusts, names from claims, grants and lock-outs.
 	SignInLevel = 9
 	// FeatureLevel is the highest level that this build supports.
-	FeatureLevel = 9
+	FeatureLevel = 10
 )
 
 // KeyLevel returns the feature level that a region needs to hold a key of this spec and origin.
