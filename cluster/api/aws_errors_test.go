@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/aws"
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -270,11 +271,41 @@ func TestAWSDryRunCanIgnoreTheCiphertext(t *testing.T) {
 	}
 }
 
+func TestAnotherKeyIsIncorrectWhateverItsType(t *testing.T) {
+	const incorrect, cause = "IncorrectKeyException", "encrypted under a different key"
+	h := newAWSHarness(t)
+	key := h.newKey(t)
+	blob := h.encrypt(t, key, "hello")
+	for _, tc := range []struct{ spec, usage string }{
+		{"Aliyun_AES_256", usageEncrypt},
+		{"Aliyun_SM4", usageEncrypt},
+		{"HMAC_256", ""},
+		{"RSA_2048", usageEncrypt},
+		{"RSA_2048", usageSign},
+		{"EC_SM2", usageEncrypt},
+		{"EC_P256", usageSign},
+		{"ECC_NIST_P384", "KEY_AGREEMENT"},
+		{"ECC_NIST_EDWARDS25519", usageSign},
+	} {
+		t.Run(tc.spec+" "+tc.usage, func(t *testing.T) {
+			other := h.sharedKey(t, tc.spec, tc.usage)
+			decrypt := fields{"CiphertextBlob": blob, "KeyId": other}
+			reEncrypt := fields{"CiphertextBlob": blob, "SourceKeyId": other, "DestinationKeyId": key}
+			says(t, h.failsAWS(t, incorrect, "Decrypt", decrypt), cause)
+			says(t, h.failsAWS(t, incorrect, "ReEncrypt", reEncrypt), cause)
+
+			// In Alibaba Cloud's API, only ReEncrypt names the ciphertext's key.
+			h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "KeyId": other})
+			h.failsSaying(t, protocol.CodeInvalidParameter, cause, "ReEncrypt",
+				params{"CiphertextBlob": blob, "SourceKeyId": other, "DestinationKeyId": key})
+		})
+	}
+}
+
 func TestAWSErrorNamesTheKeyTypeThatTheRequestDoesNotFit(t *testing.T) {
 	const usage, oaep = "InvalidKeyUsageException", "RSAES_OAEP_SHA_256"
 	h := newAWSHarness(t)
 	symmetric := h.newKey(t)
-	blob := h.encrypt(t, symmetric, "hello")
 	rsa := h.sharedKey(t, "RSA_2048", usageEncrypt)
 	mac := h.newKeyOf(t, "HMAC_256", "")
 	rsaBlob := h.okAWS(t, "Encrypt", fields{"KeyId": rsa, "Plaintext": "AA==", "EncryptionAlgorithm": oaep}).
@@ -287,7 +318,7 @@ func TestAWSErrorNamesTheKeyTypeThatTheRequestDoesNotFit(t *testing.T) {
 		{"Encrypt", fields{"KeyId": rsa, "Plaintext": "AA=="}, usage, "EncryptionAlgorithm must be " + oaep},
 		{"Decrypt", fields{"KeyId": rsa, "CiphertextBlob": rsaBlob}, usage, "EncryptionAlgorithm must be " + oaep},
 		{"Decrypt", fields{"CiphertextBlob": rsaBlob}, "InvalidCiphertextException", "RSA key"},
-		{"Decrypt", fields{"KeyId": mac, "CiphertextBlob": blob}, usage, "HMAC_256"},
+		{"Decrypt", fields{"KeyId": mac, "CiphertextBlob": rsaBlob}, usage, "HMAC_256"},
 		{
 			"ReEncrypt", fields{"SourceKeyId": rsa, "CiphertextBlob": rsaBlob, "DestinationKeyId": symmetric},
 			usage, "SourceEncryptionAlgorithm must be " + oaep,

@@ -85,7 +85,7 @@ func readNamedBlob(ctx context.Context, c *actions.Call, param string) (crypto.B
 
 // checkNamedKind rejects a key that a parameter names for a symmetric ciphertext, if it is of another kind.
 func checkNamedKind(c *actions.Call, named *store.Key, param string) error {
-	if !c.Conventions.DecryptChecksKey || named.Algorithm().Kind() == crypto.KindCipher {
+	if named.Algorithm().Kind() == crypto.KindCipher {
 		return nil
 	}
 	e := errWrongKeyType(c, "key "+named.ID.String()+" has spec "+named.Spec)
@@ -172,7 +172,7 @@ func findNamedDecryptionKey(
 	if named.ID != k.ID {
 		e := wire.Invalid(param, "the ciphertext was encrypted under a different key")
 		e.Details.Reason = protocol.ReasonIncorrectKey
-		return nil, nil, cmp.Or(checkNamedKind(cc.Call, named, param), error(e))
+		return nil, nil, e
 	}
 	return k, cipher, nil
 }
