@@ -80,10 +80,15 @@ func (r *releasedRegions) succeeds(args ...string) string {
 
 func (r *releasedRegions) featureLevel(n *devregion.Node) uint32 {
 	r.T.Helper()
+	return r.statusPage(n).Status.FeatureLevel
+}
+
+func (r *releasedRegions) statusPage(n *devregion.Node) cli.OpsStatus {
+	r.T.Helper()
 	var page cli.OpsStatus
 	_, body := r.Get(n, "/status")
 	if err := json.Unmarshal([]byte(body), &page); err != nil {
 		r.T.Fatal(err)
 	}
-	return page.Status.FeatureLevel
+	return page
 }

@@ -13,10 +13,12 @@ import (
 	"filippo.io/age/plugin"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store"
 )
 
 // A release's pair keeps its keys, files and workloads in both regions, and still exchanges changes.
@@ -27,10 +29,60 @@ func TestReleasedPair(t *testing.T) {
 		for _, region := range r.Layout.Regions {
 			r.decryptFiles(region)
 			r.exchangeTokens(region)
-			r.useSession(region)
+			r.useSession(region, readWorkloadSession(t))
 		}
 		r.changePair()
 	})
+}
+
+// A region remembers its partner's profile. It cannot have asked again, because the partner has a new port and CA.
+func TestReleasedPartnerProfile(t *testing.T) {
+	forReleasesWith(t, "pair/people", func(t *testing.T, release string) {
+		r := startReleased(t, filepath.Join(release, "pair"))
+		for _, n := range r.Layout.Nodes() {
+			pair := r.statusPage(n).Status.Pair
+			if pair == nil || pair.SharedName != "kms.example.test" || pair.PartnerLevel < store.OneNameLevel {
+				t.Errorf("%s reports %+v; want the name kms.example.test and the partner's feature level", n.ID, pair)
+			}
+		}
+	})
+}
+
+// A paired region's backup is restored with a revocation list of format 2. The key, the grant and the person that were
+// revoked after the backup stay revoked, and the paired keys that the list omits stay usable.
+func TestReleasedPairBackup(t *testing.T) {
+	forReleasesWith(t, "pair/backups", func(t *testing.T, release string) {
+		r := startReleased(t, filepath.Join(release, "pair"))
+		region := r.Layout.Regions[0]
+		list := filepath.Join("backups", region.ID+".destroyed")
+		checkListHeader(t, list)
+		r.Stop(region.Nodes...)
+		r.restore(filepath.Join("backups", region.ID+".backup"), filepath.Join(region.Dir, "root.key"), "--destroyed", list)
+		r.compareAnswers("decrypt", "verify", "mac")
+		r.says("Disabled", "key", "describe", "alias/revoked", "--regions", r.file)
+		r.says("late@example.com", "issuer", "lock-outs", "company", "--regions", r.file)
+		r.says(`"grants":["operate"]`, "user", "describe", "admins", "--regions", r.file, "--output", "jsonl")
+	})
+}
+
+// checkListHeader expects a list of format 2 that omits keys. A restore ignores unknown fields of the header, so it
+// would not notice a renamed one.
+func checkListHeader(t *testing.T, path string) {
+	t.Helper()
+	var header struct {
+		backup.RevocationList
+		Format  string `json:"format"`
+		Keys    int    `json:"keys"`
+		Earlier int    `json:"earlier"`
+	}
+	line, _, _ := strings.Cut(readTrimmed(t, path), "\n")
+	if err := json.Unmarshal([]byte(line), &header); err != nil {
+		t.Fatal(err)
+	}
+	if header.Format != "meridian-destroyed/2" || header.Pair == nil || header.Pair.KeyRegions == "" {
+		t.Errorf("the list has format %s and the pair %+v; want format 2 with KeyRegions", header.Format, header.Pair)
+	}
+	wantAllFields(t, header, line)
 }
 
 // changePair changes a key of each region, and expects the changes in the other.
@@ -64,46 +116,63 @@ func (r *releasedRegions) decryptFiles(region *devregion.Region) {
 func (r *releasedRegions) exchangeTokens(region *devregion.Region) {
 	r.T.Helper()
 	for subject, isAdmitted := range map[string]bool{"admitted": true, "revoked": false} {
-		c, err := client.New(client.Config{
-			Endpoints: []string{region.Nodes[0].Endpoint()},
-			CA:        []byte(readTrimmed(r.T, region.CAFile)),
-			Workload: &client.Workload{
-				RoleARN:   "acs:ram::100000000000001:role/workload",
-				TokenFile: filepath.Join("workload", subject+".token"),
-			},
-		})
-		if err != nil {
-			r.T.Fatal(err)
+		workload := &client.Workload{
+			RoleARN:   "acs:ram::100000000000001:role/workload",
+			TokenFile: filepath.Join("workload", subject+".token"),
 		}
-		_, err = c.Call(r.T.Context(), "Encrypt", map[string]string{"KeyId": "alias/aes", "Plaintext": "aGk="}, nil)
-		c.Close()
+		err := r.encryptAs(region, workload, "alias/aes")
 		if isAdmitted && err != nil || !isAdmitted && (err == nil || !strings.Contains(err.Error(), "NoPermission")) {
 			r.T.Errorf("%s, as the %s subject: %v; want admitted = %t", region.ID, subject, err, isAdmitted)
 		}
 	}
 }
 
-// useSession signs requests with the release's session, which lasted an hour. A node checks the signature before the
-// expiry, so it tells the right secret from a wrong one only if it reads the token and derives the secret as the release did.
-func (r *releasedRegions) useSession(region *devregion.Region) {
+// encryptAs exchanges a token for a session, and encrypts a text with that session.
+func (r *releasedRegions) encryptAs(region *devregion.Region, workload *client.Workload, key string) error {
 	r.T.Helper()
+	c, err := client.New(client.Config{
+		Endpoints: []string{region.Nodes[0].Endpoint()},
+		CA:        []byte(readTrimmed(r.T, region.CAFile)),
+		Workload:  workload,
+	})
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	defer c.Close()
+	_, err = c.Call(r.T.Context(), "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGk="}, nil)
+	return err
+}
+
+func readWorkloadSession(t *testing.T) client.Session {
+	t.Helper()
 	var saved struct {
 		Credentials struct {
 			AccessKeyID, AccessKeySecret, SecurityToken string
 			Expiration                                  time.Time
 		}
 	}
-	if err := json.Unmarshal([]byte(readTrimmed(r.T, "workload/session.json")), &saved); err != nil {
-		r.T.Fatal(err)
+	if err := json.Unmarshal([]byte(readTrimmed(t, "workload/session.json")), &saved); err != nil {
+		t.Fatal(err)
 	}
-	session := saved.Credentials
+	return client.Session{
+		AccessKeyID: saved.Credentials.AccessKeyID,
+		Secret:      []byte(saved.Credentials.AccessKeySecret),
+		Token:       saved.Credentials.SecurityToken,
+		Expires:     saved.Credentials.Expiration,
+	}
+}
+
+// useSession signs requests with the release's session, which lasted an hour. A node checks the signature before the
+// expiry, so it tells the right secret from a wrong one only if it reads the token and derives the secret as the release did.
+func (r *releasedRegions) useSession(region *devregion.Region, session client.Session) {
+	r.T.Helper()
 	c := &http.Client{Transport: &http.Transport{TLSClientConfig: harness.TLSConfig(r.T, region), DisableKeepAlives: true}}
 	encrypt := func(secret string) string {
 		signer := harness.AWSSigner{
 			Node:         region.Nodes[0],
 			AccessKeyID:  session.AccessKeyID,
 			Secret:       secret,
-			SessionToken: session.SecurityToken,
+			SessionToken: session.Token,
 		}
 		resp, err := c.Do(signer.Request(r.T, time.Now(), "Encrypt", `{"KeyId":"alias/aes","Plaintext":"aGk="}`))
 		if err != nil {
@@ -116,8 +185,8 @@ func (r *releasedRegions) useSession(region *devregion.Region) {
 		}
 		return string(body)
 	}
-	got := encrypt(session.AccessKeySecret)
-	isExpired := time.Now().After(session.Expiration) && strings.Contains(got, "ExpiredTokenException")
+	got := encrypt(string(session.Secret))
+	isExpired := time.Now().After(session.Expires) && strings.Contains(got, "ExpiredTokenException")
 	if !isExpired && !strings.Contains(got, "CiphertextBlob") {
 		r.T.Errorf("%s responds to the session with %s; want a ciphertext, or that it has expired", region.ID, got)
 	}

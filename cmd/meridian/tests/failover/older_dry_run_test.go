@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// A dry run of a change that needs feature level 9 fails on the last release, and on this build until the level is raised.
+// A dry run of a change that needs feature level 9 fails on release 0.3.0, and on this build until the level is raised.
 func TestDryRunFailsUntilAnOlderReleaseIsUpgraded(t *testing.T) {
 	r, _, older := startWithOlderRelease(t)
 	o := &operator{t: t, regionsFile: r.RegionsFile()}

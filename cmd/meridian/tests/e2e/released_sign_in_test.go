@@ -1,0 +1,130 @@
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/signin"
+)
+
+// A release's claims, lock-outs, grants, login settings and logins keep their effect in both regions of its pair.
+func TestReleasedSignIn(t *testing.T) {
+	forReleasesWith(t, "pair/people", func(t *testing.T, release string) {
+		r := startReleased(t, filepath.Join(release, "pair"))
+		login, err := signin.Dir("sessions").ReadLogin()
+		if !login.IsActive() {
+			t.Fatalf("the release's login has no session: %v", err)
+		}
+		session := client.Session{ // login.Session would fail, because the session has ended
+			AccessKeyID: login.Stored.AccessKeyID,
+			Secret:      []byte(login.Stored.Secret),
+			Token:       login.Stored.Token,
+			Expires:     login.Stored.Expires,
+		}
+		wantAllFields(t, login, readTrimmed(t, "sessions/login.json"))
+		wantAllFields(t, readLoginSettings(t), readTrimmed(t, "people/settings.json"))
+
+		for _, region := range r.Layout.Regions {
+			r.useSession(region, session)
+			r.checkPeople(region)
+			r.says("of user onboarded", "issuer", "lock-out", "company", "ada", "--dry-run",
+				"--regions", r.file, "--region", region.ID)
+		}
+		r.checkGrants()
+	})
+}
+
+// A workload finds the session that a release has cached for it.
+func TestReleasedSessionCache(t *testing.T) {
+	forReleasesWith(t, "pair/sessions", func(t *testing.T, release string) {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(filepath.Join(release, "pair", "sessions"))); err != nil {
+			t.Fatal(err)
+		}
+		files, err := filepath.Glob(filepath.Join(dir, "workload-*"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("cached sessions %q, want one: %v", files, err)
+		}
+		postponeExpiry(t, files[0])
+		workload := client.Workload{RoleARN: "acs:ram::100000000000001:role/workload", SessionName: "fixture"}
+		cache := signin.NewWorkloadCache(signin.Dir(dir), workload, nil, func(err error) { t.Error(err) })
+		token := readTrimmed(t, filepath.Join(release, "pair", "workload", "admitted.token"))
+		if _, found := cache.Load([]byte(token)); !found {
+			t.Errorf("the cache does not return the session in %s", filepath.Base(files[0]))
+		}
+	})
+}
+
+// postponeExpiry changes the year of a stored session's expiry, because the cache ignores expired sessions.
+func postponeExpiry(t *testing.T, path string) {
+	t.Helper()
+	text := regexp.MustCompile(`"expires":"\d{4}`).ReplaceAllString(readTrimmed(t, path), `"expires":"2196`)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantAllFields checks that a decoded value has kept every field of the JSON text that a release wrote.
+func wantAllFields(t *testing.T, decoded any, text string) {
+	t.Helper()
+	encoded, err := json.Marshal(decoded)
+	var got, want any
+	if err := errors.Join(err, json.Unmarshal(encoded, &got), json.Unmarshal([]byte(text), &want)); err != nil {
+		t.Fatal(err)
+	}
+	if !holds(got, want) {
+		t.Errorf("%T holds\n%s\nwant\n%s", decoded, encoded, text)
+	}
+}
+
+func readLoginSettings(t testing.TB) *signin.Settings {
+	t.Helper()
+	settings, err := signin.ParseSettings([]byte(readTrimmed(t, "people/settings.json")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &settings
+}
+
+// checkPeople exchanges each person's ID token as the release's login settings say, and then uses a key.
+func (r *releasedRegions) checkPeople(region *devregion.Region) {
+	r.T.Helper()
+	for _, tc := range []struct{ person, key, wantError string }{
+		{"ada", "alias/aes", ""},
+		{"ada", "alias/reserved", "NoPermission"}, // by a NotPrincipal
+		{"guest", "alias/aes", "NoPermission"},    // by the trust's claim
+		{"locked", "alias/aes", "NoPermission"},
+		{"late", "alias/aes", "NoPermission"},
+		{"unlocked", "alias/aes", "NoPermission"}, // The token is older than the unlock.
+	} {
+		token := readTrimmed(r.T, filepath.Join("people", tc.person+".token"))
+		err := r.encryptAs(region, readLoginSettings(r.T).Workload(token), tc.key)
+		if (err == nil) != (tc.wantError == "") || err != nil && !strings.Contains(err.Error(), tc.wantError) {
+			r.T.Errorf("%s uses %s in %s: %v; want the error %q", tc.person, tc.key, region.ID, err, tc.wantError)
+		}
+	}
+}
+
+// checkGrants expects a person's session to have the grant operate, but not administer, which the release has removed.
+// It sets the person's credentials for the rest of the test.
+func (r *releasedRegions) checkGrants() {
+	r.T.Helper()
+	region := r.Layout.Regions[0]
+	r.T.Setenv("MERIDIAN_ENDPOINT", region.Nodes[0].Endpoint())
+	r.T.Setenv("MERIDIAN_CA_FILE", region.CAFile)
+	r.T.Setenv("ALIBABA_CLOUD_ROLE_ARN", "acs:ram::100000000000001:role/admins")
+	r.T.Setenv("ALIBABA_CLOUD_OIDC_TOKEN_FILE", "people/ada.token")
+	r.says("ada@example.com", "whoami")
+	r.succeeds("key", "rotate", "alias/local", "--force")
+	code, _, stderr := r.run("ak", "create", "onboarded")
+	if code == 0 || !strings.Contains(stderr, "the grant administer") {
+		r.T.Errorf("ak create: exit code %d: %s; want a failure that names the grant administer", code, stderr)
+	}
+}
