@@ -38,7 +38,7 @@ func (s *Store) Apply(entries []Entry) ([]*storepb.Result, error) {
 	if len(pending) == 0 {
 		return results, s.fatalError()
 	}
-	db, err := s.beginWrite()
+	db, err := s.beginApply()
 	if err != nil {
 		return nil, err
 	}

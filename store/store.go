@@ -18,8 +18,9 @@ type Store struct {
 	writeMu sync.Mutex // serializes Apply, Restore, Close and all other writers
 	stuck   bool       // bbolt panicked and will never release its locks; guarded by writeMu
 
-	shared  atomic.Pointer[View] // view at the applied index; nil during a write and until the next View call
-	applied atomic.Pointer[logPosition]
+	shared   atomic.Pointer[View] // view at the applied index; nil from the end of a write until the next View
+	applied  atomic.Pointer[logPosition]
+	applying atomic.Bool // a write is in progress beside the shared view
 
 	accessIndex atomic.Uint64 // the state's AccessIndex after the last applied batch
 	listIndex   atomic.Uint64 // the last index of the last batch that changed the keys' revocations
@@ -28,7 +29,7 @@ type Store struct {
 	db       *bbolt.DB
 	caches   *recordCaches
 	hashes   []indexHash // the most recent state hashes, in index order
-	writing  bool        // a write is in progress, so no view may be shared
+	writing  bool        // beginWrite was called, so no view may be shared
 	fatalErr error       // if set, the store is unusable and calls return this error
 }
 
@@ -109,18 +110,45 @@ func (s *Store) beginWrite() (*bbolt.DB, error) {
 		return nil, s.fatalErr
 	}
 	s.writing = true
-	if v := s.shared.Swap(nil); v != nil {
-		v.Close()
-	}
+	s.releaseSharedView()
 	return s.db, nil
 }
 
-// endWrite ends the write that beginWrite started. If p is not nil, endWrite publishes it as the applied position,
-// along with the state hash after each entry. If fatalErr is not nil, the store becomes unusable.
+// maxBatchGrowth is far more than one batch of entries can add to the file.
+const maxBatchGrowth = 4 << 30
+
+// beginApply is like beginWrite, but keeps a shared view open unless the memory mapping may have to grow. Readers then
+// need none of bbolt's locks, one of which a commit holds during a write to the disk.
+func (s *Store) beginApply() (*bbolt.DB, error) {
+	v, err := s.View()
+	if err != nil {
+		s.endWrite(nil, nil, err)
+		return nil, err
+	}
+	defer v.Close()
+	if v.tx.Size()+maxBatchGrowth > int64(s.cfg.InitialMmapSize) {
+		return s.beginWrite()
+	}
+	s.applying.Store(true)
+	return v.tx.DB(), nil
+}
+
+// releaseSharedView makes later readers open a new view. It leaves the old one open if bbolt has stayed locked. The
+// caller must hold s.mu.
+func (s *Store) releaseSharedView() {
+	if v := s.shared.Swap(nil); v != nil && !errors.Is(s.fatalErr, errNoMetaPage) {
+		v.Close()
+	}
+}
+
+// endWrite ends the write that beginWrite or beginApply started. If p is not nil, endWrite publishes it as the applied
+// position, along with the state hash after each entry. If fatalErr is not nil, the store becomes unusable.
 func (s *Store) endWrite(p *logPosition, hashes []indexHash, fatalErr error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.writing = false
+	s.applying.Store(false)
+	s.releaseSharedView()
 	if fatalErr != nil {
 		s.fatalErr = fatalErr
 	}
@@ -134,7 +162,7 @@ func (s *Store) endWrite(p *logPosition, hashes []indexHash, fatalErr error) {
 // View returns a view of the state at the applied index or later. The caller must close the view promptly, because an
 // open view makes the file grow. A view is safe for concurrent use.
 //
-// Between writes all callers share one view, so View does not allocate. During a write each caller gets its own view.
+// Callers share one view until the next write has ended, so View neither allocates nor waits for a commit.
 func (s *Store) View() (*View, error) {
 	if v := s.shared.Load(); v != nil && v.retain() {
 		return v, nil
@@ -189,6 +217,7 @@ func (s *Store) sharedView() (*View, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.applying = &s.applying
 	v.retain() // one reference for the store and one for the caller
 	s.shared.Store(v)
 	return v, nil

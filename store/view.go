@@ -27,7 +27,8 @@ type View struct {
 	state  *storepb.StateRecord
 	region *Region // nil until the region is initialized
 
-	refs atomic.Int64 // reference count; the store holds a reference while it shares the view
+	applying *atomic.Bool // of the store, if the view was shared
+	refs     atomic.Int64 // reference count; the store holds a reference while it shares the view
 
 	mu     sync.Mutex
 	tables [record.NumBuckets]table // the buckets opened so far; guarded by mu
@@ -135,11 +136,20 @@ func (v *View) retain() bool {
 // Close releases the view. Every view that a Store returns must be closed exactly once.
 func (v *View) Close() {
 	switch n := v.refs.Add(-1); {
-	case n == 0:
-		_ = v.tx.Rollback() // rolling back a read transaction fails only if it is already closed
 	case n < 0:
 		panic("store: view closed twice")
+	case n > 0:
+	case v.applying != nil && v.applying.Load():
+		// The commit may hold bbolt's lock on a disk that hangs. Store.Close waits for this goroutine, as for any open
+		// transaction.
+		go v.rollBack()
+	default:
+		v.rollBack()
 	}
+}
+
+func (v *View) rollBack() {
+	_ = v.tx.Rollback() // rolling back a read transaction fails only if it is already closed
 }
 
 // Index returns the index of the last entry that the view includes.
