@@ -67,7 +67,7 @@ func withShareOfTimeout(ctx context.Context, attempts int) (context.Context, con
 func (c *Config) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
 	dial := c.Dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = Dial
 	}
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

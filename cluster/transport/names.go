@@ -40,7 +40,7 @@ type cachedName struct {
 
 // newNameCache returns a nameCache that uses the system's resolver and network.
 func newNameCache() *nameCache {
-	dialer := &net.Dialer{KeepAlive: 15 * time.Second, Control: setUserTimeout}
+	dialer := &net.Dialer{KeepAlive: 15 * time.Second, Control: setDialOptions}
 	return &nameCache{
 		lookup:  net.DefaultResolver.LookupNetIP,
 		connect: dialer.DialContext,

@@ -88,7 +88,7 @@ type Config struct {
 	// panic ends the process.
 	Panicked func(error)
 
-	// Listen and Dial let tests replace the network. The defaults are those of package net.
+	// Listen and Dial let tests replace the network.
 	Listen func(network, address string) (net.Listener, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -152,7 +152,7 @@ func Open(cfg Config) (*Transport, error) {
 		cfg.Advertise = cfg.Address
 	}
 	if cfg.Listen == nil {
-		cfg.Listen = net.Listen
+		cfg.Listen = Listen
 	}
 	t, err := newTransport(cfg)
 	if err != nil {

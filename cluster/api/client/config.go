@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/internal/mtu"
 	"meridian/crypto"
 )
 
@@ -178,7 +179,7 @@ func New(cfg Config) (*Client, error) {
 		Transport: &http.Transport{
 			Proxy:                  http.ProxyFromEnvironment,
 			OnProxyConnectResponse: checkProxyResponse,
-			DialContext:            (&net.Dialer{Timeout: dialTimeout}).DialContext,
+			DialContext:            (&net.Dialer{Timeout: dialTimeout, Control: mtu.Control}).DialContext,
 			TLSClientConfig:        tlsConfig,
 			TLSHandshakeTimeout:    c.cfg.handshakeTimeout(),
 			MaxIdleConnsPerHost:    maxIdleConnsPerHost,

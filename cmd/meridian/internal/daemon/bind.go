@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 	"syscall"
+
+	"meridian/cluster/transport"
 )
 
 // boundSockets holds the sockets that are bound before the node opens, so that a port conflict fails the start
@@ -26,7 +28,7 @@ func (b *boundSockets) Close() {
 
 // bindTCP listens on address. Its error names the setting that the address came from.
 func bindTCP(setting, address string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+	l, err := transport.Listen("tcp", address)
 	if err != nil {
 		return nil, explainBindError(setting, address, err)
 	}

@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/cluster/transport"
 )
 
 // reservedPort is a TCP socket that is bound but not yet listening. Until Listen is called the kernel refuses
@@ -79,6 +81,7 @@ func bindAddress(family int, addr unix.Sockaddr) (*os.File, error) {
 		return nil, os.NewSyscallError("socket", err)
 	}
 	unix.CloseOnExec(fd)
+	transport.LimitSegments(uintptr(fd))
 	f := os.NewFile(uintptr(fd), "listener")
 	if family == unix.AF_INET6 {
 		err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0))

@@ -7,12 +7,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
+	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
@@ -126,12 +126,12 @@ func (j *joiner) loadOrCreatePair(use, certFile, keyFile string) (p keyPair, err
 // host listens on address, where its node will listen later.
 func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address string) (*join.Response, error) {
 	for deadline := time.Now().Add(joinRetryTimeout); ; {
-		listener, err := net.Listen("tcp", address)
+		listener, err := transport.Listen("tcp", address)
 		if err != nil {
 			return nil, err
 		}
 		req.request.Time = time.Now()
-		joining := join.Host{Certificate: req.node.tlsCert, Listener: listener, Dial: new(net.Dialer).DialContext}
+		joining := join.Host{Certificate: req.node.tlsCert, Listener: listener, Dial: transport.Dial}
 		response, err := joining.Send(ctx, j.token, req.request)
 		if !errors.As(err, new(join.TemporaryError)) {
 			return response, err

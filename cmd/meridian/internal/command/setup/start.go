@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
+	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
@@ -307,7 +308,7 @@ func (s *starter) describeOrphanedData(dir string) string {
 // newSearch returns the search for the region of a host without data.
 func (s *starter) newSearch(cfg *config.Config, req *joinRequest) (search *join.Starter, err error) {
 	search = &join.Starter{
-		Host:    join.Host{Certificate: req.node.tlsCert, Dial: new(net.Dialer).DialContext},
+		Host:    join.Host{Certificate: req.node.tlsCert, Dial: transport.Dial},
 		Request: req.request,
 		Status: join.PeerStatus{
 			Region:   s.region,
@@ -349,7 +350,7 @@ func (s *starter) evidenceOfRegion(cfg *config.Config) string {
 
 // findRegion runs the search. Meanwhile it responds to health checks, and prints each new reason for waiting.
 func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *config.Config) (*join.Response, error) {
-	opsListener, err := net.Listen("tcp", cfg.Listen.Ops.Address)
+	opsListener, err := transport.Listen("tcp", cfg.Listen.Ops.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -359,7 +360,7 @@ func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *con
 		probes.setReason(reason)
 		s.Warn("waiting: %s", reason)
 	}
-	search.Listener, err = net.Listen("tcp", cfg.Listen.Cluster.Address)
+	search.Listener, err = transport.Listen("tcp", cfg.Listen.Cluster.Address)
 	if err != nil {
 		return nil, err
 	}
