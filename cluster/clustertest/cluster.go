@@ -216,8 +216,10 @@ func (r *Cluster) Config(i int) cluster.Config {
 	return c
 }
 
-// exit records the first reason that the node gives for ending its process. It does not stop the node.
+// exit records the first reason that the node gives for ending its process. It takes the node off the network, so
+// that it neither votes nor replicates, but leaves it open for the test to examine.
 func (m *testNode) exit(reason error) {
+	m.link.setExited(true)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.exited == nil {
@@ -244,6 +246,7 @@ func (r *Cluster) Start(i int) error {
 			wait.Signal(alone)
 		}
 	}
+	m.link.setExited(false)
 	m.mu.Lock()
 	m.exited = nil
 	m.opened = make(chan struct{})
@@ -495,6 +498,6 @@ func (r *Cluster) NonMemberConfig(id string) cluster.Config {
 	c.Transport.Listen = link.listen
 	c.Transport.Dial = link.dial
 	c.Voters = append(append([]settings.Voter(nil), r.voters...), v)
-	c.Exit = func(error) {}
+	c.Exit = func(error) { link.setExited(true) }
 	return c
 }

@@ -2,7 +2,9 @@ package clustertest
 
 import (
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -16,6 +18,7 @@ type link struct {
 
 	mu             sync.Mutex
 	inboundBlocked bool          // inbound connections are closed on accept
+	exited         bool          // the node has asked to end its process
 	dropsLarge     Direction     // see DropLarge
 	cut            chan struct{} // closed on reconnect; nil if the link is not cut
 	conns          map[*linkConn]struct{}
@@ -81,6 +84,19 @@ func (r *Cluster) BlockInbound(i int) {
 	}
 }
 
+// setExited closes all connections and rejects new ones, as the end of a process does, or allows connections again.
+func (l *link) setExited(exited bool) {
+	l.mu.Lock()
+	l.exited = exited
+	conns := slices.Collect(maps.Keys(l.conns))
+	l.mu.Unlock()
+	if exited {
+		for _, c := range conns {
+			_ = c.Close()
+		}
+	}
+}
+
 // Direction is a set of the directions of a node's traffic.
 type Direction int
 
@@ -118,6 +134,12 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err := l.waitIfCut(ctx.Done()); err != nil {
 		return nil, err
 	}
+	l.mu.Lock()
+	exited := l.exited
+	l.mu.Unlock()
+	if exited {
+		return nil, net.ErrClosed
+	}
 	conn, err := l.dialNetwork(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -147,7 +169,7 @@ func (l linkListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		l.link.mu.Lock()
-		blocked := l.link.inboundBlocked
+		blocked := l.link.inboundBlocked || l.link.exited
 		l.link.mu.Unlock()
 		if !blocked {
 			return l.link.add(conn, true), nil
