@@ -21,7 +21,7 @@ func TestFaultEndsTheProcessOnABrokenDisk(t *testing.T) {
 	if n.disk, err = disk.Open(t.Context(), dir, limits, log, n.fail); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(dir); err != nil {
+	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	n.fail(ErrStateDiffers)

@@ -115,14 +115,25 @@ func (n *Node) HangDisk() (release func()) { return n.disk.Hang("") }
 // HangAppend blocks appends to the Raft log until release.
 func (n *Node) HangAppend() (release func()) { return n.disk.Hang("raft log: append") }
 
-// SlowDisk delays every write to storage until release.
+// SlowDisk delays every transaction until release.
 func (n *Node) SlowDisk(delay time.Duration) (release func()) {
-	return n.disk.Delay(delay, "raft log: append", "raft log: set", "raft log: delete", "state", "probe")
+	return n.SlowSyncs(delay / 2)
+}
+
+// SlowSyncs makes each sync take the given time, until release. A probe has one sync, and a transaction two.
+func (n *Node) SlowSyncs(took time.Duration) (release func()) {
+	return n.disk.Delay(map[string]time.Duration{
+		"probe":            took,
+		"raft log: append": 2 * took,
+		"raft log: set":    2 * took,
+		"raft log: delete": 2 * took,
+		"state":            2 * took,
+	})
 }
 
 // SlowCalls delays the calls to storage whose names start with prefix, until release.
 func (n *Node) SlowCalls(prefix string, delay time.Duration) (release func()) {
-	return n.disk.Delay(delay, prefix)
+	return n.disk.Delay(map[string]time.Duration{prefix: delay})
 }
 
 // MayCampaign reports whether the node would start an election now.

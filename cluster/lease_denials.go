@@ -50,8 +50,14 @@ func (l *leases) unavailableError() error {
 	switch {
 	case l.layer.Live() || l.isBehind():
 		reason := "it is behind the leader"
-		if disk := n.status.diskStatus(); disk.IsSlow() {
-			reason += fmt.Sprintf(", and its disk is slow (%v for a write)", disk.WriteTime.Round(time.Millisecond))
+		switch disk := n.status.diskStatus(); {
+		case disk.Problem != "":
+			reason += ", and its disk is stalled or failing"
+		case n.raft.Net.IncomingSnapshot() != nil:
+			reason += ", and is receiving a snapshot"
+		case disk.IsSlow():
+			took := max(disk.WriteTime, disk.SyncTime).Round(time.Millisecond)
+			reason += fmt.Sprintf(", and its disk is slow (%v for a write)", took)
 		}
 		return &nodeerr.UnavailableError{Reason: reason}
 	case l.recentDenial() != nil:

@@ -174,7 +174,7 @@ func (l *leases) sendRenewal(
 	return n.peers.Client(leader.ID).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
 		EchoTerm: m.Echo.Term, EchoSent: int64(m.Echo.Sent), Age: int64(m.Age),
-		DiskLow: n.disk.Low(),
+		DiskLow: n.disk.Low(), DiskFull: n.headroom.IsUsedUp(),
 	})
 }
 

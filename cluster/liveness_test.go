@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/clustertest"
 	"meridian/cluster/settings"
 	"meridian/crypto"
+	"meridian/store/storetest/tier"
 )
 
 // The two promises about availability.
@@ -275,27 +276,6 @@ func TestLeaderStaysWithoutAHealthyMajority(t *testing.T) {
 	}
 }
 
-func TestReadsSurviveTwoStalledFollowersOnEveryNode(t *testing.T) {
-	clustertest.Simulate(t, func(t *testing.T) {
-		r := newLiveRegion(t, 3)
-		var releases []func()
-		for _, i := range r.followers {
-			releases = append(releases, r.Node(i).HangDisk())
-		}
-		t.Cleanup(releases[0])
-		t.Cleanup(releases[1])
-		r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
-		stopReads := r.repeat(func(ctx context.Context) error {
-			return errors.Join(r.read(ctx, 0), r.read(ctx, 1), r.read(ctx, 2))
-		})
-		time.Sleep(25 * time.Second)
-		must(t, stopReads())
-		releases[0]()
-		releases[1]()
-		r.wantService(allRecover, "small", r.all()...)
-	})
-}
-
 func TestShortStallCausesNoElection(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newLiveRegion(t, 3)
@@ -400,6 +380,17 @@ func TestShutdownTransfersToAVoterThatResponds(t *testing.T) {
 			if took := time.Since(began); took >= settings.DefaultTiming().Heartbeat {
 				t.Errorf("the next leader was elected after %v; want no election timeout", took)
 			}
+		})
+	}
+}
+
+func TestUnreachableLeaderOfFivePicksAReachableSuccessor(t *testing.T) {
+	for neighbor := range tier.Size(1, 4) {
+		runSimulated(t, fmt.Sprint(neighbor), func(t *testing.T) {
+			r := newLiveRegion(t, 5)
+			r.BlockInbound(r.leader)
+			r.BlockInbound(r.followers[neighbor])
+			r.wantSuccessor(8 * time.Second)
 		})
 	}
 }

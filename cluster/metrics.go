@@ -218,6 +218,11 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 		return float64(n.transport.CertificateExpiry().Unix())
 	})
 	gauge(
+		"meridian_cluster_disk_failing",
+		"1 while the disk is stalled or returns errors, so that the node can store neither a vote nor an entry.",
+		func() float64 { return metrics.Bool(n.disk.Problem() != nil) },
+	)
+	gauge(
 		"meridian_cluster_disk_low",
 		"1 while the disk is nearly full. The region rejects writes if this node is the leader, or if no quorum has free space.",
 		func() float64 { return metrics.Bool(n.disk.Low()) },

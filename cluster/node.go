@@ -51,6 +51,7 @@ type Node struct {
 	// The data directory and its contents.
 	disk       *disk.Dir
 	data       *datadir.Dir
+	headroom   *datadir.Headroom
 	raftLog    *raftlog.Log
 	endAtStart protocol.LogPosition // the end of the Raft log when it was opened
 	identity   *datadir.Identity

@@ -63,6 +63,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		Hold:        cfg.Timing.Hold,
 		Heartbeat:   cfg.Timing.Heartbeat,
 		LeaderLease: cfg.Timing.LeaderLease,
+		DiskProblem: func() error { return n.disk.Problem() },
+		SyncTime:    func() time.Duration { return n.disk.SyncTime() },
 		Life:        &n.life,
 		Logger:      n.log,
 	})
@@ -88,20 +90,24 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // background tasks. After an error, the caller must call close.
 func (n *Node) start(ctx context.Context) error {
 	var err error
+	n.life.SetPhase("starting: waits for a write to the disk of " + n.cfg.DataDir)
 	n.disk, err = disk.Open(ctx, n.cfg.DataDir, n.cfg.Disk, n.log, n.fail)
 	if err != nil {
 		return err
 	}
 	n.life.Go(func() { n.disk.Run(n.life.Ctx) })
+	n.headroom = datadir.NewHeadroom(n.cfg.DataDir, n.cfg.Disk, n.disk, n.limitedLog)
 	n.metrics = newMetrics(n)
 	n.custody.RegisterMetrics(n.metrics.registry)
 	n.writer = newWriter(n)
 	if err := n.metrics.registry.Publish(n.cfg.Metrics); err != nil {
 		return err
 	}
+	n.life.SetPhase("starting: opens and checks the files in " + n.cfg.DataDir)
 	if err := n.openData(ctx); err != nil {
 		return err
 	}
+	n.life.SetPhase("")
 	if err := n.openTransport(); err != nil {
 		return err
 	}
@@ -118,6 +124,8 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.life.SetPhase("")
+	n.headroom.Check()
+	n.life.Go(func() { n.headroom.Run(n.life.Ctx) })
 	n.fsm = newFSM(n)
 	if err := n.openLeases(); err != nil {
 		return err
@@ -279,6 +287,7 @@ func (n *Node) startRaft() error {
 		Following:     func(term uint64) bool { return hasRole(raft.Follower, term) },
 		Electable:     n.gate.Load().Electable,
 		MayCampaign:   func() bool { return running.Load() != nil && n.raft.MayCampaign() },
+		Elections:     n.raft,
 		CheckTakeover: n.raft.CheckTakeover,
 		Applied: func() (protocol.LogPosition, uint64) {
 			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
@@ -304,6 +313,7 @@ func (n *Node) startRaft() error {
 	running.Store(n.raft.Raft)
 	n.raft.WatchLeader(n.leases.leaderChanged)
 	n.raft.WatchPeers(n.metrics.memberDown)
+	n.life.Go(n.raft.AdaptElectionTimeout)
 	n.life.Go(func() { n.leadership.run(n.life.Ctx, notify) })
 	n.life.Go(func() { n.stallWatch.Recover(n.life.Ctx) })
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })

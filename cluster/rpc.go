@@ -108,11 +108,11 @@ func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) 
 }
 
 // Probe checks this node's disk for another voter.
-func (s *rpcServer) Probe(ctx context.Context, _ *clusterpb.ProbeRequest) (*clusterpb.ProbeResponse, error) {
+func (s *rpcServer) Probe(ctx context.Context, r *clusterpb.ProbeRequest) (*clusterpb.ProbeResponse, error) {
 	if !s.node.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
 	}
-	return s.node.prober.ServeProbe(ctx), nil
+	return s.node.prober.ServeProbe(ctx, r), nil
 }
 
 // CanLead checks whether this node could take over from the sender.
@@ -139,7 +139,7 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 			return &clusterpb.RenewResponse{}, err
 		}
 	}
-	n.writer.disks.record(sender, r.DiskLow, n.cfg.BootTime())
+	n.writer.disks.record(sender, spaceOf(r.DiskLow, r.DiskFull), n.cfg.BootTime())
 	n.gate.Load().RecordApplied(sender, r.Applied)
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
 		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
 	"meridian/crypto"
 	"meridian/store"
@@ -119,6 +120,9 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	n := r.node
 	left, lowWater := n.disk.FreeSpace()
 	s := protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
+	s.Full = n.headroom.IsUsedUp()
+	s.Problem = nodeerr.Message(n.disk.Problem())
+	s.SyncTime = n.disk.SyncTime()
 	if n.life.Running.Load() {
 		s.WriteTime = n.raftLog.AppendTime()
 	}
@@ -129,10 +133,10 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 // node's full disk blocks writes. It cannot commit until its term is open.
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
-	s := &protocol.LeaderStatus{CommitDelay: new(r.commitDelay())}
+	s := &protocol.LeaderStatus{CommitDelay: new(r.commitDelay()), SyncTime: n.disk.SyncTime()}
 	if t := n.leadership.current(); t != nil {
 		s.Commits = n.leases.layer.Live() && !s.IsStalled()
-		s.NoRoom = n.writer.blockingDisk(t)
+		s.NoRoom = n.writer.blockingDisk(t, spaceForAll)
 		s.OverdueKeys = n.metrics.jobs.OverdueKeys()
 	}
 	return s
@@ -169,6 +173,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.Role = "stopped"
 	default:
 		s.Role = "follower"
+		s.Snapshot = n.raft.Net.IncomingSnapshot()
 		// Only a follower shows this error. A leader sends no renewals, so its last error is outdated.
 		if text := n.leases.renewalError.Load(); text != nil {
 			s.LeaderError = *text

@@ -40,21 +40,29 @@ func (n *Node) wireParts() {
 		Peers:         n.peers,
 		LimitedLogger: n.limitedLog,
 	})
+	sinceRenewal := func(id string) time.Duration { return n.cfg.BootTime() - n.writer.disks.lastAt(id) }
 	n.checkQuorum = raftnode.NewCheckQuorum(raftnode.CheckQuorumConfig{
 		Raft:         n.raft,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
 		LeaseRenewal: n.cfg.Timing.LeaseRenewal,
+		SinceRenewal: sinceRenewal,
 		HasLease:     func() bool { return n.leases.layer.Live() },
 		Address:      func() string { return n.members.AddressOf(n.cfg.NodeID) },
 		StepDowns:    n.metrics.stepDowns,
 		Logger:       n.log,
 	})
-	n.prober = &stall.Prober{Timing: n.cfg.Timing, Raft: n.raft, Disk: n.disk, Transport: n.transport}
+	n.prober = &stall.Prober{
+		NodeID:    n.cfg.NodeID,
+		Timing:    n.cfg.Timing,
+		Raft:      n.raft,
+		Disk:      n.disk,
+		Transport: n.transport,
+	}
 	n.stallWatch = stall.NewWatch(stall.Config{
 		Timing:       n.cfg.Timing,
 		Raft:         n.raft,
 		Prober:       n.prober,
-		SinceRenewal: func(id string) time.Duration { return n.cfg.BootTime() - n.writer.disks.lastAt(id) },
+		SinceRenewal: sinceRenewal,
 		StepDowns:    n.metrics.stalls,
 		Logger:       n.limitedLog,
 	})
@@ -190,9 +198,12 @@ func newFSM(n *Node) *fsm {
 		bindCluster:    n.identity.BindCluster,
 		invalidateKeys: n.keys.Invalidate,
 		refreshKeyring: func() { n.keys.Refresh(n.life.Ctx) },
-		onApplied:      func() { n.leases.onApplied() },
-		members:        n.members,
-		backups:        n.backups,
+		onApplied: func() {
+			n.leases.onApplied()
+			n.headroom.NotifyWrite()
+		},
+		members: n.members,
+		backups: n.backups,
 		onMembershipChange: func() {
 			wait.Signal(n.membershipChanged)
 			n.certificates.Wake()

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync/atomic"
@@ -61,6 +62,9 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	result, err := n.writer.proposeAudited(ctx, c)
 	if err != nil && caller.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, caller.Err())
+	}
+	if errors.Is(err, ErrDiskFull) && allowedWhenLow(c) {
+		err = fmt.Errorf("%w: %w", err, nodeerr.ErrNoSpaceToRevoke)
 	}
 	n.metrics.observeWrite(time.Since(started), err)
 	return result, err

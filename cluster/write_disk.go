@@ -1,13 +1,44 @@
 package cluster
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/store/storepb"
 )
+
+// diskSpace says which writes a node has space for.
+type diskSpace uint8
+
+const (
+	spaceForAll         diskSpace = iota
+	spaceForRevocations           // the commands of allowedWhenLow
+	spaceForNone
+)
+
+func spaceOf(isLow, isFull bool) diskSpace {
+	switch {
+	case isFull:
+		return spaceForNone
+	case isLow:
+		return spaceForRevocations
+	}
+	return spaceForAll
+}
+
+func spaceNeeded(c *storepb.Command) diskSpace {
+	if allowedWhenLow(c) {
+		return spaceForRevocations
+	}
+	return spaceForAll
+}
+
+func (s diskSpace) isLessThan(needed diskSpace) bool { return s > needed }
 
 // diskReports holds the leader's knowledge of the other nodes' disks. Each node reports with its lease renewals whether
 // its disk is nearly full. The zero value is ready to use.
@@ -17,18 +48,18 @@ type diskReports struct {
 }
 
 type diskReport struct {
-	low bool
-	at  lease.Instant
+	space diskSpace
+	at    lease.Instant
 }
 
 // record stores a node's report, received at the given boot time.
-func (r *diskReports) record(id string, low bool, at lease.Instant) {
+func (r *diskReports) record(id string, space diskSpace, at lease.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {
 		r.last = make(map[string]diskReport)
 	}
-	r.last[id] = diskReport{low, at}
+	r.last[id] = diskReport{space, at}
 }
 
 // lastAt returns the boot time of a node's last report, or 0 if there is none.
@@ -38,18 +69,18 @@ func (r *diskReports) lastAt(id string) lease.Instant {
 	return r.last[id].at
 }
 
-// withSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node that
+// withSpace returns the nodes that have the needed space, and the id of one that lacks it, if any. A node that
 // has reported a full disk counts as full until it reports otherwise. Any other node counts as free, even without a
 // report, until maxAge has passed after both its last report and since.
 func (r *diskReports) withSpace(
-	nodes []raft.Server, since, now, maxAge lease.Instant,
+	nodes []raft.Server, needed diskSpace, since, now, maxAge lease.Instant,
 ) (free []raft.Server, full string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, node := range nodes {
 		report := r.last[string(node.ID)]
 		switch {
-		case report.low:
+		case report.space.isLessThan(needed):
 			full = string(node.ID)
 		case now-max(report.at, since) <= maxAge:
 			free = append(free, node)
@@ -58,21 +89,21 @@ func (r *diskReports) withSpace(
 	return free, full
 }
 
-// votersWithSpace returns the other voters that are reachable and have free space, and the id of one whose disk is
-// nearly full, if any.
-func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
+// votersWithSpace returns the other voters that are reachable and have the needed space, and the id of one that
+// lacks it, if any.
+func (w *writer) votersWithSpace(t *openTerm, needed diskSpace) (free []raft.Server, full string) {
 	n := w.node
-	return w.disks.withSpace(n.raft.OtherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
+	return w.disks.withSpace(n.raft.OtherVoters(), needed, t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
 }
 
-// blockingDisk returns the id of a node whose full disk keeps this leader from accepting writes, or "" if writes are
-// accepted.
-func (w *writer) blockingDisk(t *openTerm) string {
+// blockingDisk returns the id of a node whose full disk keeps this leader from accepting the writes that need the
+// given space, or "" if they are accepted.
+func (w *writer) blockingDisk(t *openTerm, needed diskSpace) string {
 	n := w.node
-	if n.disk.Low() {
+	if spaceOf(n.disk.Low(), n.headroom.IsUsedUp()).isLessThan(needed) {
 		return n.cfg.NodeID
 	}
-	free, full := w.votersWithSpace(t)
+	free, full := w.votersWithSpace(t, needed)
 	if full == "" || MajorityHasSpace(len(n.raft.OtherVoters())+1, len(free)+1) {
 		return ""
 	}
@@ -81,12 +112,14 @@ func (w *writer) blockingDisk(t *openTerm) string {
 
 // CheckSpace returns a *DiskFullError if this node's disk is too full even to audit an attempt at a command. On the
 // leader that is below the low-water mark. On a follower it is below half of the mark, because the region may still
-// accept the write. Commands that must work on a full disk, such as DisableKey, always pass. low reports that the disk
-// is below the mark, even if err is nil.
+// accept the write. Commands that must work on a full disk, such as DisableKey, pass until the space that is kept
+// for them is used up. low reports that the disk is below the mark, even if err is nil.
 func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
 	free, lowWater := n.disk.FreeSpace()
 	switch id := n.cfg.NodeID; {
+	case n.headroom.IsUsedUp() && allowedWhenLow(c):
+		return low, fmt.Errorf("%w: %w", &DiskFullError{Node: id}, nodeerr.ErrNoSpaceToRevoke)
 	case !low || allowedWhenLow(c):
 		return low, nil
 	case n.leadership.current() != nil:
@@ -101,11 +134,12 @@ func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 // others form a majority with space.
 func (w *writer) stepDownIfDiskLow(t *openTerm) {
 	n := w.node
-	free, _ := w.votersWithSpace(t)
+	free, _ := w.votersWithSpace(t, spaceForAll)
 	if !n.disk.StaysLow() || len(free) <= (len(n.raft.OtherVoters())+1)/2 {
 		return
 	}
-	n.raft.StepDown(t.ctx, free[0], "this leader's disk is still nearly full")
+	successors := slices.DeleteFunc(n.raft.Successors(), func(s raft.Server) bool { return !slices.Contains(free, s) })
+	n.raft.StepDown(t.ctx, successors, "this leader's disk is still nearly full")
 }
 
 // MajorityHasSpace reports whether withSpace voters are a majority of all voters. While some disk is nearly full, a

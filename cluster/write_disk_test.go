@@ -2,12 +2,16 @@ package cluster_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/nodeerr"
 )
 
 // disks simulates for each node whether its disk is nearly full.
@@ -82,5 +86,69 @@ func TestLeadershipGoesWhereThereIsSpace(t *testing.T) {
 		waitFor(t, func() bool {
 			return clustertest.ResultError(r.Node(leader).Propose(ctx, clustertest.Describe(key, "x"))) == nil
 		})
+	})
+}
+
+// These nodes have no reserve, and so no headroom. Only their free space counts.
+func TestRevocationsAreRefusedBeforeTheyCostTheQuorum(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		const enough = 6 << 20
+		var missing [3]atomic.Uint64
+		r := newLiveRegion(t, 3, func(i int, c *cluster.Config) {
+			c.Disk.MinFree = 50 << 20
+			c.Disk.Free = func(string) (uint64, error) { return 100<<20 - missing[i].Load(), nil }
+		})
+		for _, step := range []struct {
+			free     [3]uint64 // the leader first
+			accepted bool
+		}{
+			{[3]uint64{enough, enough, enough}, true},
+			{[3]uint64{enough, enough, 0}, true},
+			{[3]uint64{enough, enough - 1, 0}, false},
+			{[3]uint64{enough - 1, enough, enough}, false},
+			{[3]uint64{enough, enough, enough}, true},
+		} {
+			for position, i := range r.all() {
+				missing[i].Store(100<<20 - step.free[position])
+			}
+			time.Sleep(2 * time.Second)
+			for _, i := range r.all() {
+				_, err := r.Node(i).Propose(t.Context(), clustertest.Disable(r.key))
+				refused := errors.Is(err, cluster.ErrDiskFull) && errors.Is(err, nodeerr.ErrNoSpaceToRevoke)
+				if step.accepted && err != nil || !step.accepted && !refused {
+					t.Errorf("with %v bytes free, node %d returned %v; want it accepted: %v", step.free, i, err, step.accepted)
+				}
+				must(t, r.read(t.Context(), i))
+			}
+		}
+	})
+}
+
+func TestHeadroomTakesRevocationsOnAFullDisk(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(1 << 30)
+		r := newLiveRegion(t, 1, func(_ int, c *cluster.Config) {
+			c.Disk = cluster.Disk{Free: func(string) (uint64, error) { return free.Load(), nil }}
+		})
+		for _, name := range []string{"raft.db", "state.db"} {
+			file, err := os.OpenFile(filepath.Join(r.Dir(0), name), os.O_RDWR, 0)
+			must(t, err)
+			defer file.Close()
+			if errors.Is(disk.AllocateRange(file, 0, 1), errors.ErrUnsupported) {
+				t.Skip("the file system cannot allocate space in advance")
+			}
+			info, err := file.Stat()
+			must(t, err)
+			if got := disk.AllocatedBytes(info); got < 16<<20 {
+				t.Errorf("%s occupies %d bytes; want at least 16 MiB", name, got)
+			}
+		}
+		free.Store(0)
+		time.Sleep(1100 * time.Millisecond)
+		if err := r.write(t.Context(), 0, "x"); !errors.Is(err, cluster.ErrDiskFull) {
+			t.Errorf("an ordinary write returned %v; want ErrDiskFull", err)
+		}
+		must(t, clustertest.ResultError(r.Node(0).Propose(t.Context(), clustertest.Disable(r.key))))
 	})
 }

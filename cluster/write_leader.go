@@ -23,7 +23,7 @@ func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	if err := n.life.Err(); err != nil {
 		return attempt{outcome: outcomeNotLeader, reason: err}, false
 	}
-	if full := w.blockingDisk(t); full != "" && !allowedWhenLow(c) {
+	if full := w.blockingDisk(t, spaceNeeded(c)); full != "" {
 		return attempt{outcome: outcomeDiskFull, reason: &DiskFullError{Leader: n.cfg.NodeID, Node: full}}, false
 	}
 	if c.GetScheduleKeyDeletion() != nil {

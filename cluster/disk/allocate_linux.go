@@ -31,3 +31,21 @@ func fallocate(f *os.File, mode uint32, size int64) error {
 		}
 	}
 }
+
+// AllocateRange reserves space for a range of f, which may lie beyond its end, and changes neither its size nor its
+// content. It returns errors.ErrUnsupported if the file system cannot guarantee later writes to f that way.
+func AllocateRange(f *os.File, offset, size int64) error {
+	var s unix.Statfs_t
+	if err := unix.Fstatfs(int(f.Fd()), &s); err != nil {
+		return err
+	}
+	const zfsMagic = 0x2fc12fc1
+	if s.Type == unix.BTRFS_SUPER_MAGIC || s.Type == zfsMagic { // they need new space to overwrite a page
+		return errors.ErrUnsupported
+	}
+	for {
+		if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, offset, size); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}

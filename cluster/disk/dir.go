@@ -21,7 +21,7 @@ var ErrNoWrites = errors.New("cluster: the disk is not accepting writes")
 
 // Limits are the thresholds for the data directory's volume. SetDefaults replaces zero fields with the defaults.
 type Limits struct {
-	StallLimit   time.Duration // a storage call that takes longer ends the process. Default: 10 s
+	StallLimit   time.Duration // a storage call that takes longer ends the process. Default: 10 min
 	MinFree      uint64        // with fewer free bytes, writes are rejected before they are proposed. Default: 256 MiB
 	Reserve      int64         // size of a file that is deleted when the disk is full; < 0 for none. Default: 64 MiB
 	MaxStateSize int           // maximum size of the state file in bytes. Default: unlimited
@@ -38,7 +38,7 @@ func DefaultLimits() (l Limits) {
 
 // SetDefaults replaces zero fields with their defaults.
 func (l *Limits) SetDefaults() {
-	l.StallLimit = cmp.Or(l.StallLimit, 10*time.Second)
+	l.StallLimit = cmp.Or(l.StallLimit, 10*time.Minute)
 	l.MinFree = cmp.Or(l.MinFree, 256<<20)
 	l.Reserve = cmp.Or(l.Reserve, 64<<20)
 	if l.Free == nil {
@@ -57,6 +57,7 @@ type Dir struct {
 	limits  Limits
 	log     *slog.Logger
 	probing chan struct{} // a semaphore for ProbeSync
+	health  atomic.Pointer[health]
 
 	free           atomic.Uint64 // free bytes at the last check
 	low            atomic.Bool
@@ -73,18 +74,25 @@ func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onS
 	}
 	d := &Dir{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
 	d.probing = make(chan struct{}, 1)
-	if err := d.probe(ctx); err != nil {
+	d.health.Store(new(health))
+	if err := d.probeAtStart(ctx); err != nil {
 		return nil, err
 	}
 	d.CheckSpace()
+	if d.free.Load() < startReserveBytes {
+		if err := d.releaseStartReserve(); err != nil {
+			log.Warn("failed to maintain the reserve file", "error", err)
+		}
+	}
 	return d, nil
 }
 
-// Run monitors the free space and the storage calls until ctx is cancelled.
+// Run monitors the free space, the storage calls and the health of the disk until ctx is cancelled.
 func (d *Dir) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.watchCalls(ctx) })
+	wg.Go(func() { d.watchHealth(ctx) })
 	d.watchSpace(ctx)
 }
 

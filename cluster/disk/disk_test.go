@@ -3,7 +3,6 @@ package disk
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -99,44 +98,6 @@ func TestSpaceRefusesWritesBeforeTheDiskIsFull(t *testing.T) {
 	}
 }
 
-func TestProbeDisk(t *testing.T) {
-	dir := t.TempDir()
-	if err := probeDisk(t.Context(), dir, time.Second); err != nil {
-		t.Fatal(err)
-	}
-	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("probe left %v; want none", left)
-	}
-	err := probeDisk(t.Context(), filepath.Join(dir, "missing"), time.Second)
-	if !errors.Is(err, ErrNoWrites) || !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("error %v, want ErrNoWrites with its cause", err)
-	}
-}
-
-func TestProbeOfAFullDiskGivesTheReserveUp(t *testing.T) {
-	dir := t.TempDir()
-	f := newTestDir(dir, Limits{Reserve: 1, StallLimit: 10 * time.Second})
-	full := func() { // each write to the link fails with ENOSPC; the probe removes it
-		t.Helper()
-		if err := os.Symlink("/dev/full", filepath.Join(dir, "probe")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := os.WriteFile(f.reservePath(), []byte{1}, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	full()
-	if err := f.probe(t.Context()); err != nil {
-		t.Errorf("with a reserve: %v", err)
-	}
-	if _, err := os.Stat(f.reservePath()); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the reserve is still there: %v", err)
-	}
-	if err := f.probe(t.Context()); err != nil {
-		t.Errorf("with room: %v", err)
-	}
-}
-
 // What a node notes for its next start is on disk before it goes on: the file
 // before its name, the name after the change of it.
 func TestSmallFilesAreOnDisk(t *testing.T) {
@@ -177,4 +138,25 @@ func TestMarkerOnAHungDisk(t *testing.T) {
 	close(hung)
 	<-calls // the marker
 	<-calls // its folder: nothing syncs any more
+}
+
+func TestPartOfTheReserveIsKeptForTheNextStart(t *testing.T) {
+	var free uint64 = 1 << 30
+	limits := Limits{Reserve: 1 << 20, Free: func(string) (uint64, error) { return free, nil }}
+	limits.SetDefaults()
+	d := newTestDir(t.TempDir(), limits)
+	d.CheckSpace()
+	free = 0
+	d.CheckSpace()
+	d.CheckSpace()
+	kept := filepath.Join(d.path, startReserveName)
+	if info, err := os.Stat(kept); err != nil || info.Size() != limits.Reserve/8 {
+		t.Errorf("on a full disk, the kept part is %v, %v; want an eighth of the reserve", info, err)
+	}
+	if _, err := Open(t.Context(), d.path, limits, d.log, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("after a start, Stat returned %v; want the kept part to be deleted", err)
+	}
 }

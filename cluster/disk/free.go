@@ -48,8 +48,13 @@ func fill(f *os.File, size int64, prepare func(block []byte)) error {
 
 // occupiesSpace reports whether a file uses as much of its volume as its size says. On ZFS, a file from fallocate or a
 // file of zeros uses none.
-func occupiesSpace(info fs.FileInfo) bool {
+func occupiesSpace(info fs.FileInfo) bool { return AllocatedBytes(info) >= info.Size() }
+
+// AllocatedBytes returns how much of its volume a file uses.
+func AllocatedBytes(info fs.FileInfo) int64 {
 	const blockBytes = 512
-	stat, ok := info.Sys().(*syscall.Stat_t)
-	return !ok || stat.Blocks*blockBytes >= info.Size()
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return stat.Blocks * blockBytes
+	}
+	return info.Size()
 }

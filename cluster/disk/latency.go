@@ -1,13 +1,6 @@
 package disk
 
-import (
-	"context"
-	"fmt"
-	"path/filepath"
-	"time"
-
-	"meridian/cluster/wait"
-)
+import "time"
 
 // recentPeriod is how long SlowestRecent remembers a call after it has returned.
 const recentPeriod = 5 * time.Second
@@ -39,21 +32,4 @@ func (w *Watchdog) SlowestRecent() time.Duration {
 		slowest = max(slowest, time.Since(call.started))
 	}
 	return slowest
-}
-
-// ProbeSync returns an error unless a page can be written and synced within limit. It uses a file of its own, so it
-// holds up no other storage call, and its failure is not fatal.
-func (d *Dir) ProbeSync(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("a sync takes more than %v", limit))
-	defer cancel()
-	select {
-	case d.probing <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	return wait.Await(ctx, func() error {
-		defer func() { <-d.probing }()
-		d.simulateFault("probe")
-		return writePage(filepath.Join(d.path, "probe"))
-	})
 }

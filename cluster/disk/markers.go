@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"meridian/cluster/wait"
 	"meridian/store/durable"
@@ -23,10 +24,10 @@ func (d *Dir) CreateMarker(name string) error {
 	return errors.Join(durable.Sync(marker), marker.Close(), durable.SyncDir(d.path))
 }
 
-// CreateMarkerWithTimeout is like CreateMarker, but gives up after the stall limit. It is for a node that is already
+// CreateMarkerWithTimeout is like CreateMarker, but gives up after some seconds. It is for a node that is already
 // failing, for which the watchdog's report would come too late.
 func (d *Dir) CreateMarkerWithTimeout(name string) error {
-	limit := d.limits.StallLimit
+	limit := min(d.limits.StallLimit, 10*time.Second)
 	cause := fmt.Errorf("%w: creating %s did not finish within %v", ErrNoWrites, name, limit)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limit, cause)
 	defer cancel()

@@ -9,14 +9,16 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"meridian/cluster/wait"
-	"meridian/store/durable"
 )
 
 const (
 	spaceCheckInterval = 5 * time.Second
 	reserveName        = "reserve"
+
+	// A released reserve leaves a small file that only a start deletes. A start creates files, and on XFS even an empty
+	// one needs free space.
+	startReserveName  = "reserve-for-start"
+	startReserveBytes = 4 << 20
 )
 
 // FreeSpace returns the free bytes at the last check, and the threshold below which writes are rejected.
@@ -113,7 +115,7 @@ func (d *Dir) ensureReserve() error {
 		return fmt.Errorf("allocating %d bytes: %w", d.limits.Reserve, err)
 	}
 	d.createdReserve.Store(true)
-	return nil
+	return d.releaseStartReserve()
 }
 
 // occupySpace makes an empty file use size bytes of its volume. If allocate does not achieve that, it writes random
@@ -132,9 +134,16 @@ func occupySpace(f *os.File, size int64, allocate func(*os.File, int64) error) e
 	return writeRandom(f, size)
 }
 
-// releaseReserve deletes the reserve file, if it exists.
+// releaseReserve frees the space of the reserve file, if that exists, apart from the part for the next start.
 func (d *Dir) releaseReserve() error {
-	err := os.Remove(d.reservePath())
+	kept := filepath.Join(d.path, startReserveName)
+	err := os.Rename(d.reservePath(), kept)
+	switch {
+	case err == nil:
+		err = os.Truncate(kept, min(d.limits.Reserve/8, startReserveBytes))
+	case IsFull(err):
+		err = os.Remove(d.reservePath())
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -144,37 +153,13 @@ func (d *Dir) releaseReserve() error {
 	return err
 }
 
-// probe checks at start-up that the disk accepts writes. If the disk is full, it releases the reserve and tries again,
-// so that a node that exited for lack of space can restart, reject writes and still count towards the quorum. The
-// reserve is released only after a first probe has returned, because only the probe has a timeout if the disk hangs.
-func (d *Dir) probe(ctx context.Context) error {
-	err := probeDisk(ctx, d.path, d.limits.StallLimit)
-	if !IsFull(err) {
-		return err
+// releaseStartReserve deletes the part for the next start, if it exists. It truncates the file first, because XFS frees
+// the space of a deleted file only later.
+func (d *Dir) releaseStartReserve() error {
+	path := filepath.Join(d.path, startReserveName)
+	err := os.Truncate(path, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	if err := d.releaseReserve(); err != nil {
-		return fmt.Errorf("%w: releasing the reserve file: %w", ErrNoWrites, err)
-	}
-	return probeDisk(ctx, d.path, d.limits.StallLimit)
-}
-
-// probeDisk writes and syncs one page within limit. A node whose disk hangs must not take part in elections, because it
-// might win.
-func probeDisk(ctx context.Context, dir string, limit time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("a write to %s has not returned for %v", dir, limit))
-	defer cancel()
-	if err := wait.Await(ctx, func() error { return writePage(filepath.Join(dir, "probe")) }); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoWrites, err)
-	}
-	return nil
-}
-
-// writePage tests that the disk accepts writes: it writes 4 KiB to a file at path, syncs the file and removes it.
-func writePage(path string) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(make([]byte, 4096))
-	return errors.Join(err, durable.Sync(f), f.Close(), os.Remove(path))
+	return errors.Join(err, os.Remove(path))
 }

@@ -3,8 +3,6 @@ package disk
 import (
 	"context"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,9 +11,6 @@ import (
 
 // watchTicks is the number of watchdog ticks in one stall limit.
 const watchTicks = 20
-
-// notCounted marks a call that waits for a simulated fault.
-const notCounted = math.MaxUint64
 
 // Watchdog tracks the storage calls in flight and reports one that exceeds the limit. It counts its own ticks instead
 // of reading a clock. No ticks occur while the whole process is paused, so a stopped process or a suspended machine is
@@ -34,7 +29,7 @@ type Watchdog struct {
 // Call is a storage call in flight.
 type Call struct {
 	name    string
-	since   uint64 // the tick at which the call began, or notCounted
+	since   uint64 // the tick at which the call began
 	started time.Time
 }
 
@@ -68,7 +63,7 @@ func (w *Watchdog) advance() (name string, over bool) {
 	w.tick++
 	for call := range w.calls {
 		// Wait for one extra tick, because the first may come right after the call began.
-		if call.since != notCounted && w.tick-call.since > watchTicks {
+		if w.tick-call.since > watchTicks {
 			return call.name, true
 		}
 	}
@@ -77,16 +72,11 @@ func (w *Watchdog) advance() (name string, over bool) {
 
 // Enter registers the start of a storage call. The caller must pass the result to Leave.
 func (w *Watchdog) Enter(name string) *Call {
-	call := &Call{name: name, since: notCounted, started: time.Now()}
 	w.mu.Lock()
-	defer w.mu.Unlock()
+	call := &Call{name: name, since: w.tick, started: time.Now()}
 	w.calls[call] = struct{}{}
-	if w.hang.Load() != nil {
-		w.mu.Unlock()
-		w.simulateFault(name)
-		w.mu.Lock()
-	}
-	call.since = w.tick
+	w.mu.Unlock()
+	w.simulateFault(name)
 	return call
 }
 
@@ -98,20 +88,21 @@ func (w *Watchdog) Leave(call *Call) {
 	w.recordDuration(call)
 }
 
-// hang blocks the calls whose names start with one of the prefixes, for delay or until released is closed.
+// hang blocks calls for a time that depends on the prefix of their name, or until released is closed.
 type hang struct {
-	prefixes []string
-	delay    time.Duration
+	delays   map[string]time.Duration
 	released chan struct{}
 }
 
 // Hang simulates a stalled disk for tests: every call whose name starts with prefix blocks until release is called.
-// The watchdog does not report these calls. They wait on a channel, so that a simulated clock keeps running.
-func (w *Watchdog) Hang(prefix string) (release func()) { return w.Delay(1000*time.Hour, prefix) }
+// The watchdog reports these calls like any others. They wait on a channel, so that a simulated clock keeps running.
+func (w *Watchdog) Hang(prefix string) (release func()) {
+	return w.Delay(map[string]time.Duration{prefix: 1000 * time.Hour})
+}
 
-// Delay is like Hang, but takes several prefixes, and each call continues after delay.
-func (w *Watchdog) Delay(delay time.Duration, prefixes ...string) (release func()) {
-	h := &hang{prefixes: prefixes, delay: delay, released: make(chan struct{})}
+// Delay is like Hang, but takes several prefixes, and each call continues after the delay of its prefix.
+func (w *Watchdog) Delay(delays map[string]time.Duration) (release func()) {
+	h := &hang{delays: delays, released: make(chan struct{})}
 	w.hang.Store(h)
 	return sync.OnceFunc(func() {
 		w.hang.CompareAndSwap(h, nil)
@@ -121,11 +112,16 @@ func (w *Watchdog) Delay(delay time.Duration, prefixes ...string) (release func(
 
 // simulateFault blocks a call as Hang or Delay has requested.
 func (w *Watchdog) simulateFault(name string) {
-	matches := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-	if h := w.hang.Load(); h != nil && slices.ContainsFunc(h.prefixes, matches) {
-		select {
-		case <-h.released:
-		case <-time.After(h.delay):
+	h := w.hang.Load()
+	if h == nil {
+		return
+	}
+	for prefix, delay := range h.delays {
+		if strings.HasPrefix(name, prefix) {
+			select {
+			case <-h.released:
+			case <-time.After(delay):
+			}
 		}
 	}
 }

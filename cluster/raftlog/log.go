@@ -233,7 +233,14 @@ func (l *Log) Get(key []byte) (value []byte, err error) {
 	return value, err
 }
 
+// SetUint64 stores a number, unless it is the term and has not changed. Raft stores its term again when a candidate
+// hears from the winner, and on a slow disk, the delayed response would cost that winner its quorum.
 func (l *Log) SetUint64(key []byte, value uint64) error {
+	if string(key) == keyTerm {
+		if stored, err := l.GetUint64(key); err == nil && stored == value {
+			return nil
+		}
+	}
 	return l.callStorage("raft log: set", func() error { return l.backend.SetUint64(key, value) })
 }
 

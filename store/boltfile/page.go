@@ -30,12 +30,14 @@ const (
 	bucketFlag   = 0x01
 	longFreelist = 0xFFFF
 
-	metaPages      = 2
-	metaFreelistAt = 32 // offsets in a meta page's content
-	metaTxIDAt     = 48
-	metaChecksumAt = 56
-	metaBytes      = 64
-	noFreelist     = ^uint64(0)
+	metaPages       = 2
+	metaPageSizeAt  = 8 // offsets in a meta page's content
+	metaFreelistAt  = 32
+	metaPageCountAt = 40
+	metaTxIDAt      = 48
+	metaChecksumAt  = 56
+	metaBytes       = 64
+	noFreelist      = ^uint64(0)
 )
 
 func u16(b []byte) uint64 { return uint64(binary.NativeEndian.Uint16(b)) }

@@ -106,6 +106,8 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return wire.Unavailable("it is sealed", 5*time.Second).With(
 			protocol.ErrorDetails{Reason: protocol.ReasonSealed},
 		)
+	case errors.As(err, &full) && errors.Is(err, nodeerr.ErrNoSpaceToRevoke):
+		return errNoSpaceToRevoke("node " + full.Node)
 	case errors.As(err, &full) && full.Leader == "":
 		return wire.Unavailable(
 			"the disk of node "+full.Node+" is nearly full, so this node rejects writes", 5*time.Second,
@@ -131,6 +133,15 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return wire.Unavailable("it is shutting down", time.Second)
 	}
 	return wire.Internal(c.RequestID)
+}
+
+// errNoSpaceToRevoke is the response to a write once a full disk accepts none at all.
+func errNoSpaceToRevoke(node string) *wire.Error {
+	return wire.Unavailable(
+		"the disk of "+node+" is full, and the space for revocations is used up, so this change was not made; "+
+			"free up space there",
+		5*time.Second,
+	)
 }
 
 // ErrAuditUnavailable is the response while the audit log cannot be written.

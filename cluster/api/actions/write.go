@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/disk"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
@@ -74,7 +75,10 @@ func (c *Call) ProposeWithoutNonce(
 			return err
 		}
 		c.recordGrant(command)
-		if c.Config().Audit.BeginCommand(c.Record, command) != nil { // the recorder has logged the cause
+		switch err := c.Config().Audit.BeginCommand(c.Record, command); {
+		case disk.IsFull(err):
+			return errNoSpaceToRevoke("this node")
+		case err != nil: // the recorder has logged the cause
 			return ErrAuditUnavailable()
 		}
 		result, err = c.Config().Backend.Propose(ctx, command)

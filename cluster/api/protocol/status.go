@@ -80,6 +80,8 @@ type NodeStatus struct {
 	Leading  *LeaderStatus   `json:"leading,omitempty"`  // set only on the leader
 	// CannotLead is the problem of its disk or network for which the node has stepped down, while that lasts.
 	CannotLead string `json:"cannot_lead,omitempty"`
+	// Snapshot is set from when the node begins to receive a snapshot until it follows the leader's log again.
+	Snapshot *SnapshotStatus `json:"snapshot,omitempty"`
 
 	Healthy  bool          `json:"healthy"`
 	Fault    string        `json:"fault,omitempty"` // why the node is not healthy
@@ -113,6 +115,13 @@ type NodeStatus struct {
 	BuildAge time.Duration `json:"build_age_ns,omitempty"`
 }
 
+// SnapshotStatus describes a snapshot that a node receives from its leader.
+type SnapshotStatus struct {
+	Bytes int64 `json:"bytes"`
+	// Installed counts the snapshots that the node has installed just before this one, without catching up.
+	Installed int `json:"installed"`
+}
+
 // LeaderStatus says whether the region accepts writes, which only the leader knows.
 type LeaderStatus struct {
 	// Commits is true if the leader is ready, a quorum has confirmed it within the last lease duration, and it is not
@@ -122,6 +131,8 @@ type LeaderStatus struct {
 	// the last one waited if that was longer and ended seconds ago. It is 0 in an idle region. It is nil if the leader,
 	// or the node that relays its status, runs a release before 0.4.0.
 	CommitDelay *time.Duration `json:"commit_delay_ns,omitempty"`
+	// SyncTime is that of the leader's DiskStatus.
+	SyncTime time.Duration `json:"sync_ns,omitempty"`
 	// NoRoom names the node whose lack of free disk space causes writes to be rejected.
 	NoRoom string `json:"no_room,omitempty"`
 	// OverdueKeys counts up to MaxOverdueKeys keys whose rotation, expiry or deletion has been due for OverdueAfter.
@@ -134,12 +145,18 @@ const (
 	MaxOverdueKeys = 100_000
 )
 
-// MaxCommitDelay is the longest CommitDelay of a region that accepts writes. MeridianWritesStalled uses the same limit.
+// MaxCommitDelay is the longest CommitDelay of a healthy region. MeridianWritesStalled uses the same limit.
 const MaxCommitDelay = 3 * time.Second
 
-// IsStalled reports whether a proposal is known to have waited for longer than MaxCommitDelay.
+// maxSteadySyncTime is the longest sync with which writes, although slow, still end before their timeout.
+const maxSteadySyncTime = 650 * time.Millisecond
+
+// IsSlow reports whether a proposal is known to have waited for longer than MaxCommitDelay.
+func (s *LeaderStatus) IsSlow() bool { return s.CommitDelay != nil && *s.CommitDelay > MaxCommitDelay }
+
+// IsStalled is like IsSlow, but does not count the four syncs of a write on a leader whose disk is fast enough.
 func (s *LeaderStatus) IsStalled() bool {
-	return s.CommitDelay != nil && *s.CommitDelay > MaxCommitDelay
+	return s.IsSlow() && (s.SyncTime > maxSteadySyncTime || *s.CommitDelay > MaxCommitDelay+4*s.SyncTime)
 }
 
 // DiskStatus describes the volume that holds the data directory.
@@ -148,6 +165,12 @@ type DiskStatus struct {
 	Free     uint64 `json:"free_bytes"`
 	LowWater uint64 `json:"low_water_bytes"`
 	Low      bool   `json:"low"` // free space is so low that writes are rejected
+	// Full means that the space for revocations is used up too.
+	Full bool `json:"full,omitempty"`
+	// Problem says why the disk can store neither a vote nor an entry now: it is stalled, or returns errors.
+	Problem string `json:"problem,omitempty"`
+	// SyncTime is how long the node's routine syncs of one page take.
+	SyncTime time.Duration `json:"sync_ns,omitempty"`
 	// WriteTime is the duration of the last append to the Raft log, or of the current one if that is longer.
 	WriteTime time.Duration `json:"write_ns,omitempty"`
 }
@@ -156,4 +179,4 @@ type DiskStatus struct {
 const slowWriteTime = 50 * time.Millisecond
 
 // IsSlow reports whether the disk is slow enough to explain a lag.
-func (s DiskStatus) IsSlow() bool { return s.WriteTime > slowWriteTime }
+func (s DiskStatus) IsSlow() bool { return max(s.WriteTime, s.SyncTime) > slowWriteTime }

@@ -451,7 +451,9 @@ type RenewRequest struct {
 	EchoSent int64 `protobuf:"varint,6,opt,name=echo_sent,json=echoSent,proto3" json:"echo_sent,omitempty"`
 	Age      int64 `protobuf:"varint,7,opt,name=age,proto3" json:"age,omitempty"`
 	// The sender's disk is nearly full.
-	DiskLow       bool `protobuf:"varint,8,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
+	DiskLow bool `protobuf:"varint,8,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
+	// The sender has no space even for a revocation.
+	DiskFull      bool `protobuf:"varint,9,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -538,6 +540,13 @@ func (x *RenewRequest) GetAge() int64 {
 func (x *RenewRequest) GetDiskLow() bool {
 	if x != nil {
 		return x.DiskLow
+	}
+	return false
+}
+
+func (x *RenewRequest) GetDiskFull() bool {
+	if x != nil {
+		return x.DiskFull
 	}
 	return false
 }
@@ -1742,8 +1751,10 @@ func (*HandOverResponse) Descriptor() ([]byte, []int) {
 }
 
 type ProbeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Padding       []byte                 `protobuf:"bytes,1,opt,name=padding,proto3" json:"padding,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Padding []byte                 `protobuf:"bytes,1,opt,name=padding,proto3" json:"padding,omitempty"`
+	// As in CanLeadRequest.
+	SyncLimit     int64 `protobuf:"varint,2,opt,name=sync_limit,json=syncLimit,proto3" json:"sync_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1783,6 +1794,13 @@ func (x *ProbeRequest) GetPadding() []byte {
 		return x.Padding
 	}
 	return nil
+}
+
+func (x *ProbeRequest) GetSyncLimit() int64 {
+	if x != nil {
+		return x.SyncLimit
+	}
+	return 0
 }
 
 type ProbeResponse struct {
@@ -1839,8 +1857,10 @@ func (x *ProbeResponse) GetDiskProblem() string {
 }
 
 type CanLeadRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CommitIndex   uint64                 `protobuf:"varint,1,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	CommitIndex uint64                 `protobuf:"varint,1,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	// The longest acceptable sync in nanoseconds, if that is above the usual limit.
+	SyncLimit     int64 `protobuf:"varint,2,opt,name=sync_limit,json=syncLimit,proto3" json:"sync_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1878,6 +1898,13 @@ func (*CanLeadRequest) Descriptor() ([]byte, []int) {
 func (x *CanLeadRequest) GetCommitIndex() uint64 {
 	if x != nil {
 		return x.CommitIndex
+	}
+	return 0
+}
+
+func (x *CanLeadRequest) GetSyncLimit() int64 {
+	if x != nil {
+		return x.SyncLimit
 	}
 	return 0
 }
@@ -2205,7 +2232,7 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12 \n" +
 	"\fwall_unix_ms\x18\x02 \x01(\x03R\n" +
 	"wallUnixMs\x12&\n" +
-	"\x0fhorizon_unix_ms\x18\x04 \x01(\x03R\rhorizonUnixMsJ\x04\b\x03\x10\x04\"\xcb\x01\n" +
+	"\x0fhorizon_unix_ms\x18\x04 \x01(\x03R\rhorizonUnixMsJ\x04\b\x03\x10\x04\"\xe8\x01\n" +
 	"\fRenewRequest\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x04R\x05start\x12\x10\n" +
@@ -2214,7 +2241,8 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"\techo_term\x18\x05 \x01(\x04R\bechoTerm\x12\x1b\n" +
 	"\techo_sent\x18\x06 \x01(\x03R\bechoSent\x12\x10\n" +
 	"\x03age\x18\a \x01(\x03R\x03age\x12\x19\n" +
-	"\bdisk_low\x18\b \x01(\bR\adiskLow\"\xac\x01\n" +
+	"\bdisk_low\x18\b \x01(\bR\adiskLow\x12\x1b\n" +
+	"\tdisk_full\x18\t \x01(\bR\bdiskFull\"\xac\x01\n" +
 	"\rRenewResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +
@@ -2304,14 +2332,18 @@ const file_cluster_internal_clusterpb_internode_proto_rawDesc = "" +
 	"statusJson\"!\n" +
 	"\x0fHandOverRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"\x12\n" +
-	"\x10HandOverResponse\"(\n" +
+	"\x10HandOverResponse\"G\n" +
 	"\fProbeRequest\x12\x18\n" +
-	"\apadding\x18\x01 \x01(\fR\apadding\"L\n" +
+	"\apadding\x18\x01 \x01(\fR\apadding\x12\x1d\n" +
+	"\n" +
+	"sync_limit\x18\x02 \x01(\x03R\tsyncLimit\"L\n" +
 	"\rProbeResponse\x12\x18\n" +
 	"\apadding\x18\x01 \x01(\fR\apadding\x12!\n" +
-	"\fdisk_problem\x18\x02 \x01(\tR\vdiskProblem\"3\n" +
+	"\fdisk_problem\x18\x02 \x01(\tR\vdiskProblem\"R\n" +
 	"\x0eCanLeadRequest\x12!\n" +
-	"\fcommit_index\x18\x01 \x01(\x04R\vcommitIndex\"+\n" +
+	"\fcommit_index\x18\x01 \x01(\x04R\vcommitIndex\x12\x1d\n" +
+	"\n" +
+	"sync_limit\x18\x02 \x01(\x03R\tsyncLimit\"+\n" +
 	"\x0fCanLeadResponse\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\"C\n" +
 	"\x0eCertifyRequest\x12\x1b\n" +

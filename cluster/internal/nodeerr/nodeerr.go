@@ -78,3 +78,6 @@ func Message(err error) string {
 	}
 	return err.Error()
 }
+
+// ErrNoSpaceToRevoke accompanies a full disk if the rejected command is one that a nearly full disk would accept.
+var ErrNoSpaceToRevoke = errors.New("the space that is kept for revocations is used up")

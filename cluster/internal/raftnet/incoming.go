@@ -26,6 +26,9 @@ var ErrForked = errors.New("cluster: this node has writes that its region lost a
 // Consumer returns the channel from which Raft receives the RPCs that Run lets through.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
 
+// IncomingSnapshot returns the value of protocol.NodeStatus.Snapshot for a follower.
+func (t *Transport) IncomingSnapshot() *protocol.SnapshotStatus { return t.snapshot.Load() }
+
 // Run filters incoming RPCs and passes them to Raft, one at a time, until ctx is cancelled. It returns nil, ErrForked
 // or ErrLogReplaced.
 func (t *Transport) Run(ctx context.Context) error {
@@ -44,6 +47,10 @@ func (t *Transport) Run(ctx context.Context) error {
 					continue
 				}
 				resp, err := t.handleAppendEntries(ctx, *m)
+				if err == nil && resp.Success && m.PrevLogEntry+uint64(len(m.Entries)) >= m.LeaderCommitIndex {
+					t.snapshot.Store(nil)
+					t.installed = 0
+				}
 				rpc.Respond(resp, err)
 				if errors.Is(err, ErrForked) {
 					return err
@@ -82,6 +89,8 @@ func (t *Transport) handleTimeoutNow(ctx context.Context, m *raft.TimeoutNowRequ
 	if err := t.cfg.CheckTakeover(raft.ServerID(m.ID)); err != nil {
 		return nil, err
 	}
+	_, term := t.cfg.Applied()
+	t.cfg.Elections.Granted(Vote{Term: term + 1})
 	defer t.blockFastPath()()
 	return t.callRaft(ctx, m, nil)
 }
@@ -98,14 +107,26 @@ func (t *Transport) handleVote(
 	if !t.cfg.Electable(lastTerm, lastIndex) {
 		return nil, errOldLog
 	}
+	candidate := raft.ServerID(from.ID)
 	voters, _ := t.cfg.Voters()
 	if len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.IsMember(string(from.ID)) {
 		from.ID = []byte(voters[0])
 	}
 	if vote, ok := request.(*raft.RequestVoteRequest); ok {
-		return t.callRaftInTerm(ctx, vote.Term, vote)
+		resp, err := t.callRaftInTerm(ctx, vote.Term, vote)
+		if r, ok := resp.(*raft.RequestVoteResponse); ok && r.Granted {
+			t.cfg.Elections.Granted(Vote{Candidate: candidate, Term: r.Term})
+		}
+		return resp, err
 	}
-	return t.callRaft(ctx, request, nil) // A pre-vote changes nothing.
+	if !t.cfg.Elections.MaySupport(candidate) {
+		return nil, errElecting
+	}
+	resp, err := t.callRaft(ctx, request, nil) // A pre-vote does not change the term.
+	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && r.Granted {
+		t.cfg.Elections.Granted(Vote{Candidate: candidate, Term: r.Term, IsPreVote: true})
+	}
+	return resp, err
 }
 
 // handleAppendEntries passes an AppendEntries request to Raft, and returns ErrForked if it contradicts an applied
@@ -181,9 +202,15 @@ func (t *Transport) handleInstallSnapshot(ctx context.Context, rpc raft.RPC, m *
 		}()
 		return nil
 	}
+	t.snapshot.Store(&protocol.SnapshotStatus{Bytes: m.Size, Installed: t.installed})
 	resp, err := t.callRaft(ctx, m, rpc.Reader)
 	rpc.Respond(resp, err)
-	if err == nil && resp.(*raft.InstallSnapshotResponse).Success && probe.LastLog >= m.LastLogIndex {
+	if err != nil || !resp.(*raft.InstallSnapshotResponse).Success {
+		t.snapshot.Store(nil)
+		return nil
+	}
+	t.installed++
+	if probe.LastLog >= m.LastLogIndex {
 		return ErrLogReplaced
 	}
 	return nil

@@ -114,6 +114,16 @@ func (t *Transport) retry(term uint64, send func() error) error {
 // yet. A pre-vote precedes every election except one started by a leadership transfer.
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) (err error) {
+	t.cfg.Elections.RepeatPreVote(args.Term, func() bool {
+		err = t.requestPreVoteOnce(id, target, args, resp)
+		return err == nil && (resp.Granted || resp.Term > args.Term)
+	})
+	return err
+}
+
+func (t *Transport) requestPreVoteOnce(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
@@ -135,7 +145,15 @@ func (t *Transport) RequestVote(
 		return errOldLog
 	}
 	t.expireIdleStreams(target)
-	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	started := time.Now()
+	err := t.retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	if isBroken(err) { // The voter may still be storing its vote, and will then repeat it.
+		err = t.unpooled.RequestVote(id, target, args, resp)
+	}
+	if err == nil {
+		t.cfg.Elections.VoterResponded(time.Since(started))
+	}
+	return err
 }
 
 // expireIdleStreams keeps an election off the streams of earlier elections. Followers do not talk to each other, so

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -31,6 +32,8 @@ type Config struct {
 	Electable func(term, index uint64) bool
 	// MayCampaign reports whether the node may start an election now.
 	MayCampaign func() bool
+	// Elections adapts the node's campaigns to slow disks.
+	Elections Elections
 	// CheckTakeover returns an error if the node declines a leadership transfer from a peer.
 	CheckTakeover func(from raft.ServerID) error
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
@@ -45,6 +48,25 @@ type Config struct {
 	Accepted func(peer raft.Server, request *raft.AppendEntriesRequest)
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
+}
+
+// Elections learns of the votes that a Transport passes, and decides when it repeats a pre-vote.
+type Elections interface {
+	// Granted is called when this node has granted a vote or a pre-vote.
+	Granted(Vote)
+	// MaySupport reports whether this node may grant a pre-vote to a candidate now.
+	MaySupport(candidate raft.ServerID) bool
+	// VoterResponded is called with the time that a voter took to respond to a vote request.
+	VoterResponded(took time.Duration)
+	// RepeatPreVote calls request, and may call it again while it returns false.
+	RepeatPreVote(term uint64, request func() (isFinal bool))
+}
+
+// Vote identifies a vote or a pre-vote.
+type Vote struct {
+	Candidate raft.ServerID // empty for this node itself
+	Term      uint64
+	IsPreVote bool
 }
 
 // StreamLayer opens and accepts the streams of a Transport.
@@ -67,6 +89,9 @@ type Transport struct {
 	incoming       chan raft.RPC
 	slowHeartbeats chan raft.RPC // those that Run must pass to Raft's main loop
 	fastPath       chan struct{} // a semaphore; see blockFastPath
+
+	snapshot  atomic.Pointer[protocol.SnapshotStatus]
+	installed int // snapshots since the node last followed the log; used only by Run
 }
 
 var (
@@ -136,6 +161,8 @@ func (d *dialOnly) Close() error {
 var (
 	// errOldLog rejects a vote request for a log that is not Config.Electable.
 	errOldLog = errors.New("another node has a newer log and must become the leader")
+	// errElecting rejects a pre-vote request while Elections.MaySupport is false.
+	errElecting = errors.New("an election is in progress")
 	// errAbstaining withholds a pre-vote request while Config.MayCampaign is false.
-	errAbstaining = errors.New("this node has stepped down, and lets the other voters campaign first")
+	errAbstaining = errors.New("this node lets the other voters campaign first")
 )

@@ -49,6 +49,14 @@ func (c breakable) Write(p []byte) (int, error) {
 	return n, nil
 }
 
+// fastElections behaves like a node with a healthy disk.
+type fastElections struct{}
+
+func (fastElections) MaySupport(raft.ServerID) bool               { return true }
+func (fastElections) Granted(Vote)                                {}
+func (fastElections) VoterResponded(time.Duration)                {}
+func (fastElections) RepeatPreVote(_ uint64, request func() bool) { request() }
+
 // newLoopback returns a Transport that receives its own requests.
 func newLoopback(t *testing.T, cfg Config) (*Transport, pipes) {
 	p := pipes{make(chan net.Conn), make(chan net.Conn, maxIdleStreams+1)}
@@ -60,6 +68,7 @@ func newLoopback(t *testing.T, cfg Config) (*Transport, pipes) {
 	cfg.Voters = func() ([]raft.ServerID, uint64) { return nil, 0 }
 	cfg.Applied = func() (protocol.LogPosition, uint64) { return protocol.LogPosition{}, 0 }
 	cfg.Validate = func(context.Context, []*raft.Log) error { return nil }
+	cfg.Elections = fastElections{}
 	tr := New(cfg)
 	t.Cleanup(func() {
 		tr.CloseStreams()

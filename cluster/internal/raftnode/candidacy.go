@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/internal/raftnet"
 )
 
 // abstainHeartbeats is how long a node that has stepped down leaves an election to the others, in heartbeat timeouts.
@@ -17,6 +19,8 @@ type candidacy struct {
 	mu           sync.Mutex
 	delayedUntil time.Time // see CheckQuorum
 	problem      string    // see SetCannotLead
+	lastGranted  raftnet.Vote
+	yieldUntil   time.Time // see Granted
 }
 
 // MayCampaign reports whether this node may start an election now.
@@ -24,7 +28,10 @@ func (r *Replica) MayCampaign() bool {
 	c := &r.candidacy
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	abstains := c.problem != "" || time.Now().Before(c.delayedUntil)
+	if time.Now().Before(c.yieldUntil) {
+		return false
+	}
+	abstains := c.problem != "" || r.cfg.DiskProblem() != nil || time.Now().Before(c.delayedUntil)
 	return !abstains || time.Since(r.LastContact()) >= abstainHeartbeats*r.cfg.Heartbeat
 }
 
@@ -62,5 +69,5 @@ func (r *Replica) CheckTakeover(from raft.ServerID) error {
 	if problem := r.CannotLead(); problem != "" {
 		return fmt.Errorf("it cannot lead: %s", problem)
 	}
-	return nil
+	return r.cfg.DiskProblem()
 }

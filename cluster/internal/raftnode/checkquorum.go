@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/wait"
@@ -33,10 +34,11 @@ type CheckQuorum struct {
 // CheckQuorumConfig holds the settings and dependencies of a CheckQuorum.
 type CheckQuorumConfig struct {
 	Raft         *Replica
-	Heartbeat    time.Duration // Raft's normal heartbeat and election timeout
-	LeaseRenewal time.Duration // interval at which followers renew their leases
-	HasLease     func() bool   // true while a majority reaches this leader
-	Address      func() string // the address at which the other nodes dial this one
+	Heartbeat    time.Duration                 // Raft's normal heartbeat and election timeout
+	LeaseRenewal time.Duration                 // interval at which followers renew their leases
+	HasLease     func() bool                   // true while a majority reaches this leader
+	Address      func() string                 // the address at which the other nodes dial this one
+	SinceRenewal func(id string) time.Duration // since a voter last reached this node
 	StepDowns    prometheus.Counter
 	Logger       *slog.Logger
 }
@@ -47,14 +49,12 @@ func NewCheckQuorum(cfg CheckQuorumConfig) *CheckQuorum {
 }
 
 // Watch checks once per heartbeat timeout that a majority reaches this leader, until ctx, the term's context, is done.
-// After too many failed checks it transfers leadership. It tries the other voters in rotation, because some may be
-// unreachable too.
+// After too many failed checks it transfers leadership.
 func (q *CheckQuorum) Watch(ctx context.Context) {
 	// Followers get time for at least three renewals. Otherwise leadership would never settle if renewals are rare.
 	limit := max(maxChecksWithoutQuorum, int(3*q.cfg.LeaseRenewal/q.cfg.Heartbeat))
 	// The loop counts checks instead of reading a clock. A host that was suspended has had no contact for a long time,
 	// which says nothing about the network.
-	next := 0
 	failedChecks := 0
 	for wait.Sleep(ctx, q.cfg.Heartbeat, nil) == nil {
 		others := q.cfg.Raft.OtherVoters()
@@ -68,14 +68,26 @@ func (q *CheckQuorum) Watch(ctx context.Context) {
 			continue
 		}
 		failedChecks = 0
-		to := others[next%len(others)]
-		next++
 		why := "no quorum can reach this leader, so no leases are granted: check that the other nodes can connect to its address"
-		if q.cfg.Raft.StepDown(ctx, to, why, "address", q.cfg.Address()) {
+		if q.cfg.Raft.StepDown(ctx, q.successors(), why, "address", q.cfg.Address()) {
 			q.cfg.StepDowns.Inc()
 			q.delayCampaigns()
 		}
 	}
+}
+
+// successors returns the other voters in the order in which to try them. Those that still reach this node come last:
+// they are probably behind the same firewall, where the majority cannot reach them either.
+func (q *CheckQuorum) successors() []raft.Server {
+	var outside, inside []raft.Server
+	for _, voter := range q.cfg.Raft.Successors() {
+		if q.cfg.SinceRenewal(string(voter.ID)) > max(3*q.cfg.LeaseRenewal, q.cfg.Heartbeat) {
+			outside = append(outside, voter)
+		} else {
+			inside = append(inside, voter)
+		}
+	}
+	return append(outside, inside...)
 }
 
 // delayCampaigns makes the node campaign late for a period that doubles with each consecutive step-down.

@@ -1,7 +1,7 @@
 // Package raftnode extends hashicorp/raft with the operations that the parts of a node share.
 //
 // [Replica] wraps the Raft instance: it tracks the leader and its proposals, reads the latest configuration, transfers
-// leadership and delays campaigns.
+// leadership, delays campaigns, and adapts elections to slow disks.
 // Every operation that yields a Raft future goes through [InFlight], so that shutdown leaves no caller waiting forever.
 // [Announcer] speeds up commit notifications, and [CheckQuorum] deposes a leader that its followers cannot reach.
 package raftnode
@@ -33,14 +33,17 @@ type Replica struct {
 	proposals   proposals
 	replication replication
 	candidacy   candidacy
+	timeouts    timeouts
 }
 
 // Config holds the settings and dependencies of a Replica.
 type Config struct {
 	NodeID      string
-	Hold        time.Duration // timeout for enqueuing a barrier
-	Heartbeat   time.Duration // the configured heartbeat and election timeout
-	LeaderLease time.Duration // how long a leader carries on without a response from a quorum
+	Hold        time.Duration        // timeout for enqueuing a barrier
+	Heartbeat   time.Duration        // the configured heartbeat and election timeout
+	LeaderLease time.Duration        // how long a leader carries on without a response from a quorum
+	DiskProblem func() error         // why the node cannot store a vote now
+	SyncTime    func() time.Duration // how long a sync takes on the node's disk
 	Life        *lifecycle.State
 	Logger      *slog.Logger
 }
@@ -158,24 +161,6 @@ func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool
 // enough because Raft stores a higher term before it acts in it.
 func (r *Replica) Leads(t uint64) bool {
 	return r.CurrentTerm() == t && r.State() == raft.Leader && r.CurrentTerm() == t
-}
-
-// SetLeading must be called as soon as this node has won or lost leadership. A failure is only logged.
-//
-// A leader sends a heartbeat every one to two tenths of its own heartbeat timeout, and these messages are most of the
-// work of an idle region. Raft has no other setting for the interval, so a node lengthens the timeout while it leads.
-// Followers keep the configured timeout, and suspect a failed leader as soon as before.
-func (r *Replica) SetLeading(leading bool) {
-	c := r.ReloadableConfig()
-	c.HeartbeatTimeout = r.cfg.Heartbeat
-	if leading {
-		// Heartbeats are at most two fifths of the leader lease apart, and the lease is at most a follower's timeout.
-		c.HeartbeatTimeout = max(r.cfg.Heartbeat, 2*r.cfg.LeaderLease)
-	}
-	c.ElectionTimeout = c.HeartbeatTimeout
-	if err := r.ReloadConfig(c); err != nil {
-		r.cfg.Logger.Error("failed to change Raft's timeouts", "error", err)
-	}
 }
 
 // header returns the header of a Raft request from this node.

@@ -23,6 +23,9 @@ const (
 	transferPoll = time.Millisecond
 	// drainHeartbeats limits the wait for earlier proposals, in heartbeat timeouts.
 	drainHeartbeats = 4
+	// voteHeartbeats limits the wait for the target's election, which may begin with writes to a slow disk. A transfer
+	// to another voter during that time would split the vote.
+	voteHeartbeats = 8
 	// shutdownTransferTimeout limits all attempts to transfer leadership at shutdown.
 	shutdownTransferTimeout = 2 * time.Second
 )
@@ -93,17 +96,18 @@ func (r *Replica) TransferTo(ctx context.Context, to string) error {
 		return err
 	}
 	defer resume()
-	if err := r.await(ctx, term, drainHeartbeats*r.cfg.Heartbeat, r.proposals.isEmpty); err != nil {
+	slowDisks := r.slowElectionTime() / 2
+	if err := r.await(ctx, term, drainHeartbeats*r.cfg.Heartbeat+slowDisks, r.proposals.isEmpty); err != nil {
 		return fmt.Errorf("earlier writes have not committed: %w", err)
 	}
 	caughtUp := func() bool { return r.Progress(voters[i].ID).Index >= r.LastIndex() }
-	if err := r.await(ctx, term, r.cfg.Heartbeat, caughtUp); err != nil {
+	if err := r.await(ctx, term, r.cfg.Heartbeat+slowDisks, caughtUp); err != nil {
 		return fmt.Errorf("%s has not received the whole log: %w", to, err)
 	}
 	if err := r.StartElectionAt(ctx, term, voters[i]); err != nil {
 		return err
 	}
-	if err := r.await(ctx, term, r.cfg.Heartbeat, func() bool { return false }); err != nil {
+	if err := r.await(ctx, term, voteHeartbeats*r.cfg.Heartbeat, func() bool { return false }); err != nil {
 		return fmt.Errorf("%s has not requested this node's vote: %w", to, err)
 	}
 	return nil
@@ -154,13 +158,17 @@ func (r *Replica) TransferOnShutdown(ctx context.Context) {
 	}
 }
 
-// StepDown transfers leadership to another voter and reports whether the term has ended, by the transfer or otherwise.
-// It returns false if the node is closing. ctx is the term's context. why and more are logged.
-func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
-	r.cfg.Logger.Warn("transferring leadership", append([]any{"why", why, "to", string(to.ID)}, more...)...)
-	if err := r.TransferTo(ctx, string(to.ID)); err != nil && ctx.Err() == nil {
+// StepDown transfers leadership to the first of the successors that accepts it, and reports whether the term has ended,
+// by a transfer or otherwise. It returns false if the node is closing. ctx is the term's context. why and more are
+// logged.
+func (r *Replica) StepDown(ctx context.Context, successors []raft.Server, why string, more ...any) bool {
+	for _, to := range successors {
+		r.cfg.Logger.Warn("transferring leadership", append([]any{"why", why, "to", string(to.ID)}, more...)...)
+		err := r.TransferTo(ctx, string(to.ID))
+		if err == nil || ctx.Err() != nil {
+			return r.cfg.Life.Ctx.Err() == nil // the term has ended, by the transfer or by a shutdown
+		}
 		r.cfg.Logger.Warn("failed to transfer leadership", "error", err)
-		return false
 	}
-	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by the transfer or by a shutdown
+	return false
 }

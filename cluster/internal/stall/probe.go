@@ -23,12 +23,23 @@ import (
 // padding makes a probe and its response larger than a jumbo frame.
 var padding = make([]byte, transport.ProbeSize)
 
+const (
+	// slowSyncLimit is the longest sync with which a majority replaces a leader whose disk hangs.
+	slowSyncLimit = 750 * time.Millisecond
+	// olderStallLimit is the time by which a voter before version 0.4.0 has exited if its disk hangs. Such a voter has
+	// no checks, but if it still responds after that time, it does not share the leader's stall.
+	olderStallLimit = 16 * time.Second
+	// ignoreDisks is the limit for syncs of a probe that checks only the network.
+	ignoreDisks time.Duration = 0
+)
+
 // errPath marks the failure of a check of the network.
 var errPath = errors.New("large messages do not pass between it and a majority of the voters")
 
 // Prober checks this node's disk and its network path to the other voters, and serves their checks. Its errors describe
 // the checked node as "it".
 type Prober struct {
+	NodeID    string
 	Timing    settings.Timing
 	Raft      *raftnode.Replica
 	Disk      *disk.Dir
@@ -54,8 +65,7 @@ func (p *Prober) CheckRecovered(ctx context.Context) error {
 
 // CheckPath returns an error unless large messages pass in both directions between this node and a majority.
 func (p *Prober) CheckPath(ctx context.Context) error {
-	ignoreDisk := func(*clusterpb.ProbeResponse) error { return nil }
-	if p.probeMajority(ctx, "", ignoreDisk) != nil {
+	if p.probeMajority(ctx, "", ignoreDisks) != nil {
 		return errPath
 	}
 	return nil
@@ -63,50 +73,65 @@ func (p *Prober) CheckPath(ctx context.Context) error {
 
 // AskToLead returns an error unless another voter confirms that it can lead without this node.
 func (p *Prober) AskToLead(ctx context.Context, id raft.ServerID) error {
-	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease)
+	limit := p.successorSyncLimit()
+	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease+2*limit)
 	defer cancel()
-	return p.call(id, func(peer clusterpb.InternodeClient) error {
-		response, err := peer.CanLead(ctx, &clusterpb.CanLeadRequest{CommitIndex: p.Raft.CommitIndex()})
+	err := p.call(id, func(peer clusterpb.InternodeClient) error {
+		request := &clusterpb.CanLeadRequest{CommitIndex: p.Raft.CommitIndex(), SyncLimit: int64(limit)}
+		response, err := peer.CanLead(ctx, request)
 		return cmp.Or(err, problemError(response.GetProblem()))
 	})
+	if status.Code(err) == codes.Unimplemented && p.Disk.SlowestRecent() > olderStallLimit {
+		return p.probeMajority(ctx, raft.ServerID(p.NodeID), limit)
+	}
+	return err
 }
 
 // ServeCanLead serves AskToLead of the given leader.
 func (p *Prober) ServeCanLead(
 	ctx context.Context, leader string, request *clusterpb.CanLeadRequest,
 ) *clusterpb.CanLeadResponse {
-	return &clusterpb.CanLeadResponse{Problem: nodeerr.Message(p.checkSuccessor(ctx, leader, request.CommitIndex))}
+	return &clusterpb.CanLeadResponse{Problem: nodeerr.Message(p.checkSuccessor(ctx, leader, request))}
 }
 
 // checkSuccessor returns an error unless this node can win an election and commit without the leader.
-func (p *Prober) checkSuccessor(ctx context.Context, leader string, committed uint64) error {
-	if p.Raft.LastIndex() < committed {
+func (p *Prober) checkSuccessor(ctx context.Context, leader string, request *clusterpb.CanLeadRequest) error {
+	if p.Raft.LastIndex() < request.CommitIndex {
 		return errors.New("its log is behind")
 	}
 	if err := p.Raft.CheckTakeover(raft.ServerID(leader)); err != nil {
 		return err
 	}
-	if err := p.checkDisk(ctx, p.syncLimit()); err != nil {
+	limit := max(p.syncLimit(), time.Duration(request.SyncLimit))
+	if err := p.checkDisk(ctx, limit); err != nil {
 		return err
 	}
-	return p.probeMajority(ctx, raft.ServerID(leader), func(r *clusterpb.ProbeResponse) error {
-		return problemError(r.DiskProblem)
-	})
+	return p.probeMajority(ctx, raft.ServerID(leader), limit)
 }
 
 // ServeProbe serves another voter's probe.
-func (p *Prober) ServeProbe(ctx context.Context) *clusterpb.ProbeResponse {
-	return &clusterpb.ProbeResponse{Padding: padding, DiskProblem: nodeerr.Message(p.checkDisk(ctx, p.syncLimit()))}
+func (p *Prober) ServeProbe(ctx context.Context, request *clusterpb.ProbeRequest) *clusterpb.ProbeResponse {
+	problem := p.checkDisk(ctx, max(p.syncLimit(), time.Duration(request.SyncLimit)))
+	return &clusterpb.ProbeResponse{Padding: padding, DiskProblem: nodeerr.Message(problem)}
 }
 
-// syncLimit returns the longest sync with which a node can take part in an election. A vote takes six syncs, and a
-// candidate waits for one to two heartbeat timeouts.
+// syncLimit returns the longest sync of a healthy node.
 func (p *Prober) syncLimit() time.Duration { return p.Timing.Heartbeat / 4 }
 
+// successorSyncLimit returns the longest sync of a majority that is worth an election. Slow disks are better than one
+// that stores nothing.
+func (p *Prober) successorSyncLimit() time.Duration {
+	if p.Disk.Problem() != nil || p.Disk.SlowestRecent() >= p.Timing.Hold/2 {
+		return max(p.syncLimit(), slowSyncLimit)
+	}
+	return p.syncLimit()
+}
+
 // checkDisk returns an error if a sync takes longer than syncLimit now, or a recent storage call was slow. A write
-// needs two such calls on the leader, so the limit for each is half of the delay at which a Watch begins its checks.
+// needs two such calls on the leader, so the limit for each is half of the delay at which a Watch begins its checks,
+// unless syncLimit allows more.
 func (p *Prober) checkDisk(ctx context.Context, syncLimit time.Duration) error {
-	if call := p.Disk.SlowestRecent(); call >= p.Timing.Hold/8 {
+	if call := p.Disk.SlowestRecent(); call >= max(p.Timing.Hold/8, 4*syncLimit) {
 		return fmt.Errorf("its disk is slow: a write has taken %v", call.Round(100*time.Millisecond))
 	}
 	if err := p.Disk.ProbeSync(ctx, syncLimit); err != nil {
@@ -115,19 +140,20 @@ func (p *Prober) checkDisk(ctx context.Context, syncLimit time.Duration) error {
 	return nil
 }
 
-// probeMajority probes the other voters, except one, until those whose responses pass check form a majority with this
-// node.
-func (p *Prober) probeMajority(
-	ctx context.Context, except raft.ServerID, check func(*clusterpb.ProbeResponse) error,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease/2)
+// probeMajority probes the other voters until those that sync within syncLimit form a majority with this node. The
+// voter except, which may be this node, does not count.
+func (p *Prober) probeMajority(ctx context.Context, except raft.ServerID, syncLimit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease/2+syncLimit)
 	defer cancel()
 	voters := p.Raft.OtherVoters()
 	missing := (len(voters) + 1) / 2
+	if string(except) == p.NodeID {
+		missing++
+	}
 	voters = slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == except })
 	results := make(chan error)
 	for _, voter := range voters {
-		go func() { results <- p.probe(ctx, voter.ID, check) }()
+		go func() { results <- p.probe(ctx, voter.ID, syncLimit) }()
 	}
 	errs := []error{errors.New("it reaches no healthy majority")}
 	for range voters {
@@ -146,16 +172,16 @@ func (p *Prober) probeMajority(
 	return nil
 }
 
-func (p *Prober) probe(ctx context.Context, id raft.ServerID, check func(*clusterpb.ProbeResponse) error) error {
+func (p *Prober) probe(ctx context.Context, id raft.ServerID, syncLimit time.Duration) error {
 	err := p.call(id, func(peer clusterpb.InternodeClient) error {
-		response, err := peer.Probe(ctx, &clusterpb.ProbeRequest{Padding: padding})
+		response, err := peer.Probe(ctx, &clusterpb.ProbeRequest{Padding: padding, SyncLimit: int64(syncLimit)})
 		switch {
 		case status.Code(err) == codes.Unimplemented:
 			return nil // A voter before version 0.4.0 can only show that it is reachable.
-		case err != nil:
+		case err != nil || syncLimit == ignoreDisks:
 			return err
 		}
-		return check(response)
+		return problemError(response.DiskProblem)
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", id, err)

@@ -5,7 +5,7 @@
 // acts only on evidence from a [Prober]: the leader fails its own checks, and another voter passes them together with a
 // majority that does not include the leader. The old leader then avoids leading until it passes the checks again.
 //
-// A healthy region makes no probes.
+// The nodes of a healthy region do not probe each other.
 package stall
 
 import (
@@ -25,7 +25,7 @@ import (
 )
 
 // confirmations is the number of consecutive checks that must fail before a leader steps down, and that must pass
-// before it may lead again. A check of the disk needs a slow proposal at that moment, so a short stall is not enough.
+// before it may lead again. A check of the disk needs a symptom at that moment, so a short stall is not enough.
 const confirmations = 3
 
 // Config holds the settings and dependencies of a Watch.
@@ -84,6 +84,8 @@ func (w *Watch) chooseCheck(last error) func(context.Context) error {
 	switch delay := w.cfg.Raft.CommitDelay(); {
 	case len(w.cfg.Raft.OtherVoters()) < 2: // The others are no majority.
 		return nil
+	case w.cfg.Prober.Disk.Problem() != nil: // The next write would not commit.
+		return w.cfg.Prober.CheckLeader
 	case delay >= 2*t.Hold: // The probes have not found the cause, but a healthy majority will do better.
 		return func(context.Context) error { return errors.New("its writes do not commit") }
 	case delay >= t.Hold/4: // A caller also waits for the batch before its own, and perhaps for a lease to expire.

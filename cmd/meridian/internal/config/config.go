@@ -319,9 +319,9 @@ type Raft struct {
 
 // Disk holds the limits on disk latency and space.
 type Disk struct {
-	StallLimit time.Duration `key:"stall_limit" help:"the process exits if a disk write takes longer, so that a node with a hung disk cannot remain leader"`
+	StallLimit time.Duration `key:"stall_limit" help:"the process exits if a disk write takes longer; a lower value lets a pause of shared storage stop all nodes"`
 	MinFree    Size          `key:"min_free" help:"free space below which writes are rejected"`
-	Reserve    Size          `key:"reserve" help:"size of a reserve file that is deleted when the disk is full; backups and snapshots leave as much free"`
+	Reserve    Size          `key:"reserve" help:"size of a reserve file that is deleted when the disk is full; backups and snapshots leave as much free; up to 32MiB more are allocated for revocations"`
 	MaxState   Size          `key:"max_state" help:"maximum size of the state file; 0 for no limit"`
 }
 

@@ -1,0 +1,190 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
+)
+
+const forever = 1000 * time.Hour
+
+// slowSyncs slows the syncs of nodes until repair is called or the test ends.
+func (r *liveRegion) slowSyncs(took time.Duration, nodes ...int) (repair func()) {
+	var releases []func()
+	for _, i := range nodes {
+		releases = append(releases, r.Node(i).SlowSyncs(took))
+	}
+	repair = func() {
+		for _, release := range releases {
+			release()
+		}
+	}
+	r.t.Cleanup(repair)
+	return repair
+}
+
+// hasSuccessor reports whether one of the first followers leads and reads.
+func (r *liveRegion) hasSuccessor() bool {
+	return slices.ContainsFunc(r.followers, func(i int) bool {
+		s := r.Node(i).Status()
+		return s.Role == "leader" && len(s.Refuses) == 0
+	})
+}
+
+func (r *liveRegion) wantSuccessor(limit time.Duration) {
+	r.t.Helper()
+	began := time.Now()
+	for !r.hasSuccessor() {
+		if time.Since(began) > limit {
+			r.t.Fatalf("no follower leads and reads after %v, in term %d", limit, r.term(r.followers[0]))
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	r.t.Logf("a successor reads after %v", time.Since(began))
+}
+
+func TestReadsSurviveStalledSyncsOnEveryNode(t *testing.T) {
+	for name, victims := range map[string]func(r *liveRegion) []int{
+		"both followers":            func(r *liveRegion) []int { return r.followers },
+		"the leader and a follower": func(r *liveRegion) []int { return r.all()[:2] },
+		"all nodes":                 (*liveRegion).all,
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 3)
+			r.wantService(allRecover, "small", r.all()...)
+			repair := r.slowSyncs(forever, victims(r)...)
+			r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+			stopReads := r.repeat(func(ctx context.Context) error {
+				return errors.Join(r.read(ctx, 0), r.read(ctx, 1), r.read(ctx, 2))
+			})
+			time.Sleep(time.Duration(tier.Size(25, 125)) * time.Second)
+			for _, i := range r.all() {
+				problem := r.Node(i).Status().Disk.Problem
+				if isStalled := slices.Contains(victims(r), i); isStalled != (problem != "") {
+					t.Errorf("node %d reports the problem %q; want one: %v", i, problem, isStalled)
+				}
+			}
+			repair()
+			r.wantService(allRecover, "small", r.all()...)
+			must(t, stopReads())
+		})
+	}
+}
+
+func TestExplicitStallLimitEndsTheProcess(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 1, func(_ int, c *cluster.Config) { c.Disk.StallLimit = 10 * time.Second })
+		r.slowSyncs(forever, 0)
+		time.Sleep(10 * time.Second)
+		must(t, r.Exited(0))
+		time.Sleep(4 * time.Second)
+		if err := r.Exited(0); !errors.Is(err, cluster.ErrDisk) {
+			t.Errorf("the node exited with %v; want ErrDisk", err)
+		}
+	})
+}
+
+func TestHungLeaderOfAnIdleRegionIsReplaced(t *testing.T) {
+	for _, others := range []time.Duration{0, 500 * time.Millisecond} {
+		runSimulated(t, fmt.Sprint("the others sync in ", others), func(t *testing.T) {
+			r := newLiveRegion(t, 3)
+			r.slowSyncs(others, r.followers...)
+			r.slowSyncs(forever, r.leader)
+			r.wantSuccessor(majorityWrites)
+		})
+	}
+}
+
+// withoutProbes makes a node respond like version 0.3.0.
+func withoutProbes(_ int, c *cluster.Config) {
+	c.Transport.Admit = func(_, method string) error {
+		if strings.HasSuffix(method, "/Probe") || strings.HasSuffix(method, "/CanLead") {
+			return status.Error(codes.Unimplemented, "unknown method")
+		}
+		return nil
+	}
+}
+
+func TestHungLeaderIsReplacedByOlderVoters(t *testing.T) {
+	runSimulated(t, "if they are a majority", func(t *testing.T) {
+		r := newLiveRegion(t, 3, withoutProbes)
+		r.slowSyncs(forever, r.leader)
+		r.wantService(majorityWrites, "small", r.followers...)
+	})
+	runSimulated(t, "and not otherwise", func(t *testing.T) {
+		r := newLiveRegion(t, 3, withoutProbes)
+		r.Kill(r.followers[0])
+		r.slowSyncs(forever, r.leader)
+		time.Sleep(25 * time.Second)
+		must(t, r.read(t.Context(), r.followers[1]))
+	})
+}
+
+func TestSlowDisksElectALeader(t *testing.T) {
+	syncTimes := []time.Duration{500, 120, 50, 100, 200, 250, 350}[:tier.Size(1, 7)]
+	for _, test := range []struct {
+		name                  string
+		nodes, slowFollowers  int
+		graceful, suddenFault bool
+	}{
+		{name: "a kill", nodes: 3, slowFollowers: 2},
+		{name: "a shutdown", nodes: 3, slowFollowers: 2, graceful: true},
+		{name: "a kill as the fault begins", nodes: 3, slowFollowers: 2, suddenFault: true},
+		{name: "one fast survivor", nodes: 3, slowFollowers: 1},
+		{name: "five nodes", nodes: 5, slowFollowers: 4},
+		{name: "two fast survivors of four", nodes: 5, slowFollowers: 2},
+	} {
+		for _, ms := range syncTimes {
+			runSimulated(t, fmt.Sprint(test.name, "/", ms*time.Millisecond), func(t *testing.T) {
+				r := newLiveRegion(t, test.nodes)
+				r.slowSyncs(ms*time.Millisecond, r.followers[:test.slowFollowers]...)
+				if !test.suddenFault {
+					stop := r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+					time.Sleep(3 * time.Second)
+					must(t, stop())
+				}
+				if test.graceful {
+					must(t, r.Stop(r.leader))
+				} else {
+					r.Kill(r.leader)
+				}
+				r.wantSuccessor(30 * time.Second)
+			})
+		}
+	}
+}
+
+func TestLeadershipIsTransferredOnSlowDisks(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		r.slowSyncs(500*time.Millisecond, r.all()...)
+		must(t, r.write(t.Context(), r.leader, "small"))
+		must(t, r.Node(r.leader).TransferTo(t.Context(), r.Node(r.followers[0])))
+		r.wantSuccessor(15 * time.Second)
+	})
+}
+
+func TestStalledVoterDeclinesATransfer(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		stalled := r.Node(r.followers[0])
+		r.slowSyncs(forever, r.followers[0])
+		waitFor(t, func() bool { return stalled.Status().Disk.Problem != "" })
+		err := r.Node(r.leader).TransferTo(t.Context(), stalled)
+		if err == nil || !strings.Contains(err.Error(), "its disk is stalled") {
+			t.Errorf("the transfer ended with %v; want an error that names the disk", err)
+		}
+		must(t, r.read(t.Context(), r.followers[0]))
+	})
+}
