@@ -64,6 +64,7 @@ type Recorder struct {
 	inDoubt    inDoubtWrites
 	peers      peerState
 	logLimiter rate.Sometimes // for logError
+	diskWaits  chan struct{}  // a semaphore for awaitDisk
 
 	stop      context.CancelFunc
 	running   sync.WaitGroup
@@ -85,6 +86,7 @@ func New(cfg Config) *Recorder {
 	}
 	return &Recorder{
 		cfg:        cfg,
+		diskWaits:  make(chan struct{}, maxDiskWaits),
 		logLimiter: rate.Sometimes{Interval: time.Minute},
 		peers:      peerState{sent: map[string]string{}},
 		sampler: newSampler(
@@ -119,10 +121,11 @@ func (r *Recorder) Start(n Node) (err error) {
 	}
 	r.isOpen.Store(true)
 	r.logError(r.log.Maintain())
-	n.HandlePeerQuery(topicCheckpoints, r.handleCheckpoints)
+	r.handlePeerQuery(topicCheckpoints, r.handleCheckpoints)
 	r.registerReadHandlers()
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
+	r.running.Go(func() { r.log.Watch(ctx) })
 	r.running.Go(func() { r.checkpointLoop(ctx) })
 	r.running.Go(func() { r.maintenanceLoop(ctx) })
 	r.running.Go(func() {

@@ -73,8 +73,8 @@ func (r *Recorder) registerReadHandlers() {
 		endedStreams: map[auditlog.Stream]uint64{},
 		partlyRead:   map[auditlog.Kind]decompressedFile{},
 	}
-	r.node.HandlePeerQuery(topicScan, s.handleScan)
-	r.node.HandlePeerQuery(topicSign, r.handleSign)
+	r.handlePeerQuery(topicScan, s.handleScan)
+	r.handlePeerQuery(topicSign, r.handleSign)
 }
 
 // handleScan serves a scanRequest, and responds with one scanResult for each requested kind.

@@ -2,6 +2,7 @@ package auditlog
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -70,12 +71,14 @@ func (c *Config) setDefaults() {
 
 // Log is a node's audit directory, opened for writing. It is safe for concurrent use.
 //
-// A Log has no goroutines. Its owner must call Checkpoint and Trim every few seconds, and Maintain whenever
-// MaintenanceDue is signalled.
+// Its owner must run Watch, call Checkpoint and Trim every few seconds, and call Maintain whenever MaintenanceDue is
+// signalled.
 type Log struct {
 	cfg               Config
 	lockedDir         *disk.LockedFile // holds the file lock on cfg.Dir
 	changes, uses     *writer
+	stopWriters       context.CancelFunc
+	writers           sync.WaitGroup
 	prealloc          preallocator
 	maintenanceDue    chan struct{}
 	maintenanceMu     sync.Mutex    // held while compressing or removing files; taken before mu
@@ -106,8 +109,12 @@ func Open(cfg Config) (*Log, error) {
 		maintenanceDue: make(chan struct{}, 1),
 		checkpoints:    map[checkpointSlot]Checkpoint{},
 	}
-	l.changes = &writer{log: l, kind: Changes}
-	l.uses = &writer{log: l, kind: Uses}
+	l.changes = newWriter(l, Changes)
+	l.uses = newWriter(l, Uses)
+	ctx, stop := context.WithCancel(context.Background())
+	l.stopWriters = stop
+	l.writers.Go(func() { l.changes.run(ctx) })
+	l.writers.Go(func() { l.uses.run(ctx) })
 	if err := l.start(); err != nil {
 		return nil, errors.Join(err, l.Abort())
 	}
@@ -229,5 +236,7 @@ func (l *Log) Close() error {
 
 // Abort closes the log without syncing or signing, which leaves the files as a crash would.
 func (l *Log) Abort() error {
+	l.stopWriters()
+	l.writers.Wait()
 	return errors.Join(l.changes.close(), l.uses.close(), l.lockedDir.Close())
 }

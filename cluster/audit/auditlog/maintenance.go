@@ -27,7 +27,14 @@ func (l *Log) Maintain() error {
 	defer l.maintenanceMu.Unlock()
 	var errs []error
 	for _, w := range []*writer{l.uses, l.changes} { // uses first: no request is served without that stream
-		errs = append(errs, l.retryWithEviction(w.kind, w.repair), l.compressClosedFiles(w), l.preallocate(w.kind))
+		errRepair := l.retryWithEviction(w.kind, w.repair)
+		_, _, errSync := w.sync()
+		// On a full disk, the spare file must come first. Compression frees the space of the only file that could be
+		// recycled, and another program may take that space.
+		errs = append(errs, errRepair, errSync, l.preallocate(w.kind))
+		if errSync == nil {
+			errs = append(errs, l.compressClosedFiles(w))
+		}
 	}
 	return errors.Join(append(errs, l.recoverFromLostFiles())...)
 }
@@ -51,7 +58,11 @@ func (l *Log) retryWithEviction(kind Kind, do func() error) error {
 		}
 		dispose := os.Remove
 		if !files[0].IsCompressed() {
-			dispose = func(path string) error { return l.prealloc.recycle(kind, path) }
+			spare := kind
+			if l.prealloc.ensure(Uses) != nil { // uses may have taken their spare since their own turn
+				spare = Uses
+			}
+			dispose = func(path string) error { return l.prealloc.recycle(spare, path) }
 		}
 		if errRemove := l.removeFiles(files[:1], RemovedDiskFull, dispose); errRemove != nil {
 			return errors.Join(err, errRemove)
@@ -89,12 +100,9 @@ func (l *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
 	return slices.DeleteFunc(closed, func(f closedFile) bool { return slices.Contains(open, f.Path) }), nil
 }
 
-// compressClosedFiles syncs w and compresses its closed files. If the disk is full, the work is left for a later call.
+// compressClosedFiles compresses the closed files of w. If the disk is full, the work is left for a later call.
 // For uses, it first evicts the oldest compressed file, which frees about the space needed, and tries once more.
 func (l *Log) compressClosedFiles(w *writer) error {
-	if _, _, err := w.sync(); err != nil {
-		return err
-	}
 	files, err := l.closedFiles(w.kind)
 	for _, f := range files {
 		if f.IsCompressed() {

@@ -26,7 +26,7 @@ func (s *preallocator) path(kind Kind) string { return filepath.Join(s.dir, "nex
 func (s *preallocator) claim(kind Kind, path string) (*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.ensureLocked(kind); err != nil {
+	if err := s.ensureLocked(kind, allocateWithoutSync); err != nil {
 		return nil, err
 	}
 	if err := os.Rename(s.path(kind), path); err != nil {
@@ -39,15 +39,24 @@ func (s *preallocator) claim(kind Kind, path string) (*os.File, error) {
 func (s *preallocator) ensure(kind Kind) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ensureLocked(kind)
+	return s.ensureLocked(kind, disk.Preallocate)
 }
 
 // ensureLocked creates the preallocated file for kind, unless that file exists.
-func (s *preallocator) ensureLocked(kind Kind) error {
+func (s *preallocator) ensureLocked(kind Kind, allocate func(*os.File, int64) error) error {
 	if _, err := os.Stat(s.path(kind)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return s.create(kind, func(f *os.File) error { return disk.Preallocate(f, s.fileBytes) })
+	return s.create(kind, func(f *os.File) error { return allocate(f, s.fileBytes) })
+}
+
+// allocateWithoutSync is disk.Preallocate for a file that requests wait for. It allocates nothing on a file system where
+// that needs a sync, which may stall.
+func allocateWithoutSync(f *os.File, size int64) error {
+	if err := disk.AllocateRange(f, 0, size); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
 }
 
 // recycle turns the obsolete file at path into the spare file of a kind, by zeroing it. On a full disk this is safer

@@ -1,6 +1,7 @@
 package auditlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -32,19 +33,21 @@ var ErrClosed = errors.New("the audit log is closed")
 // ErrQueued accompanies a write error if the record stays queued and will be written once the disk recovers.
 var ErrQueued = errors.New("the audit record is queued")
 
-// writer appends the records of one kind, with group commit. A caller that finds the writer idle writes immediately.
-// Records that arrive during that write, or while their callers yield to each other under load, form the next group,
-// which the first of their callers writes for all.
+// writer appends the records of one kind, with group commit. Callers enqueue their records, and wait until run has
+// written them. Records that arrive during a write form the next group. No caller makes a system call itself, because
+// it could not be released from one that hangs.
 //
-// After a disk error the writer rejects records until repair succeeds. The lock order is syncMu, writeMu, mu.
+// After a disk error the writer rejects records until repair succeeds. The lock order is syncMu, writeMu, mu. Callers
+// take only mu, which is never held during a system call.
 type writer struct {
-	log  *Log
-	kind Kind
+	log      *Log
+	kind     Kind
+	flushDue chan struct{} // wakes run
 
 	syncMu   sync.Mutex     // serializes sync, repair and close
-	writeMu  sync.Mutex     // held while writing a group; guards the fields below
+	writeMu  watchedMutex   // held while writing a group; guards the fields below
 	flushing group          // the group that is being written, or whose write failed
-	end      streamPosition // end of the last written group
+	end      streamPosition // end of the last written group; changing it also needs mu
 	file     *openFile      // the current file; nil before the stream's first write
 	retired  []*openFile    // earlier files that are not yet synced and closed
 	lost     []*openFile    // lost files that are not yet logged
@@ -56,14 +59,24 @@ type writer struct {
 	lastSubstantive uint64     // see Checkpoint.LastSubstantive
 	enqueued        uint64     // records enqueued by this process; the count is a record's ticket
 	lastEnqueuedAt  time.Time
+	paused          bool      // beginChain keeps new records out
+	changed         sync.Cond // a group was written, the writer has failed, or a pause has ended
 
 	busy      atomic.Bool                  // the last two records were less than busyInterval apart
 	written   atomic.Uint64                // ticket of the last written record
+	synced    atomic.Uint64                // ticket of the last synced record
 	failure   atomic.Pointer[writeFailure] // nil while writes succeed
 	diskBytes atomic.Int64                 // size of this kind's files in all chains
 
 	evicted, lostCount atomic.Uint64 // numbers of files
 	oldestAge          atomic.Int64  // a time.Duration
+}
+
+func newWriter(log *Log, kind Kind) *writer {
+	w := &writer{log: log, kind: kind, flushDue: make(chan struct{}, 1)}
+	w.writeMu.held = make(chan struct{}, 1)
+	w.changed.L = &w.mu
+	return w
 }
 
 // streamPosition is a position in a stream at the end of a group.
@@ -105,6 +118,8 @@ type writeFailure struct {
 
 func (f *writeFailure) Unwrap() error { return f.error }
 
+func (f *writeFailure) isHang() bool { return f != nil && errors.Is(f.error, errWriteHangs) }
+
 // writeMode says what happens to a record while the disk is failing, and whether the record is substantive.
 type writeMode uint8
 
@@ -123,47 +138,43 @@ func (w *writer) write(body Fields, mode writeMode) error {
 	if err != nil {
 		return err
 	}
-	if w.busy.Load() {
-		// A write to the page cache does not block, so groups would rarely form on their own. Yielding lets the other
-		// requests that are ready to run add their records, which then share one system call and one hash.
-		runtime.Gosched()
-	}
 	return w.await(ticket)
 }
 
-// add enqueues a record and returns its ticket. If the pending group is full, add first flushes that group. If the disk
-// is failing, mode decides whether the record is rejected or queued.
+// add enqueues a record and returns its ticket. If the pending group is full, add first waits for space. If the disk is
+// failing, mode decides whether the record is rejected or queued.
 func (w *writer) add(body Fields, mode writeMode) (ticket uint64, err error) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	for {
-		full := len(w.pending.text) >= maxGroupBytes
-		if f := w.failure.Load(); f != nil && (mode == modeReject || full || f.error == ErrClosed) {
-			w.mu.Unlock()
+		mustWait := w.paused || len(w.pending.text) >= maxGroupBytes
+		if f := w.failure.Load(); f != nil && (mode == modeReject || mustWait || f.error == ErrClosed) {
 			f.rejected.Add(1)
 			return 0, f
 		}
-		if !full {
-			break
+		if !mustWait {
+			return w.enqueue(body, mode), nil
 		}
-		last := w.enqueued
-		w.mu.Unlock()
-		_ = w.flushThrough(last) // the next iteration sees a failure
-		w.mu.Lock()
+		wait.Signal(w.flushDue)
+		w.changed.Wait()
 	}
-	ticket = w.enqueue(body, mode)
-	w.mu.Unlock()
-	return ticket, nil
 }
 
 // await returns when the record with the given ticket has been written. After an error, the record stays queued.
 func (w *writer) await(ticket uint64) error {
-	if err := w.flushThrough(ticket); err != nil {
-		return fmt.Errorf("%w; %w", err, ErrQueued)
+	wait.Signal(w.flushDue)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for w.written.Load() < ticket {
+		if f := w.failure.Load(); f != nil {
+			return fmt.Errorf("%w; %w", f, ErrQueued)
+		}
+		w.changed.Wait()
 	}
 	return nil
 }
 
-// enqueue adds a record to the pending group and returns its ticket for flushThrough. The caller holds mu.
+// enqueue adds a record to the pending group and returns its ticket for await. The caller holds mu.
 func (w *writer) enqueue(body Fields, mode writeMode) (ticket uint64) {
 	g := &w.pending
 	now := w.log.cfg.Now()
@@ -184,26 +195,40 @@ func (w *writer) enqueue(body Fields, mode writeMode) (ticket uint64) {
 	return w.enqueued
 }
 
-// flushThrough returns when the record with the given ticket has been written. Unless another goroutine has already
-// written it, flushThrough writes the whole pending group.
-func (w *writer) flushThrough(ticket uint64) error {
-	w.writeMu.Lock()
-	defer w.writeMu.Unlock()
-	if w.written.Load() >= ticket {
-		return nil
+// run writes the pending group whenever a caller waits for it, until ctx is done.
+func (w *writer) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.flushDue:
+		}
+		if w.busy.Load() {
+			// A write to the page cache does not block, so groups would rarely form on their own. Yielding lets the
+			// requests that are ready to run add their records, which then share one system call and one hash.
+			runtime.Gosched()
+		}
+		w.writeMu.Lock()
+		if w.failure.Load() == nil {
+			_ = w.fail(w.flushAll()) // await returns the failure
+		}
+		w.writeMu.Unlock()
 	}
-	if f := w.failure.Load(); f != nil {
-		return f
-	}
-	w.mu.Lock()
-	w.swapGroups()
-	w.mu.Unlock()
-	return w.fail(w.writeGroup())
 }
 
-// swapGroups makes the pending group the flushing group. The caller holds writeMu and mu, and the flushing group must
-// be empty.
+// flushAll writes the flushing group and then the pending group. The caller holds writeMu.
+func (w *writer) flushAll() error {
+	if err := w.writeGroup(); err != nil {
+		return err
+	}
+	w.swapGroups()
+	return w.writeGroup()
+}
+
+// swapGroups makes the pending group the flushing group, which must be empty. The caller holds writeMu.
 func (w *writer) swapGroups() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.flushing, w.pending = w.pending, w.flushing
 	w.flushing.end = streamPosition{lastRecord: w.lastNumber, lastSubstantive: w.lastSubstantive}
 	w.flushing.lastTicket = w.enqueued
@@ -239,8 +264,11 @@ func (w *writer) writeGroup() error {
 	}
 	w.file.size += int64(len(g.text))
 	w.file.lastRecord = g.end.lastRecord
+	w.mu.Lock()
 	w.end = g.end
 	w.written.Store(g.lastTicket)
+	w.mu.Unlock()
+	w.changed.Broadcast()
 	g.text = g.text[:0]
 	if cap(g.text) > maxRetainedGroupBytes {
 		g.text = nil
@@ -271,20 +299,30 @@ func (w *writer) retireFile() {
 }
 
 // fail puts the writer into the failed state and returns err as a writeFailure. If err is nil, it does nothing and
-// returns nil. Only the first failure is logged and kept. The caller holds writeMu.
+// returns nil. Only the first failure is logged and kept, unless it is only a hang.
 func (w *writer) fail(err error) error {
 	if err == nil {
 		return nil
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	f := &writeFailure{
 		error: fmt.Errorf("cannot write the audit log: %w", err),
 		since: w.log.cfg.Now(),
 		after: w.end.lastRecord,
 	}
-	if w.failure.CompareAndSwap(nil, f) {
+	earlier := w.failure.Load()
+	if earlier.isHang() {
+		f.since = earlier.since
+		f.after = earlier.after
+		f.rejected.Store(earlier.rejected.Load())
+	}
+	if earlier == nil || earlier.isHang() {
+		w.failure.Store(f)
 		w.log.cfg.Logger.Error("Cannot write the audit log; requests are rejected until it is writable again.",
 			"event", "audit_failed", "error", err.Error())
 		wait.Signal(w.log.maintenanceDue)
+		w.changed.Broadcast()
 	}
 	return f
 }

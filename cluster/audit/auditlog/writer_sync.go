@@ -17,13 +17,10 @@ func (w *writer) sync() (Stream, streamPosition, error) {
 	w.syncMu.Lock()
 	defer w.syncMu.Unlock()
 	watched := w.log.cfg.Watchdog
-	// A hung write holds writeMu. Watching this lock detects it without the cost of watching every write.
-	_ = watched("audit log: write", func() error {
-		w.writeMu.Lock()
-		return nil
-	})
+	w.writeMu.Lock()
 	stream := w.stream
 	end := w.end
+	ticket := w.written.Load()
 	files := w.openFiles()
 	f := w.failure.Load()
 	var copies []openFile // snapshots that can be used without the lock
@@ -60,6 +57,7 @@ func (w *writer) sync() (Stream, streamPosition, error) {
 		f.synced = copies[i].size
 		f.dirSynced = true
 	}
+	w.synced.Store(ticket)
 	return stream, end, w.fail(w.closeSynced())
 }
 
@@ -97,9 +95,12 @@ func (f *openFile) rewriteUnsynced() error {
 	return cmp.Or(err, f.sync())
 }
 
-// repair retries the writes that a failure has left undone. If they succeed, the writer accepts records again and logs
-// a "resumed" event.
+// repair retries the writes that a failure has left undone. If they succeed, the writer accepts records again. A write
+// that has only hung is left to probe, because repair needs a sync, and syncs may still be stalled.
 func (w *writer) repair() error {
+	if f := w.failure.Load(); f == nil || f.isHang() {
+		return nil
+	}
 	w.syncMu.Lock()
 	defer w.syncMu.Unlock()
 	w.writeMu.Lock()
@@ -108,30 +109,28 @@ func (w *writer) repair() error {
 	if f == nil || f.error == ErrClosed {
 		return nil
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	for _, file := range w.openFiles() {
 		if err := file.rewriteUnsynced(); err != nil {
 			return err
 		}
 	}
-	if err := w.flushAll(); err != nil {
-		return err
-	}
-	w.failure.Store(nil)
-	w.log.cfg.Logger.Info("The audit log is writable again.", "event", "audit_resumed")
-	w.enqueue(Fields{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
-		Number("after", f.after).Number("refused", f.rejected.Load()), modeQueue)
-	return w.fail(w.flushAll())
+	w.synced.Store(w.written.Load())
+	return w.endFailure(f)
 }
 
-// flushAll writes the flushing group and then the pending group. The caller holds writeMu and mu.
-func (w *writer) flushAll() error {
-	if err := w.writeGroup(); err != nil {
-		return err
+// endFailure writes the queued records, accepts new ones, and logs a "resumed" event. The caller holds writeMu.
+func (w *writer) endFailure(f *writeFailure) error {
+	if err := w.flushAll(); err != nil {
+		return w.fail(err)
 	}
-	w.swapGroups()
-	return w.writeGroup()
+	w.mu.Lock()
+	if w.failure.CompareAndSwap(f, nil) {
+		w.log.cfg.Logger.Info("The audit log is writable again.", "event", "audit_resumed")
+		w.enqueue(Fields{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
+			Number("after", f.after).Number("refused", f.rejected.Load()), modeQueue)
+	}
+	w.mu.Unlock()
+	return w.fail(w.flushAll())
 }
 
 // beginChain flushes the current stream, switches to another chain, and writes first as record 1. If the disk is too
@@ -139,8 +138,8 @@ func (w *writer) flushAll() error {
 func (w *writer) beginChain(chain string, first Fields) error {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	w.setPaused(true)
+	defer w.setPaused(false)
 	if f := w.failure.Load(); f != nil {
 		return f
 	}
@@ -148,12 +147,21 @@ func (w *writer) beginChain(chain string, first Fields) error {
 		return err
 	}
 	w.retireFile()
+	w.mu.Lock()
 	w.headerFormatter = newHeaderFormatter(Stream{chain, w.kind})
 	w.end = streamPosition{}
 	w.lastNumber = 0
 	w.lastSubstantive = 0
 	w.enqueue(first, modeQueue)
+	w.mu.Unlock()
 	return ignoreFull(w.fail(w.flushAll())) // repair writes the record later
+}
+
+func (w *writer) setPaused(paused bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.paused = paused
+	w.changed.Broadcast()
 }
 
 // openPaths returns the current stream and the paths of the open files.
@@ -172,7 +180,10 @@ func (w *writer) close() (err error) {
 	defer w.syncMu.Unlock()
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
+	w.mu.Lock()
 	w.failure.Store(&writeFailure{error: ErrClosed})
+	w.mu.Unlock()
+	w.changed.Broadcast()
 	for _, f := range w.openFiles() {
 		err = errors.Join(err, f.fd.Close())
 	}

@@ -125,6 +125,7 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 func (s *server) run(ctx context.Context) (err error) {
 	s.prepareProcess()
 	ctx = s.watchParent(ctx)
+	defer s.limitShutdown(ctx)()
 
 	// Every step that can fail because of the configuration comes before the node is opened, since opening may wait a
 	// long time for the other nodes.
@@ -237,7 +238,7 @@ func (s *server) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
 	defer cancel()
 	canDowngrade := s.node.Status().FeatureLevel == store.FirstFeatureLevel
-	s.audit.Publish(ctx)
+	s.publishCheckpoints(ctx)
 	err := s.node.Shutdown(ctx)
 	switch {
 	case s.api == nil:

@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store"
 )
@@ -32,6 +36,22 @@ func (s *server) exit(reason error) {
 	s.systemd.notifyFailed(reason)
 	s.flushLog()
 	os.Exit(exitCode(reason))
+}
+
+// closeTimeout is the time that a shutdown has for closing the files, in addition to its two periods of shutdown.grace.
+const closeTimeout = 8 * time.Second
+
+// limitShutdown ends the process if it still runs long after ctx is done, unless cancel is called. A shutdown would
+// otherwise wait for a hung disk.
+func (s *server) limitShutdown(ctx context.Context) (cancel func()) {
+	limit := 2*s.cfg.Shutdown.Grace + closeTimeout
+	running, cancel := context.WithCancel(context.Background())
+	context.AfterFunc(ctx, func() {
+		if wait.Sleep(running, limit, nil) == nil {
+			s.exit(fmt.Errorf("the shutdown has not finished within %v, probably because a disk hangs", limit))
+		}
+	})
+	return cancel
 }
 
 // exitPermanentFailure is the exit code under systemd when a restart would fail in the same way. The unit lists it in

@@ -28,6 +28,7 @@ func (s *server) formingStatus() protocol.NodeStatus {
 		NodeID:  s.cfg.Node.ID,
 		Region:  s.cfg.Region.ID,
 		Role:    "forming",
+		Refuses: []string{protocol.NotReadyStarting},
 		Healthy: true,
 		Sealed:  true,
 		Started: time.Now(),
@@ -84,6 +85,17 @@ func (s *server) newAuditRecorder() *audit.Recorder {
 		SyncAlways:  cfg.Audit.Sync == config.SyncAlways,
 		MinFree:     uint64(cfg.Disk.MinFree),
 	}})
+}
+
+// publishCheckpoints sends the last audit checkpoints to the other nodes. If the audit log's disk hangs, it leaves half
+// of shutdown.grace for the transfer of leadership.
+func (s *server) publishCheckpoints(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Shutdown.Grace/2)
+	defer cancel()
+	_ = wait.Await(ctx, func() error { // The next start publishes what is left.
+		s.audit.Publish(ctx)
+		return nil
+	})
 }
 
 // closeAuditLog closes the audit log. A failure is logged and does not affect the exit code.

@@ -217,7 +217,7 @@ func (g AuditGap) String() string {
 
 // UnreachableText names the nodes that did not respond, for use in a sentence.
 func UnreachableText(nodes []string) string {
-	return "no response from " + strings.Join(nodes, ", ") + " (down, or without an audit log)"
+	return "no response from " + strings.Join(nodes, ", ") + " (down, with a stalled disk, or without an audit log)"
 }
 
 // ParseAuditTime parses a duration before now (90m, 30d) or an absolute time. A time without a zone is in UTC, like the

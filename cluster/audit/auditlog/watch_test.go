@@ -1,0 +1,160 @@
+package auditlog
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// watchedNode returns a node whose Watch runs until the test ends.
+func watchedNode(t *testing.T, changes ...func(*Config)) *node {
+	n := newNode(t, "a", changes...)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { n.Watch(ctx) })
+	t.Cleanup(running.Wait)
+	t.Cleanup(cancel)
+	return n
+}
+
+// stallableSyncs returns a function that makes syncs hang until release is called. It must precede watchedNode.
+func stallableSyncs(t *testing.T) (stall func() (release func())) {
+	gate := make(chan struct{}, 1)
+	onSync(t, func() error {
+		gate <- struct{}{}
+		<-gate
+		return nil
+	})
+	return func() func() {
+		gate <- struct{}{}
+		return sync.OnceFunc(func() { <-gate })
+	}
+}
+
+func syncAlways(c *Config) { c.SyncAlways = true }
+
+func TestHungWriteReleasesEveryCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stall := stallableSyncs(t)
+		n := watchedNode(t, syncAlways)
+		release := stall()
+		defer release()
+		began := time.Now()
+		var callers sync.WaitGroup
+		for range 50 { // more than two groups hold
+			callers.Go(func() {
+				err := n.Write(Uses, useEvent(strings.Repeat("x", maxGroupBytes/10)))
+				if !errors.Is(err, errWriteHangs) {
+					t.Errorf("Write returned %v before its sync; want errWriteHangs", err)
+				}
+			})
+		}
+		callers.Wait()
+		err := n.Write(Uses, useEvent("later"))
+		if took := time.Since(began); err == nil || took > 3*time.Second {
+			t.Errorf("a later Write returned %v after %v; want all to fail within 3s", err, took)
+		}
+		release()
+		time.Sleep(2 * probeInterval)
+		must(t, errors.Join(n.Err(), n.Write(Uses, useEvent("healed"))))
+		if queued := len(n.events(Uses, "use")) - 1; queued > 20 {
+			t.Errorf("%d records were queued; want at most two groups of 10", queued)
+		}
+		if resumed := n.events(Uses, EventResumed); len(resumed) != 1 || resumed[0].After != 1 {
+			t.Errorf("the resumed events are %+v; want one that marks all records after the first", resumed)
+		}
+	})
+}
+
+func TestLogResumesAfterAHungWriteWhileSyncsStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stall := stallableSyncs(t)
+		n := watchedNode(t)
+		defer stall()()
+		_, release := n.blockWrite()
+		if err := n.Write(Uses, useEvent("x")); !errors.Is(err, errWriteHangs) {
+			t.Errorf("Write returned %v; want errWriteHangs", err)
+		}
+		release()
+		time.Sleep(2 * probeInterval)
+		n.fill(Uses, 100) // several files
+	})
+}
+
+func TestSlowWritesSucceed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		onSync(t, func() error {
+			time.Sleep(maxWriteTime - time.Millisecond)
+			return nil
+		})
+		n := watchedNode(t, syncAlways)
+		n.fill(Uses, 10)
+		must(t, n.Err())
+	})
+}
+
+func TestIdleLogNoticesAHungDisk(t *testing.T) {
+	for offset := time.Duration(0); offset <= probeInterval; offset += 125 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			stall := stallableSyncs(t)
+			n := watchedNode(t, syncAlways)
+			time.Sleep(offset)
+			defer stall()()
+			time.Sleep(4100 * time.Millisecond)
+			if err := n.Err(); !errors.Is(err, errWriteHangs) {
+				t.Errorf("at offset %v, Err returned %v; want errWriteHangs", offset, err)
+			}
+		})
+	}
+}
+
+func TestIdleLogNoticesAReadOnlyDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := watchedNode(t)
+		time.Sleep(3 * probeInterval)
+		if got := len(n.records(Uses)); got != 1 || n.Err() != nil {
+			t.Errorf("after some probes: %d records, %v; want the log unchanged", got, n.Err())
+		}
+		readOnly, err := os.Open(n.uses.file.Path)
+		must(t, err)
+		n.uses.writeMu.Lock()
+		defer n.uses.file.fd.Close()
+		n.uses.file.fd = readOnly
+		n.uses.writeMu.Unlock()
+		time.Sleep(2 * probeInterval)
+		if n.Err() == nil {
+			t.Error("Err returned nil; want the error of the write")
+		}
+	})
+}
+
+func TestRecordsAreAcceptedForFiveMinutesWithoutASync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stall := stallableSyncs(t)
+		n := watchedNode(t)
+		must(t, errors.Join(n.Checkpoint(), n.Checkpoint())) // the second syncs the records of the first
+		time.Sleep(6 * time.Minute)                          // nothing waits for a sync
+		release := stall()
+		defer release()
+		n.fill(Uses, 1)
+		checkpointed := make(chan error, 1)
+		go func() { checkpointed <- n.Checkpoint() }()
+		for range 299 {
+			time.Sleep(time.Second)
+			n.fill(Uses, 1)
+		}
+		time.Sleep(1100 * time.Millisecond)
+		if err := n.Write(Uses, useEvent("x")); !errors.Is(err, errNotSynced) {
+			t.Errorf("Write returned %v; want errNotSynced", err)
+		}
+		release()
+		must(t, errors.Join(<-checkpointed, n.Maintain()))
+		time.Sleep(time.Minute)
+		n.fill(Uses, 1)
+	})
+}
