@@ -1048,6 +1048,20 @@ tests:
               summary: "meridian-a has a leader, but its writes take too long to commit or do not commit at all"
               runbook_url: docs/runbooks/writes-stalled.md
 
+  # One disk stalls for a moment, and another for minutes.
+  - interval: 15s
+    input_series:
+      - { series: 'meridian_cluster_disk_failing{job="meridian-a", instance="n1"}', values: "0 1x8" }
+      - { series: 'meridian_cluster_disk_failing{job="meridian-a", instance="n2"}', values: "0x7 1 0" }
+    alert_rule_test:
+      - alertname: MeridianDiskFailing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a, instance: n1 }
+            exp_annotations:
+              summary: "The disk of n1 is stalled or failing, so the node can store neither writes nor votes"
+              runbook_url: docs/runbooks/disk-failing.md
+
   # A leader steps down, and the region recovers before MeridianWritesStalled fires.
   - interval: 15s
     input_series:

@@ -209,6 +209,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its disk at the 99th percentile"
           runbook_url: docs/runbooks/storage-slow.md
+      - alert: MeridianDiskFailing
+        expr: meridian_cluster_disk_failing == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is stalled or failing, so the node can store neither writes nor votes"
+          runbook_url: docs/runbooks/disk-failing.md
       - alert: MeridianDiskLow
         expr: meridian_cluster_disk_low == 1
         labels: { severity: page }

@@ -2,6 +2,7 @@ package regionstatus
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"meridian/cluster"
@@ -28,6 +29,8 @@ func (m *member) notServingReason(hasLeader bool) string {
 		return reasonRebuilding
 	case s.Role == "forming":
 		return protocol.NotReadyStarting
+	case m.isReceivingSnapshot():
+		return protocol.NotReadyBehind
 	case isForming(s):
 		return protocol.NotReadyNoRegion
 	case !s.Healthy:
@@ -58,19 +61,36 @@ func (m *member) isActiveVoter() bool {
 	return false
 }
 
+// storageObstacle returns why a member that runs Raft could store neither a vote nor an entry now, or "".
+func (m *member) storageObstacle() string {
+	if m.Status.Disk.Problem == "" && m.isReceivingSnapshot() {
+		return "it is receiving a snapshot"
+	}
+	return m.Status.Disk.Problem
+}
+
+func (m *member) isReceivingSnapshot() bool {
+	return m.Status.Snapshot != nil && (slices.Contains(m.Status.Refuses, protocol.NotReadyBehind) ||
+		slices.Contains(m.Status.Refuses, protocol.NotReadyNoLease))
+}
+
 // memberSummary holds the counts and the notable members from which a region's health is evaluated.
 type memberSummary struct {
 	nodes           int // all members
 	serving         int // members that serve reads and cryptographic calls
 	voters          int // configured voters
 	activeVoters    int // voters that are reachable, healthy and running Raft
-	reliableVoters  int // active voters that hear from the leader, so that it can count on them for a quorum
+	storingVoters   int // active voters that could store an entry now
+	openAPIs        int // members that have started, and whose API does not reject all requests
+	reliableVoters  int // active voters that hear from the leader and could store a vote
 	votersWithSpace int // reliable voters whose disk is not nearly full
 
 	lowDiskVoter    *member  // any voter whose disk is nearly full
 	notAdmitted     *member  // any member that responds but is waiting for admission
+	opening         *member  // any member whose start waits for no other node
 	leader          *member  // the leader with the highest term
 	slowDisks       []string // describes each active voter whose disk is slow
+	notStoring      []string // describes each active voter that could not store an entry now
 	leaderErrorNote string   // quotes a voter that got no response from the leader
 }
 
@@ -93,13 +113,24 @@ func summarizeMembers(members []*member) memberSummary {
 		if m.Voter {
 			summary.voters++
 		}
+		if m.Status != nil && isOpening(m.Status) {
+			summary.opening = m
+		}
 		if m.Status != nil && m.Status.Role == "waiting" {
 			summary.notAdmitted = m
+		}
+		if m.Status != nil && !slices.Contains(m.Status.Refuses, protocol.NotReadyAPI) && !isStarting(m.Status) {
+			summary.openAPIs++
 		}
 		if !m.isActiveVoter() {
 			continue
 		}
 		summary.activeVoters++
+		if obstacle := m.storageObstacle(); obstacle != "" {
+			summary.notStoring = append(summary.notStoring, m.ID+" ("+obstacle+")")
+		} else {
+			summary.storingVoters++
+		}
 		if m.Status.Disk.IsSlow() {
 			summary.slowDisks = append(summary.slowDisks, m.ID+" ("+writeTimeText(m.Status.Disk)+")")
 		}
@@ -115,12 +146,12 @@ func summarizeMembers(members []*member) memberSummary {
 		if reason == "" {
 			summary.serving++
 		}
-		low := m.Status != nil && m.Status.Disk.Low
+		low := m.Status != nil && (m.Status.Disk.Low || m.Status.Disk.Full)
 		if m.Voter && low {
 			summary.lowDiskVoter = m
 		}
 		followsLeader := reason == "" || reason == protocol.NotReadySealed || reason == protocol.NotReadyAPI
-		if m.isActiveVoter() && followsLeader {
+		if m.isActiveVoter() && followsLeader && m.storageObstacle() == "" {
 			summary.reliableVoters++
 			if !low {
 				summary.votersWithSpace++
@@ -131,8 +162,8 @@ func summarizeMembers(members []*member) memberSummary {
 }
 
 // failureTolerance returns how many more nodes may fail. Reads need a quorum, on which leases depend, and one serving
-// node. Writes need a quorum, which must have free disk space once any voter's disk is nearly full. Without a leader
-// both numbers are zero.
+// node. Writes need a quorum, which must have free disk space once any voter's disk is nearly full, and one node that
+// accepts requests. Without a leader both numbers are zero.
 func (summary *memberSummary) failureTolerance() *FailureTolerance {
 	if !summary.hasLeader() {
 		return &FailureTolerance{}
@@ -143,7 +174,7 @@ func (summary *memberSummary) failureTolerance() *FailureTolerance {
 	}
 	return &FailureTolerance{
 		Reads:  max(0, min(summary.reliableVoters-summary.quorum(), summary.serving-1)),
-		Writes: max(0, writes-summary.quorum()),
+		Writes: max(0, min(writes-summary.quorum(), summary.openAPIs-1)),
 	}
 }
 
@@ -184,11 +215,14 @@ func (r *Status) evaluate(summary *memberSummary, noQuorumText string) {
 // RecoverHint ends a message about a lost quorum.
 const RecoverHint = ". If quorum is permanently lost, run: meridian recover"
 
-// evaluateWrites sets r.Writes and returns a runbook and why writes are rejected, or "" if they are accepted. It also
+// evaluateWrites sets r.Writes and returns a runbook and why writes are rejected or slow, if they are. It also
 // sets r.electing if an election may resolve the problem.
 func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Runbook, string) {
 	r.Writes = writesRejected
 	switch {
+	case summary.activeVoters < summary.quorum() && summary.opening != nil:
+		return runbookNotReady, "no quorum yet: " + summary.opening.ID + " is " +
+			phaseText(summary.opening.Status) + ". If this persists, check its disk and the other nodes (--ops)"
 	case summary.voters == 0:
 		return runbookNotReady, "the region is still bootstrapping, or the queried nodes have not joined it yet: " +
 			"start every node in bootstrap.voters, or query another node (--ops)"
@@ -210,14 +244,25 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 			summary.quorum(),
 			noQuorumText,
 		)
+	case summary.storingVoters < summary.quorum():
+		return runbookWritesStalled, "writes cannot commit, because too many voters cannot store them: " +
+			strings.Join(summary.notStoring, ", ") + ". Restart no node that serves: no leader could be elected"
+	case summary.leader == nil && len(summary.slowDisks) > 0:
+		r.electing = true
+		return runbookNoLeader, "no leader is elected: writes wait and are then rejected. An election can take " +
+			"half a minute on the slow disk of " + strings.Join(summary.slowDisks, " and of ")
 	case summary.leader == nil:
 		r.electing = true
 		return runbookNoLeader, "no leader is elected: writes wait and are then rejected. If this persists, " +
 			"check the network between the nodes (listen.cluster), their certificates and their disks"
 	}
+	if problem := summary.leader.Status.Disk.Problem; problem != "" {
+		return runbookWritesStalled, "writes cannot commit on " + summary.leader.ID + ", the leader, because " +
+			problem + ". If the other voters form a healthy quorum, one of them becomes the leader within seconds"
+	}
 	leading := summary.leader.Status.Leading
 	if leading != nil && leading.IsStalled() {
-		return runbookWritesStalled, summary.stallText()
+		return runbookWritesStalled, "writes do not commit in time: " + summary.stallText()
 	}
 	if leading != nil && !leading.Commits {
 		r.electing = true
@@ -228,12 +273,18 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 	if isForming(summary.leader.Status) {
 		return runbookNotReady, "writes are rejected until the region has been created"
 	}
+	if summary.openAPIs == 0 {
+		return runbookNotReady, "writes are rejected, because every node rejects API requests. " +
+			summary.leader.ID + " reports: " + summary.leader.Status.APIError
+	}
 	switch full := summary.nodeBlockingWrites(); full {
 	case "":
 		r.Writes = writesAccepted
 		if leading == nil || leading.CommitDelay == nil {
 			r.Unknown = append(r.Unknown, unknownCommits)
 			r.unknownAdvice = "upgrade all nodes"
+		} else if leading.IsSlow() {
+			return runbookWritesStalled, "writes are slow: " + summary.stallText()
 		}
 		return "", ""
 	case summary.leader.ID:
@@ -249,9 +300,9 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 // unknownCommits is an entry of Status.Unknown.
 const unknownCommits = "whether writes commit"
 
-// stallText says that the leader's proposals do not commit, and names the likely cause.
+// stallText says how long the leader's proposals wait, and names the likely cause.
 func (summary *memberSummary) stallText() string {
-	text := fmt.Sprintf("writes do not commit in time: on %s, the leader, one has waited for %s. ",
+	text := fmt.Sprintf("on %s, the leader, one has waited for %s. ",
 		summary.leader.ID, duration(*summary.leader.Status.Leading.CommitDelay))
 	if len(summary.slowDisks) > 0 {
 		return text + "Check the slow disk of " + strings.Join(summary.slowDisks, " and of ")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -227,6 +228,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 		n.Role = "voter"
 	}
 	if m.Status != nil {
+		n.DiskProblem = m.Status.Disk.Problem
 		n.Build = m.Status.Build
 		n.Endpoint = m.Status.Endpoint
 		n.Certificates = m.Status.Certificates
@@ -259,4 +261,16 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 func isForming(s *protocol.NodeStatus) bool {
 	hasNoRegion := s.Sealed && s.SealError == "" && s.ClusterID == ""
 	return s.Role == "forming" || hasNoRegion && s.Role != "rebuilding" && s.Role != "waiting"
+}
+
+// isStarting reports whether a node has not joined Raft yet.
+func isStarting(s *protocol.NodeStatus) bool {
+	return s.Role == "forming" || slices.Contains(s.Refuses, protocol.NotReadyStarting)
+}
+
+// isOpening reports whether a starting node waits only for its own disk: it has not opened its data directory yet, or
+// has data of the region and reports no other obstacle.
+func isOpening(s *protocol.NodeStatus) bool {
+	return s.Role == "forming" && slices.Contains(s.Refuses, protocol.NotReadyStarting) &&
+		(s.Disk.Dir == "" || s.DataEpoch != "")
 }

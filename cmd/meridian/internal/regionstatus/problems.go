@@ -32,19 +32,29 @@ var reasonLabels = map[string]string{
 // addMemberProblems reports each thing that is wrong with a member, with advice on what to do. duplicates are the
 // processes that members have rejected for claiming a member's id.
 func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates []protocol.DuplicateNode) {
+	hasDiskProblem := m.Status != nil && m.Status.Disk.Problem != ""
+	if hasDiskProblem {
+		r.addProblem(runbookDiskFailing, fmt.Sprintf(
+			"%s can store neither writes nor votes, because %s. Repair the volume of %s",
+			m.ID, cliout.Printable(m.Status.Disk.Problem), m.Status.Disk.Dir,
+		))
+	}
 	// A member that seems down may be running at another address. Advice to start it would then be wrong.
 	runsElsewhere := m.Status == nil && slices.ContainsFunc(duplicates, m.hasMovedTo)
 	text := m.notServingProblem(summary.hasLeader())
 	if text != "" && !runsElsewhere {
 		r.addProblem(notServingRunbook(m.notServingReason(summary.hasLeader())), m.ID+" "+text)
 	}
-	if m.Status != nil && m.Status.CannotLead != "" {
+	if m.Status != nil && m.Status.CannotLead != "" && !hasDiskProblem {
 		r.addProblem(runbookWritesStalled, fmt.Sprintf(
 			"%s cannot lead, because %s. Repair its disk or network; it then recovers by itself",
 			m.ID, cliout.Printable(m.Status.CannotLead),
 		))
 	}
-	if m.Status != nil && m.Status.Disk.Low {
+	if m.Status != nil && m.Status.Disk.Full {
+		r.addProblem(runbookDiskLow, m.ID+" has a full disk, and has used up its space for revocations. "+
+			"Free up space on the volume of "+m.Status.Disk.Dir)
+	} else if m.Status != nil && m.Status.Disk.Low {
 		d := m.Status.Disk
 		r.addProblem(runbookDiskLow, fmt.Sprintf(
 			"%s has a nearly full disk: %d MiB are free and disk.min_free is %d MiB. Free up space on the volume of %s",
@@ -63,7 +73,7 @@ func (m *member) notServingProblem(hasLeader bool) string {
 	case reasonDown:
 		text := "is not responding (" + rootCause(m.Error) +
 			"). Start it; if it exits, check its log; if it is running, " +
-			"check the network connection to it (listen.cluster)"
+			"query it with --ops, and check the network connection to it (listen.cluster)"
 		if hasLeader {
 			text += ". " + ReplaceNodeHint(m.ID)
 		}
@@ -101,6 +111,9 @@ func (m *member) notServingProblem(hasLeader bool) string {
 // noLeaseProblem explains why a node has no lease although the region has a leader. A node before 0.4.0 does not report
 // that its lag is the cause, but it does report a leader that fails to respond.
 func noLeaseProblem(s *protocol.NodeStatus) string {
+	if s.Disk.Problem != "" {
+		return "rejects requests because it cannot follow the leader without its disk"
+	}
 	if s.Role == "follower" && s.LeaderID != "" && s.LeaderError == "" {
 		return "rejects requests because its leader, " + s.LeaderID + ", has granted it no lease. " +
 			"If this persists, it is probably behind: check its disk"
@@ -112,14 +125,29 @@ func noLeaseProblem(s *protocol.NodeStatus) string {
 // behindProblem says that a node lags, and names the likely cause.
 func behindProblem(s *protocol.NodeStatus) string {
 	const text = "rejects requests until it has caught up: it is behind the leader"
-	if s.Disk.IsSlow() {
+	switch {
+	case s.Disk.Problem != "":
+		return text + ", because " + s.Disk.Problem
+	case s.Snapshot != nil:
+		return text + ", and " + snapshotText(s.Snapshot)
+	case s.Disk.IsSlow():
 		return text + ", and its disk is slow (" + writeTimeText(s.Disk) + "). Check the volume of " + s.Disk.Dir
 	}
 	return text + ". If this persists, check its disk and CPU, and that large packets reach it from the leader (MTU)"
 }
 
+// snapshotText describes a snapshot that a node receives, as a sentence without its subject.
+func snapshotText(s *protocol.SnapshotStatus) string {
+	text := fmt.Sprintf("is receiving a snapshot of %.1f MiB", float64(s.Bytes)/(1<<20))
+	if s.Installed == 0 {
+		return text
+	}
+	return fmt.Sprintf("%s, number %d in a row. The leader discards its log faster than a snapshot arrives: "+
+		"pause bulk writes, or raise raft.trailing_logs", text, s.Installed+1)
+}
+
 func writeTimeText(disk protocol.DiskStatus) string {
-	return disk.WriteTime.Round(time.Millisecond).String() + " for a write"
+	return max(disk.WriteTime, disk.SyncTime).Round(time.Millisecond).String() + " for a write"
 }
 
 // hasMovedTo reports whether duplicate claims the member's id and is not marked as a copy, which makes it the only
@@ -175,10 +203,13 @@ func sealReason(s *protocol.NodeStatus) string {
 	return strings.TrimSuffix(s.SealError, ".")
 }
 
-// phaseText returns what a starting node is waiting for, or "forming" if it does not say.
+// phaseText returns what a starting node is waiting for, as far as it says.
 func phaseText(s *protocol.NodeStatus) string {
-	if s.Phase != "" {
+	switch {
+	case s.Phase != "":
 		return s.Phase
+	case s.DataEpoch != "": // it has been part of the region before
+		return "starting"
 	}
 	return "forming"
 }

@@ -24,6 +24,7 @@ const (
 	runbookAudit          Runbook = "audit-trail"
 	runbookBackups        Runbook = "backups-fail"
 	runbookCertificate    Runbook = "certificate-ends"
+	runbookDiskFailing    Runbook = "disk-failing"
 	runbookDiskLow        Runbook = "disk-low"
 	runbookExtraVersion   Runbook = "primary-lacks-version"
 	runbookForeignNode    Runbook = "foreign-node"

@@ -75,10 +75,11 @@ type Node struct {
 	Sealed        bool    `json:"sealed"`
 	// NotServing is why the node does not serve reads or cryptographic calls: a reason of the metric
 	// meridian_node_refuses, reasonDown, reasonRebuilding or reasonNotReady.
-	NotServing string `json:"refuses,omitempty"`
-	DiskLow    bool   `json:"disk_low"`
-	Build      string `json:"build,omitempty"` // the first release does not report it
-	Error      string `json:"error,omitempty"`
+	NotServing  string `json:"refuses,omitempty"`
+	DiskLow     bool   `json:"disk_low"`
+	DiskProblem string `json:"disk_problem,omitempty"` // why the disk can store nothing now
+	Build       string `json:"build,omitempty"`        // the first release does not report it
+	Error       string `json:"error,omitempty"`
 
 	Endpoint     string                      `json:"-"` // the URL of the node's API; empty if unknown
 	Certificates *protocol.CertificateStatus `json:"-"` // nil if unknown
@@ -311,6 +312,9 @@ func (n *Node) stateText() string {
 // Trouble says in a few words what is wrong with the node, or returns "".
 func (n *Node) Trouble() string {
 	labels := []string{reasonLabels[n.NotServing]}
+	if n.DiskProblem != "" {
+		labels = append(labels, "disk failing")
+	}
 	if n.DiskLow {
 		labels = append(labels, "disk nearly full")
 	}

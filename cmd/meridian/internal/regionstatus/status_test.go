@@ -73,6 +73,7 @@ func formingMember(id, phase string) protocol.MemberStatus {
 	m.Status.Refuses = []string{protocol.NotReadyNoLease, protocol.NotReadyNoRegion, protocol.NotReadySealed}
 	if phase != "" {
 		m.Status.Role, m.Status.Refuses = "forming", []string{protocol.NotReadyStarting}
+		m.Status.Disk.Dir = "/data"
 	}
 	return m
 }

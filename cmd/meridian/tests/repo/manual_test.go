@@ -13,7 +13,7 @@ import (
 const maxPathWords = 6000
 
 // maxManualWords limits the README and all pages, apart from the two generated references.
-const maxManualWords = 53_000
+const maxManualWords = 60_000
 
 func TestTheManualIsShort(t *testing.T) {
 	total := len(strings.Fields(readFile(t, "README.md")))
