@@ -1,0 +1,191 @@
+//go:build faults
+
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"syscall"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/regionstatus"
+)
+
+const (
+	noticeLimit   = 5 * time.Second  // for a node to say that it cannot serve
+	promptLimit   = 3 * time.Second  // for a refusal, or a response of the ops listener
+	gapLimit      = 2 * time.Second  // between two Decrypt responses of a region that always decrypts
+	recoveryLimit = 30 * time.Second // for a region to replace its leader
+	healLimit     = 15 * time.Second // from the end of a fault until every node reads and writes
+	steadyAfter   = 10 * time.Second // results that have not changed for so long are steady
+)
+
+// wantNone reports the violations of a rule as one error.
+func wantNone[T any](l *load, problem string, violations []T) {
+	l.t.Helper()
+	if len(violations) > 0 {
+		l.t.Errorf("%s (%d times), first at %v", problem, len(violations), violations[0])
+	}
+}
+
+// reachedServer reports whether a process was there to respond.
+func (c call) reachedServer() bool {
+	return c.node.ranThroughout(c.period) && !errors.Is(c.err, syscall.ECONNREFUSED)
+}
+
+func (c call) isQuickRefusal() bool {
+	return errorResponse(c.err).Status == http.StatusServiceUnavailable && c.length() <= promptLimit
+}
+
+// outages returns the periods from the first to the last of a node's consecutive Decrypt calls that failed.
+func (l *load) outages(n *node) []period {
+	var outages []period
+	var failing bool
+	for _, c := range l.find("Decrypt", since(l.began), n) {
+		if failed(c) && failing {
+			outages[len(outages)-1].end = c.start
+		} else if failed(c) {
+			outages = append(outages, period{c.start, c.start})
+		}
+		failing = failed(c)
+	}
+	return outages
+}
+
+// checkReadiness checks that a node that fails to decrypt says so in time, and from then on refuses quickly.
+func (l *load) checkReadiness() {
+	var unannounced, hung []call
+	notRefused := map[string][]call{}
+	for _, n := range l.nodes {
+		for _, c := range slices.DeleteFunc(l.find("Decrypt", since(l.began), n), succeeded) {
+			if c.reachedServer() && c.length() >= noticeLimit {
+				hung = append(hung, c)
+			}
+			probes := l.find("/readyz", period{c.start.Add(-time.Second), c.end.Add(noticeLimit)}, n)
+			if !slices.ContainsFunc(probes, failed) {
+				unannounced = append(unannounced, c)
+			}
+		}
+		for _, outage := range l.outages(n) {
+			for _, name := range append([]string{"Decrypt"}, readinessPaths...) {
+				for _, c := range l.find(name, outage, n) {
+					if c.start.Sub(outage.start) > noticeLimit && c.reachedServer() && !c.isQuickRefusal() {
+						notRefused[name] = append(notRefused[name], c)
+					}
+				}
+			}
+		}
+	}
+	wantNone(l, "a Decrypt got no response", hung)
+	wantNone(l, "a node said ready, but did not decrypt", unannounced)
+	for _, calls := range notRefused {
+		wantNone(l, "a node that cannot serve gave no quick 503", calls)
+	}
+}
+
+func (l *load) checkHealthResponds() {
+	for _, path := range healthPaths {
+		var late []call
+		for _, c := range l.find(path, since(l.began), l.nodes...) {
+			responded := succeeded(c) || path == "/healthz" && c.isQuickRefusal()
+			if c.reachedServer() && (!responded || c.length() > promptLimit) {
+				late = append(late, c)
+			}
+		}
+		wantNone(l, "the ops listener did not respond promptly", late)
+	}
+}
+
+// checkStatus compares the reports of a period with the calls around them, wherever those all had the same result.
+func (l *load) checkStatus(p period, maxTolerance int) {
+	var compared bool
+	wrong := map[string][]string{}
+	for _, r := range l.reports.all() {
+		around := period{r.start.Add(-steadyAfter), r.end.Add(promptLimit)}
+		if !p.contains(around.start) || !p.contains(around.end) {
+			continue
+		}
+		disagree := func(subject string) {
+			wrong[subject] = append(wrong[subject], fmt.Sprintf("%v: %s", r.period, describe(r.status)))
+		}
+		compare := func(subject string, saysOK bool, calls []call) {
+			works := slices.ContainsFunc(calls, succeeded)
+			if works == slices.ContainsFunc(calls, failed) {
+				return
+			}
+			compared = true
+			if saysOK != works {
+				disagree(subject)
+			}
+		}
+		var serving []*node
+		for _, n := range l.nodes {
+			serves := slices.ContainsFunc(r.status.Nodes, func(s regionstatus.Node) bool {
+				return s.ID == n.ID && s.NotServing == ""
+			})
+			compare("Decrypt on "+n.ID, serves, l.find("Decrypt", around, n))
+			if serves {
+				serving = append(serving, n)
+			}
+		}
+		if r.status.Writes == "taken" {
+			// A slow write that was in flight during the report counts too.
+			writes := l.find("CreateKey", period{around.start, p.end}, l.nodes...)
+			writes = slices.DeleteFunc(writes, func(c call) bool { return c.start.After(around.end) })
+			compare("writes, which fail", true, writes)
+		} else {
+			compare("writes, which succeed", false, l.find("CreateKey", around, serving...))
+		}
+		if max(tolerance(r.status).Reads, tolerance(r.status).Writes) > maxTolerance {
+			disagree("the failure tolerance")
+		}
+	}
+	for subject, reports := range wrong {
+		wantNone(l, "status is wrong about "+subject, reports)
+	}
+	stayedUp := slices.ContainsFunc(l.nodes, func(n *node) bool { return n.ranThroughout(p) })
+	if !compared && stayedUp {
+		l.t.Errorf("status gave no report in a steady state from %v", p)
+	}
+}
+
+var namesFullDisk = regexp.MustCompile(`(?i)\b(full|space)\b`)
+
+// checkDisables checks that some DisableKey calls succeeded, and that the others were refused for lack of space.
+func (l *load) checkDisables(p period) {
+	calls := l.find("DisableKey", p, l.nodes...)
+	if !slices.ContainsFunc(calls, succeeded) {
+		l.t.Errorf("none of %d DisableKey calls succeeded", len(calls))
+	}
+	unclear := slices.DeleteFunc(calls, func(c call) bool {
+		return succeeded(c) || namesFullDisk.MatchString(errorResponse(c.err).Message)
+	})
+	wantNone(l, "DisableKey was neither done nor refused for lack of space", unclear)
+}
+
+func (l *load) checkNotStale(n *node, disabled key) {
+	if n.decrypt(disabled) == nil {
+		l.t.Errorf("%s decrypted with %s after DisableKey was acknowledged", n.ID, disabled.id)
+	}
+}
+
+func (l *load) checkNothingLost() {
+	var lost []string
+	for _, n := range l.nodes {
+		for _, id := range l.created.all() {
+			if err := n.callOnKey("DescribeKey", id); err != nil {
+				lost = append(lost, fmt.Sprintf("%s, created key %s: %v", n.ID, id, err))
+			}
+		}
+		for _, k := range l.disabled.all() {
+			if err := n.decrypt(k); errorResponse(err).Code != client.CodeRejectedDisabled {
+				lost = append(lost, fmt.Sprintf("%s, disabled key %s: %v", n.ID, k.id, err))
+			}
+		}
+	}
+	wantNone(l, "an acknowledged write is missing", lost)
+}

@@ -1,0 +1,230 @@
+//go:build faults
+
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"meridian/cluster/api/client"
+)
+
+// list is a slice for concurrent use.
+type list[T any] struct {
+	mu    sync.Mutex
+	items []T
+}
+
+func (l *list[T]) add(item T) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.items = append(l.items, item)
+}
+
+func (l *list[T]) all() []T {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clip(l.items)
+}
+
+type period struct{ start, end time.Time }
+
+func since(start time.Time) period { return period{start, time.Now()} }
+
+func (p period) length() time.Duration { return p.end.Sub(p.start) }
+
+func (p period) contains(t time.Time) bool { return !t.Before(p.start) && !t.After(p.end) }
+
+func (p period) String() string {
+	return fmt.Sprintf("%s for %.1fs", p.start.UTC().Format("15:04:05.000"), p.length().Seconds())
+}
+
+// call is one finished request.
+type call struct {
+	period
+	node *node
+	name string // an action, or a path of the ops listener
+	err  error
+}
+
+func (c call) String() string {
+	return fmt.Sprintf("%v, %s on %s: error %v", c.period, c.name, c.node.ID, c.err)
+}
+
+func succeeded(c call) bool { return c.err == nil }
+
+func failed(c call) bool { return c.err != nil }
+
+// errorResponse returns the response in an error, or the zero value if there is none.
+func errorResponse(err error) client.Error {
+	if response, ok := errors.AsType[*client.Error](err); ok {
+		return *response
+	}
+	return client.Error{}
+}
+
+// report is one run of "meridian status".
+type report struct {
+	period
+	status regionStatus
+}
+
+var (
+	readinessPaths = []string{"/readyz", "/readyz/pair"}
+	healthPaths    = []string{"/healthz", "/status", "/metrics"}
+)
+
+// load calls every node of a region without retries, and records the results.
+type load struct {
+	*region
+	ctx     context.Context
+	workers sync.WaitGroup
+	stop    func() // waits for the calls in progress
+	log     *os.File
+	began   time.Time
+
+	calls    list[call]
+	reports  list[report]
+	created  list[string]
+	disabled list[key]
+}
+
+func startLoad(r *region, k key) *load {
+	log, err := os.Create(filepath.Join(r.logs, "calls.log"))
+	must(r.t, err)
+	ctx, cancel := context.WithCancel(r.t.Context())
+	l := &load{region: r, ctx: ctx, log: log, began: time.Now()}
+	l.stop = sync.OnceFunc(func() {
+		cancel()
+		l.workers.Wait()
+		must(r.t, log.Close())
+	})
+	r.t.Cleanup(l.stop)
+	for _, n := range r.nodes {
+		l.every(250*time.Millisecond, func() {
+			l.record(n, "Decrypt", func() error { return n.decrypt(k) })
+		})
+		l.every(time.Second, func() { l.createKey(n) })
+		for _, path := range readinessPaths {
+			l.every(500*time.Millisecond, func() { l.probe(n, path) })
+		}
+		for _, path := range healthPaths {
+			l.every(2*time.Second, func() { l.probe(n, path) })
+		}
+	}
+	l.every(4*time.Second, l.recordStatus)
+	return l
+}
+
+// repeat calls f at most once in each interval, until ctx is done.
+func repeat(ctx context.Context, interval time.Duration, f func()) {
+	ticks := time.Tick(interval)
+	for ctx.Err() == nil {
+		f()
+		select {
+		case <-ticks:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (l *load) every(interval time.Duration, f func()) {
+	l.workers.Go(func() { repeat(l.ctx, interval, f) })
+}
+
+func (l *load) record(n *node, name string, request func() error) call {
+	start := time.Now()
+	err := request()
+	c := call{since(start), n, name, err}
+	l.calls.add(c)
+	fmt.Fprintln(l.log, c)
+	return c
+}
+
+func (l *load) probe(n *node, path string) {
+	l.record(n, path, func() error {
+		_, err := n.get(path)
+		return err
+	})
+}
+
+func (l *load) createKey(n *node) {
+	l.record(n, "CreateKey", func() error {
+		id, err := n.write()
+		if err == nil {
+			l.created.add(id)
+		}
+		return err
+	})
+}
+
+func (l *load) recordStatus() {
+	start := time.Now()
+	s, err := l.status()
+	fmt.Fprintf(l.log, "%v, status: %s, error %v\n", since(start), describe(s), err)
+	if err == nil {
+		l.reports.add(report{since(start), s})
+	}
+}
+
+// disableKeys has each node disable one of the keys in each interval. From the acknowledgement on, no node may use it.
+func (l *load) disableKeys(keys <-chan key, interval time.Duration) {
+	for _, n := range l.nodes {
+		l.every(interval, func() {
+			k, ok := <-keys
+			if !ok {
+				return
+			}
+			c := l.record(n, "DisableKey", func() error { return n.callOnKey("DisableKey", k.id) })
+			if failed(c) {
+				return
+			}
+			l.disabled.add(k)
+			for _, reader := range l.nodes {
+				l.workers.Go(func() { l.checkNotStale(reader, k) })
+			}
+		})
+		// A node may also return to service later, with an old state.
+		l.every(time.Second, func() {
+			if disabled := l.disabled.all(); len(disabled) > 0 {
+				l.checkNotStale(n, disabled[len(disabled)-1])
+			}
+		})
+	}
+}
+
+// find returns the calls with this name that ended within a period on any of the nodes, in the order of their ends.
+func (l *load) find(name string, p period, nodes ...*node) []call {
+	var found []call
+	for _, c := range l.calls.all() {
+		if c.name == name && p.contains(c.end) && slices.Contains(nodes, c.node) {
+			found = append(found, c)
+		}
+	}
+	slices.SortFunc(found, func(a, b call) int { return a.end.Compare(b.end) })
+	return found
+}
+
+// longestGap returns the longest time within a period in which an action succeeded on no node.
+func (l *load) longestGap(action string, p period) time.Duration {
+	var gap time.Duration
+	last := p.start
+	for _, c := range slices.DeleteFunc(l.find(action, p, l.nodes...), failed) {
+		gap = max(gap, c.end.Sub(last))
+		last = c.end
+	}
+	return max(gap, p.end.Sub(last)).Round(100 * time.Millisecond)
+}
+
+// recovers reports whether an action succeeded within recoveryLimit of an event. The first successes do not count,
+// because they may rest on a lease from before the event.
+func (l *load) recovers(action string, event time.Time) bool {
+	p := period{event.Add(steadyAfter), event.Add(recoveryLimit)}
+	return slices.ContainsFunc(l.find(action, p, l.nodes...), succeeded)
+}

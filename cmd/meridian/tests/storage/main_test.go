@@ -1,0 +1,94 @@
+//go:build faults
+
+// Package storage checks what callers see when the storage or the network path under a region goes bad. The nodes are
+// real processes with default settings, and each has its own network namespace and volume.
+//
+// A cell of TestSweep applies one fault to the leader, both followers or all nodes. It then kills the leader, starts
+// that node again, and ends the fault. faults_test.go lists the faults and what a region must still do under each.
+// Every cell also checks that:
+//
+//   - A node that says ready decrypts. One that cannot says so within five seconds, and refuses calls quickly.
+//   - /healthz, /status and /metrics respond promptly.
+//   - "meridian status" agrees with real calls, and its failure tolerance is true.
+//   - An acknowledged DisableKey is in force on every node, and no acknowledged write is lost.
+//   - The region heals without a command.
+//
+// /readyz/pair always fails in a region without a partner, so the tests in pair_test.go check it.
+package storage
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/tests/harness"
+)
+
+var (
+	stall = flag.Duration("storage.stall", 2*time.Minute, "how long syncs stall before the leader is killed; at least 30s")
+	keep  = flag.String("storage.keep", filepath.Join(os.TempDir(), "meridian-storage"), "directory for the logs of failed tests")
+)
+
+// namespaced is set in the environment once the suite has its own network and mount namespaces.
+const namespaced = "STORAGE_NAMESPACED"
+
+func TestMain(m *testing.M) {
+	flag.StringVar(&harness.Binary, "storage.binary", "", "the meridian binary; empty: built here")
+	flag.Parse()
+	if os.Getenv(namespaced) == "" {
+		fmt.Fprintln(os.Stderr, "entering new namespaces:", enterNamespaces())
+		os.Exit(1)
+	}
+	os.Exit(harness.Main(m))
+}
+
+// enterNamespaces starts this program again in new namespaces, with a bridge for the hosts and no route to the outside.
+// It returns only if that fails.
+func enterNamespaces() error {
+	const script = `
+		ip link set lo up
+		ip link add switch address 02:00:00:00:00:01 type bridge
+		ip address add 10.0.0.1/8 dev switch
+		ip link set switch up
+		exec "$0" "$@"`
+	unshare, err := exec.LookPath("unshare")
+	if err != nil {
+		return err
+	}
+	args := append([]string{"unshare", "--net", "--mount", "sh", "-ec", script}, os.Args...)
+	return syscall.Exec(unshare, args, append(os.Environ(), namespaced+"=1", "NO_PROXY=*"))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run runs a command, which must succeed, and returns its output.
+func run(t *testing.T, command ...string) string {
+	t.Helper()
+	out, err := exec.Command(command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%q: %v\n%s", command, err, out)
+	}
+	return string(out)
+}
+
+// eventually repeats a check until it succeeds, and returns its last error after 90 seconds.
+func eventually(check func() error) error {
+	deadline := time.Now().Add(90 * time.Second)
+	for {
+		err := check()
+		if err == nil || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(250 * time.Millisecond)
+	}
+}

@@ -1,0 +1,298 @@
+//go:build faults
+
+package storage
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/regionstatus"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+)
+
+// These are RestartSec and RestartPreventExitStatus of the systemd unit.
+const (
+	restartDelay = 2 * time.Second
+	exitConfig   = 78
+)
+
+type node struct {
+	*devregion.Node
+	host
+	t        *testing.T
+	volume   volume
+	syscalls *interceptor
+	client   *client.Client
+
+	kill   func()        // sends SIGKILL and prevents restarts, but does not wait
+	exited chan struct{} // closed once the last process has gone
+	starts list[time.Time]
+	stops  list[time.Time] // kills and exits
+	exits  list[time.Time]
+}
+
+// start runs the server, and restarts it as systemd would. It first waits in the background for a killed process to go,
+// which on a frozen volume takes until the thaw.
+func (n *node) start() {
+	ctx, cancel := context.WithCancel(n.t.Context())
+	n.kill = func() {
+		n.stops.add(time.Now())
+		cancel()
+	}
+	log, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	must(n.t, err)
+	previous := n.exited
+	exited := make(chan struct{})
+	n.exited = exited
+	go func() {
+		defer close(exited)
+		defer log.Close()
+		if previous != nil {
+			<-previous
+		}
+		for {
+			line := n.command(harness.Binary, "server", "--config", n.ConfigFile)
+			c := exec.CommandContext(ctx, line[0], line[1:]...)
+			c.Stdout = log
+			c.Stderr = log
+			n.starts.add(time.Now())
+			err := n.syscalls.run(c)
+			fmt.Fprintln(log, "the process has ended:", err)
+			if ctx.Err() != nil {
+				return
+			}
+			n.stops.add(time.Now())
+			n.exits.add(time.Now())
+			if err == nil || c.ProcessState.ExitCode() == exitConfig {
+				return
+			}
+			time.Sleep(restartDelay)
+		}
+	}()
+}
+
+// ranThroughout reports whether one process ran from a second before a period until a second after it.
+func (n *node) ranThroughout(p period) bool {
+	stops := n.stops.all()
+	for i, start := range n.starts.all() {
+		if p.start.Sub(start) > time.Second && (i >= len(stops) || stops[i].Sub(p.end) > time.Second) {
+			return true
+		}
+	}
+	return false
+}
+
+// meridian runs a subcommand on the node's host.
+func (n *node) meridian(args ...string) (string, error) {
+	return harness.RunContext(n.t.Context(), n.command(), n.Node, args...)
+}
+
+// get requests a path of the ops listener. Any status but 200 is a *client.Error.
+func (n *node) get(path string) (string, error) {
+	resp, err := (&http.Client{Timeout: noticeLimit}).Get(n.OpsURL() + path)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return "", &client.Error{Code: client.CodeHTTP, Status: resp.StatusCode, Message: strings.TrimSpace(string(body))}
+	}
+	return string(body), err
+}
+
+// key is a key's id with one of its ciphertexts.
+type key struct{ id, blob string }
+
+const plaintext = "aGVsbG8="
+
+func (n *node) newKey() key {
+	id := harness.CreateKey(n.t, n.client)
+	params := map[string]string{"KeyId": id, "Plaintext": plaintext}
+	return key{id, harness.Must[harness.CryptResponse](n.t, n.client, "Encrypt", params).CiphertextBlob}
+}
+
+func (n *node) decrypt(k key) error {
+	ctx, cancel := context.WithTimeout(n.t.Context(), noticeLimit)
+	defer cancel()
+	var out harness.CryptResponse
+	_, err := n.client.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": k.blob}, &out)
+	if err == nil && out.Plaintext != plaintext {
+		n.t.Errorf("%s decrypted %q, want %q", n.ID, out.Plaintext, plaintext)
+	}
+	return err
+}
+
+// write creates a key whose description fills several packets.
+func (n *node) write() (id string, _ error) {
+	var description string
+	for len(description) < 4000 {
+		description += rand.Text()
+	}
+	var out harness.KeyResponse
+	_, err := n.client.Call(n.t.Context(), "CreateKey", map[string]string{"Description": description}, &out)
+	return out.KeyMetadata.KeyId, err
+}
+
+func (n *node) callOnKey(action, id string) error {
+	_, err := n.client.Call(n.t.Context(), action, map[string]string{"KeyId": id}, nil)
+	return err
+}
+
+type region struct {
+	t      *testing.T
+	subnet string
+	logs   string // a directory that is kept if the test fails
+	nodes  []*node
+	ca     []byte
+}
+
+// settingUp keeps the work of creating many regions at once from disturbing the running ones.
+var settingUp sync.Mutex
+
+// newRegion creates three voters with init and join, on hosts that are prepared for a fault.
+func newRegion(t *testing.T, id string, f fault, initFlags ...string) *region {
+	r := &region{t: t, subnet: newSubnet(), logs: newVolume(t, t.TempDir(), false).dir}
+	t.Cleanup(func() { r.keepLogs(id) })
+	func() {
+		settingUp.Lock()
+		defer settingUp.Unlock()
+		r.addNode(f, append([]string{"init", "--region", id}, initFlags...)...)
+		token, err := r.nodes[0].meridian("cluster", "token", "--quiet", "--uses", "2")
+		must(t, err)
+		r.addNode(f, "join", token)
+		r.addNode(f, "join", token)
+	}()
+	must(t, eventually(r.checkHealthy))
+
+	dir := harness.HostDir(r.nodes[0].Node)
+	secret, err := os.ReadFile(filepath.Join(dir, "root.secret"))
+	must(t, err)
+	r.ca, err = os.ReadFile(filepath.Join(dir, "ca.crt"))
+	must(t, err)
+	for _, n := range r.nodes {
+		n.client, err = client.New(client.Config{
+			Endpoints:   []string{n.Endpoint()},
+			AccessKeyID: "root",
+			Secret:      crypto.Secret(strings.TrimSpace(string(secret))),
+			CA:          r.ca,
+			OnlyCA:      true,
+		})
+		must(t, err)
+		t.Cleanup(n.client.Close)
+	}
+	return r
+}
+
+// addNode sets up a new host with a subcommand, starts its node, and waits until that is ready.
+func (r *region) addNode(f fault, subcommand ...string) {
+	t := r.t
+	dir := t.TempDir()
+	id := fmt.Sprint("n", len(r.nodes)+1)
+	n := &node{t: t, host: newHost(t, fmt.Sprint(r.subnet, 11+len(r.nodes)))}
+	n.Node = &devregion.Node{
+		ID:         id,
+		API:        n.address + ":9410",
+		Ops:        n.address + ":9412",
+		ConfigFile: filepath.Join(dir, id+".yaml"),
+		LogFile:    filepath.Join(r.logs, id+".log"),
+	}
+	n.volume = newVolume(t, filepath.Join(dir, "data"), f.needsExt4)
+	n.syscalls = &interceptor{volume: n.volume, calls: f.intercepts}
+	flags := []string{"--name", id, "--address", n.address, "--no-start", "--set", "listen.ops.address=:9412"}
+	_, err := n.meridian(append(subcommand, flags...)...)
+	must(t, err)
+	n.start()
+	t.Cleanup(func() { <-n.exited })
+	r.nodes = append(r.nodes, n)
+	must(t, eventually(func() error {
+		_, err := n.get("/readyz")
+		return err
+	}))
+}
+
+func (r *region) keepLogs(id string) {
+	if !r.t.Failed() {
+		return
+	}
+	dir := filepath.Join(*keep, r.t.Name(), id)
+	must(r.t, os.RemoveAll(dir))
+	must(r.t, os.CopyFS(dir, os.DirFS(r.logs)))
+	r.t.Log("the logs are in", dir)
+}
+
+// regionStatus is a region in the output of "meridian status", which prints each problem as a string.
+type regionStatus struct {
+	regionstatus.Status
+	Problems []string `json:"problems"`
+}
+
+// status runs "meridian status" on the clients' host.
+func (r *region) status() (regionStatus, error) {
+	var urls []string
+	for _, n := range r.nodes {
+		urls = append(urls, n.OpsURL())
+	}
+	// The command also prints a report when its exit code is not zero.
+	out, err := harness.RunContext(r.t.Context(), nil, r.nodes[0].Node,
+		"status", "--output", "json", "--ops", strings.Join(urls, ","))
+	var report struct{ Regions []regionStatus }
+	decodeErr := json.Unmarshal([]byte(out), &report)
+	if decodeErr != nil || len(report.Regions) == 0 {
+		return regionStatus{}, errors.Join(errors.New("status printed no report"), decodeErr, err)
+	}
+	return report.Regions[0], nil
+}
+
+func tolerance(s regionStatus) regionstatus.FailureTolerance {
+	if s.FailureTolerance == nil {
+		return regionstatus.FailureTolerance{}
+	}
+	return *s.FailureTolerance
+}
+
+func describe(s regionStatus) string {
+	return fmt.Sprintf("leader %q, reads %s, writes %s, tolerance %+v, problems %v",
+		s.Leader, s.Reads, s.Writes, tolerance(s), s.Problems)
+}
+
+func (r *region) checkHealthy() error {
+	s, err := r.status()
+	if err != nil {
+		return err
+	}
+	if s.Reads != "all" || s.Writes != "taken" || tolerance(s).Reads != 1 || tolerance(s).Writes != 1 {
+		return errors.New("the region is not healthy: " + describe(s))
+	}
+	return nil
+}
+
+// node returns the node with this id, or nil.
+func (r *region) node(id string) *node {
+	for _, n := range r.nodes {
+		if n.ID == id {
+			return n
+		}
+	}
+	return nil
+}
+
+func (r *region) without(n *node) []*node {
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(other *node) bool { return other == n })
+}

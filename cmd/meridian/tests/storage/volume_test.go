@@ -1,0 +1,114 @@
+//go:build faults
+
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// volumeBytes leaves room above the defaults of disk.min_free and disk.reserve.
+const volumeBytes = 768 << 20
+
+// volume is a file system in memory, so that the machine's own disk delays no sync.
+type volume struct {
+	t      *testing.T
+	dir    string
+	device uint64
+}
+
+// newVolume mounts a tmpfs or, because that cannot be frozen, ext4 on a loop device.
+func newVolume(t *testing.T, dir string, ext4 bool) volume {
+	must(t, os.MkdirAll(dir, 0o700))
+	if ext4 {
+		image := filepath.Join(newVolume(t, t.TempDir(), false).dir, "image")
+		run(t, "mkfs.ext4", "-q", "-b", "4096", image, fmt.Sprint(volumeBytes/4096))
+		run(t, "mount", "-o", "loop", image, dir)
+	} else {
+		must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", volumeBytes)))
+	}
+	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	must(t, os.Chmod(dir, 0o700))
+	var stat unix.Stat_t
+	must(t, unix.Stat(dir, &stat))
+	return volume{t, dir, stat.Dev}
+}
+
+func (v volume) contains(path string) bool {
+	var stat unix.Stat_t
+	return unix.Stat(path, &stat) == nil && stat.Dev == v.device
+}
+
+// requireMounted keeps a fault away from the machine's own file systems.
+func (v volume) requireMounted() {
+	if !v.contains(v.dir) || v.contains(filepath.Dir(v.dir)) {
+		v.t.Fatalf("%s is not the mount point of the test's volume", v.dir)
+	}
+}
+
+// freeze makes every write hang. A process that hangs so cannot be killed. Another process therefore thaws the volume
+// when its input ends, which also happens if the suite crashes.
+func (v volume) freeze() (end func()) {
+	v.requireMounted()
+	thaw := exec.Command("sh", "-c", `trap "" TERM; read -r line; mountpoint -q "$0" && fsfreeze --unfreeze "$0"`, v.dir)
+	thaw.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	input, err := thaw.StdinPipe()
+	must(v.t, err)
+	must(v.t, thaw.Start())
+	end = sync.OnceFunc(func() { must(v.t, errors.Join(input.Close(), thaw.Wait())) })
+	v.t.Cleanup(end)
+	run(v.t, "fsfreeze", "--freeze", v.dir)
+	return end
+}
+
+// fill takes all free space, and keeps taking the space that the node frees.
+func (v volume) fill() (end func()) {
+	v.requireMounted()
+	filler, err := os.Create(filepath.Join(v.dir, "filler"))
+	must(v.t, err)
+	var size int64
+	take := func() {
+		for _, step := range []int64{1 << 20, 4096} {
+			for unix.Fallocate(int(filler.Fd()), 0, size, step) == nil {
+				size += step
+			}
+		}
+	}
+	isFull := func() bool {
+		var stat unix.Statfs_t
+		return unix.Statfs(v.dir, &stat) == nil && stat.Bavail == 0
+	}
+	must(v.t, eventually(func() error {
+		take()
+		if !isFull() {
+			return errors.New("the volume still has free space")
+		}
+		return nil
+	}))
+	ctx, cancel := context.WithCancel(v.t.Context())
+	var filling sync.WaitGroup
+	filling.Go(func() {
+		repeat(ctx, 5*time.Millisecond, func() {
+			if !isFull() {
+				take()
+			}
+		})
+	})
+	end = sync.OnceFunc(func() {
+		cancel()
+		filling.Wait()
+		must(v.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
+	})
+	v.t.Cleanup(end)
+	return end
+}
