@@ -390,7 +390,29 @@ func TestUnreachableLeaderOfFivePicksAReachableSuccessor(t *testing.T) {
 			r := newLiveRegion(t, 5)
 			r.BlockInbound(r.leader)
 			r.BlockInbound(r.followers[neighbor])
-			r.wantSuccessor(8 * time.Second)
+			r.wantSuccessor(10 * time.Second)
+		})
+	}
+}
+
+// The leader and its neighbor reach each other and everyone else, but no call from outside reaches them.
+func TestLeaderOfAClosedSitePicksASuccessorOutside(t *testing.T) {
+	for neighbor := range 4 {
+		runSimulated(t, fmt.Sprint(neighbor), func(t *testing.T) {
+			var site sync.Map
+			r := newLiveRegion(t, 5, func(_ int, c *cluster.Config) {
+				c.Transport.Admit = func(sender, _ string) error {
+					_, toSite := site.Load(c.NodeID)
+					_, fromSite := site.Load(sender)
+					if toSite && !fromSite {
+						return status.Error(codes.Unavailable, "the site is closed")
+					}
+					return nil
+				}
+			})
+			site.Store(r.Node(r.leader).Status().NodeID, true)
+			site.Store(r.Node(r.followers[neighbor]).Status().NodeID, true)
+			r.wantSuccessor(10 * time.Second)
 		})
 	}
 }

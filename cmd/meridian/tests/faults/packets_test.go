@@ -43,14 +43,23 @@ func dropPackets(r *run) {
 
 // dropLargePackets gives the leader's links a smaller MTU than its host knows of.
 func dropLargePackets(r *run) {
+	// In this namespace, the filter must see single segments, as on a wire.
+	r.must(exec.Command("ip", "link", "set", "lo", "gso_max_segs", "1").Run())
+	for _, n := range r.region.nodes { // Only new connections have that setting.
+		r.broken("restart", []*node{n}, func() {
+			r.region.kill(n)
+			r.region.start(n)
+			r.region.waitReady(r.region.nodes...)
+		})
+	}
 	for range rounds(1, 5) {
 		leader := r.region.leader()
-		r.broken("large packets lost", []*node{leader}, func() {
-			r.must(r.region.dropPackets(leader, "meta length > 4000"))
-			r.wantStepDown(leader)
+		r.broken("large packets lost", nil, func() {
+			r.must(r.region.dropPackets(leader, "meta length > 1280"))
+			r.settle(2 * leaseLength)
+			r.atMost("a large write", r.awaitService(r.region.nodes, largeText), leaseLength)
 			r.must(nft("delete table inet " + packetTable))
 		})
-		r.settle(7 * leaseLength) // The node may lead again.
 	}
 }
 

@@ -79,8 +79,8 @@ var scenarios = []scenario{
 		steady: true, smooth: true, root: true, tool: "nft", apart: true, overlap: 500, run: dropPackets,
 	},
 	{
-		name: "large packets lost", fault: "the leader's links drop packets above 4,000 bytes",
-		pass: "it steps down, and declines to lead while the fault lasts",
+		name: "large packets lost", fault: "the leader's links drop packets above 1,280 bytes",
+		pass: "every node serves, and accepts large writes",
 		root: true, tool: "nft", apart: true, load: light, overlap: 200, run: dropLargePackets,
 	},
 	{
