@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// smallVolume has room for backups, which leave twice disk.min_free.
-const smallVolume = 48 << 20
+// smallVolume has room for backups, which leave twice disk.min_free. It also holds the space for revocations twice,
+// because a recovery keeps the old files.
+const smallVolume = 80 << 20
 
 func mountForBackups(r *run) {
 	scheduleBackups(r)
