@@ -159,9 +159,12 @@ func stallFollowers(r *run) {
 }
 
 // failTransfer kills the target of a leadership transfer after the command has found it healthy. The command waits a
-// second for the status of another voter that is cut off, which leaves time for the kill.
+// second for the status of another voter that is cut off, which leaves time for the kill. That wait ends early if the
+// leader replaces its connection to that voter just then, and the round is repeated.
 func failTransfer(r *run) {
-	for range rounds(1, 10) {
+	const maxMissed = 5
+	missed := 0
+	for round := 0; round < rounds(1, 10)+missed; round++ {
 		leader := r.region.leader()
 		target := r.region.without(leader)[0]
 		cutOff := r.region.without(leader)[1]
@@ -171,6 +174,12 @@ func failTransfer(r *run) {
 			kill := time.AfterFunc(slack, func() { target.proc.signal(syscall.SIGKILL) })
 			defer kill.Stop()
 			err := r.callOwn(leader, "TransferLeadership", map[string]string{"NodeId": target.member}, nil)
+			if err == nil && missed < maxMissed && kill.Stop() {
+				missed++
+				r.region.links.heal()
+				r.region.waitReady(cutOff)
+				return
+			}
 			if !*safety && (err == nil || !strings.Contains(err.Error(), "ServiceUnavailable")) {
 				r.Errorf("the transfer returned %v; want it to begin and then fail", err)
 			}
