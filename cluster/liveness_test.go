@@ -397,7 +397,7 @@ func TestUnreachableLeaderOfFivePicksAReachableSuccessor(t *testing.T) {
 
 // The leader and its neighbor reach each other and everyone else, but no call from outside reaches them.
 func TestLeaderOfAClosedSitePicksASuccessorOutside(t *testing.T) {
-	for neighbor := range 4 {
+	for neighbor := range tier.Size(2, 4) {
 		runSimulated(t, fmt.Sprint(neighbor), func(t *testing.T) {
 			var site sync.Map
 			r := newLiveRegion(t, 5, func(_ int, c *cluster.Config) {

@@ -147,6 +147,9 @@ func TestSlowDisksElectALeader(t *testing.T) {
 	} {
 		for _, ms := range syncTimes {
 			runSimulated(t, fmt.Sprint(test.name, "/", ms*time.Millisecond), func(t *testing.T) {
+				if testing.Short() && test.nodes > 3 {
+					t.Skip("five nodes are slow, and give the race detector nothing new")
+				}
 				r := newLiveRegion(t, test.nodes)
 				r.slowSyncs(ms*time.Millisecond, r.followers[:test.slowFollowers]...)
 				if !test.suddenFault {
