@@ -92,7 +92,7 @@ func (s *server) newAuditRecorder() *audit.Recorder {
 func (s *server) publishCheckpoints(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Shutdown.Grace/2)
 	defer cancel()
-	_ = wait.Await(ctx, func() error { // The next start publishes what is left.
+	_ = wait.Await(ctx, func() error { // The next start publishes the remaining checkpoints.
 		s.audit.Publish(ctx)
 		return nil
 	})

@@ -61,8 +61,8 @@ func (m *member) isActiveVoter() bool {
 	return false
 }
 
-// storageObstacle returns why a member that runs Raft could store neither a vote nor an entry now, or "".
-func (m *member) storageObstacle() string {
+// storageProblem returns why a member that runs Raft could store neither a vote nor an entry now, or "".
+func (m *member) storageProblem() string {
 	if m.Status.Disk.Problem == "" && m.isReceivingSnapshot() {
 		return "it is receiving a snapshot"
 	}
@@ -126,8 +126,8 @@ func summarizeMembers(members []*member) memberSummary {
 			continue
 		}
 		summary.activeVoters++
-		if obstacle := m.storageObstacle(); obstacle != "" {
-			summary.notStoring = append(summary.notStoring, m.ID+" ("+obstacle+")")
+		if problem := m.storageProblem(); problem != "" {
+			summary.notStoring = append(summary.notStoring, m.ID+" ("+problem+")")
 		} else {
 			summary.storingVoters++
 		}
@@ -151,7 +151,7 @@ func summarizeMembers(members []*member) memberSummary {
 			summary.lowDiskVoter = m
 		}
 		followsLeader := reason == "" || reason == protocol.NotReadySealed || reason == protocol.NotReadyAPI
-		if m.isActiveVoter() && followsLeader && m.storageObstacle() == "" {
+		if m.isActiveVoter() && followsLeader && m.storageProblem() == "" {
 			summary.reliableVoters++
 			if !low {
 				summary.votersWithSpace++

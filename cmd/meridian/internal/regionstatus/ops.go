@@ -269,7 +269,7 @@ func isStarting(s *protocol.NodeStatus) bool {
 }
 
 // isOpening reports whether a starting node waits only for its own disk: it has not opened its data directory yet, or
-// has data of the region and reports no other obstacle.
+// has data of the region and waits for no other node.
 func isOpening(s *protocol.NodeStatus) bool {
 	return s.Role == "forming" && slices.Contains(s.Refuses, protocol.NotReadyStarting) &&
 		(s.Disk.Dir == "" || s.DataEpoch != "")
