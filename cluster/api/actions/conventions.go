@@ -79,7 +79,7 @@ func (c *Call) LastKey() *store.Key {
 //
 // A key id is unique, so like a ciphertext it is accepted with any region and account. It must stay valid when a lost
 // region is removed from the key. An alias can name different keys in different regions, so its region must hold the
-// key.
+// key. Decryption needs no such check; see findDecryptingReplica.
 func (c *Call) findReplica(
 	v *store.View, arn KeyRef, param string, permission protocol.Permission,
 ) (*store.Key, error) {

@@ -132,6 +132,9 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 
 func (c *Call) resolveAndFindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	name := c.KeyRefParam(param)
+	if name.Kind == RefOtherRegion && c.Conventions.ReplicaARNs && isDecryption(permission) {
+		return c.findDecryptingReplica(v, name, param, permission)
+	}
 	if name.isARN() {
 		c.namedPartner = nil // the ARN wins over the signature
 	}

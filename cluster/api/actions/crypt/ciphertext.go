@@ -165,7 +165,7 @@ func findNamedDecryptionKey(
 	if err != nil || cc.Params.Value(param) == "" {
 		return k, cipher, err
 	}
-	named, err := cc.FindKey(v, param, permission)
+	named, err := cc.FindExpectedKey(v, k, param, permission)
 	if err != nil {
 		return nil, nil, err
 	}
