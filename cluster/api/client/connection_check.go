@@ -81,5 +81,6 @@ func (e *endpoint) respondedToCheck(err error) bool {
 	isRefused := errors.Is(err, syscall.ECONNREFUSED)
 	isReset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	isClosed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-	return err == nil || isRefused || isReset || isClosed || !isOutage(e.connectionError(err))
+	return err == nil || isRefused || isReset || isClosed || isCertificateExpired(err) ||
+		!isOutage(e.connectionError(err))
 }

@@ -1,17 +1,19 @@
 package client
 
 import (
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"slices"
+	"time"
 )
 
 // ErrUnreachable matches the error of a call for which every endpoint of the region was tried and none could serve:
-// each failed to connect, broke the connection, timed out, or responded with status 502, 503 or 504. It does not match
-// after any other response, including throttling, nor after an untrusted certificate or another TLS mistake, nor if the
-// caller's context ended the call.
+// each failed to connect, broke the connection, timed out, had an expired certificate, or responded with status 502,
+// 503 or 504. It does not match after any other response, including throttling, nor after an untrusted certificate or
+// another TLS mistake, nor if the caller's context ended the call.
 var ErrUnreachable = errors.New("the region is unreachable")
 
 var (
@@ -38,6 +40,9 @@ func isOutage(err error) bool {
 	if !errors.As(err, new(*TransportError)) || errors.Is(err, errRejected) || IsTLSMismatch(err) {
 		return false
 	}
+	if isCertificateExpired(err) {
+		return true
+	}
 	if opErr, ok := errors.AsType[*net.OpError](err); ok {
 		isTLSAlert := opErr.Op == "remote error" || opErr.Op == "local error" // crypto/tls exports no type for them
 		return !isTLSAlert
@@ -46,6 +51,13 @@ func isOutage(err error) bool {
 		return true // an established connection broke or timed out
 	}
 	return isTimeout(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNoRoute)
+}
+
+// isCertificateExpired reports whether a handshake failed because the server's certificate, or a CA above it, has
+// expired. crypto/x509 gives the same reason for a certificate that is not valid yet, which points to a wrong clock.
+func isCertificateExpired(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired && time.Now().After(invalid.Cert.NotAfter)
 }
 
 func areOutages(failures []error) bool {

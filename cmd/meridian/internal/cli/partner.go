@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -113,7 +114,8 @@ func (s *Session) newPair() (*kms.Pair, error) {
 	convert := s.ConvertError
 	pair.Own = kms.PairRegion{ID: t.Region, Conn: s.Conn, ConvertError: convert}
 	pair.Partner = kms.PairRegion{ID: t.Partner.ID, Conn: conn, ConvertError: func(err error, node string) error {
-		isSilent := errors.Is(err, client.ErrUnreachable) && !errors.As(err, new(*client.Error))
+		hasResponded := errors.As(err, new(*client.Error)) || errors.As(err, new(x509.CertificateInvalidError))
+		isSilent := errors.Is(err, client.ErrUnreachable) && !hasResponded
 		if isSilent && !errors.Is(err, client.ErrOutcomeUnknown) {
 			return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("region %s is unreachable (%w). If it is lost, run "+
 				"meridian region takeover --lost %[1]s. See %[3]s", t.Partner.ID, err, protocol.LostRegionPage))

@@ -136,9 +136,10 @@ With the environment that "meridian user create" prints in a paired region, the
 command fails over to the partner by itself, like every cryptographic command.
 
 With --failover, a second region that holds a replica of the key decrypts if no
-endpoint of the first one can serve: each fails to connect, exceeds --timeout, or
-responds with status 502, 503 or 504. The command then says so on stderr. It never
-fails over after a denial, a disabled key, throttling or a bad certificate.
+endpoint of the first one can serve: each fails to connect, exceeds --timeout, has
+an expired certificate, or responds with status 502, 503 or 504. The command then
+says so on stderr. It never fails over after a denial, a disabled key, throttling
+or an untrusted certificate.
 
 The second region must be in --regions or the dev instance, or have been trusted
 on this host with "meridian region trust". Its endpoints, CA and access key come
