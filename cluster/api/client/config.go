@@ -55,6 +55,9 @@ type Config struct {
 	CA []byte
 	// OnlyCA makes the client trust the certificates in CA and not the system's.
 	OnlyCA bool
+	// VerifyAt, unless zero, is the time at which certificates must be valid. It lets a repair tool reach a node whose
+	// certificate has expired. Use it only with OnlyCA, and with that very certificate as CA.
+	VerifyAt time.Time
 	// Signature is the signature scheme. The default is V3.
 	Signature Signature
 	// Timeout limits one attempt at one endpoint. The default is DefaultTimeout.
@@ -230,6 +233,9 @@ func (cfg *Config) handshakeTimeout() time.Duration {
 // it trusts no server.
 func (cfg *Config) TLS() (*tls.Config, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
+	if at := cfg.VerifyAt; !at.IsZero() {
+		tlsConfig.Time = func() time.Time { return at }
+	}
 	if len(cfg.CA) == 0 && !cfg.OnlyCA {
 		return tlsConfig, nil
 	}

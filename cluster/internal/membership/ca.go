@@ -104,7 +104,8 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 }
 
 // ImportCA makes a CA the region's, and has all members renew their certificates from it. A member's failure to renew
-// is reported in its response and does not undo the import. A dry run returns no responses.
+// is reported in its response and does not undo the import. A dry run returns no responses. An import for the API
+// gives i.Authority its bridge.
 func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateResponse, error) {
 	if err := i.Authority.CheckUsable(m.cfg.Now()); err != nil {
 		return nil, roster.Reject("the CA cannot be used: %v", err)
@@ -195,8 +196,10 @@ func (m *Membership) prepareAPICA(s *View, i CAImport, results []CertificateResp
 	if err != nil {
 		return nil, err
 	}
-	if !i.ClientsTrustIt &&
-		slices.ContainsFunc(results, func(c CertificateResponse) bool { return c.API != nil && !staysTrusted(c.API) }) {
+	losesClients := func(c CertificateResponse) bool { // an expired certificate has no clients left to lose
+		return c.API != nil && !s.Now.After(c.API.NotAfter) && !staysTrusted(c.API)
+	}
+	if !i.ClientsTrustIt && slices.ContainsFunc(results, losesClients) {
 		return nil, roster.Reject(
 			"clients that trust only the API's current CA would fail, because that CA cannot cross-sign the new one: " +
 				"give them the new root certificate first and pass --clients-trust-it, or import the CA for the " +

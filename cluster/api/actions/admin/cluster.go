@@ -281,9 +281,13 @@ var importAuthorityAction = actions.Action{
 		},
 		actions.DryRunParam,
 	},
-	ResponseFields: certificateFields,
-	Errors:         clusterErrors,
-	Handle:         membershipHandler(importCA),
+	ResponseFields: slices.Concat(certificateFields, []actions.ResponseField{{
+		Path: "BridgeEnd",
+		Type: "timestamp",
+		Note: "when clients that trust only a replaced root begin to fail; empty without a cross-certificate",
+	}}),
+	Errors: clusterErrors,
+	Handle: membershipHandler(importCA),
 }
 
 func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
@@ -299,6 +303,7 @@ func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error
 		DryRun:         c.IsDryRun(),
 	})
 	writeRenewedCertificates(c, nodes)
+	c.Response.Time("BridgeEnd", a.BridgeEnd(c.Arrived))
 	return err
 }
 

@@ -46,6 +46,10 @@ func wrongPortText(err error) (string, bool) {
 		return fmt.Sprintf("The certificate of %s is signed by an untrusted CA. Specify the CA with --ca FILE, "+
 			"MERIDIAN_CA_FILE, or ca_file in a regions file; for a trusted region, run meridian region trust to "+
 			"accept its new CA", endpoint), true
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return fmt.Sprintf("The certificate of %s is not valid: %s. Check this host's clock. To replace an expired CA, "+
+			"run meridian cluster authority import on a node's host, without --endpoint. See "+
+			"docs/runbooks/certificate-ends.md", endpoint, invalid.Error()), true
 	case errors.As(err, &invalid):
 		return fmt.Sprintf("The certificate of %s is not valid: %s", endpoint, invalid.Error()), true
 	case isClientCertRequired(err):

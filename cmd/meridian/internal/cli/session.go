@@ -70,6 +70,10 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 			s.WarnAlways("this dry run did not check permissions, because the node runs a release before 0.4.0: the " +
 				"real command may be denied")
 		})
+		s.OnBridge = func(end string) {
+			s.WarnAlways("clients that trust only a replaced root CA work until %s. %s",
+				cliout.FormatDate(end), NewRootAdvice)
+		}
 		err = pending.report(s.Printer, do(ctx, s, args))
 		if errors.Is(err, kms.ErrExplained) {
 			return nil
@@ -95,6 +99,11 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	s := &Session{Printer: v.Output.Printer(c), In: c.InOrStdin()}
 	s.Explain = v.Explain
 	s.Requests = &kms.RequestPrinter{Out: s.Out}
+	if repairsCertificates(c) {
+		if err := t.pinExpiredHostCertificate(s.Printer, time.Now()); err != nil {
+			return nil, err
+		}
+	}
 	if t.Partner != nil && failsOver(c) {
 		return s.withPair(t)
 	}

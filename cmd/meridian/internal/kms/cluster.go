@@ -144,8 +144,9 @@ func (c *Client) RevokeJoinSecret(ctx context.Context, dryRun bool) (ResponseInf
 
 // Reissued is the result of the actions that give the members new certificates.
 type Reissued struct {
-	Nodes  []NodeCertificates `json:"nodes,omitempty"`
-	DryRun bool               `json:"dry_run,omitempty" api:"-"`
+	Nodes     []NodeCertificates `json:"nodes,omitempty"`
+	BridgeEnd string             `json:"bridge_end,omitempty"` // when clients of a replaced root begin to fail
+	DryRun    bool               `json:"dry_run,omitempty" api:"-"`
 	ResponseInfo
 }
 
@@ -175,5 +176,8 @@ type CA struct {
 func (c *Client) ImportAuthority(ctx context.Context, ca CA, dryRun bool) (r Reissued, err error) {
 	r.DryRun = dryRun
 	r.ResponseInfo, err = c.change(ctx, protocol.ActionImportAuthority, encode(ca), dryRun, &r)
+	if c.OnBridge != nil && r.BridgeEnd != "" {
+		c.OnBridge(r.BridgeEnd)
+	}
 	return r, err
 }

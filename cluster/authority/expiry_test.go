@@ -1,0 +1,49 @@
+package authority
+
+import (
+	"crypto/x509"
+	"testing"
+	"time"
+)
+
+func rootEndingIn(left time.Duration) *CA { return must(New("root", now.Add(left-caLifetime))) }
+
+func TestBridgeEndsWhenTheNextOldRootStopsWorking(t *testing.T) {
+	s, _ := subject("kms.example")
+	ca := rootEndingIn(500 * day)
+	for _, left := range []time.Duration{100 * day, 200 * day, 900 * day} {
+		next := rootEndingIn(left)
+		must(next.CrossSignWith(ca, s, now))
+		ca = next
+	}
+	for after, want := range map[time.Duration]time.Time{
+		0:         now.Add(100 * day),
+		101 * day: now.Add(200 * day),
+		201 * day: {},
+	} {
+		if got := ca.BridgeEnd(now.Add(after)); !got.Equal(want) {
+			t.Errorf("after %v: the bridge ends at %v, want %v", after, got, want)
+		}
+	}
+}
+
+func TestIssuersEndFollowsOnlyTheChain(t *testing.T) {
+	s, _ := subject("kms.example")
+	ca := must(intermediate(func(*x509.Certificate) {}))
+	chain := must(ca.Issue(s, now, Lifetime))
+	earlyRoot := *ca.Root()
+	earlyRoot.NotAfter = now.Add(day)
+	for name, test := range map[string]struct {
+		trusted []*x509.Certificate
+		want    time.Time
+	}{
+		"no root":              {nil, ca.NotAfter()},
+		"an unrelated root":    {[]*x509.Certificate{rootEndingIn(day).Root(), ca.Root()}, ca.NotAfter()},
+		"the root ends first":  {[]*x509.Certificate{&earlyRoot}, earlyRoot.NotAfter},
+		"the root was renewed": {[]*x509.Certificate{&earlyRoot, ca.Root()}, ca.NotAfter()},
+	} {
+		if got := IssuersEnd(chain, test.trusted); !got.Equal(test.want) {
+			t.Errorf("%s: got %v, want %v", name, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package command
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/authority"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+const expiredHostConfig = `
+node: {id: n1, data: data}
+region: {id: here, account: "1"}
+listen:
+  api: {address: %q, tls: {cert: api.pem, key: api.pem, ca: ca.crt}}
+  cluster: {advertise: "127.0.0.1:9411", tls: {cert: node.crt, key: node.key, ca: nodes.crt}}
+access: {root: {id: root, secret: "file://root.secret"}}
+seal: {path: root.key}`
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func TestOnlyRepairsOnTheHostAcceptItsExpiredCertificate(t *testing.T) {
+	ca := must(authority.New("expired", time.Now().AddDate(-11, 0, 0)))
+	issue := func() []byte {
+		key, keyPEM, err := authority.NewKey()
+		s := authority.Subject{Key: must(key, err).Public(), Node: "n1", Hosts: []string{"127.0.0.1"}}
+		return append(keyPEM, authority.Encode(must(ca.Issue(s, ca.NotAfter().Add(-time.Hour), authority.Lifetime))...)...)
+	}
+	served := issue()
+	var requests atomic.Int32
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		fmt.Fprint(w, "{}")
+	}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(served, served))}}
+	server.StartTLS()
+	defer server.Close()
+
+	clitest.Isolate(t)
+	dir := os.Getenv(cli.DirVariable)
+	write := func(name string, text []byte) { must(0, os.WriteFile(filepath.Join(dir, name), text, 0o600)) }
+	write("n1.yaml", fmt.Appendf(nil, expiredHostConfig, server.Listener.Addr()))
+	write("ca.crt", ca.Chain())
+	write("root.secret", []byte("the root secret of this host"))
+	t.Chdir(dir)
+	for _, test := range []struct {
+		command   string
+		inFile    []byte
+		wantError string // empty if the request must arrive
+	}{
+		{"cluster authority import --cert api.pem --key api.pem", served, ""},
+		{"cluster renew", served, ""},
+		{"cluster status", served, ""},
+		{"cluster renew", issue(), "untrusted CA"},
+		{"cluster renew --endpoint " + server.URL, served, "on a node's host"},
+		{"key list", served, "on a node's host"},
+	} {
+		write("api.pem", test.inFile)
+		root := NewRoot()
+		root.SetArgs(strings.Fields(test.command))
+		root.SetOut(io.Discard)
+		root.SetErr(io.Discard)
+		err := root.ExecuteContext(t.Context())
+		hasArrived := requests.Swap(0) > 0
+		if hasArrived != (test.wantError == "") || !strings.Contains(fmt.Sprint(err), test.wantError) {
+			t.Errorf("%s: a request arrived: %t, and the error is %v; want %q", test.command, hasArrived, err, test.wantError)
+		}
+	}
+}
