@@ -81,6 +81,7 @@ func newMetrics(n *Node) *nodeMetrics {
 	m.stateCheck = statecheck.NewMetrics(m.registry)
 	m.addNodeGauges(n)
 	m.addBackupGauges(n)
+	m.addExpiryGauges(n)
 	m.registry.MustRegister(n.status)
 	return m
 }

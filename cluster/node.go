@@ -87,6 +87,8 @@ type Node struct {
 	membershipChanged chan struct{} // wakes the leader's membership reconciler
 	queryHandlers     sync.Map      // Topic to PeerQueryHandler
 	snapshots         *snapshot.Service
+
+	accessKeyExpiries accessKeyExpiries
 }
 
 // goOrFail runs a background task until the node closes. An error from the task is fatal for the node.

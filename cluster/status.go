@@ -156,6 +156,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.FeatureLevel = region.FeatureLevel
 	}
 	_ = r.addTotals(s) // reads and writes report an unreadable state
+	s.Expiring = r.expiryStatus()
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)
 	s.LeaderAddress = n.members.AddressOf(string(id))

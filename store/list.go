@@ -92,7 +92,13 @@ func (v *View) DueExpiries(now time.Time, limit int) ([]crypto.KeyID, error) {
 
 // dueKeys returns up to limit keys from the Due index whose entry of the given kind is due at now, in time order.
 func (v *View) dueKeys(kind byte, now time.Time, limit int) (ids []crypto.KeyID, err error) {
-	err = catchCorruption(func() error {
+	err = v.scanDue(kind, now, limit, func(_ int64, id [record.IDBytes]byte) { ids = append(ids, id) })
+	return ids, err
+}
+
+// scanDue visits up to limit entries of the given kind in the Due index that are due at now, in time order.
+func (v *View) scanDue(kind byte, now time.Time, limit int, visit func(ms int64, id [record.IDBytes]byte)) error {
+	return catchCorruption(func() error {
 		t, err := v.table(record.Due)
 		if err != nil || limit <= 0 {
 			return err
@@ -105,9 +111,9 @@ func (v *View) dueKeys(kind byte, now time.Time, limit int) (ids []crypto.KeyID,
 			if ms > now.UnixMilli() {
 				return false, nil
 			}
-			ids = append(ids, id)
-			return len(ids) < limit, nil
+			visit(ms, id)
+			limit--
+			return limit > 0, nil
 		})
 	})
-	return ids, err
 }

@@ -27,6 +27,24 @@ tests:
               summary: "The api certificate of n1 has expired or expires within a day"
               runbook_url: docs/runbooks/certificate-ends.md
 
+  # A CA expires on day 32. Its nodes raise one alert, which outlasts the expiry. A kind without an expiry reports 0.
+  - interval: 1d
+    input_series:
+      - { series: 'meridian_expiry_timestamp_seconds{job="meridian-a", instance="n1", kind="api_ca"}', values: "2764800x33" }
+      - { series: 'meridian_expiry_timestamp_seconds{job="meridian-a", instance="n2", kind="api_ca"}', values: "2764800x33" }
+      - { series: 'meridian_expiry_timestamp_seconds{job="meridian-a", instance="n3", kind="api_ca"}', values: "0x33" }
+      - { series: 'meridian_expiry_timestamp_seconds{job="meridian-a", instance="n1", kind="bridge"}', values: "0x33" }
+    alert_rule_test:
+      - { alertname: MeridianExpiryNear, eval_time: 1d, exp_alerts: [] }
+      - alertname: MeridianExpiryNear
+        eval_time: 2d
+        exp_alerts: &expiry
+          - exp_labels: { severity: ticket, job: meridian-a, kind: api_ca }
+            exp_annotations:
+              summary: "The first api_ca of meridian-a is valid only until 1970-02-02 00:00:00 +0000 UTC"
+              runbook_url: docs/runbooks/expiry-near.md
+      - { alertname: MeridianExpiryNear, eval_time: 33d, exp_alerts: *expiry }
+
   # A region that has vanished pages for a week.
   - interval: 1h
     input_series:

@@ -13,6 +13,10 @@ type CertificateStatus struct {
 type CertificateExpiry struct {
 	End    time.Time `json:"end"`
 	Renews bool      `json:"renews"` // true if the node renews it, false if the operator must
+	// CAEnd is the earliest expiry in the chains of the certificate's issuer and of the region's CA for the listener.
+	CAEnd time.Time `json:"ca_end,omitzero"`
+	// BridgeEnd is when clients that trust only a replaced root begin to fail. It is reported until a week after that.
+	BridgeEnd time.Time `json:"bridge_end,omitzero"`
 }
 
 // RegionStatus is the JSON in the response of DescribeStatus.
@@ -99,6 +103,7 @@ type NodeStatus struct {
 	Issuers      []IssuerProblem    `json:"issuer_problems,omitempty"`
 	Keyring      *KeyringStatus     `json:"keyring,omitempty"` // nil while the node is sealed
 	NearLimits   []LimitUsage       `json:"near_limits,omitempty"`
+	Expiring     *ExpiryStatus      `json:"expiring,omitempty"` // nil if unknown, as in releases before 0.5.0
 	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no
 	// credentials.
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`

@@ -3,6 +3,7 @@ package certs
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"sync"
@@ -20,8 +21,13 @@ import (
 	"meridian/store/storepb"
 )
 
-// checkInterval is the time between two checks of the certificates.
-const checkInterval = time.Minute
+const (
+	// checkInterval is the time between two checks of the certificates, and so the longest that the status lags behind
+	// a file that the operator has replaced.
+	checkInterval = 10 * time.Second
+	// endedBridgeNotice is how long the status keeps a bridge that has expired, to explain why clients fail.
+	endedBridgeNotice = 7 * 24 * time.Hour
+)
 
 // Rotator renews a node's cluster and API certificates before they expire, and when the region's CA changes.
 type Rotator struct {
@@ -163,24 +169,49 @@ func (c *Rotator) checkOne(
 	r *authority.Renewer, desired *storepb.Roster, force bool,
 ) (der []byte, status protocol.CertificateExpiry, err error) {
 	if caRecord(desired, r.Use) != nil {
-		var outcome authority.Outcome
-		outcome, err = c.renew(r, desired, force)
-		status.Renews = outcome != authority.Foreign
+		status, err = c.checkWithCA(r, desired, force)
 	}
 	certs, errRead := authority.ReadFile(r.CertFile)
-	if errRead == nil {
-		der = certs[0].Raw
-		status.End = certs[0].NotAfter
+	if errRead != nil {
+		return nil, status, cmp.Or(err, errRead)
 	}
-	return der, status, cmp.Or(err, errRead)
+	status.End = certs[0].NotAfter
+	if !status.Renews {
+		status.CAEnd = authority.Earlier(status.CAEnd, c.externalCAEnd(certs, r.CAFile))
+	}
+	return certs[0].Raw, status, err
+}
+
+// externalCAEnd returns when the first CA above a certificate of the operator's expires. caFile may be empty.
+func (c *Rotator) externalCAEnd(chain []*x509.Certificate, caFile string) time.Time {
+	if caFile == "" {
+		return authority.IssuersEnd(chain, nil)
+	}
+	trusted, err := authority.ReadFile(caFile)
+	if err != nil {
+		c.env.LimitedLogger.Warn("failed to check when a CA expires", "error", err)
+	}
+	return authority.IssuersEnd(chain, trusted)
+}
+
+// checkWithCA is the part of checkOne that needs the region's CA. Its result lacks the certificate's own expiry.
+func (c *Rotator) checkWithCA(
+	r *authority.Renewer, desired *storepb.Roster, force bool,
+) (protocol.CertificateExpiry, error) {
+	a, trusted, err := c.Unwrap(desired, r.Use)
+	if err != nil {
+		return protocol.CertificateExpiry{Renews: true}, err
+	}
+	outcome, err := c.renew(r, a, trusted, force)
+	status := protocol.CertificateExpiry{Renews: outcome != authority.Foreign, CAEnd: a.NotAfter()}
+	if r.Use == authority.API {
+		status.BridgeEnd = a.BridgeEnd(c.cfg.Now().Add(-endedBridgeNotice))
+	}
+	return status, err
 }
 
 // renew renews one certificate if it is due or force is set, and then notifies the listener that uses it.
-func (c *Rotator) renew(r *authority.Renewer, desired *storepb.Roster, force bool) (authority.Outcome, error) {
-	a, trusted, err := c.Unwrap(desired, r.Use)
-	if err != nil {
-		return authority.Fresh, err
-	}
+func (c *Rotator) renew(r *authority.Renewer, a *authority.CA, trusted []byte, force bool) (authority.Outcome, error) {
 	outcome, err := r.Renew(a, trusted, c.cfg.CertNow(), force)
 	if outcome != authority.Renewed {
 		return outcome, err

@@ -202,6 +202,8 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addIssuerProblems(members)
 	view.addUnsafeTrusts(members)
 	view.addOverdueKeys(summary.leader)
+	view.addExpiringCertificates(members, time.Now())
+	view.addExpiringKeys(members, time.Now())
 	view.addNearLimits(members)
 	view.addShortAuditLogs(members)
 	for _, s := range nonMembers {

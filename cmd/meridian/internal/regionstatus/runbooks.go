@@ -26,6 +26,7 @@ const (
 	runbookCertificate    Runbook = "certificate-ends"
 	runbookDiskFailing    Runbook = "disk-failing"
 	runbookDiskLow        Runbook = "disk-low"
+	runbookExpiry         Runbook = "expiry-near"
 	runbookExtraVersion   Runbook = "primary-lacks-version"
 	runbookForeignNode    Runbook = "foreign-node"
 	runbookIssuerKeys     Runbook = "issuer-keys"
