@@ -280,6 +280,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found a new key version that failed its self-check before it was used"
           runbook_url: docs/runbooks/bad-key-version.md
+      - alert: MeridianExpiryNear
+        expr: min by (job, kind) (meridian_expiry_timestamp_seconds > 0) <= time() + 30 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: "The first {{ $labels.kind }} of {{ $labels.job }} is valid only until {{ $value | humanizeTimestamp }}"
+          runbook_url: docs/runbooks/expiry-near.md
       - alert: MeridianCertificateEnds
         expr: 0 < meridian_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: ticket }
