@@ -217,19 +217,20 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
-		Region:       n.cfg.Region,
-		Account:      n.cfg.Account,
-		KeyVersions:  n.cfg.KeyVersions,
-		KeyLimit:     n.cfg.Keys,
-		WriteTimeout: n.cfg.Timing.Hold,
-		BootTime:     n.cfg.BootTime,
-		Logger:       n.log,
-		Metrics:      n.metrics.jobs,
-		Store:        n.store,
-		Keys:         n.Material,
-		Propose:      n.Propose,
-		DiskLow:      n.disk.Low,
-		WaitReleased: func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
+		Region:        n.cfg.Region,
+		Account:       n.cfg.Account,
+		KeyVersions:   n.cfg.KeyVersions,
+		KeyLimit:      n.cfg.Keys,
+		WriteTimeout:  n.cfg.Timing.Hold,
+		BootTime:      n.cfg.BootTime,
+		Logger:        n.log,
+		Metrics:       n.metrics.jobs,
+		Store:         n.store,
+		Keys:          n.Material,
+		Propose:       n.Propose,
+		DiskLow:       n.disk.Low,
+		ConfirmPurges: n.confirmPurges,
+		WaitReleased:  func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
 	})
 }
 

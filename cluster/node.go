@@ -86,6 +86,7 @@ type Node struct {
 	membership        *membership.Membership
 	membershipChanged chan struct{} // wakes the leader's membership reconciler
 	queryHandlers     sync.Map      // Topic to PeerQueryHandler
+	purgeConfirmer    atomic.Pointer[PurgeConfirmer]
 	snapshots         *snapshot.Service
 
 	accessKeyExpiries accessKeyExpiries

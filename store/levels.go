@@ -93,6 +93,13 @@ const (
 	KeyWrapLevel = 9
 	// SignInLevel is the first level with claims in trusts, names from claims, grants and lock-outs.
 	SignInLevel = 9
+	// SafeRejoinLevel is the first level at which a merge can stop at a key that it would erase, keeps the returning
+	// region's replicas, and knows the changes made after a restore from before the pairing.
+	SafeRejoinLevel = 10
+	// FenceLevel is the first level at which a survivor still reports its takeover after it has ended the pair.
+	FenceLevel = 10
+	// heldAccessKeyLevel is the first level at which an access key waits for the end of the transfer that brings it.
+	heldAccessKeyLevel = 10
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 10
 )

@@ -334,6 +334,12 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.LockOut":               9,
 	"meridian.store.PairChange.lock_out":   9,
 	"meridian.store.PairPending.lock_outs": 9,
+
+	"meridian.store.Pair.keeps_keys":             10,
+	"meridian.store.Pair.ended_as_survivor":      10,
+	"meridian.store.ChangePair.keep_keys":        10,
+	"meridian.store.Replication.removed_regions": 10,
+	"meridian.store.AccessKey.catch_up":          10,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

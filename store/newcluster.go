@@ -78,6 +78,9 @@ func rewriteInBatches[T any](s *Store, c *NewClusterConfig, items []T, change fu
 	return err
 }
 
+// restorePrincipal is the author of the changes that ForceNewCluster makes.
+const restorePrincipal = "restore"
+
 // rewriteState runs one transaction of ForceNewCluster, outside the log. After a transaction has failed, all later
 // calls return its error.
 func (s *Store) rewriteState(c *NewClusterConfig, change func(*applier)) (err error) {
@@ -95,7 +98,7 @@ func (s *Store) rewriteState(c *NewClusterConfig, change func(*applier)) (err er
 		}
 		a.index = c.Index
 		a.timestamp = max(c.At.UnixMilli(), a.state.LastStampMs)
-		a.principal = "restore"
+		a.principal = restorePrincipal
 		if c.ResetTime {
 			a.timestamp = c.At.UnixMilli()
 		}

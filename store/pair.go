@@ -100,6 +100,9 @@ func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 	if next != a.pair() && a.featureLevel() >= OneNameLevel {
 		pair.CarryNames(a.pair(), next, c)
 	}
+	if next.State == storepb.Pair_ENDED && a.pair().HasTakenOver() {
+		next.EndedAsSurvivor = a.featureLevel() >= FenceLevel
+	}
 	a.putPair(next)
 	return okResult(), nil
 }
@@ -255,6 +258,11 @@ func (a *applier) convertKey(rawID []byte) {
 	}
 	k := proto.CloneOf(old)
 	pair.ConvertKey(k, a.pair(), a.replicaEnv())
+	isOwnDeletion := k.Pairing.IsPaired() && isDeletedHere(k) && replica.IsPrimary(k.Replication, a.regionID())
+	if isOwnDeletion && a.featureLevel() >= SafeRejoinLevel { // it was scheduled while the end of a pair was being applied
+		k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED
+		a.trackRevocation(k, true)
+	}
 	isPromoted := !replica.IsPrimary(old.Replication, a.regionID()) && replica.IsPrimary(k.Replication, a.regionID())
 	if isPromoted || !bytes.Equal(old.NextVersion, k.NextVersion) {
 		a.discountAbandonedVersion(id, k)

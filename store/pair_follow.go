@@ -188,6 +188,9 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 	if c.Problem != storepb.PairProblem_NONE {
 		problem = newProblem(c.Problem, "")
 	}
+	if s.next.KeepsKeys && s.wouldErase(c) {
+		problem = newProblem(storepb.PairProblem_WOULD_BE_ERASED, "")
+	}
 	if s.mode == pair.ModeMerge && !s.blocksMerge(c.Item, problem) {
 		problem = nil
 	}
@@ -265,6 +268,8 @@ func (s *pairSync) followDeletion(item *storepb.PairItem) {
 		if k := s.findPairedKey(item.Name); k != nil && k.Replication.PrimaryRegion == s.partner() {
 			s.deleteCopy(crypto.KeyID(item.Name), k)
 			s.dequeue(item)
+		} else if s.featureLevel() >= SafeRejoinLevel { // a restore, or a deletion with --here, may have come first
+			s.awaitHome(crypto.KeyID(item.Name))
 		}
 	}
 }

@@ -26,9 +26,16 @@ func (s *pairSync) deleteCopy(id crypto.KeyID, k *storepb.KeyRecord) {
 		return
 	}
 	s.softDeleteKey(id, k)
-	deleted := s.findDeletedKey(id)
-	deleted.Replication.StateBeforeOrder = storepb.KeyState_ENABLED // the home's undelete restores the key
-	s.put(record.Region, record.SoftDeletedKey(record.Keys, id[:]), deleted)
+	s.awaitHome(id)
+}
+
+// awaitHome marks a soft-deleted copy as one that its home has deleted, so that the home's undelete restores it.
+func (s *pairSync) awaitHome(id crypto.KeyID) {
+	k := s.findDeletedKey(id)
+	if k.GetPairing().IsPaired() && k.Replication.PrimaryRegion == s.partner() {
+		k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED
+		s.put(record.Region, record.SoftDeletedKey(record.Keys, id[:]), k)
+	}
 }
 
 // blockOutdatedKey disables a key whose description is too large to be sent, because its policy may have changed.
@@ -51,6 +58,7 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 	} else if bytes.Equal(s.next.PartnerDefaultKey, id[:]) {
 		s.next.PartnerDefaultKey = nil
 	}
+	wasAbsent := !s.has(record.Keys, id[:])
 	isReplaced := s.undeleteCopy(id) || s.next.State == storepb.Pair_RETURNING
 	if k := s.findLiveKey(id); k != nil {
 		if k.Replication.GetPrimaryRegion() != s.partner() {
@@ -66,6 +74,15 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 	plan, problem := s.receiveShare(c, s.command.Replicas)
 	if !c.Key.PendingDeletion && s.findLiveKey(id) != nil {
 		s.changeKey(id, replica.CancelGlobalDeletion)
+	}
+	// A copy that was soft-deleted, or that a restore had lost, may bring a revocation that its home lacks.
+	hasOwnRevocation := wasAbsent && addsRevocation(c.Revocations, plan.Key.GetPairing().GetRevocations())
+	if hasOwnRevocation && s.featureLevel() >= SafeRejoinLevel {
+		s.enqueue(c.Item, outboxChange{revocation: true})
+	}
+	if plan.Extra > 0 && s.featureLevel() >= SafeRejoinLevel { // the copy was soft-deleted, so no merge has seen them
+		problem = newProblem(storepb.PairProblem_EXTRA_VERSIONS, "")
+		s.result.Waiting = false // the copy keeps its primary version, which the next merge may take
 	}
 	if plan.Accepted && share.Origin == originExternal {
 		s.changeKey(id, func(k *storepb.KeyRecord) {

@@ -27,12 +27,21 @@ func (s *pairSync) storeUser(old, u *storepb.User) {
 		u.Disabled = storepb.IsRevoked(u.Pairing.Revocations)
 		for _, k := range u.AccessKeys {
 			k.Inactive = storepb.IsRevoked(k.Revocations)
+			s.holdAccessKey(old.AccessKey(k.Id), k)
 		}
 		isRevoked := old != nil && addsUserRevocation(old.Pairing.GetRevocations(), old.AccessKeys, u)
 		s.result.Revoked = s.result.Revoked || isRevoked || old.HasGrantBeyond(u.Grants)
 	}
 	if !proto.Equal(old, u) {
 		s.putUser(old, u)
+	}
+}
+
+// holdAccessKey makes an access key that is new or enabled wait for the end of the transfer. old may be nil.
+func (s *pairSync) holdAccessKey(old, k *storepb.AccessKey) {
+	startsToServe := !k.Inactive && (old == nil || old.Inactive)
+	if startsToServe && s.featureLevel() >= heldAccessKeyLevel {
+		k.CatchUp = s.catchUp()
 	}
 }
 

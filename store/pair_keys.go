@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"slices"
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
@@ -63,15 +64,19 @@ func (a *applier) requireNotReturning(isLocal bool) error {
 // checkPairAllows rejects a command that the region's pair forbids. The commands for users, named policies and the
 // states of keys check for themselves.
 func (a *applier) checkPairAllows(c *storepb.Command) error {
+	a.pairing.keepsKey = keepsKey(c) && a.featureLevel() >= KeptKeysLevel
 	p := a.pair()
 	if !p.Exists() {
 		return nil
 	}
-	a.pairing.keepsKey = keepsKey(c) && a.featureLevel() >= KeptKeysLevel
 	isPaired := func(id []byte) bool { return a.findKeyRecord(record.Keys, id).GetPairing().IsPaired() }
 	switch b := c.Body.(type) {
 	case *storepb.Command_CreateKey:
 		return a.requireNotReturning(b.CreateKey.Local)
+	case *storepb.Command_CancelKeyDeletion:
+		return a.requireCanKeep(a.findKeyRecord(record.Keys, b.CancelKeyDeletion.KeyId))
+	case *storepb.Command_UndeleteKey:
+		return a.requireCanKeep(a.findKeyRecord(record.Region, record.SoftDeletedKey(record.Keys, b.UndeleteKey.KeyId)))
 	case *storepb.Command_UpdateKeyDescription:
 		return a.requireKeyHome(b.UpdateKeyDescription.KeyId)
 	case *storepb.Command_SetDeletionProtection:
@@ -118,8 +123,7 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 		}
 		return a.requireKeyHome(b.RemoveReplica.KeyId)
 	case *storepb.Command_SetPrimaryRegion:
-		finishesTakeover := p.HasTakenOver() && b.SetPrimaryRegion.Region == a.regionID()
-		if isPaired(b.SetPrimaryRegion.KeyId) && !finishesTakeover {
+		if k := a.findPairedKey(b.SetPrimaryRegion.KeyId); k != nil && !a.finishesTakeover(k, b.SetPrimaryRegion.Region) {
 			return a.rejectByPair(storepb.Rejection_KEY_IS_PAIRED)
 		}
 	case *storepb.Command_UntrustRegion:
@@ -129,6 +133,26 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 		}
 	}
 	return nil
+}
+
+// requireCanKeep rejects the cancellation of a deletion while the region is returning, because the survivor may have
+// merged the key already, and would delete it again. k may be nil.
+func (a *applier) requireCanKeep(k *storepb.KeyRecord) error {
+	if k == nil || a.featureLevel() < SafeRejoinLevel {
+		return nil
+	}
+	return a.requireNotReturning(k.Pairing.GetLocal())
+}
+
+// finishesTakeover reports whether a survivor may give a paired key this primary region. It follows a third region
+// only to get the changes that the lost region had delivered there.
+func (a *applier) finishesTakeover(k *storepb.KeyRecord, primary string) bool {
+	p := a.pair()
+	if primary == a.regionID() {
+		return p.HasTakenOver()
+	}
+	isThird := primary != p.Partner && slices.Contains(k.Replication.Regions, primary)
+	return isThird && p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= SafeRejoinLevel
 }
 
 // keepsKey reports whether a command cancels or prevents the deletion of a key.
@@ -265,6 +289,11 @@ func (a *applier) trackKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	if old == nil && k.Pairing == nil && a.pair().Exists() {
 		pair.ConvertKey(k, a.pair(), a.replicaEnv())
 	}
+	a.trackRemovedRegions(old.GetReplication(), k.Replication)
+	changesPermissions := k.TermsChanged == a.index && old != nil || a.pairing.keepsKey
+	if changesPermissions && a.mayHaveBeenPaired(k.Pairing, k.CreatedMs) {
+		a.putOutboxEntry(KeyItem(id), outboxChange{permissions: true})
+	}
 	if old.GetPairing() == nil && k.Pairing == nil {
 		return
 	}
@@ -284,9 +313,24 @@ func (a *applier) trackKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	isRevocation := addsRevocation(old.GetPairing().GetRevocations(), k.Pairing.Revocations)
 	if !a.pairing.isQuiet && (isRevocation || replica.IsPrimary(k.Replication, a.regionID())) {
 		a.enqueue(item, outboxChange{
-			permissions: k.TermsChanged == a.index && old != nil || a.pairing.keepsKey,
+			permissions: changesPermissions,
 			revocation:  isRevocation || a.pairing.mayRevoke,
 		})
+	}
+}
+
+// trackRemovedRegions remembers the third regions that a key loses, for [pair.MergeRegions]. Either argument may be nil.
+func (a *applier) trackRemovedRegions(old, r *storepb.Replication) {
+	if old == nil || r == nil || slices.Equal(old.Regions, r.Regions) || a.pair() == nil {
+		return
+	}
+	if a.pairing.isQuiet && !a.pair().Exists() { // the end of a pair leaves the replicas with the key's home
+		return
+	}
+	isListed := func(region string) bool { return slices.Contains(r.Regions, region) }
+	removed := slices.DeleteFunc(slices.Concat(old.RemovedRegions, replica.Others(old, a.pair().Partner)), isListed)
+	if !slices.Equal(removed, r.RemovedRegions) && a.featureLevel() >= SafeRejoinLevel {
+		r.RemovedRegions = removed
 	}
 }
 

@@ -3,12 +3,10 @@ package store
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/pair"
-	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -31,16 +29,14 @@ func (s *pairSync) merge(c *storepb.PairChange) *storepb.PairProblem {
 // In every other conflict the survivor's state wins. problem may be nil.
 func (s *pairSync) blocksMerge(item *storepb.PairItem, problem *storepb.PairProblem) bool {
 	switch problem.GetKind() {
-	case storepb.PairProblem_LACKS_MATERIAL:
+	case storepb.PairProblem_LACKS_MATERIAL, storepb.PairProblem_WOULD_BE_ERASED:
 		return true
 	case storepb.PairProblem_TOO_LARGE, storepb.PairProblem_OTHER_KEY, storepb.PairProblem_CLOCK_AHEAD:
 		if item.Kind != storepb.PairItem_KEY {
 			return false
 		}
 		id := crypto.KeyID(item.Name)
-		return s.findLiveKey(id) == nil &&
-			s.findDeletedKey(id) == nil &&
-			len(s.recordKeysOf(record.Tombstones, id)) == 0
+		return s.findLiveKey(id) == nil && !s.isKeyDeleted(id)
 	}
 	return false
 }
@@ -83,159 +79,6 @@ func (s *pairSync) revokeDeleted(c *storepb.PairChange) {
 			})
 		}
 	}
-}
-
-func (s *pairSync) mergeKey(c *storepb.PairChange) (problem *storepb.PairProblem) {
-	id := crypto.KeyID(c.Item.Name)
-	share := s.shares[id]
-	s.undeleteKept(c, share)
-	old := s.findLiveKey(id)
-	if old == nil {
-		replicas := s.command.Replicas
-		unlimited := &storepb.SyncReplicas{From: replicas.From, Versions: replicas.Versions, Creator: replicas.Creator}
-		plan, problem := s.receiveShare(c, unlimited)
-		if plan.Rejection == storepb.Rejection_KEY_DELETED {
-			s.enqueue(c.Item, outboxChange{})
-		}
-		return problem
-	}
-	primary := old.Replication.GetPrimaryRegion()
-	isOfThirdRegion := primary != "" && primary != s.regionID() && primary != s.partner()
-	isNeverShared := !old.Pairing.IsPaired() && !slices.Contains(old.Replication.GetRegions(), s.partner())
-	if old.Spec != share.Spec || old.Origin != share.Origin || isOfThirdRegion || isNeverShared {
-		return nil
-	}
-	if len(old.ImportVersion) == 0 {
-		s.takeImport(share)
-	}
-	isReplaced := s.isPrimaryReplaced(old, share)
-	s.changeKey(id, func(k *storepb.KeyRecord) {
-		if !k.Pairing.IsPaired() { // the partner has lost the record that left the key out
-			pair.AdoptKey(k, s.replicaEnv())
-			k.Pairing.Revocations = pair.Merge(k.Pairing.Revocations, pair.Active(c.Revocations))
-		}
-		if k.Origin != originExternal && !s.takeVersions(k, share) || len(k.ImportVersion) == 0 && k.Versions == 0 &&
-			len(share.Versions) > 0 {
-			problem = newProblem(storepb.PairProblem_LACKS_MATERIAL, "")
-		}
-		if isReplaced && problem == nil {
-			s.takePrimary(k, share)
-		}
-		s.mergeOrder(c, k, share)
-		switch s.verdict(c) {
-		case pair.Adopt:
-			s.takeKeyPolicy(id, k, c.Key.Policy)
-		case pair.Disable:
-			s.trackRevocation(k, true)
-		case pair.Keep:
-		}
-	})
-	return problem
-}
-
-func (s *pairSync) keyMerge(c *storepb.PairChange, k *storepb.KeyRecord, share *storepb.KeyShare) pair.KeyMerge {
-	return pair.MergeKey(c.Key, share, k.Replication.GetOrder(), IsUnseen(c, s.next.Split))
-}
-
-// undeleteKept makes a soft-deleted key pending deletion again, if [pairSync.mergeOrder] is going to cancel that
-// deletion.
-func (s *pairSync) undeleteKept(c *storepb.PairChange, share *storepb.KeyShare) {
-	id := crypto.KeyID(c.Item.Name)
-	k := s.findDeletedKey(id)
-	if s.featureLevel() < KeptKeysLevel || !k.GetPairing().IsPaired() || !s.keyMerge(c, k, share).CancelsDeletion {
-		return
-	}
-	s.reinstateKey(id, k)
-	s.changeKey(id, func(k *storepb.KeyRecord) {
-		k.State = storepb.KeyState_PENDING_DELETION
-		k.DeleteAtMs = s.timestamp + pair.DeletionDelay.Milliseconds()
-	})
-	s.mergeRevocations(c)
-}
-
-// mergeOrder merges a key's last global change, its deletion and its deletion protection. The caller must write k.
-func (s *pairSync) mergeOrder(c *storepb.PairChange, k *storepb.KeyRecord, share *storepb.KeyShare) {
-	env := s.replicaEnv()
-	if s.featureLevel() < KeptKeysLevel {
-		replica.OvertakeOrder(k, share, env)
-		return
-	}
-	m := s.keyMerge(c, k, share)
-	last := k.Replication.Order
-	switch isPending := k.State == storepb.KeyState_PENDING_DELETION; {
-	case isPending && m.CancelsDeletion:
-		m.Protects = share.Initial.DeletionProtection
-		k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED // the global change disables the key
-		replica.Give(k, storepb.Order_DISABLE, 0, env)
-	case !isPending && last.GetKind() == storepb.Order_DELETE && replica.IsLater(share.Order, last):
-		// An undelete leaves the deletion as the last global change, and OvertakeOrder would repeat that.
-		replica.Give(k, storepb.Order_DISABLE, 0, env)
-	}
-	replica.OvertakeOrder(k, share, env)
-	if replica.IsBlocked(k.Replication) { // EnableKey lifts a global change only together with a revocation
-		k.Pairing.Revocations = pair.Track(k.Pairing.Revocations, true, env)
-	}
-	if m.Protects && !k.DeletionProtection && k.State != storepb.KeyState_PENDING_DELETION {
-		k.DeletionProtection = true
-		k.DeletionProtectionDescription = share.Initial.DeletionProtectionDescription
-	}
-}
-
-// isPrimaryReplaced reports whether the returning region had replaced a key's primary version. It must be called before
-// the key gets that region's versions.
-func (s *pairSync) isPrimaryReplaced(k *storepb.KeyRecord, share *storepb.KeyShare) bool {
-	if s.featureLevel() < KeptKeysLevel || k.Origin == originExternal {
-		return false
-	}
-	theirs := record.VersionKey(crypto.KeyID(share.KeyId), crypto.VersionID(share.PrimaryVersion))
-	// A command with UseVersions has only the keys for which the preceding command has decided this.
-	isNew := s.command.Replicas.UseVersions || !s.has(record.Versions, theirs)
-	return pair.HasReplaced(share, k.PrimaryVersion, isNew)
-}
-
-// takePrimary makes the returning region's primary version that of the key, once every node holds it. The caller must
-// write k.
-func (s *pairSync) takePrimary(k *storepb.KeyRecord, share *storepb.KeyShare) {
-	switch {
-	case s.hasThirdRegion(k): // a third region may lack the version, so the switch waits for it like any rotation
-		if len(k.NextVersion) == 0 {
-			k.NextVersion = share.PrimaryVersion
-		}
-	case !s.command.Replicas.UseVersions:
-		s.result.Waiting = true
-		s.awaitsUse = true
-	default:
-		k.PrimaryVersion = share.PrimaryVersion
-		k.LastRotationMs = max(k.LastRotationMs, share.LastRotationMs)
-		if bytes.Equal(k.NextVersion, k.PrimaryVersion) {
-			k.NextVersion = nil
-		}
-	}
-}
-
-// takeVersions adds the versions that only the partner has, and reports whether the key now has them all. A version that
-// either region uses is in use. The caller must write k.
-func (s *pairSync) takeVersions(k *storepb.KeyRecord, share *storepb.KeyShare) (isComplete bool) {
-	isComplete = true
-	for _, v := range share.Versions {
-		m := s.materialOf(share, v.Id)
-		switch {
-		case s.has(record.Versions, record.VersionKey(crypto.KeyID(share.KeyId), crypto.VersionID(v.Id))):
-		case m == nil:
-			isComplete = false
-			continue
-		default:
-			s.putReceivedVersion(share, v, m.Material)
-			k.Versions++
-			if v.Unused {
-				k.Replication.UnusedVersions = append(k.Replication.UnusedVersions, v.Id)
-			}
-		}
-		if !v.Unused {
-			replica.MarkUsed(k.Replication, v.Id)
-		}
-	}
-	return isComplete
 }
 
 func (s *pairSync) mergeUser(c *storepb.PairChange) *storepb.PairProblem {

@@ -42,10 +42,10 @@ var mergeRules = map[proto.Message]map[mergeRule]string{
 		byField:   "replication pairing",
 	},
 	(*storepb.Replication)(nil): {
-		regional:  "changed deletion_delivered",
+		regional:  "changed deletion_delivered removed_regions",
 		derived:   "revision author",
-		survivors: "primary_region regions",
-		union:     "unused_versions",
+		survivors: "primary_region",
+		union:     "unused_versions regions",
 		deletion:  "order state_before_order",
 	},
 	(*storepb.Pairing)(nil): {
@@ -70,7 +70,7 @@ var mergeRules = map[proto.Message]map[mergeRule]string{
 	},
 	(*storepb.AccessKey)(nil): {
 		fixed:      "id created_ms created_by",
-		regional:   "wrapped exported_to imported_from changed",
+		regional:   "wrapped exported_to imported_from changed catch_up",
 		survivors:  "only_v3 expires_ms",
 		revocation: "inactive revocations",
 		byField:    "trust",

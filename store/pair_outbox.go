@@ -79,6 +79,14 @@ func newPosition(timestamp int64, index uint64, item *storepb.PairItem) []byte {
 	return append(position, itemBytes(item)...)
 }
 
+// PositionTime returns the timestamp of a position in Unix milliseconds, or 0 if it has none.
+func PositionTime(position []byte) int64 {
+	if len(position) < positionTimeBytes {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(position))
+}
+
 func (a *applier) position(item *storepb.PairItem) []byte {
 	return newPosition(a.timestamp, a.index, item)
 }
@@ -209,7 +217,7 @@ func (v *View) Pending(
 					continue
 				}
 				*count++
-				pending.AgeMs = max(pending.AgeMs, now.UnixMilli()-int64(binary.BigEndian.Uint64(position)))
+				pending.AgeMs = max(pending.AgeMs, now.UnixMilli()-PositionTime(position))
 				if len(value) == record.ChecksumBytes {
 					continue
 				}

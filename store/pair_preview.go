@@ -140,6 +140,13 @@ func (v *View) IsKeyDeleted(id crypto.KeyID) (bool, error) {
 	return softDeleted != nil || len(tombstones) > 0, cmp.Or(errDeleted, errTombstones)
 }
 
+// RejectsMaterial reports whether a key that a restore has lost would return without its imported material, because
+// that had been deleted or had expired.
+func (v *View) RejectsMaterial(id crypto.KeyID) (bool, error) {
+	awaited, err := loadRegionRecord[storepb.AwaitedKey](v, record.AwaitedKey(id[:]))
+	return awaited.GetNoMaterial() && !awaited.PairWide, err
+}
+
 // MissingVersions returns the versions of a share that this region lacks, the primary one first.
 func (v *View) MissingVersions(share *storepb.KeyShare) (missing [][]byte, _ error) {
 	id := crypto.KeyID(share.KeyId)

@@ -60,14 +60,42 @@ func (v *View) PairNote() (*PairNote, error) {
 		case storepb.PairItem_ACCESS_KEY:
 			note.DeletedAccessKeys = append(note.DeletedAccessKeys, string(item.Name))
 		case storepb.PairItem_USER:
-			u, errUser := v.PairedUser(string(item.Name))
+			isDeleted, errUser := v.isUserDeleted(item)
 			err = cmp.Or(err, errUser)
-			if u == nil {
+			if isDeleted {
 				note.DeletedUsers = append(note.DeletedUsers, string(item.Name))
 			}
 		}
 	}
 	return note, err
+}
+
+// isUserDeleted reports whether an item stands for a user's deletion. The outbox can also have a user that is not
+// paired: see [applier.mayHaveBeenPaired].
+func (v *View) isUserDeleted(item *storepb.PairItem) (bool, error) {
+	paired, errPaired := v.PairedUser(string(item.Name))
+	entry, errEntry := v.OutboxEntry(item)
+	named, errNamed := v.User(entry.GetUserName())
+	return paired == nil && named.OriginalID() != string(item.Name), cmp.Or(errPaired, errEntry, errNamed)
+}
+
+// mayHaveBeenPaired reports whether an object that is not paired may be so in a state that a restore has lost. Without
+// its revocation list, a region cannot even know whether it had a partner. The outbox records the deletions and the
+// changes of permissions of such objects, so that no rejoin undoes them.
+func (a *applier) mayHaveBeenPaired(pairing *storepb.Pairing, createdMs int64) bool {
+	if pairing.IsPaired() || pairing.GetLocal() || a.pairing.isQuiet || a.featureLevel() < SafeRejoinLevel {
+		return false
+	}
+	restored := a.restoredAt()
+	return restored != 0 && createdMs <= restored+maxClockLeadMs
+}
+
+// restoredAt returns the time of the region's last restore, which may be in progress, or 0.
+func (a *applier) restoredAt() int64 {
+	if a.principal == restorePrincipal {
+		return a.timestamp
+	}
+	return a.regionRecord().RestoredMs
 }
 
 // noteKeyRegions sets KeyRegions. While the keys are being converted they differ, and the note names the partner for
@@ -171,14 +199,16 @@ func (a *applier) restoreLocal(note *PairNote) {
 // nil. suspendPair must precede the other changes of a restore, so that those enter the outbox.
 func (a *applier) suspendPair(note *PairNote, resetsTime bool) {
 	p := proto.CloneOf(a.pair())
+	level := uint32(PairLevel) // the newer state had it
 	if note != nil && p.GetPartner() != note.Partner {
+		level = SafeRejoinLevel // mayHaveBeenPaired needs it, and the new cluster has no node with an older build
 		p = &storepb.Pair{Partner: note.Partner, CatchUp: p.GetCatchUp()}
 	}
 	if note == nil && !p.Exists() {
 		return
 	}
 	if note != nil {
-		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: PairLevel}) // the newer state had it
+		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: level})
 		a.fail(err)
 		p.PartnerAccount = note.Account
 		p.Generation = max(p.Generation, note.Generation)
@@ -232,4 +262,15 @@ func (r KeyRevocation) withPair(pairing *storepb.Pairing, isRegional bool) KeyRe
 	r.Revoked = pair.Format(pairing.GetRevocations())
 	r.PairWide = r.Revoked != "" && !isRegional
 	return r
+}
+
+// LastRestore returns the region's last restore or recovery. From is zero if that was below CompactListLevel, and both
+// times are zero if there was none.
+func (v *View) LastRestore() (RestoreNote, error) {
+	region, err := loadRegionRecord[storepb.RegionRecord](v, record.RegionKey)
+	last := RestoreNote{At: timeFromMs(region.GetRestoredMs())}
+	if all := region.GetRestores(); len(all) > 0 {
+		last.From = timeFromMs(all[len(all)-1].FromMs)
+	}
+	return last, err
 }

@@ -185,6 +185,11 @@ func (d *describer) describeKey(c *storepb.PairChange) (*storepb.KeyShare, error
 		deleted, errDeleted := loadRegionRecord[storepb.KeyRecord](d.View, record.SoftDeletedKey(record.Keys, id[:]))
 		c.Deleted = awaited == nil
 		c.Revocations = pair.Merge(awaited.GetRevocations(), deleted.GetPairing().GetRevocations())
+		// A survivor disables a key that is deleted without any revocation. A lost region has none left if the survivor
+		// has cancelled the deletion, so it sends one without effect.
+		if len(c.Revocations) == 0 && deleted.GetReplication().GetOrder().GetKind() == storepb.Order_DELETE {
+			c.Revocations = pair.Revocations{{Region: d.region.Region}}
+		}
 		return nil, cmp.Or(errAwaited, errDeleted)
 	}
 	if d.mustConvert(k.Pairing) {
@@ -233,8 +238,11 @@ func (d *describer) describeKeyPolicy(c *storepb.PairChange) error {
 
 func (d *describer) describeUser(c *storepb.PairChange) error {
 	u, err := d.PairedUser(string(c.Item.Name))
+	if err != nil {
+		return err
+	}
 	if u == nil {
-		c.Deleted = true
+		c.Deleted, err = d.isUserDeleted(c.Item)
 		return err
 	}
 	return d.describeUserRecord(c, u)

@@ -104,6 +104,9 @@ func sharedProfile(u *storepb.User) *storepb.User {
 
 // trackUser does what a pair needs when a user changes from old to u, either of which may be nil. It may modify u.
 func (a *applier) trackUser(old, u *storepb.User) {
+	if old != nil && a.mayHaveBeenPaired(old.Pairing, old.CreatedMs) {
+		a.trackRestoredUser(old, u)
+	}
 	if old.GetPairing() == nil && u.GetPairing() == nil {
 		return
 	}
@@ -118,7 +121,7 @@ func (a *applier) trackUser(old, u *storepb.User) {
 		}
 	}
 	if a.pair().GetState() == storepb.Pair_ENDED && old.GetPairing().GetOrigin() != "" {
-		a.rememberDeletions(old, u)
+		a.rememberDeletions(old, u, a.pair().SinceMs)
 	}
 	if a.pairing.isQuiet || !either.Pairing.IsPaired() {
 		return
@@ -138,14 +141,26 @@ func (a *applier) trackUser(old, u *storepb.User) {
 	}
 }
 
+// trackRestoredUser records the changes that a rejoin needs of a user whose pairing a restore has lost. u may be nil.
+func (a *applier) trackRestoredUser(old, u *storepb.User) {
+	a.rememberDeletions(old, u, a.restoredAt())
+	if u == nil {
+		return
+	}
+	changesPermissions := !haveSamePolicies(old, u) || old.HasGrantBeyond(u.Grants)
+	if changesPermissions || old.Name != u.Name {
+		a.putOutboxEntry(userItem(u), outboxChange{permissions: changesPermissions, userName: u.Name})
+	}
+}
+
 // rememberDeletions records the deletion of a user or of access keys that the former partner has too, so that a rejoin
-// does not bring them back. u may be nil.
-func (a *applier) rememberDeletions(old, u *storepb.User) {
+// does not bring them back. The regions have been apart since splitMs. u may be nil.
+func (a *applier) rememberDeletions(old, u *storepb.User, splitMs int64) {
 	if u == nil {
 		a.putOutboxEntry(userItem(old), outboxChange{revocation: true, userName: old.Name})
 	}
 	for _, k := range old.AccessKeys {
-		wasShared := k.CreatedMs <= a.pair().SinceMs+maxClockLeadMs
+		wasShared := k.CreatedMs <= splitMs+maxClockLeadMs
 		if wasShared && u.AccessKey(k.Id) == nil && !k.Expired(timeFromMs(a.timestamp)) {
 			a.putOutboxEntry(accessKeyItem(k.Id), outboxChange{})
 		}
@@ -211,6 +226,9 @@ func haveSameDocument(a, b *storepb.NamedPolicy) bool {
 
 // trackPolicy does what a pair needs when a named policy changes from old to p, either of which may be nil.
 func (a *applier) trackPolicy(name string, old, p *storepb.NamedPolicy) {
+	if old != nil && !haveSameDocument(old, p) && a.mayHaveBeenPaired(old.Pairing, old.CreatedMs) {
+		a.putOutboxEntry(policyItem(name), outboxChange{permissions: p != nil})
+	}
 	if old.GetPairing() == nil && p.GetPairing() == nil {
 		return
 	}

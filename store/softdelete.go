@@ -104,7 +104,9 @@ func (a *applier) undeleteKey(c *storepb.UndeleteKey) (*storepb.Result, error) {
 	if k == nil {
 		return nil, reject(storepb.Code_KEY_NOT_FOUND)
 	}
-	if pair.AwaitsHome(k, a.regionID()) && k.Replication.PrimaryRegion != "" { // the home's undelete restores both copies
+	// The home's undelete restores both copies. A survivor has not promoted a deleted key that has a third region.
+	isSurvivor := a.pair().HasTakenOver() && a.featureLevel() >= SafeRejoinLevel
+	if pair.AwaitsHome(k, a.regionID()) && k.Replication.PrimaryRegion != "" && !isSurvivor {
 		return nil, a.requireHome(k.Pairing, k.Replication.PrimaryRegion)
 	}
 	a.reinstateKey(id, k)
@@ -145,6 +147,15 @@ func (a *applier) findKeyRecord(b record.Bucket, key []byte) *storepb.KeyRecord 
 // DuePurges returns up to limit soft-deleted keys whose purge is due at now, the most overdue first.
 func (v *View) DuePurges(now time.Time, limit int) ([]crypto.KeyID, error) {
 	return v.dueKeys(record.DuePurge, now, limit)
+}
+
+// DeletedKey returns a soft-deleted key, or nil if there is none.
+func (v *View) DeletedKey(id crypto.KeyID) (*Key, error) {
+	r, err := loadRegionRecord[storepb.KeyRecord](v, record.SoftDeletedKey(record.Keys, id[:]))
+	if r == nil {
+		return nil, err
+	}
+	return decodeKey(id, r)
 }
 
 // DeletedKeys returns up to limit soft-deleted keys in id order, starting at the id from, inclusive.

@@ -175,7 +175,7 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 	if k.ExpiresMs != 0 {
 		id.Expires = time.UnixMilli(k.ExpiresMs)
 	}
-	id.Principal, err = principalOf(v, user)
+	id.Principal, err = principalOf(v, user, k)
 	if err != nil {
 		return nil, err
 	}
@@ -193,10 +193,10 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 	return id, err
 }
 
-func principalOf(v *store.View, user *storepb.User) (Principal, error) {
+func principalOf(v *store.View, user *storepb.User, k *storepb.AccessKey) (Principal, error) {
 	region, _ := v.Region()
 	pair, errPair := v.Pair()
-	unavailable, errHeld := whyUnavailable(v, pair, user)
+	unavailable, errHeld := whyUnavailable(v, pair, user, k)
 	policies, errPolicies := Policies(v, user)
 	var takeover time.Time
 	if pair.GetTakeoverMs() > 0 && !user.Pairing.GetLocal() {
@@ -226,7 +226,7 @@ func IsForeign(user *storepb.User, region string) bool {
 }
 
 // whyUnavailable says why a paired region cannot decide a user's requests now, or returns "".
-func whyUnavailable(v *store.View, p *storepb.Pair, user *storepb.User) (string, error) {
+func whyUnavailable(v *store.View, p *storepb.Pair, user *storepb.User, k *storepb.AccessKey) (string, error) {
 	if !p.Exists() || user.Pairing.GetLocal() {
 		return "", nil
 	}
@@ -234,7 +234,7 @@ func whyUnavailable(v *store.View, p *storepb.Pair, user *storepb.User) (string,
 		return "the region may lack revocations of its partner " + p.Partner + ", and serves no paired user until it has " +
 			"rejoined or has taken over. See " + protocol.LostRegionPage, nil
 	}
-	if isHeld, err := v.IsHeld(user); !isHeld {
+	if isHeld, err := v.IsHeld(user); !isHeld && !p.HoldsAccessKey(k) {
 		return "", err
 	}
 	return "the user's permissions are still arriving from " + p.Partner, nil

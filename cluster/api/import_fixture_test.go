@@ -32,6 +32,12 @@ func testPublicKey(tb testing.TB) string {
 func (h *harness) importParams(tb testing.TB, key, scheme, material string, more ...string) params {
 	tb.Helper()
 	r := h.ok(tb, "GetParametersForImport", params{"KeyId": key, "WrappingAlgorithm": scheme, "WrappingKeySpec": "RSA_2048"})
+	return wrapForImport(tb, r, key, scheme, material, more...)
+}
+
+// wrapForImport is like importParams, for a response of GetParametersForImport.
+func wrapForImport(tb testing.TB, r reply, key, scheme, material string, more ...string) params {
+	tb.Helper()
 	public, err := x509.ParsePKIXPublicKey(unb64(tb, r.text("PublicKey")))
 	if err != nil {
 		tb.Fatal(err)

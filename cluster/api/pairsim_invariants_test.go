@@ -1,7 +1,8 @@
 package api
 
 // The simulation checks the invariants of package pair against a model of what the operators have done and have been
-// told. It learns what a region serves by calling it.
+// told. It learns what a region serves by calling it. Wherever the model releases the regions from a promise, a comment
+// names the page of the manual that states this limit.
 
 import (
 	"encoding/json"
@@ -25,7 +26,12 @@ const (
 	neverAllowed     violation = "a call is allowed that its home never allowed"
 	regionsDisagree  violation = "ready regions disagree"
 	keptKeyDeleted   violation = "a key is deleted although its deletion was cancelled"
+	keptKeyPurged    violation = "a key is purged that the other region has kept"
+	purgedAlone      violation = "a region purges without its partner"
+	rejoinErases     violation = "a rejoin erases a key without consent"
 	replacedEncrypts violation = "a replaced version encrypts again"
+	replicaForgotten violation = "a replica is forgotten"
+	removedReturns   violation = "a removed replica returns"
 	isStuck          violation = "no command leaves the state"
 )
 
@@ -37,16 +43,22 @@ func (w *pairWorld) violate(v violation, format string, args ...any) {
 const anyViolation = "an invariant is broken"
 
 type simKey struct {
-	id          string
-	isImported  bool
-	isProtected bool // status has called it protected, and the regions have not been split since
-	isDeleted   bool // a region that was its home has deleted it
-	isRegional  bool // a region may have disabled its copy alone
-	ciphertexts []simCiphertext
-	deletions   int                   // how often a deletion was requested
-	keptBy      *simRegion            // the home that has cancelled the last deletion, and still has that state
-	primary     map[*simRegion]string // the last version with which each region has encrypted
-	replaced    map[string]bool       // the versions that a region has replaced, and no region has forgotten that
+	id              string
+	isImported      bool
+	isProtected     bool // status has called it protected, and the regions have not been split since
+	isDeleted       bool // a region that was its home has deleted it, and no ready pair has had it since
+	mayLackMaterial bool // its imported material was deleted or has expired, and no ready pair has had it since
+	// isErasedOnPurpose is set if the survivor's operator has asked for an erasure that can fall into the current rejoin.
+	// See docs/operations/rejoin.md: pending deletions and later changes need no flag.
+	isErasedOnPurpose bool
+	deletedIn         map[*simRegion]bool // the regions whose operator has deleted their copy alone
+	isRegional        bool                // a region may have disabled its copy alone
+	hasReplica        bool                // a region of the pair has recorded a replica in the third region
+	ciphertexts       []simCiphertext
+	deletions         []*revocation         // those that a region has accepted, or is about to
+	keptBy            *simRegion            // the home that has cancelled the last deletion, and still has that state
+	primary           map[*simRegion]string // the last version with which each region has encrypted
+	replaced          map[string]*simRegion // by version: the home that has replaced it, and still has that state
 }
 
 type simCiphertext struct{ blob, version string }
@@ -88,12 +100,13 @@ type pairModel struct {
 	users       []*simUser
 	accessKeys  []*simAccessKey
 	revocations map[*revocation]bool // those that are not lifted
-	// allowedAtHome has the uses that a home of their user or key has allowed since the pair was last ready.
-	allowedAtHome map[simUse]bool
+	// allowedAtHome has the calls that a home of their user or key has allowed since the pair was last ready.
+	allowedAtHome   map[simCall]bool
+	acceptsLostKeys bool // the last rejoin had that flag
 }
 
 func newPairModel() pairModel {
-	return pairModel{revocations: map[*revocation]bool{}, allowedAtHome: map[simUse]bool{}}
+	return pairModel{revocations: map[*revocation]bool{}, allowedAtHome: map[simCall]bool{}}
 }
 
 type regionModel struct {
@@ -169,6 +182,14 @@ func (r *simRegion) isHomeOfKey(k *simKey) bool {
 	return found != nil && (!found.Pairing.IsPaired() || found.Replication.PrimaryRegion == r.id)
 }
 
+// homeOf returns the home of a key in a connected pair.
+func (w *pairWorld) homeOf(k *simKey) *simRegion {
+	if w.a.isHomeOfKey(k) {
+		return w.a
+	}
+	return w.b
+}
+
 func (r *simRegion) isHomeOfUser(u *simUser) bool {
 	found := r.findUser(u)
 	return found != nil && (!found.Pairing.IsPaired() || found.Pairing.Home == r.id)
@@ -179,20 +200,12 @@ func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
 	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
 }
 
-// simUse is a user's use of a key, with any access key. A new access key gets no more than the user's others have, so
-// it may arrive before a revocation of the key.
-type simUse struct {
-	user *simUser
-	key  *simKey
-}
-
-func (c simCall) use() simUse { return simUse{c.caller.user, c.key} }
-
 // observe checks the third invariant. It must see every state of both regions.
 func (w *pairWorld) observe() {
 	for _, c := range w.calls() {
 		for _, r := range w.regions() {
-			if c.caller == nil || c.key.isRegional || w.allowedAtHome[c.use()] || !r.serves(c) {
+			// docs/guides/pairs.md: a change with --here acts on one region.
+			if c.caller == nil || c.key.isRegional || w.allowedAtHome[c] || !r.serves(c) {
 				continue
 			}
 			// A region that has taken over is the home of everything, although its conversion may be incomplete.
@@ -200,7 +213,7 @@ func (w *pairWorld) observe() {
 			if !isHome && !r.other().serves(c) {
 				w.violate(neverAllowed, "%s serves %s", r.id, c)
 			}
-			w.allowedAtHome[c.use()] = true
+			w.allowedAtHome[c] = true
 		}
 	}
 }
@@ -210,6 +223,11 @@ func (w *pairWorld) checkInvariants() {
 	w.observe()
 	if w.isNested {
 		return
+	}
+	for _, k := range w.keys {
+		if k.keptBy != nil && !isKept(k.keptBy.findKey(k)) {
+			w.violate(keptKeyDeleted, "%s has kept %s", k.keptBy.id, k.id)
+		}
 	}
 	for _, c := range w.calls() {
 		for v := range w.revocations {
@@ -238,11 +256,14 @@ func (w *pairWorld) checkReady() {
 	clear(w.allowedAtHome)
 	for _, c := range w.calls() {
 		if w.a.decide(c) != w.b.decide(c) {
-			w.violate(regionsDisagree, "%s gets %q and %q", c, w.a.decide(c), w.b.decide(c))
+			w.violate(regionsDisagree, "%s gets %q and %q; the key is\n%+v\nand\n%+v",
+				c, w.a.decide(c), w.b.decide(c), w.a.findKey(c.key), w.b.findKey(c.key))
 		}
 	}
 	for _, k := range w.keys {
 		k.isProtected = true
+		k.isDeleted = k.isDeleted && w.a.findKey(k) == nil
+		k.mayLackMaterial = k.mayLackMaterial && !w.a.hasMaterial(k)
 		k.isRegional = k.isRegional && !w.a.serves(simCall{nil, k})
 		if a, b := w.a.describe(k), w.b.describe(k); a != b {
 			w.violate(regionsDisagree, "the key %s is\n%s\nand\n%s", k.id, a, b)
@@ -250,7 +271,7 @@ func (w *pairWorld) checkReady() {
 		for _, c := range k.ciphertexts {
 			w.checkHeld(k, c)
 		}
-		w.checkKept(k)
+		w.checkRotation(k)
 	}
 	for v := range w.revocations {
 		if len(v.binds) > 0 {
@@ -260,13 +281,9 @@ func (w *pairWorld) checkReady() {
 	w.checkInvariants()
 }
 
-// checkKept checks that a ready pair has undone neither a cancellation nor a rotation.
-func (w *pairWorld) checkKept(k *simKey) {
-	found := w.a.findKey(k)
-	if k.keptBy != nil && (found == nil || found.State == store.PendingDeletion) {
-		w.violate(keptKeyDeleted, "%s has kept %s", k.keptBy.id, k.id)
-	}
-	if found != nil && k.replaced[found.PrimaryVersion.String()] {
+// checkRotation checks that a ready pair has undone no rotation.
+func (w *pairWorld) checkRotation(k *simKey) {
+	if found := w.a.findKey(k); found != nil && k.replaced[found.PrimaryVersion.String()] != nil {
 		w.violate(replacedEncrypts, "the version %s of %s", found.PrimaryVersion, k.id)
 	}
 }
@@ -275,12 +292,12 @@ func (w *pairWorld) checkKept(k *simKey) {
 func (r *simRegion) notePrimary(k *simKey, version string) {
 	if k.primary == nil {
 		k.primary = map[*simRegion]string{}
-		k.replaced = map[string]bool{}
+		k.replaced = map[string]*simRegion{}
 	}
 	last := k.primary[r]
 	k.primary[r] = version
 	if last != "" && last != version && r.isHomeOfKey(k) && !k.isImported {
-		k.replaced[last] = true
+		k.replaced[last] = r
 	}
 }
 
@@ -299,23 +316,26 @@ func (r *simRegion) describe(k *simKey) string {
 	)
 }
 
-// checkHeld checks that both regions could decrypt a ciphertext. An operator may have deleted imported material.
+// checkHeld checks that both regions could decrypt a ciphertext.
 func (w *pairWorld) checkHeld(k *simKey, c simCiphertext) {
 	for _, r := range w.regions() {
-		if !k.isDeleted && !r.holds(k, c) && (!k.isImported || r.other().holds(k, c)) {
+		isErased := k.isDeleted || k.deletedIn[r] || k.mayLackMaterial && !r.other().holds(k, c)
+		if !isErased && !r.holds(k, c) {
 			w.violate(ciphertextLost, "%s lacks the version %s of %s", r.id, c.version, k.id)
 		}
 	}
 }
 
-// noteSplit notes that a region may use key versions from now on that the other lacks.
+// noteSplit notes that a region may use key versions from now on that the other lacks. See
+// docs/design/consistency.md: after a takeover, a new version does not wait for the partner.
 func (w *pairWorld) noteSplit() {
 	for _, k := range w.keys {
 		k.isProtected = false
 	}
 }
 
-// noteLoss notes that the region has lost data.
+// noteLoss notes that the region has lost data. See docs/operations/restore.md: the writes since the backup are lost,
+// except for the revocations in the list, and removed permissions are back even then.
 func (r *simRegion) noteLoss(keepsRevocations bool) {
 	w := r.w
 	w.noteSplit()
@@ -327,14 +347,17 @@ func (r *simRegion) noteLoss(keepsRevocations bool) {
 	for _, k := range w.keys {
 		isLost := func(c simCiphertext) bool { return !w.a.holds(k, c) && !w.b.holds(k, c) }
 		k.ciphertexts = slices.DeleteFunc(k.ciphertexts, isLost)
-		k.keptBy = nil
-		k.primary = nil
-		k.replaced = nil
+		if k.keptBy == r {
+			k.keptBy = nil
+		}
+		delete(k.primary, r)
+		maps.DeleteFunc(k.replaced, func(_ string, by *simRegion) bool { return by == r })
 	}
 	w.checkInvariants()
 }
 
-// forgetRevocationsOfAbsent notes that a revocation list applies only to the keys and access keys that a backup has.
+// forgetRevocationsOfAbsent notes that a revocation list applies only to the keys and access keys that a backup has. See
+// docs/operations/rejoin.md.
 func (r *simRegion) forgetRevocationsOfAbsent() {
 	isAbsent := func(c simCall) bool {
 		isCaller := func(k *storepb.AccessKey) bool { return k.Id == c.caller.id }
@@ -345,27 +368,5 @@ func (r *simRegion) forgetRevocationsOfAbsent() {
 		if !slices.ContainsFunc(r.w.calls(), func(c simCall) bool { return v.forbids(c) && !isAbsent(c) }) {
 			delete(v.binds, r)
 		}
-	}
-}
-
-// noteDeletions returns a function that checks which keys the region has deleted in the meantime.
-func (r *simRegion) noteDeletions() func() {
-	isHome := map[*simKey]bool{}
-	for _, k := range r.w.keys {
-		if r.findKey(k) != nil {
-			isHome[k] = r.isHomeOfKey(k)
-		}
-	}
-	return func() {
-		for k, wasHome := range isHome {
-			switch {
-			case r.findKey(k) != nil:
-			case wasHome:
-				k.isDeleted = true
-			default:
-				r.w.violate(ciphertextLost, "%s has deleted %s without being its home", r.id, k.id)
-			}
-		}
-		r.w.checkInvariants()
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"meridian/store/policy"
 )
 
-// reviewRejoin returns what the command rejoin in this region would say about a key.
-func (r *simRegion) reviewRejoin(k *simKey) (texts string) {
+// rejoinFindings returns the findings of the command rejoin in this region.
+func (r *simRegion) rejoinFindings() (all []protocol.PairFinding) {
 	request := replicate.ContentsRequest{Partner: policy.Naming{Region: r.id, Account: r.account}, Rejoin: true}
 	for {
 		contents := read(r.other(), func(v *store.View) (replicate.Contents, error) {
@@ -25,27 +25,39 @@ func (r *simRegion) reviewRejoin(k *simKey) (texts string) {
 		review := read(r, func(v *store.View) (protocol.PairReview, error) {
 			return r.server.replication.service.ReviewContents(v, contents.Page)
 		})
-		for _, f := range review.Findings {
-			if f.Name == k.id {
-				texts += string(f.Finding) + ": " + f.Text + "\n"
-			}
-		}
+		all = append(all, review.Findings...)
 		if contents.Next == nil {
-			break
+			return all
 		}
 		request.From = contents.Next
+	}
+}
+
+// findsLostKeys reports whether the command rejoin in this region needs --accept-lost-keys.
+func (r *simRegion) findsLostKeys() bool {
+	isConflict := func(f protocol.PairFinding) bool { return f.Finding == protocol.FindingConflict }
+	return slices.ContainsFunc(r.rejoinFindings(), isConflict)
+}
+
+// reviewRejoin returns the texts of the findings about a key.
+func (r *simRegion) reviewRejoin(k *simKey) (texts string) {
+	for _, f := range r.rejoinFindings() {
+		if f.Name == k.id {
+			texts += string(f.Finding) + ": " + f.Text + "\n"
+		}
 	}
 	return texts
 }
 
-// rejoinSaying lets a return to the survivor b, and requires that the review has a text about the key.
+// rejoinSaying lets a return to the survivor b, and requires that the review has a text about the key. If that
+// is a conflict, the operator accepts the loss.
 func (s *pairScene) rejoinSaying(want string) {
 	s.t.Helper()
 	s.setCut(false)
 	if got := s.b.reviewRejoin(s.key); !strings.Contains(got, want) {
 		s.t.Errorf("the review says %q, want %q", got, want)
 	}
-	s.b.rejoin()
+	s.b.rejoinAccepting(strings.HasPrefix(want, "conflict"))
 	s.requireReady()
 }
 
@@ -71,7 +83,6 @@ func (s *pairScene) wantKeptButDisabled() {
 	s.skipDays()
 	s.requireReady()
 	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
-	s.key.isDeleted = false
 	s.requireDecrypts(s.key)
 }
 
@@ -188,7 +199,14 @@ func TestOlderBackupCancelsNoDeletion(t *testing.T) {
 				s.skipDays()
 			}
 			s.a.restore(backups[when], weeks == 0) // a later list would have the deletion
-			s.rejoinSaying([]string{"change: is pending deletion", "change: is deleted", "change: is deleted"}[weeks])
+			switch {
+			case weeks == 0:
+				s.rejoinSaying("change: is pending deletion")
+			case when == "pending":
+				s.rejoinSaying("change: is deleted")
+			default:
+				s.rejoinSaying("conflict: is lost")
+			}
 			s.skipDays()
 			s.requireReady()
 			s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"flag"
+	"slices"
 	"testing"
 
 	"meridian/cluster/clustertest/mutant"
@@ -9,15 +10,18 @@ import (
 
 var tryPairMutants = flag.Bool("pair.mutants", false, "show that the simulation of pairs catches each planted bug")
 
-// pairMutants each remove one rule. Their schedule, and the random ones, must then break the given invariant.
-var pairMutants = []struct {
+// pairMutant removes one rule. Its schedule must then break the given invariant.
+type pairMutant struct {
 	name, schedule string
 	violation      violation
 	edit           mutant.Edit
-}{
+}
+
+// pairMutants must also break an invariant in the random schedules.
+var pairMutants = []pairMutant{
 	{
 		"a rejoin drops the versions of the returning region", "TestRejoinMergesTwoRegionsThatHaveTakenOver", ciphertextLost,
-		mutant.Edit{Path: "store", Old: "k.Origin != originExternal && !s.takeVersions(k, share) ||", New: ""},
+		mutant.Edit{Path: "store", Old: "return s.takeVersions(k, share)", New: "return true"},
 	},
 	{
 		"a rejoin ignores a cancellation", "TestRejoinCancelsDeletionThatTheReturningRegionHasCancelled", keptKeyDeleted,
@@ -55,16 +59,110 @@ var pairMutants = []struct {
 		"a rejoin never ends", "TestRegionRejoinsWithItsDataFromBackupOrEmpty", isStuck,
 		mutant.Edit{Path: "store/pair", Old: "(isFree || isPartner)", New: "isPartner && p.State == storepb.Pair_LOST"},
 	},
+	{
+		"a region purges on its own timer", "TestFollowerHoldsKeyThatItsHomeHasUndeleted", keptKeyPurged,
+		mutant.Edit{Path: "store", Old: "isAlone || !p.MayShare(k.Pairing)", New: "isAlone || true"},
+	},
+}
+
+// rarePairMutants need events that few random schedules have.
+var rarePairMutants = []pairMutant{
+	{
+		"the follower ignores its home's copy", "TestFollowerHoldsKeyThatItsHomeHasUndeleted", keptKeyPurged,
+		mutant.Edit{Path: "cluster/replicate", Old: "isKeptAtHome := ", New: "isKeptAtHome := false && "},
+	},
+	{
+		"the follower purges first", "TestFollowerPurgesOnlyAfterItsHome", purgedAlone,
+		mutant.Edit{Path: "cluster/replicate", Old: "return o.Report.Final\n", New: "return true\n"},
+	},
+	{
+		"a pending change holds no purge", "TestHomeHoldsKeyUntilItsDeletionIsDelivered", purgedAlone,
+		mutant.Edit{Path: "cluster/replicate", Old: "if isDelivered &&", New: "if isDelivered ||"},
+	},
+	{
+		"a purge ignores the partner's state", "TestHomeHoldsKeyUnlessItsPartnerIsActive", purgedAlone,
+		mutant.Edit{Path: "cluster/replicate", Old: " || !areInStep(p, x.report)", New: ""},
+	},
+	{
+		"a survivor purges immediately", "TestSurvivorPurgesThreeDaysAfterItsTakeover", purgedAlone,
+		mutant.Edit{Path: "store", Old: ">= UndeleteWindow", New: ">= 0"},
+	},
+	{
+		"a survivor purges while it merges", "TestSurvivorDoesNotPurgeWhileItMerges", purgedAlone,
+		mutant.Edit{Path: "store", Old: "== storepb.Pair_SURVIVOR && now.Sub", New: "> storepb.Pair_ACTIVE && now.Sub"},
+	},
+	{
+		"held keys block the others", "TestNeitherHeldKeysNorPendingChangesDelayOtherPurges", isStuck,
+		mutant.Edit{Path: "cluster/internal/jobs", Old: "now, math.MaxInt)", New: "now, min(BatchSize, math.MaxInt))"},
+	},
+	{
+		"a lost region's deletion disables a kept key", "TestLostRegionHoldsKeyThatTheSurvivorHasKept", keptKeyDeleted,
+		mutant.Edit{Path: "store", Old: "pair.Revocations{{Region: d.region.Region}}", New: "nil"},
+	},
+	{
+		"an undelete misses a restored copy", "TestHomeUndeletesCopyThatARestoreHasDeleted", keptKeyPurged,
+		mutant.Edit{Path: "store", Old: "s.awaitHome(crypto.KeyID(item.Name))", New: ""},
+	},
+	{
+		"a rejoin deletes a live key", "TestRejoinNeedsConsentToDeleteAKeyThatIsNotPendingDeletion", rejoinErases,
+		mutant.Edit{Path: "cluster/replicate", Old: "case !pair.IsKept(c):", New: "case true:"},
+	},
+	{
+		"a rejoin shortens the life of material", "TestRejoinNeedsConsentToShortenTheLifeOfMaterial", rejoinErases,
+		mutant.Edit{Path: "store/pair", Old: "return theirs.end() >", New: "return !ours.Exists && theirs.end() >"},
+	},
+	{
+		"the merge relies on the review", "TestMergeWaitsAtAKeyThatWasPurgedAfterTheReview", rejoinErases,
+		mutant.Edit{Path: "store/pair", Old: "next.KeepsKeys = c.KeepKeys", New: ""},
+	},
+	{
+		"a returning region cancels too late", "TestReturningRegionRejectsACancellationThatTheMergeCouldMiss", keptKeyDeleted,
+		mutant.Edit{Path: "store", Old: "a.requireNotReturning(k.Pairing.GetLocal())", New: "nil"},
+	},
+	{
+		"a copied key repeats its deletion", "TestRejoinDoesNotRepeatTheDeletionOfAKeyThatItCopies", keptKeyDeleted,
+		mutant.Edit{Path: "store", Old: "if repeatsDeletion &&", New: "if false && repeatsDeletion &&"},
+	},
+	{
+		"versions of a deleted copy go unnoticed", "TestVersionsOfACopyThatWasDeletedDuringTheRejoinAreReported", ciphertextLost,
+		mutant.Edit{Path: "store", Old: "plan.Extra > 0 &&", New: "false &&"},
+	},
+	{
+		"a restored region records nothing", "TestRejoinKeepsRevocationsMadeAfterARestoreFromBeforeThePairing", revokedServes,
+		mutant.Edit{Path: "store", Old: "return restored != 0 &&", New: "return false &&"},
+	},
+	{
+		"an unpair ends the takeover", "TestSurvivorThatHasUnpairedStillReportsItsTakeover", revokedServes,
+		mutant.Edit{Path: "store", Old: "a.featureLevel() >= FenceLevel", New: "false"},
+	},
+	{
+		"a new access key does not wait", "TestAccessKeyIsNeverInForceBeforeAnEarlierDisableOfAKey", neverAllowed,
+		mutant.Edit{Path: "cluster/access", Old: " && !p.HoldsAccessKey(k)", New: ""},
+	},
+	{
+		"a rejoin forgets a replica", "TestRejoinKeepsReplicaThatTheSurvivorNeverKnew", replicaForgotten,
+		mutant.Edit{Path: "store", Old: "s.mergeRegions(k, share)", New: ""},
+	},
+	{
+		"a rejoin adds a removed replica", "TestRejoinAddsNoReplicaThatWasRemoved", removedReturns,
+		mutant.Edit{Path: "store", Old: "r.RemovedRegions = removed", New: ""},
+	},
+	{
+		"a survivor follows no third region", "TestSurvivorGetsTheVersionsOfAThirdRegionThatIsAhead", isStuck,
+		mutant.Edit{Path: "store", Old: "return isThird &&", New: "return false && isThird &&"},
+	},
 }
 
 // TestPairMutants shows, with -pair.mutants, that the simulation catches each bug. Without the flag it only checks that
 // each can still be planted.
 func TestPairMutants(t *testing.T) {
-	for _, m := range pairMutants {
+	for i, m := range slices.Concat(pairMutants, rarePairMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
 			if *tryPairMutants {
 				mutant.RequireCaught(t, overlay, []string{m.schedule}, string(m.violation))
+			}
+			if *tryPairMutants && i < len(pairMutants) {
 				// A random schedule may break another invariant first.
 				mutant.RequireCaught(t, overlay, []string{"TestRandomPairSchedules"}, anyViolation, "-pair.seeds", "100")
 			}

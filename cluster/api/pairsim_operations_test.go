@@ -74,7 +74,7 @@ func (r *simRegion) createKey(isImported bool) *simKey {
 	if reply.code != "" {
 		return nil
 	}
-	k := &simKey{id: reply.text("KeyMetadata.KeyId"), isImported: isImported}
+	k := &simKey{id: reply.text("KeyMetadata.KeyId"), isImported: isImported, deletedIn: map[*simRegion]bool{}}
 	r.w.logf("  that is the key %s", k.id)
 	r.w.keys = append(r.w.keys, k)
 	if isImported {
@@ -93,7 +93,7 @@ func (r *simRegion) encrypt(k *simKey) {
 	r.w.logf("%s encrypts with the version %s of %s", r.id, c.version, k.id)
 	k.ciphertexts = append(k.ciphertexts, c)
 	r.notePrimary(k, c.version)
-	if k.isProtected && !k.isImported {
+	if k.isProtected && !k.isImported { // docs/design/consistency.md: an import is used even while it is pending
 		r.w.checkHeld(k, c)
 	}
 }
@@ -107,9 +107,43 @@ func (r *simRegion) revokeKey(k *simKey, action string, more ...string) reply {
 func (r *simRegion) disableKey(k *simKey) reply { return r.revokeKey(k, "DisableKey") }
 
 func (r *simRegion) deleteKey(k *simKey) reply {
+	return r.scheduleDeletion(k, r.scopeOf(k))
+}
+
+// scheduleDeletion requests the deletion of a whole key. The model assumes success until the call returns, because
+// other writes can see the deletion by then.
+func (r *simRegion) scheduleDeletion(k *simKey, p params) reply {
+	before := *k
+	e := revokes(k.id, func(c simCall) bool { return c.key == k })
+	k.deletions = append(k.deletions, e.revokes...)
 	k.keptBy = nil
-	k.deletions++
-	return r.revokeKey(k, "ScheduleKeyDeletion", "PendingWindowInDays", "7")
+	k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
+	reply := r.writeWith(e, "ScheduleKeyDeletion", with(p, "KeyId", k.id, "PendingWindowInDays", "7"))
+	if reply.code != "" {
+		*k = before
+	}
+	return reply
+}
+
+// deleteCopy deletes a key with --here. In the key's home, that deletes the key or is rejected.
+func (r *simRegion) deleteCopy(k *simKey) reply {
+	if r.isHomeOfKey(k) {
+		return r.scheduleDeletion(k, params{"Scope": "region"})
+	}
+	if isKept(r.findKey(k)) {
+		k.deletedIn[r] = true
+		k.isRegional = true
+		if k.keptBy == r {
+			k.keptBy = nil
+		}
+	}
+	return r.write("ScheduleKeyDeletion", params{"KeyId": k.id, "PendingWindowInDays": "7", "Scope": "region"})
+}
+
+// undeleteCopy undoes deleteCopy, before or after the waiting period.
+func (r *simRegion) undeleteCopy(k *simKey) {
+	r.write(protocol.ActionUndeleteKey, params{"KeyId": k.id})
+	r.write("CancelKeyDeletion", params{"KeyId": k.id, "Scope": "region"})
 }
 
 // reviveKey calls an action that puts a key into use. That also accepts the key's policy after a conflict.
@@ -123,18 +157,19 @@ func (r *simRegion) reviveKey(k *simKey, action string, p params) reply {
 
 // cancelDeletion and undeleteKey keep a key. Only a later deletion may then delete it.
 func (r *simRegion) cancelDeletion(k *simKey) reply {
-	return r.keep(k, func() reply { return r.reviveKey(k, "CancelKeyDeletion", nil) })
+	return r.keep(k, func() reply { return r.reviveKey(k, "CancelKeyDeletion", r.scopeOf(k)) })
 }
 
 func (r *simRegion) undeleteKey(k *simKey) reply {
 	return r.keep(k, func() reply { return r.write(protocol.ActionUndeleteKey, params{"KeyId": k.id}) })
 }
 
-// keep makes a write that keeps a key, and notes that unless another deletion was scheduled meanwhile.
+// keep makes a write that keeps a key, and notes that if the region had seen every deletion of the key.
 func (r *simRegion) keep(k *simKey, write func() reply) reply {
-	deletions := k.deletions
+	seen := maps.Clone(r.known)
 	reply := write()
-	if reply.code == "" && k.deletions == deletions && r.isHomeOfKey(k) {
+	isUnseen := func(deletion *revocation) bool { return !seen[deletion] }
+	if reply.code == "" && r.isHomeOfKey(k) && !slices.ContainsFunc(k.deletions, isUnseen) {
 		k.keptBy = r
 	}
 	return reply
@@ -152,7 +187,7 @@ func (r *simRegion) rotate(k *simKey) reply {
 	return r.write("CreateKeyVersion", params{"KeyId": k.id})
 }
 
-func (r *simRegion) enableKey(k *simKey) reply { return r.reviveKey(k, "EnableKey", nil) }
+func (r *simRegion) enableKey(k *simKey) reply { return r.reviveKey(k, "EnableKey", r.scopeOf(k)) }
 
 func (r *simRegion) disableCopy(k *simKey) reply {
 	k.isRegional = true
@@ -167,11 +202,30 @@ func (r *simRegion) enableCopy(k *simKey) reply {
 	return r.write("EnableKey", params{"KeyId": k.id, "Scope": "region"})
 }
 
-func (r *simRegion) importMaterial(k *simKey) {
+func (r *simRegion) deleteMaterial(k *simKey) {
+	if r.isHomeOfKey(k) {
+		k.mayLackMaterial = true
+		k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
+	}
+	r.revokeKey(k, "DeleteKeyMaterial")
+}
+
+// isSurvivorOfRejoin reports whether the region's changes reach its partner as a part of a rejoin.
+func (r *simRegion) isSurvivorOfRejoin() bool {
+	return r.other().pairRecord().GetState() == storepb.Pair_RETURNING
+}
+
+// importFor imports material that expires.
+func (r *simRegion) importFor(k *simKey, life time.Duration) {
+	k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
+	r.importMaterial(k, "KeyMaterialExpireUnix", fmt.Sprint(r.now().Add(life).Unix()))
+}
+
+func (r *simRegion) importMaterial(k *simKey, more ...string) {
 	const scheme = "RSAES_OAEP_SHA_256"
 	request := params{"KeyId": k.id, "WrappingAlgorithm": scheme, "WrappingKeySpec": "RSA_2048"}
-	if r.call(r.w.t, "GetParametersForImport", request).code == "" {
-		r.reviveKey(k, "ImportKeyMaterial", r.importParams(r.w.t, k.id, scheme, testMaterial))
+	if token := r.call(r.w.t, "GetParametersForImport", request); token.code == "" {
+		r.reviveKey(k, "ImportKeyMaterial", wrapForImport(r.w.t, token, k.id, scheme, testMaterial, more...))
 	}
 }
 
@@ -183,11 +237,9 @@ func attachSubject(u *simUser) string           { return u.name + " has permissi
 func (r *simRegion) changePermission(e *effect, subject string, u *simUser, k *simKey, isAllowed bool) {
 	forbids := func(c simCall) bool { return c.isBy(u) && (k == nil || c.key == k) }
 	isServed := func(c simCall) bool { return forbids(c) && r.serves(c) }
-	// A region that has forgotten its pair records no change of permissions, so a rejoin overwrites it.
-	hasForgottenPair := r.pairRecord() == nil && r.other().pairRecord().Exists()
 	if isAllowed {
 		e.lifts = append(e.lifts, subject)
-	} else if !hasForgottenPair && slices.ContainsFunc(r.w.calls(), isServed) {
+	} else if slices.ContainsFunc(r.w.calls(), isServed) {
 		e.revokes = append(e.revokes, &revocation{subject: subject, forbids: forbids, isPermission: true})
 	}
 }
@@ -258,7 +310,7 @@ func (r *simRegion) setAllowed(u *simUser, keys ...*simKey) reply {
 }
 
 // setDenied replaces the keys in a user's Deny policy. The model counts that as no revocation, because the other region
-// may detach the policy at the same time.
+// may detach the policy at the same time. See docs/operations/rejoin.md: a rejoin compares each object by itself.
 func (r *simRegion) setDenied(u *simUser, keys ...*simKey) reply {
 	return r.setPolicy(effect{}, u.name+"-deny", r.policyOn(deny, keys))
 }

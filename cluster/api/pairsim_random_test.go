@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 var pairSeeds = flag.Uint64("pair.seeds", 1, "the number of random schedules of each mix in the simulation of pairs")
@@ -19,6 +20,8 @@ var pairSeeds = flag.Uint64("pair.seeds", 1, "the number of random schedules of 
 type pairMix struct {
 	name                         string
 	takeovers, restores, unpairs bool
+	erasures                     bool // deletions, undeletes and expiries are frequent
+	third                        bool // a third region has replicas
 }
 
 var pairMixes = []pairMix{
@@ -26,6 +29,9 @@ var pairMixes = []pairMix{
 	{name: "takeovers", takeovers: true},
 	{name: "restores", takeovers: true, restores: true},
 	{name: "unpairs", takeovers: true, unpairs: true},
+	{name: "erasures", takeovers: true, erasures: true},
+	{name: "third", takeovers: true, third: true},
+	{name: "all", takeovers: true, restores: true, unpairs: true, erasures: true},
 }
 
 // TestRandomPairSchedules checks the invariants during random writes and faults. It then does what an operator would,
@@ -99,6 +105,12 @@ func (run *pairRun) start() {
 		r.createUser(w.keys...)
 		run.backups[r] = append(run.backups[r], r.backUp())
 	}
+	if run.mix.third {
+		w.addThirdRegion()
+	}
+	if run.mix.erasures {
+		w.a.encrypt(w.a.createKey(true))
+	}
 	w.pair()
 	if w.rng.IntN(4) > 0 {
 		w.requireReady()
@@ -131,9 +143,11 @@ func (run *pairRun) step() {
 		{weightIf(!w.isCut, 8), func() { w.setCut(true) }},
 		{weightIf(w.isCut, 25), func() { w.setCut(false) }},
 		{weightIf(len(w.sent) > 0, 20), run.replay},
+		{weightIf(run.mix.third, 10), func() { w.isThirdCut = w.rng.IntN(3) == 0 }},
+		{weightIf(run.mix.third && r.pairRecord().GetState() == storepb.Pair_SURVIVOR, 15), r.takeOver},
 		{6, r.elect},
 		{3, func() { r.restart(Limits{}) }},
-		{3, run.skipDays},
+		{3 + weightIf(run.mix.erasures, 25), func() { w.skip(pickFrom(w, 2*simDay, 8*simDay, 8*simDay)) }},
 		{weightIf(run.mix.takeovers && isPaired, 3), func() { r.changePair(protocol.ActionTakeOverRegion) }},
 		{weightIf(run.mix.takeovers && run.command == nil, 8), run.startRejoin},
 		{weightIf(run.command != nil, 80), run.continueRejoin},
@@ -168,14 +182,6 @@ func (run *pairRun) replay() {
 	run.checkInvariants()
 }
 
-func (w *pairWorld) skipDays() {
-	w.logf("eight days pass")
-	w.advance(8 * 24 * time.Hour)
-	for _, r := range w.regions() {
-		r.deleteDueKeys()
-	}
-}
-
 // survivors returns the regions in which the command rejoin does not ask for an explicit takeover.
 func (w *pairWorld) survivors() []*simRegion {
 	rank := func(r *simRegion) int {
@@ -202,7 +208,7 @@ func (w *pairWorld) areConnected() bool {
 
 func (run *pairRun) startRejoin() {
 	if survivors := run.survivors(); len(survivors) > 0 && !run.areConnected() {
-		run.command = pickFrom(run.pairWorld, survivors...).rejoinSteps()
+		run.command = pickFrom(run.pairWorld, survivors...).rejoinSteps(run.rng.IntN(4) == 0)
 	}
 }
 
@@ -235,18 +241,23 @@ func (run *pairRun) operate() {
 	key := params{"KeyId": k.id}
 	alias := with(key, "AliasName", pickFrom(w, simAliases...))
 	text := fmt.Sprint("text", len(w.events))
+	erasing := weightIf(run.mix.erasures, 30)
 	w.doOneOf([]choice{
 		{weightIf(len(w.keys) < 5, 6), func() { r.createKey(w.rng.IntN(4) == 0) }},
 		{12, func() { r.encrypt(k) }},
 		{weightIf(!k.isImported, 8), func() { keyHome.rotate(k) }},
 		{5, func() { r.disableKey(k) }},
 		{12, func() { keyHome.enableKey(k) }},
-		{2, func() { keyHome.deleteKey(k) }},
+		{2 + erasing, func() { keyHome.deleteKey(k) }},
+		{1 + erasing/10, func() { r.deleteCopy(k) }},
 		{6, func() { keyHome.cancelDeletion(k) }},
 		{2, func() { keyHome.protectKey(k, w.rng.IntN(3) == 0) }},
-		{weightIf(k.isDeleted, 6), func() { r.undeleteKey(k) }},
-		{weightIf(k.isImported, 6), func() { keyHome.revokeKey(k, "DeleteKeyMaterial") }},
+		{weightIf(r.findKey(k) == nil, 6+3*erasing), func() { r.undeleteKey(k) }},
+		{weightIf(k.isImported, 6), func() { keyHome.deleteMaterial(k) }},
+		{weightIf(k.isImported, 4+erasing), func() { keyHome.importFor(k, pickFrom(w, 5*simDay, 31*simDay)) }},
 		{weightIf(k.isImported, 12), func() { keyHome.importMaterial(k) }},
+		{weightIf(run.mix.third && !k.isImported, 12), func() { keyHome.addReplica(k) }},
+		{weightIf(keyHome.listsThird(k), 4), func() { keyHome.revokeKey(k, "DisableKey", "Scope", "all") }},
 		{1, func() { r.disableCopy(k) }},
 		{4, func() { r.enableCopy(k) }},
 		{6, func() { keyHome.setKeyPolicy(k, subsetOf(w, w.users, 0.3)...) }},
@@ -275,13 +286,15 @@ func (run *pairRun) operate() {
 func (run *pairRun) heal() {
 	w := run.pairWorld
 	w.setCut(false)
+	w.isThirdCut = false
 	w.loss = 0
 	w.meanwhile = nil
 	w.settle()
 	switch survivors := w.survivors(); {
 	case w.areConnected():
 	case len(survivors) > 0:
-		pickFrom(w, survivors...).rejoin()
+		survivor := pickFrom(w, survivors...)
+		survivor.rejoinAccepting(survivor.findsLostKeys())
 	default:
 		for _, r := range w.regions() {
 			r.allowUsers(w.t)
@@ -291,6 +304,7 @@ func (run *pairRun) heal() {
 	}
 	for range 2 { // a key can have a second problem behind the first
 		w.settle()
+		w.redirectThirdRegion()
 		for _, r := range w.regions() {
 			r.followAdvice()
 		}
@@ -298,7 +312,10 @@ func (run *pairRun) heal() {
 	w.requireReady()
 	for _, k := range w.keys {
 		w.requireDecrypts(k)
+		w.requireReplicaCovered(k)
 	}
+	w.advance(store.UndeleteWindow)
+	w.requirePurged()
 }
 
 // followAdvice does what status advises about the problems that operators have caused.
@@ -315,9 +332,14 @@ func (r *simRegion) followAdvice() {
 		case advises("meridian key enable"):
 			r.enableCopy(w.keys[i])
 		case advises("meridian key undelete"):
-			r.write(protocol.ActionUndeleteKey, params{"KeyId": problem.Name})
+			r.undeleteCopy(w.keys[i])
 			r.enableCopy(w.keys[i])
+		case advises("to merge them"):
+			r.other().rejoin()
+			w.settle()
 		case advises("delete this one"):
+			w.keys[i].isDeleted = r.other().findKey(w.keys[i]) == nil
+			w.requireDecryptsIn(w.keys[i], r.other()) // the advice is to reencrypt first
 			r.other().protectKey(w.keys[i], false)
 			r.other().deleteKey(w.keys[i])
 			w.settle()
@@ -338,25 +360,27 @@ func (w *pairWorld) requireReady() {
 }
 
 // requireDecrypts puts a key into use at its home, and decrypts its ciphertexts in both regions.
-func (w *pairWorld) requireDecrypts(k *simKey) {
+func (w *pairWorld) requireDecrypts(k *simKey) { w.requireDecryptsIn(k, w.regions()...) }
+
+func (w *pairWorld) requireDecryptsIn(k *simKey, regions ...*simRegion) {
 	if k.isDeleted || len(k.ciphertexts) == 0 {
 		return
 	}
-	home := w.a
-	if !home.isHomeOfKey(k) {
-		home = w.b
-	}
+	home := w.homeOf(k)
 	if home.findKey(k) == nil {
 		w.violate(ciphertextLost, "no region is the home of %s", k.id)
 	}
 	if home.findKey(k).State == store.PendingDeletion {
-		home.reviveKey(k, "CancelKeyDeletion", nil)
+		home.cancelDeletion(k)
 	}
-	if home.findKey(k).State == store.PendingImport {
+	if home.findKey(k).StateAt(home.now()) == store.PendingImport {
 		home.importMaterial(k)
 	}
 	home.enableKey(k)
-	for _, r := range w.regions() {
+	for _, r := range regions {
+		if k.deletedIn[r] {
+			r.undeleteCopy(k)
+		}
 		r.enableCopy(k)
 		for _, c := range k.ciphertexts {
 			if reply := r.call(w.t, "Decrypt", params{"CiphertextBlob": c.blob}); reply.text("Plaintext") != b64("text") {

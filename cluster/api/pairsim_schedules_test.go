@@ -160,6 +160,20 @@ func TestAllowIsNeverInForceBeforeAnEarlierDeny(t *testing.T) {
 	s.wantCode(forbidden, s.a, s.b)
 }
 
+func TestAccessKeyIsNeverInForceBeforeAnEarlierDisableOfAKey(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.setCut(true)
+	s.a.disableKey(s.key)
+	s.a.createAccessKey(s.user)
+	s.setCut(false)
+	s.a.stepPair()
+	s.wantCode("", s.b) // the user's running applications do not wait
+	s.accessKey = s.accessKeys[1]
+	s.wantCode(protocol.CodeServiceUnavailableTemporary, s.b)
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+}
+
 func TestReplayedRequestsOfThePartnerChangeNothing(t *testing.T) {
 	s := newPairScene(t, 1)
 	s.a.setAllowed(s.user)
@@ -247,7 +261,8 @@ func TestKeyThatTheReturningRegionHasDestroyedIsReported(t *testing.T) {
 	s.settle()
 	s.setCut(true)
 	s.b.takeOver()
-	s.b.reviveKey(s.key, "CancelKeyDeletion", nil)
+	s.b.cancelDeletion(s.key)
+	s.a.takeOver() // only a survivor purges alone
 	s.skipDays()
 	s.skipDays()
 	s.setCut(false)
@@ -376,6 +391,30 @@ func TestUnpairLeavesEachRegionItsCopies(t *testing.T) {
 	s.a.rejoin()
 	s.requireReady()
 	s.wantCode(forbidden, s.a, s.b)
+}
+
+func TestSurvivorThatHasUnpairedStillReportsItsTakeover(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.b.takeOver()
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.succeeds(s.b.disableKey(s.key))
+	s.setCut(false)
+	s.settle()
+	if s.a.serves(simCall{s.accessKey, s.key}) {
+		s.violate(revokedServes, "the lost region is in the state %s", s.a.pairRecord().State)
+	}
+	s.succeeds(s.a.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.wantCode("", s.a)
+
+	s.b.rejoin() // the survivor keeps its partner's name from now on, but the takeover is over
+	s.requireReady()
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	if state := s.a.pairRecord().State; state != storepb.Pair_ENDED {
+		t.Errorf("after a rejoin and an unpair, the partner is %s, want ENDED", state)
+	}
 }
 
 func TestFullRegionReportsWhatItLacksAndStillAppliesRevocations(t *testing.T) {

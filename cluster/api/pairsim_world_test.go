@@ -13,7 +13,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,11 +32,13 @@ type pairWorld struct {
 	t      *testing.T
 	rng    *rand.Rand
 	a, b   *simRegion
+	third  *simRegion // has replicas of some keys; nil in most schedules
 	events []string
 
 	maxChanges int     // in one request; 0 for the product's limit
 	loss       float64 // the probability that a request is lost, and again that its response is
 	isCut      bool
+	isThirdCut bool
 	sent       []simMessage // any of these can arrive again
 	// meanwhile, if set, runs before and after the delivery of a request.
 	meanwhile func()
@@ -118,6 +119,9 @@ func (r *simRegion) other() *simRegion {
 func (w *pairWorld) advance(d time.Duration) {
 	w.a.clock.advance(d)
 	w.b.clock.advance(d)
+	if w.third != nil {
+		w.third.clock.advance(d)
+	}
 }
 
 // install starts the region on a newly initialized state.
@@ -137,6 +141,7 @@ func (r *simRegion) restart(limits Limits) {
 			cfg.Audit = nil
 			cfg.adjustReplication = func(service *replicate.Config) {
 				service.Transport = r
+				service.Sequential = true
 				service.MaxPairChanges = r.w.maxChanges
 			}
 		})
@@ -167,9 +172,12 @@ func (r *simRegion) pairRecord() *storepb.Pair { return read(r, (*store.View).Pa
 
 // Send implements replicate.Transport.
 func (r *simRegion) Send(
-	_ context.Context, _ *storepb.TrustedRegion, secret crypto.Secret, request []byte,
+	_ context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, request []byte,
 ) (replicate.Reply, error) {
 	w := r.w
+	if r == w.third || peer.Id == regionC {
+		return r.sendOutsidePair(peer.Id, secret, request)
+	}
 	if w.isCut {
 		return replicate.Reply{}, errors.New("connection refused")
 	}
@@ -213,7 +221,10 @@ func (w *pairWorld) deliver(m simMessage) (replicate.Reply, error) {
 		w.logf("  %s receives %d changes and %d shares", to.id, len(changes), len(request.Keys))
 		to.learn(m.known)
 	}
+	checkRejoin := to.watchRejoin()
 	reply, err := service.Receive(w.t.Context(), m.from.id, secret, m.request, to.Propose)
+	checkRejoin()
+	to.forgetLocalCopies()
 	if err != nil && !errors.As(err, new(*replicate.RejectedError)) {
 		w.t.Errorf("%s fails to serve a request of its partner: %v", to.id, err)
 	}
@@ -250,30 +261,6 @@ func (w *pairWorld) settle() {
 			}
 			r.stepKeys()
 		}
-	}
-}
-
-// deleteDueKeys deletes and purges the keys whose time has come, as the leader does.
-func (r *simRegion) deleteDueKeys() {
-	due := func(find func(*store.View, time.Time, int) ([]crypto.KeyID, error)) (ids [][]byte) {
-		for _, id := range read(r, func(v *store.View) ([]crypto.KeyID, error) { return find(v, r.now(), 100) }) {
-			ids = append(ids, id[:])
-		}
-		return ids
-	}
-	if ids := due((*store.View).DuePurges); len(ids) > 0 {
-		r.w.logf("%s purges %x", r.id, ids)
-		for _, k := range r.w.keys { // the command rejoin then refuses, until an operator accepts the loss
-			if slices.ContainsFunc(ids, func(id []byte) bool { return bytes.Equal(id, k.item().Name) }) {
-				k.keptBy = nil
-			}
-		}
-		r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}}})
-	}
-	if ids := due((*store.View).DueDeletions); len(ids) > 0 {
-		r.w.logf("%s deletes %x", r.id, ids)
-		defer r.noteDeletions()()
-		r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: ids}}})
 	}
 }
 
@@ -348,7 +335,15 @@ func (r *simRegion) reinstall() {
 
 // link gives the regions a new secret, as the commands pair and rejoin do.
 func (w *pairWorld) link() {
-	w.logf("the regions are linked")
+	w.linkRegions(w.a, w.b)
+	if w.third != nil {
+		w.linkRegions(w.a, w.third)
+		w.linkRegions(w.b, w.third)
+	}
+}
+
+func (w *pairWorld) linkRegions(a, b *simRegion) {
+	w.logf("%s and %s are linked", a.id, b.id)
 	describe := func(r *simRegion) params {
 		key := r.ok(w.t, "GetTransportKey", nil)
 		return params{
@@ -359,13 +354,15 @@ func (w *pairWorld) link() {
 			"Endpoints":           "https://" + r.id + ".invalid",
 		}
 	}
-	for _, r := range w.regions() {
-		if len(read(r, (*store.View).TrustedRegions)) == 0 {
-			r.ok(w.t, "TrustRegion", describe(r.other()))
+	trust := func(r, other *simRegion) {
+		if store.FindTrustedRegion(read(r, (*store.View).TrustedRegions), other.id) == nil {
+			r.ok(w.t, "TrustRegion", describe(other))
 		}
 	}
-	invitation := w.a.ok(w.t, "LinkRegion", describe(w.b)).text("Invitation")
-	w.b.ok(w.t, "LinkRegion", with(describe(w.a), "Invitation", invitation))
+	trust(a, b)
+	trust(b, a)
+	invitation := a.ok(w.t, "LinkRegion", describe(b)).text("Invitation")
+	b.ok(w.t, "LinkRegion", with(describe(a), "Invitation", invitation))
 }
 
 // nextGeneration returns the generation that the commands pair and rejoin would choose.
@@ -396,36 +393,47 @@ func (r *simRegion) takeOver() {
 	for r.pairRecord().ConvertFrom != nil {
 		r.stepPair()
 	}
+	r.promoteKeysWithThirdRegion()
 }
 
 // rejoinSteps returns the steps of the command rejoin in this region. Each reports whether the command goes on.
-func (r *simRegion) rejoinSteps() []func() bool {
+func (r *simRegion) rejoinSteps(acceptsLostKeys bool) []func() bool {
+	w := r.w
 	var generation string
-	rejoin := func(r *simRegion, role string) bool {
-		return r.changePair(protocol.ActionRejoinRegion, "Generation", generation, "Role", role).code == ""
+	rejoin := func(r *simRegion, more ...string) bool {
+		return r.changePair(protocol.ActionRejoinRegion, append(more, "Generation", generation)...).code == ""
 	}
 	return []func() bool{
+		func() bool { return r.pairRecord() != nil && (acceptsLostKeys || !r.findsLostKeys()) },
 		func() bool {
-			r.w.link()
-			return r.pairRecord() != nil
+			w.link()
+			return true
 		},
 		func() bool {
-			if r.pairRecord() != nil && !r.pairRecord().HasTakenOver() {
+			if r.pairRecord() != nil {
 				r.takeOver()
 			}
 			return true
 		},
 		func() bool {
-			generation = r.w.nextGeneration()
-			return rejoin(r, protocol.RoleSurvivor)
+			generation = w.nextGeneration()
+			w.acceptsLostKeys = acceptsLostKeys
+			for _, k := range w.keys {
+				found := r.findKey(k)
+				k.isErasedOnPurpose = found != nil && found.State == store.PendingDeletion
+			}
+			return rejoin(r, "Role", protocol.RoleSurvivor, "KeepKeys", fmt.Sprint(!acceptsLostKeys))
 		},
-		func() bool { return rejoin(r.other(), protocol.RoleReturning) },
+		func() bool { return rejoin(r.other(), "Role", protocol.RoleReturning) },
 	}
 }
 
 // rejoin is the command rejoin, up to its wait.
-func (r *simRegion) rejoin() {
-	for _, step := range r.rejoinSteps() {
+func (r *simRegion) rejoin() { r.rejoinAccepting(false) }
+
+// rejoinAccepting is like rejoin, with a value for the flag --accept-lost-keys.
+func (r *simRegion) rejoinAccepting(lostKeys bool) {
+	for _, step := range r.rejoinSteps(lostKeys) {
 		if !step() {
 			r.w.violate(isStuck, "the rejoin in %s fails", r.id)
 		}

@@ -417,6 +417,8 @@ func (r *testRegion) fallBehind(tb testing.TB) {
 	r.behind = v
 }
 
+func (r *testRegion) SetPurgeConfirmer(cluster.PurgeConfirmer) {}
+
 func (r *testRegion) HandlePeerQuery(topic cluster.Topic, m cluster.PeerQueryHandler) {
 	if r.memories == nil {
 		r.memories = map[cluster.Topic][]cluster.PeerQueryHandler{}

@@ -64,6 +64,7 @@ func newReplication(s *Server) *replication {
 		cfg.adjustReplication(&service)
 	}
 	r.service = replicate.New(service)
+	cfg.Backend.SetPurgeConfirmer(r.service.ConfirmPurges)
 	return r
 }
 

@@ -122,6 +122,30 @@ func TestSessionTakesOverInThePartner(t *testing.T) {
 	session.ok(t, "CreateKey", nil)
 }
 
+func TestGrantCoversTheReadsOfATakeover(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	ada := s.a.newPerson(t)
+	user := params{"UserName": ada.user}
+	for _, name := range s.a.ok(t, "ListPoliciesForUser", user).list("Policies", "Policy", "PolicyName") {
+		s.a.ok(t, "DetachPolicyFromUser", with(user, "PolicyName", name, "PolicyType", "Custom"))
+	}
+	session := ada.newSession(t).signingIn(s.b.harness)
+	remaining := params{"SkipPaired": "true"}
+	session.fails(t, noPermission, "DescribePair", nil)
+	session.fails(t, noPermission, "ListReplicatedKeys", remaining)
+
+	s.a.ok(t, "SetUserGrant", ada.grant("operate", "true"))
+	session.ok(t, "DescribePair", nil)
+	if got := session.ok(t, "ListReplicatedKeys", remaining).list("Keys", "Key", "KeyId"); !slices.Equal(got, []string{s.key.id}) {
+		t.Errorf("the session sees the keys %v, want %s", got, s.key.id)
+	}
+	session.fails(t, noPermission, "ListReplicatedKeys", nil)
+	session.fails(t, noPermission, "ListReplicatedKeys", with(remaining, "Live", "true"))
+	session.fails(t, noPermission, "UpdatePrimaryRegion", params{"KeyId": s.key.id, "Region": s.b.id})
+}
+
 func TestWithdrawalOfAGrantIsARevocation(t *testing.T) {
 	p := newPairedWorld(t, 0)
 	ada := p.a.newPerson(t)

@@ -96,6 +96,7 @@ func (r noRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(*sto
 }
 func (noRegion) HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)                  {}
 func (noRegion) QueryPeers(context.Context, cluster.Topic, []byte) []cluster.PeerResponse { return nil }
+func (noRegion) SetPurgeConfirmer(cluster.PurgeConfirmer)                                 {}
 func (noRegion) Applied() uint64                                                          { return 7 }
 func (noRegion) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
 	return nil, cluster.ErrUnavailable

@@ -142,8 +142,6 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		return reject("%s cannot be both lost and promoted", s.cfg.RegionID)
 	}
 	revision := k.Replication.GetRevision()
-	// A revision arrives before the material of its versions, and a primary region would never get the rest.
-	receivesVersions := !replica.IsPrimary(k.Replication, s.cfg.RegionID) && k.Origin != replica.OriginExternal
 	var peers []string
 	if slices.Contains(k.Replication.GetRegions(), s.cfg.RegionID) { // a removed region starts over alone
 		peers = slices.DeleteFunc(s.others(k), func(peer string) bool { return slices.Contains(lost, peer) })
@@ -157,6 +155,9 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		switch {
 		case errors.As(o.Err, new(localError)):
 			return reject("%s", o.reason())
+		case o.Err != nil && k.partner != "" && k.partner != o.Region: // a takeover has only one --lost
+			return reject("%s; if that region is permanently lost, run before the rejoin: meridian key promote %s --lost %s "+
+				"--lost %s", strings.TrimSuffix(o.reason(), "."), id, k.partner, o.Region)
 		case o.Err != nil:
 			return reject("%s; if that region is permanently lost, pass --lost %s. See %s",
 				strings.TrimSuffix(o.reason(), "."), o.Region, protocol.LostRegionPage)
@@ -169,7 +170,7 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		case o.Report.Revision > revision:
 			return reject("%s has seen a later change of the key than %s: promote that region, or try again once the "+
 				"change has arrived here", o.Region, s.cfg.RegionID)
-		case o.Report.Revision == revision && int(o.Report.Versions) > k.Versions && receivesVersions:
+		case o.IsAhead():
 			return reject("%s has versions of the key that %s lacks: promote that region, or try again once they have "+
 				"arrived here", o.Region, s.cfg.RegionID)
 		}
@@ -283,7 +284,7 @@ func (s *Service) deliverEach(
 	var wg sync.WaitGroup
 	for i, peer := range peers {
 		if down[peer] == nil {
-			wg.Go(func() { results[i] = s.deliver(ctx, peer, byPeer[peer], m) })
+			s.start(&wg, func() { results[i] = s.deliver(ctx, peer, byPeer[peer], m) })
 			continue
 		}
 		for _, k := range byPeer[peer] {

@@ -33,6 +33,20 @@ func (o *Outcome) hasRemovedSender() bool {
 	return o.hasKey() && o.Report.PrimaryRegion == o.Region && o.Report.SenderRemoved
 }
 
+// IsAhead reports whether the region has a change of the key that this one lacks, which rules out a promotion here.
+func (o *Outcome) IsAhead() bool {
+	r := o.key.Replication
+	// A revision arrives before the material of its versions, and a primary region would never get the rest.
+	receivesVersions := !replica.IsPrimary(r, o.self) && o.key.Origin != replica.OriginExternal
+	hasMoreVersions := receivesVersions && int(o.Report.GetVersions()) > o.key.Versions
+	return o.Report.GetRevision() > r.GetRevision() || o.Report.GetRevision() == r.GetRevision() && hasMoreVersions
+}
+
+// isThirdRegionOfHome reports whether this is the home of a paired key, and the other region is not its partner.
+func (o *Outcome) isThirdRegionOfHome() bool {
+	return o.key.partner != "" && o.key.partner != o.Region && replica.IsPrimary(o.key.Replication, o.self)
+}
+
 // wantsMaterial reports whether the region lacks versions that it may have and would store.
 func (o *Outcome) wantsMaterial() bool {
 	rejection := o.Report.GetRejection()
@@ -104,6 +118,9 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 	isPeerPrimary := o.hasKey() && r.PrimaryRegion == o.Region
 	rejoin := o.rejoinCommand()
 	switch {
+	case o.isThirdRegionOfHome() && o.hasKey() && r.PrimaryRegion != o.self && !r.SenderRemoved:
+		return protocol.ReplicaOtherPrimary, fmt.Sprintf("%s does not follow the key's home region %s: run meridian key "+
+			"replica add %s --to %[1]s --take-over", o.Region, o.self, o.key.ID)
 	case o.hasRemovedSender():
 		text := fmt.Sprintf("the key's primary region is %s, which has removed %s and sends it no new versions: "+
 			"to add it again, run %s", o.Region, o.self, rejoin)
@@ -161,9 +178,16 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	case len(r.MissingVersions) > 0:
 		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions",
 			o.Region, len(r.MissingVersions))
+	case isCurrent && r.OrderRevision > order.GetRevision() && isDeleted && r.State != storepb.KeyState_PENDING_DELETION:
+		return protocol.ReplicaRefused, fmt.Sprintf("a former primary region has cancelled the key's deletion in %s, so "+
+			"the deletion waits: run meridian key undelete %s --everywhere, or delete it everywhere again", o.Region, o.key.ID)
 	case isCurrent && r.OrderRevision > o.key.share.Order.GetRevision():
 		return protocol.ReplicaRefused, o.Region + " obeys a later global change from a former primary " +
 			"region: disable or enable the key everywhere again"
+	case isCurrent && r.ExtraVersions > 0 && o.isThirdRegionOfHome():
+		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the pair lacks: to get them, run in %s "+
+			"meridian region takeover --lost %s, meridian key promote %s --lost %[4]s, and meridian region rejoin",
+			o.Region, r.ExtraVersions, o.self, o.key.partner, o.key.ID)
 	case isCurrent && r.ExtraVersions > 0:
 		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: "+
 			"promote it once, so that it sends them", o.Region, r.ExtraVersions)

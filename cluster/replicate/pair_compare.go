@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 )
 
@@ -58,6 +59,12 @@ func compare(self string, own profile, partner string, theirs profile) (c compar
 		there := theirs.lowestLimit(setting)
 		if here != there {
 			c.addDifference("%s is %d in %s, but %d in %s", setting, here, self, there, partner)
+		}
+	}
+	for _, node := range own.removedNodes { // its host may run a node with a new id, so only the operator can decide
+		if user := protocol.HostUserName(self, node); slices.Contains(theirs.HostUsers, user) {
+			c.addDifference("node %s was removed, but its host can still call %s. Unless that host is still in use, run "+
+				"there: meridian user delete %s", node, partner, user)
 		}
 	}
 	return c

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
@@ -46,6 +47,10 @@ type profile struct {
 	// partner's key to which the region encrypts.
 	TransportKeys [][]byte `json:"transport_keys,omitempty"`
 	PinnedKey     []byte   `json:"pinned_key,omitempty"`
+	// HostUsers are the region's users for hosts of other regions, as far as they can still sign requests.
+	HostUsers []string `json:"host_users,omitempty"`
+
+	removedNodes []string // not sent
 }
 
 // IsEndpoint reports whether text has the form https://HOST:PORT, with which one region calls another.
@@ -72,12 +77,31 @@ func (s *Service) ownProfile(ctx context.Context, receiver string) (own profile,
 		}
 		trusted, errTrusted := v.TrustedRegions()
 		own.PinnedKey = store.FindTrustedRegion(trusted, receiver).GetTransportKey()
-		return cmp.Or(errKeys, errTrusted)
+		return cmp.Or(errKeys, errTrusted, own.addHosts(v))
 	})
 	if err == nil && own.Generation != 0 {
 		own.Nodes, own.HasAllNodes = s.cfg.QueryNodes(ctx)
 	}
 	return own, p, err
+}
+
+// addHosts sets HostUsers and removedNodes.
+func (p *profile) addHosts(v *store.View) error {
+	const maxHostUsers = 128
+	users, errUsers := v.Users(protocol.HostUserPrefix, maxHostUsers)
+	for _, u := range users {
+		canSign := !u.Disabled && slices.ContainsFunc(u.AccessKeys, func(k *storepb.AccessKey) bool { return !k.Inactive })
+		if canSign && strings.HasPrefix(u.Name, protocol.HostUserPrefix) {
+			p.HostUsers = append(p.HostUsers, u.Name)
+		}
+	}
+	members, errMembers := v.DesiredMembership()
+	for _, m := range members.GetSeats() {
+		if m.Role == storepb.Seat_REMOVED {
+			p.removedNodes = append(p.removedNodes, m.Id)
+		}
+	}
+	return cmp.Or(errUsers, errMembers)
 }
 
 // compareProfiles exchanges profiles with the partner, remembers their differences, and stores the facts about the

@@ -204,8 +204,8 @@ func (s *Service) rewrapForPair(ctx context.Context, request *storepb.SyncReques
 func (s *Service) reportOnPair(ctx context.Context, r *storepb.PairRequest) (report *storepb.PairReport, err error) {
 	err = s.cfg.Region.Read(ctx, func(v *store.View) error {
 		p, err := v.Pair()
-		report = &storepb.PairReport{State: p.GetState(), Generation: p.GetGeneration()}
-		if err != nil || p.State == storepb.Pair_SURVIVOR || p.Generation != r.Generation {
+		report = &storepb.PairReport{State: p.ReportedState(), Generation: p.GetGeneration()}
+		if err != nil || report.State == storepb.Pair_SURVIVOR || p.Generation != r.Generation {
 			return err
 		}
 		report.Converting = p.ConvertFrom != nil

@@ -143,7 +143,7 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 			return cmp.Or(err, reject("%s sends nothing to a partner", s.cfg.RegionID))
 		}
 		r := &storepb.PairRequest{
-			State:        p.State,
+			State:        p.ReportedState(),
 			Generation:   p.Generation,
 			Received:     p.Received,
 			Confirm:      call.confirm,

@@ -46,9 +46,10 @@ func (s *Service) CheckPartner(ctx context.Context) error {
 
 // PairStatus reports on the pair as of a view, and as of this node's last contact with the partner.
 func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
-	p, err := v.Pair()
-	status := &protocol.PairStatus{State: StateName(p.GetState())}
-	if p == nil {
+	p, errPair := v.Pair()
+	restore, errRestore := v.LastRestore()
+	status := &protocol.PairStatus{State: StateName(p.GetState()), Restored: restore.At, RestoredFrom: restore.From}
+	if err := cmp.Or(errPair, errRestore); err != nil || p == nil {
 		return status, err
 	}
 	now := s.cfg.Now()
@@ -74,6 +75,7 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 		s.describeMissingHere(status, v, p, memory),
 		s.describeMissingThere(status, v, p, memory),
 		describeLocal(status, v),
+		s.describeHeldKeys(status, v),
 	)
 }
 
@@ -87,6 +89,7 @@ func describeNames(status *protocol.PairStatus, v *store.View, p *storepb.Pair) 
 	}
 	region, _ := v.Region()
 	status.KeepsName = p.KeepsPartnerName() && region.FeatureLevel >= store.OneNameLevel
+	status.Fences = p.EndedAsSurvivor || p.HasTakenOver() && region.FeatureLevel >= store.FenceLevel
 	if p.TakeoverMs > 0 {
 		status.Takeover = time.UnixMilli(p.TakeoverMs).UTC()
 	}
@@ -102,7 +105,7 @@ func (s *Service) describeContact(status *protocol.PairStatus, p *storepb.Pair, 
 	if memory.report != nil {
 		status.PartnerState = StateName(memory.report.State)
 	}
-	const rejoin = "run meridian region rejoin in the region whose state should win"
+	const rejoin = "run meridian region rejoin in the region whose state should win; its --dry-run compares them"
 	report := memory.report
 	switch self := s.cfg.RegionID; {
 	case isRejected(memory.err):
@@ -252,6 +255,12 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 	case storepb.PairProblem_DESTROYED_HERE:
 		return fmt.Sprintf("%s has destroyed its copy, and never accepts the key again: reencrypt with a new key, and delete "+
 			"this one", in)
+	case storepb.PairProblem_WOULD_BE_ERASED:
+		return fmt.Sprintf("the rejoin would erase the key or its imported material in %s, so it waits: repeat meridian "+
+			"region rejoin in %s, which says how to save it", other, in)
+	case storepb.PairProblem_EXTRA_VERSIONS:
+		return fmt.Sprintf("%s has versions that %s lacks, because a copy was deleted during the last rejoin: to merge "+
+			"them, run meridian region takeover and then meridian region rejoin in %[2]s", in, other)
 	case storepb.PairProblem_OUT_OF_USE_HERE:
 		return cmp.Or(protocol.ExplainRegionalState(object.Name, in, detail), "the key is out of use in "+in+" alone")
 	case storepb.PairProblem_TOO_LARGE:

@@ -42,3 +42,12 @@ func FuzzProfile(f *testing.F) {
 		}
 	})
 }
+
+func TestComparisonNamesTheUserOfARemovedNode(t *testing.T) {
+	own := profile{Nodes: []NodeProfile{{ID: "e2"}}, removedNodes: []string{"e0", "e1"}}
+	theirs := profile{Nodes: []NodeProfile{{ID: "w1"}}, HostUsers: []string{"host.east.e1", "host.east.e2", "host.north.e0"}}
+	got := compare("east", own, "west", theirs).differences
+	if len(got) != 1 || !strings.HasSuffix(got[0], "meridian user delete host.east.e1") {
+		t.Errorf("the differences are %q, want one that names host.east.e1", got)
+	}
+}

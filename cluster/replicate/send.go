@@ -82,7 +82,7 @@ func (s *Service) deliverToAll(ctx context.Context, peers []string, k *snapshot,
 	outcomes := make([]Outcome, len(peers))
 	var wg sync.WaitGroup
 	for i, peer := range peers {
-		wg.Go(func() { outcomes[i] = s.deliver(ctx, peer, []*snapshot{k}, m)[0] })
+		s.start(&wg, func() { outcomes[i] = s.deliver(ctx, peer, []*snapshot{k}, m)[0] })
 	}
 	wg.Wait()
 	return outcomes

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"meridian/cluster/api/protocol"
@@ -51,6 +52,8 @@ type Config struct {
 	MaxUsers, MaxPolicies            int
 	// MaxPairChanges bounds the changes in one request to the partner. Zero means as many as the partner accepts.
 	MaxPairChanges int
+	// Sequential makes the Service call one region at a time, so that a simulation is deterministic.
+	Sequential bool
 	// ExportKeys reports whether this node may send key material to any linked region. ExportToPartner reports whether it
 	// may send key material and access keys to the region's partner.
 	ExportKeys, ExportToPartner func() bool
@@ -79,6 +82,15 @@ type Service struct {
 // New returns the Service of a node.
 func New(cfg Config) *Service {
 	return &Service{cfg: cfg, partner: partnerLink{sending: make(chan struct{}, 1)}}
+}
+
+// start runs f as a part of wg.
+func (s *Service) start(wg *sync.WaitGroup, f func()) {
+	if s.cfg.Sequential {
+		f()
+		return
+	}
+	wg.Go(f)
 }
 
 // RejectedError means that a request or an operation cannot succeed as things stand. Its text is one line that says why
@@ -138,8 +150,9 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 		return fmt.Sprintf("its home region is %s: make the change there, or run meridian region takeover --lost %[1]s if "+
 			"that region is lost. See %s", primary, protocol.LostRegionPage)
 	case storepb.Rejection_PAIR_SUSPENDED:
-		return fmt.Sprintf("%s may lack changes of its partner %s, so it accepts only revocations: run meridian region "+
-			"rejoin in %[2]s, or meridian region takeover --lost %[2]s here. See %s", region, primary, protocol.LostRegionPage)
+		return fmt.Sprintf("%s may lack changes of its partner %s, so it accepts only revocations: compare the regions "+
+			"with meridian region rejoin --dry-run in %[2]s or, if that is lost, run meridian region takeover --lost %[2]s "+
+			"here. See %s", region, primary, protocol.LostRegionPage)
 	case storepb.Rejection_KEY_IS_PAIRED:
 		return "the key is paired, so it stays in both regions and keeps its home: use meridian region takeover or " +
 			"meridian region unpair"

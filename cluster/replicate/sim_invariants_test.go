@@ -28,6 +28,9 @@ const (
 //
 // The simulation assumes full load: a node encrypts or signs with every version as soon as it may. A ciphertext opens
 // on a node if that node unwraps the same material for its version.
+//
+// A promise ends only at a limit that docs/design/consistency.md states under "Multi-region keys". A comment that
+// starts with "Limit" names it.
 type trackedKey struct {
 	id   crypto.KeyID
 	name string
@@ -47,7 +50,9 @@ type trackedKey struct {
 
 	removals map[string]*removal // by removed region
 	adding   map[string]int      // by region: the number of running calls that add it
-	changes  map[string]int      // by region: counts the events that void the promise of a running call
+	// changes counts, by region, the events that void the promise of a running call.
+	// Limit: of two overlapping calls, either may win.
+	changes map[string]int
 }
 
 // removal is a removal that all remaining regions know of.
@@ -83,6 +88,7 @@ func (k *trackedKey) leaveGroup(region string) {
 }
 
 // forget releases a region from all promises, because it was restored or has deleted its material.
+// Limit: a restore can lose versions, global changes and removals, and imported material is regional.
 func (k *trackedKey) forget(region string) {
 	k.leaveGroup(region)
 	delete(k.mustOpen, region)
@@ -92,6 +98,7 @@ func (k *trackedKey) forget(region string) {
 }
 
 // forgetRemovals drops the removals that a region knew of, unless its new primary region knows of them too.
+// Limit: a removal holds once the remaining regions know of it.
 func (k *trackedKey) forgetRemovals(region, primary string) {
 	maps.DeleteFunc(k.removals, func(_ string, r *removal) bool {
 		return slices.Contains(r.remaining, region) && !slices.Contains(r.remaining, primary)
@@ -218,7 +225,7 @@ func (k *keyState) String() string {
 }
 
 // noteChange ends the promises that an operator has given up, by removing a region or by choosing another primary
-// region.
+// region. Limit: ciphertexts decrypt in a region until it is removed.
 func (k *trackedKey) noteChange(r *region, old, now *keyState) {
 	primary := now.Replication.GetPrimaryRegion()
 	isFirstReplica := old.Replication == nil && primary == r.name
@@ -246,6 +253,7 @@ func (w *world) checkForward(r *region, k *trackedKey, old, now *keyState) {
 	})
 	isRevisionLower := is.GetRevision() < was.GetRevision() && is.GetAuthor() == was.GetAuthor()
 	isOrderOlder := is.GetOrder().GetRevision() < was.GetOrder().GetRevision()
+	// Limit: imported material is regional, and a new primary region replaces the shared properties.
 	if isVersionGone && k.kind != imported || isRevisionLower || isOrderOlder {
 		w.violate(stateGoesBack, "%s in %s was\n%s, and is\n%s", k.name, r.name, old, now)
 	}
@@ -281,12 +289,12 @@ func (w *world) noteUse(k *trackedKey, r *region) {
 				}
 			}
 		}
-		// Two former primary regions keep signing with their own versions while those are being merged.
+		// Limit: two former primary regions keep signing with their own versions while those are being merged.
 		if state.State != store.Enabled || k.kind == asymmetric && !isNew {
 			continue
 		}
 		for name := range w.regions {
-			// An ordinary key is usable before every node has it, and so is a version of an ordinary asymmetric key.
+			// Limit: a new key, an import and a version of a key pair serve on one node while their write is in flight.
 			isOrdinary := k.kind != symmetric || r.slow.keys[k.id] == nil
 			if k.together(name, r.name) && !(name == r.name && isOrdinary) {
 				k.promiseOpen(name, version, state.material[version])

@@ -46,8 +46,8 @@ type Syncer struct {
 	mu      sync.Mutex
 	peers   map[string]*peerState
 	pending map[crypto.KeyID]time.Time // the keys with a version that waits for other regions, with its creation time
-	// shared has the keys with regions to ask, and says whether this is their primary region. A deleted key stays until
-	// the next comparison.
+	// shared has the keys with regions to ask, and says whether this region sends them to any but its partner. A deleted
+	// key stays until the next comparison.
 	shared map[crypto.KeyID]bool
 }
 
@@ -217,7 +217,7 @@ func (y *Syncer) sync(ctx context.Context, ids []crypto.KeyID, wanted func(k *sn
 	down := y.downPeers()
 	var confirmed map[crypto.KeyID][]Outcome
 	var wg sync.WaitGroup
-	wg.Go(func() { confirmed = s.deliverEach(delivering, waiting, y.peersOf, modeConfirm, down) })
+	s.start(&wg, func() { confirmed = s.deliverEach(delivering, waiting, y.peersOf, modeConfirm, down) })
 	outcomes := s.deliverEach(delivering, ordinary, wantedPeers, modeSync, down)
 	wg.Wait()
 	maps.Copy(outcomes, confirmed)
@@ -249,7 +249,7 @@ func (y *Syncer) finish(ctx context.Context, waiting []*snapshot, outcomes map[c
 			toConfirm = append(toConfirm, k)
 		}
 	}
-	errConfirm := writeEach(toConfirm, func(k *snapshot) error {
+	errConfirm := s.writeEach(toConfirm, func(k *snapshot) error {
 		body := &storepb.ConfirmDeletion{KeyId: k.ID[:], Revision: k.share.Revision}
 		command := &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}}
 		_, err := s.cfg.Region.Propose(ctx, command)
@@ -263,16 +263,16 @@ func (y *Syncer) finish(ctx context.Context, waiting []*snapshot, outcomes map[c
 	if _, err := s.cfg.Region.Propose(ctx, barrier); err != nil {
 		return err
 	}
-	errSwitch := writeEach(toSwitch, func(k *snapshot) error { return s.switchVersion(ctx, k, s.cfg.Region.Propose) })
+	errSwitch := s.writeEach(toSwitch, func(k *snapshot) error { return s.switchVersion(ctx, k, s.cfg.Region.Propose) })
 	return errors.Join(errConfirm, errSwitch)
 }
 
 // writeEach calls write for a batch of keys concurrently, so that their commands share a write to the disk.
-func writeEach(keys []*snapshot, write func(*snapshot) error) error {
+func (s *Service) writeEach(keys []*snapshot, write func(*snapshot) error) error {
 	errs := make([]error, len(keys))
 	var writes sync.WaitGroup
 	for i, k := range keys {
-		writes.Go(func() { errs[i] = write(k) })
+		s.start(&writes, func() { errs[i] = write(k) })
 	}
 	writes.Wait()
 	return errors.Join(errs...)
@@ -290,7 +290,8 @@ func (y *Syncer) note(ids []crypto.KeyID, keys []*snapshot, outcomes map[crypto.
 		if i := slices.IndexFunc(keys, func(k *snapshot) bool { return k.ID == id }); i >= 0 {
 			peers = y.peersOf(keys[i])
 			if len(peers) > 0 {
-				y.shared[id] = !replica.IsQuery(keys[i].share)
+				isPartnerAlone := len(peers) == 1 && peers[0] == keys[i].partner
+				y.shared[id] = !replica.IsQuery(keys[i].share) && !isPartnerAlone
 			}
 			if needsAcknowledgements(keys[i]) && !keys[i].NextVersion.IsZero() {
 				y.pending[id] = keys[i].LastRotation
@@ -358,7 +359,7 @@ type Status struct {
 	Problems      []ProblemCount // sorted by region and kind
 	PendingKeys   int            // keys with a version that waits for other regions
 	OldestPending time.Time      // when the oldest such version was created
-	HasReplicas   bool           // this is the primary region of a key that has replicas
+	HasReplicas   bool           // this is the primary region of a key that has replicas outside the pair
 }
 
 // ProblemCount counts the keys that have one kind of problem in one region.

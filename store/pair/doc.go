@@ -9,13 +9,16 @@
 //  1. While neither region reports anything missing, every ciphertext of a paired key decrypts in both.
 //  2. Once the regions have exchanged messages, and have rejoined after a takeover, a revoked key, user or access key
 //     serves in neither, unless a region that had seen the revocation lifted it.
-//  3. A user is never allowed a call on a key of its own home that every state of that home denied.
+//  3. An access key is never allowed a call on a key of its own home that every state of that home denied.
 //  4. While neither region reports anything missing, both decide each request of a paired user on a paired key alike.
 //  5. A takeover and a rejoin lead from every state to an active pair.
-//  6. While neither region reports anything missing, a key whose last deletion its home has cancelled is not deleted,
-//     unless a region has destroyed it or has lost data.
-//  7. While neither region reports anything missing, no version that a home has replaced is the primary one, unless a
-//     region has lost data.
+//  6. A home that has cancelled every deletion of a key keeps the key, unless it loses data or an operator accepts the
+//     loss.
+//  7. While neither region reports anything missing, no version that a home has replaced is the primary one, unless
+//     that home has lost data.
+//  8. No paired region but a survivor purges a key that the other has kept, unless its copy was deleted with --here.
+//  9. Without consent, a rejoin deletes no copy that is not pending deletion, and shortens the life of no material.
+//  10. After a rejoin, a global change reaches the replicas that either region had recorded.
 //
 // # Homes and revocations
 //
@@ -50,12 +53,25 @@
 //
 // After a change of state, the leader converts the existing objects in batches. A takeover makes the region the home of
 // each object, and removes the partner from each key, which ends the wait of rotations and deletions. A key that has a
-// replica in a third region is left to a promotion, because that region must be asked.
+// replica in a third region is left to a promotion, because that region must be asked. If it is ahead, the key follows
+// it until its changes have arrived. A survivor that ends the pair still reports the state survivor to its partner.
+//
+// # Erasure
 //
 // The following region never destroys a key on its own. It deletes its copy when the home reports the deletion. A
 // takeover postpones such a deletion by [DeletionDelay], because a cancellation may have been lost. Only the home
 // undeletes a key. If a region has destroyed a key that the other still has, it can never hold that key again, and its
 // status reports that.
+//
+// Both regions may have confirmed a deletion that one of them later cancels, so only a fresh confirmation erases:
+//
+//   - An active region purges a key directly after its partner has reported the same generation, the state active, and
+//     its own copy. The partner must have this region's last change of the key. The follower also waits until the home
+//     has purged the key, because the home can undelete it until then.
+//   - A survivor purges alone, from three days after its takeover. In the other states, a region holds its paired keys.
+//   - A rejoin needs consent for the copies that [IsKept] and [Outlasts] find. Both its review and its merge check that.
+//
+// The leader's job applies the first two rules. The index of due keys must not, because it follows from the records.
 //
 // # Names
 //
@@ -77,6 +93,7 @@
 //     stays. Only a change that the survivor never received counts, so an older backup cancels nothing. The outbox
 //     dates such a change like one of permissions, so the previous rule may disable a key because of it.
 //   - Its primary version replaces the survivor's if it had replaced that one. See [HasReplaced].
+//   - The replicas that only it has recorded are kept. See [MergeRegions].
 //   - A key that cannot be transferred blocks the merge, because the returning region may have its only copy.
 //
 // The test TestEveryFieldHasAMergeRule in package store lists the rule for each stored field.
@@ -85,5 +102,5 @@
 // transfer is complete.
 //
 // A region whose pair has ended keeps the deletions of shared users and access keys in its outbox, so that a later
-// rejoin does not bring them back.
+// rejoin does not bring them back. So does a region that was restored from before its pairing.
 package pair

@@ -2,6 +2,8 @@ package pair
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 	"slices"
 
 	"meridian/store/policy"
@@ -51,9 +53,55 @@ func MergeKey(theirs *storepb.PairedKey, share *storepb.KeyShare, last *storepb.
 	return KeyMerge{CancelsDeletion: isCancelled, Protects: protects}
 }
 
-// MayHaveKept is like [MergeKey] for a key that the survivor has destroyed, together with its last global change.
-func MayHaveKept(theirs *storepb.PairedKey, share *storepb.KeyShare, isUnseen bool) bool {
-	return isUnseen && !theirs.PendingDeletion && (share.Order != nil || share.Initial.DeletionProtection)
+// IsKept reports whether a returning region may have a copy of a key that is not pending deletion. A rejoin needs
+// consent to delete such a copy, because no record proves that it is merely older than the deletion.
+func IsKept(c *storepb.PairChange) bool {
+	return c.Key != nil && !c.Key.PendingDeletion || c.Problem == storepb.PairProblem_TOO_LARGE
+}
+
+// Outlasts reports whether a returning region has unexpired imported material that the survivor lacks, or that expires
+// earlier there. A rejoin needs consent to remove such material or to shorten its life.
+func Outlasts(theirs, ours Material, now int64) bool { return theirs.end() > max(ours.end(), now) }
+
+// Material describes a region's imported material of a key.
+type Material struct {
+	Exists    bool
+	ExpiresMs int64 // 0 for never
+}
+
+// MaterialOf returns the imported material of a share.
+func MaterialOf(s *storepb.KeyShare) Material {
+	return Material{
+		Exists:    s.Origin == replica.OriginExternal && len(s.Versions) > 0,
+		ExpiresMs: s.Initial.MaterialExpiresMs,
+	}
+}
+
+func (m Material) end() int64 {
+	if !m.Exists {
+		return 0
+	}
+	return cmp.Or(m.ExpiresMs, math.MaxInt64)
+}
+
+// MergeRegions sorts the third regions that only a returning region lists for a key. It adds those whose addition the
+// survivor may have missed. It leaves out those that were removed, because they must get no new version, and those
+// beyond the limit. splitMs is the time up to which the survivor had the returning region's changes.
+func MergeRegions(
+	ours *storepb.Replication, theirs *storepb.KeyShare, partner string, splitMs int64,
+) (added, leftOut []string) {
+	listed := append(replica.Others(ours, partner), partner)
+	for _, region := range theirs.Regions {
+		wasRemoved := theirs.Revision < splitMs || slices.Contains(ours.GetRemovedRegions(), region)
+		switch {
+		case slices.Contains(listed, region):
+		case wasRemoved, len(listed)+len(added) >= replica.MaxRegions:
+			leftOut = append(leftOut, region)
+		default:
+			added = append(added, region)
+		}
+	}
+	return added, leftOut
 }
 
 // HasReplaced reports whether a returning region had replaced the survivor's primary version by a newer one. isNew says

@@ -110,6 +110,7 @@ func Change(p *storepb.Pair, c *storepb.ChangePair, now int64, position []byte) 
 		next.Received = nil
 		next.ReceivedAsOf = nil
 		next.AwaySinceMs = 0
+		next.KeepsKeys = c.KeepKeys
 	case storepb.Pair_SURVIVOR:
 		next.TakeoverMs = now
 	case storepb.Pair_LOST:
@@ -129,6 +130,8 @@ func Enter(p *storepb.Pair, state storepb.Pair_State, now int64) {
 	p.State = state
 	p.SinceMs = now
 	p.ConvertFrom = nil
+	p.KeepsKeys = false
+	p.EndedAsSurvivor = false
 	p.KeepsName = p.KeepsName && !p.IsSuspended()
 	if state != storepb.Pair_LOST && state != storepb.Pair_RESTORED {
 		p.ConvertFrom = new(storepb.PairItem)

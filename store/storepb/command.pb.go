@@ -4521,6 +4521,7 @@ type ChangePair struct {
 	Generation    int64       `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	LeaveOut      []*PairItem `protobuf:"bytes,5,rep,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`       // with ACTIVE and RETURNING: the objects that become local; users by name
 	DefaultKey    []byte      `protobuf:"bytes,6,opt,name=default_key,json=defaultKey,proto3" json:"default_key,omitempty"` // with RETURNING: as in Pair.former_default_key
+	KeepKeys      bool        `protobuf:"varint,7,opt,name=keep_keys,json=keepKeys,proto3" json:"keep_keys,omitempty"`      // with MERGING: as in Pair.keeps_keys
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4595,6 +4596,13 @@ func (x *ChangePair) GetDefaultKey() []byte {
 		return x.DefaultKey
 	}
 	return nil
+}
+
+func (x *ChangePair) GetKeepKeys() bool {
+	if x != nil {
+		return x.KeepKeys
+	}
+	return false
 }
 
 // ConvertPair applies the pair's state to the next batch of objects.
@@ -5181,7 +5189,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"record_key\x18\x02 \x01(\fR\trecordKey\x12\x19\n" +
 	"\bold_hash\x18\x03 \x01(\fR\aoldHash\x12\x18\n" +
-	"\awrapped\x18\x04 \x01(\fR\awrapped\"\xf9\x01\n" +
+	"\awrapped\x18\x04 \x01(\fR\awrapped\"\x96\x02\n" +
 	"\n" +
 	"ChangePair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x18\n" +
@@ -5192,7 +5200,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"generation\x125\n" +
 	"\tleave_out\x18\x05 \x03(\v2\x18.meridian.store.PairItemR\bleaveOut\x12\x1f\n" +
 	"\vdefault_key\x18\x06 \x01(\fR\n" +
-	"defaultKey\"\r\n" +
+	"defaultKey\x12\x1b\n" +
+	"\tkeep_keys\x18\a \x01(\bR\bkeepKeys\"\r\n" +
 	"\vConvertPair\"\xb5\x01\n" +
 	"\x11RecordPairContact\x12\x1e\n" +
 	"\n" +

@@ -40,3 +40,23 @@ func (p *Pair) Covers(object *Pairing) bool {
 	coversUnpaired := p.GetKeepsName() && (p.State == Pair_ENDED || p.ConvertFrom != nil)
 	return object.IsPaired() || coversUnpaired && !object.GetLocal()
 }
+
+// ReportedState returns the state that the region reports to its partner. A survivor that has ended the pair remains a
+// survivor there, because the lost region would otherwise serve the keys and users that were revoked since. p may be
+// nil.
+func (p *Pair) ReportedState() Pair_State {
+	if p.GetEndedAsSurvivor() {
+		return Pair_SURVIVOR
+	}
+	return p.GetState()
+}
+
+// MayShare reports whether the partner may have an object. That includes one that has yet to be converted, as after a
+// restore from before the pairing. Either argument may be nil.
+func (p *Pair) MayShare(object *Pairing) bool {
+	return p.Exists() && !object.GetLocal()
+}
+
+// HoldsAccessKey reports whether an access key must wait for the rest of a transfer from the partner. Keys arrive after
+// users, so the access key could otherwise use a key that its home had disabled earlier. p may be nil.
+func (p *Pair) HoldsAccessKey(k *AccessKey) bool { return p.GetCatchingUp() && k.CatchUp == p.CatchUp }

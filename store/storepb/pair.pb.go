@@ -172,6 +172,8 @@ const (
 	PairProblem_OTHER_HOME       PairProblem_Kind = 12
 	PairProblem_CLOCK_AHEAD      PairProblem_Kind = 13
 	PairProblem_DESTROYED_HERE   PairProblem_Kind = 14
+	PairProblem_WOULD_BE_ERASED  PairProblem_Kind = 15
+	PairProblem_EXTRA_VERSIONS   PairProblem_Kind = 16
 )
 
 // Enum value maps for PairProblem_Kind.
@@ -192,6 +194,8 @@ var (
 		12: "OTHER_HOME",
 		13: "CLOCK_AHEAD",
 		14: "DESTROYED_HERE",
+		15: "WOULD_BE_ERASED",
+		16: "EXTRA_VERSIONS",
 	}
 	PairProblem_Kind_value = map[string]int32{
 		"NONE":             0,
@@ -209,6 +213,8 @@ var (
 		"OTHER_HOME":       12,
 		"CLOCK_AHEAD":      13,
 		"DESTROYED_HERE":   14,
+		"WOULD_BE_ERASED":  15,
+		"EXTRA_VERSIONS":   16,
 	}
 )
 
@@ -318,6 +324,8 @@ type Pair struct {
 	FormerDefaultKey []byte        `protobuf:"bytes,18,opt,name=former_default_key,json=formerDefaultKey,proto3" json:"former_default_key,omitempty"` // the id of the key that alias/default is going to name when this region has rejoined
 	PartnerFacts     *PartnerFacts `protobuf:"bytes,19,opt,name=partner_facts,json=partnerFacts,proto3" json:"partner_facts,omitempty"`
 	PartnerLacksKeys bool          `protobuf:"varint,20,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"` // the partner may lack material of a key that it has acknowledged
+	KeepsKeys        bool          `protobuf:"varint,21,opt,name=keeps_keys,json=keepsKeys,proto3" json:"keeps_keys,omitempty"`                        // while merging: a key that the rejoin would erase blocks the merge
+	EndedAsSurvivor  bool          `protobuf:"varint,22,opt,name=ended_as_survivor,json=endedAsSurvivor,proto3" json:"ended_as_survivor,omitempty"`    // the region goes on telling its former partner of the takeover
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -488,6 +496,20 @@ func (x *Pair) GetPartnerFacts() *PartnerFacts {
 func (x *Pair) GetPartnerLacksKeys() bool {
 	if x != nil {
 		return x.PartnerLacksKeys
+	}
+	return false
+}
+
+func (x *Pair) GetKeepsKeys() bool {
+	if x != nil {
+		return x.KeepsKeys
+	}
+	return false
+}
+
+func (x *Pair) GetEndedAsSurvivor() bool {
+	if x != nil {
+		return x.EndedAsSurvivor
 	}
 	return false
 }
@@ -1522,7 +1544,7 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd4\a\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9f\b\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1549,7 +1571,10 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"keeps_name\x18\x11 \x01(\bR\tkeepsName\x12,\n" +
 	"\x12former_default_key\x18\x12 \x01(\fR\x10formerDefaultKey\x12A\n" +
 	"\rpartner_facts\x18\x13 \x01(\v2\x1c.meridian.store.PartnerFactsR\fpartnerFacts\x12,\n" +
-	"\x12partner_lacks_keys\x18\x14 \x01(\bR\x10partnerLacksKeys\"j\n" +
+	"\x12partner_lacks_keys\x18\x14 \x01(\bR\x10partnerLacksKeys\x12\x1d\n" +
+	"\n" +
+	"keeps_keys\x18\x15 \x01(\bR\tkeepsKeys\x12*\n" +
+	"\x11ended_as_survivor\x18\x16 \x01(\bR\x0fendedAsSurvivor\"j\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +
@@ -1590,13 +1615,13 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"revocation\x18\x03 \x01(\fR\n" +
 	"revocation\x12\x1b\n" +
-	"\tuser_name\x18\x04 \x01(\tR\buserName\"\xcf\x03\n" +
+	"\tuser_name\x18\x04 \x01(\tR\buserName\"\xf8\x03\n" +
 	"\vPairProblem\x12,\n" +
 	"\x04item\x18\x01 \x01(\v2\x18.meridian.store.PairItemR\x04item\x124\n" +
 	"\x04kind\x18\x02 \x01(\x0e2 .meridian.store.PairProblem.KindR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x1b\n" +
 	"\tuser_name\x18\x04 \x01(\tR\buserName\x12\x19\n" +
-	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\x8b\x02\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\xb4\x02\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1615,7 +1640,9 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
 	"OTHER_HOME\x10\f\x12\x0f\n" +
 	"\vCLOCK_AHEAD\x10\r\x12\x12\n" +
-	"\x0eDESTROYED_HERE\x10\x0e\"\xff\x03\n" +
+	"\x0eDESTROYED_HERE\x10\x0e\x12\x13\n" +
+	"\x0fWOULD_BE_ERASED\x10\x0f\x12\x12\n" +
+	"\x0eEXTRA_VERSIONS\x10\x10\"\xff\x03\n" +
 	"\vPairRequest\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
 	"\n" +

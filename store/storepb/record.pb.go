@@ -732,6 +732,7 @@ type Replication struct {
 	UnusedVersions    [][]byte `protobuf:"bytes,7,rep,name=unused_versions,json=unusedVersions,proto3" json:"unused_versions,omitempty"`
 	StateBeforeOrder  KeyState `protobuf:"varint,8,opt,name=state_before_order,json=stateBeforeOrder,proto3,enum=meridian.store.KeyState" json:"state_before_order,omitempty"` // set while the key is pending deletion because of a global change
 	DeletionDelivered bool     `protobuf:"varint,9,opt,name=deletion_delivered,json=deletionDelivered,proto3" json:"deletion_delivered,omitempty"`                             // in the primary region: every replica has acknowledged the global deletion
+	RemovedRegions    []string `protobuf:"bytes,10,rep,name=removed_regions,json=removedRegions,proto3" json:"removed_regions,omitempty"`                                      // the third regions that a rejoin must not add again
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -827,6 +828,13 @@ func (x *Replication) GetDeletionDelivered() bool {
 		return x.DeletionDelivered
 	}
 	return false
+}
+
+func (x *Replication) GetRemovedRegions() []string {
+	if x != nil {
+		return x.RemovedRegions
+	}
+	return nil
 }
 
 // Order is a global change: it sets a key's state in all its regions.
@@ -3158,6 +3166,7 @@ type AccessKey struct {
 	// If it is set, the secret is never shown and signs no request. The secrets of the trust's sessions are derived from it.
 	Trust         *Trust  `protobuf:"bytes,11,opt,name=trust,proto3" json:"trust,omitempty"`
 	CreatedBy     *Person `protobuf:"bytes,12,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"` // set if a session has created it, directly or through other access keys
+	CatchUp       uint64  `protobuf:"varint,13,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`      // as in Pairing: the incomplete transfer that has brought or enabled it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3274,6 +3283,13 @@ func (x *AccessKey) GetCreatedBy() *Person {
 		return x.CreatedBy
 	}
 	return nil
+}
+
+func (x *AccessKey) GetCatchUp() uint64 {
+	if x != nil {
+		return x.CatchUp
+	}
+	return 0
 }
 
 // Person is the holder of a session.
@@ -4288,7 +4304,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"Revocation\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x17\n" +
 	"\amade_ms\x18\x02 \x01(\x03R\x06madeMs\x12\x1b\n" +
-	"\tlifted_ms\x18\x03 \x01(\x03R\bliftedMs\"\xe9\x02\n" +
+	"\tlifted_ms\x18\x03 \x01(\x03R\bliftedMs\"\x92\x03\n" +
 	"\vReplication\x12%\n" +
 	"\x0eprimary_region\x18\x01 \x01(\tR\rprimaryRegion\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x1a\n" +
@@ -4298,7 +4314,9 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\achanged\x18\x06 \x01(\x04R\achanged\x12'\n" +
 	"\x0funused_versions\x18\a \x03(\fR\x0eunusedVersions\x12F\n" +
 	"\x12state_before_order\x18\b \x01(\x0e2\x18.meridian.store.KeyStateR\x10stateBeforeOrder\x12-\n" +
-	"\x12deletion_delivered\x18\t \x01(\bR\x11deletionDelivered\"\x9e\x01\n" +
+	"\x12deletion_delivered\x18\t \x01(\bR\x11deletionDelivered\x12'\n" +
+	"\x0fremoved_regions\x18\n" +
+	" \x03(\tR\x0eremovedRegions\"\x9e\x01\n" +
 	"\x05Order\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.meridian.store.Order.KindR\x04kind\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
@@ -4525,7 +4543,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12+\n" +
 	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"E\n" +
 	"\vDeletedUser\x126\n" +
-	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\xaa\x03\n" +
+	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\xc5\x03\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -4543,7 +4561,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	" \x03(\v2\x1a.meridian.store.RevocationR\vrevocations\x12+\n" +
 	"\x05trust\x18\v \x01(\v2\x15.meridian.store.TrustR\x05trust\x125\n" +
 	"\n" +
-	"created_by\x18\f \x01(\v2\x16.meridian.store.PersonR\tcreatedBy\"S\n" +
+	"created_by\x18\f \x01(\v2\x16.meridian.store.PersonR\tcreatedBy\x12\x19\n" +
+	"\bcatch_up\x18\r \x01(\x04R\acatchUp\"S\n" +
 	"\x06Person\x12\x1b\n" +
 	"\tissuer_id\x18\x01 \x01(\tR\bissuerId\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +

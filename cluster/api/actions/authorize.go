@@ -74,9 +74,17 @@ func (c *Call) AuthorizeReserved(v *store.View, permission string) error {
 	return c.errDenied(permission, "the region: this action is reserved for "+holders)
 }
 
+// IsOperatorRead reports whether the call is one of the reads of a takeover, by a session with the grant operate. Such
+// a call needs no policy.
+func (c *Call) IsOperatorRead() bool {
+	isRead := c.Action.Name == protocol.ActionDescribePair || c.Action.Name == protocol.ActionListReplicatedKeys &&
+		IsTrue(c.Params.Value("SkipPaired")) && !IsTrue(c.Params.Value("Live"))
+	return isRead && c.Identity.HasGrant(storepb.Grant_GRANT_OPERATE)
+}
+
 // authorizeNonKey checks all permissions of the action that are not on a key.
 func (c *Call) authorizeNonKey(v *store.View) error {
-	if err := c.RefreshCaller(v); err != nil || c.Identity.IsRoot() {
+	if err := c.RefreshCaller(v); err != nil || c.Identity.IsRoot() || c.IsOperatorRead() {
 		return err
 	}
 	for _, permission := range c.Action.Permissions {

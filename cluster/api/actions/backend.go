@@ -58,6 +58,8 @@ type Backend interface {
 	// These methods query all nodes for their node-local data on a topic, and register this node's handler for a topic.
 	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
 	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)
+	// SetPurgeConfirmer registers the function that asks the partner before a paired key is purged.
+	SetPurgeConfirmer(cluster.PurgeConfirmer)
 	// Backups returns the node's source of backups.
 	Backups() *cluster.Backups
 }

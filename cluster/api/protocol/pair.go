@@ -53,6 +53,12 @@ type PairStatus struct {
 	KeepsName bool `json:"keeps_partner_name,omitempty"`
 	// Takeover is when the region last took over. It rejects the changes of paired users that are not dated later.
 	Takeover time.Time `json:"takeover,omitzero"`
+	// Fences is set if the region tells its partner of the takeover, and goes on doing so after an unpair.
+	Fences bool `json:"fences_partner,omitempty"`
+	// Restored is when the region was last restored or recovered, and RestoredFrom is the time of the last write that it
+	// had then.
+	Restored     time.Time `json:"restored,omitzero"`
+	RestoredFrom time.Time `json:"restored_from,omitzero"`
 	// Generation is equal in two regions that are paired with each other. Pairing and rejoining raise it.
 	Generation int64 `json:"generation,omitempty"`
 	// Converting is set while the region applies a new State to its existing keys, users and policies.
@@ -87,6 +93,33 @@ type PairStatus struct {
 	// HeldUsers are the users that this region does not serve until a transfer in several messages is complete. A
 	// takeover disables them.
 	HeldUsers []string `json:"held_users,omitempty"`
+	HeldKeys  HeldKeys `json:"held_keys,omitzero"`
+}
+
+// HeldKeys are the deleted keys that a region does not purge yet, because its partner may have undeleted them.
+type HeldKeys struct {
+	Count int      `json:"count"`   // up to MaxHeldKeys
+	IDs   []string `json:"key_ids"` // of the first 100
+}
+
+// MaxHeldKeys bounds HeldKeys.Count, and with it the cost of a status.
+const MaxHeldKeys = 10_000
+
+// TookOver reports whether the region has taken over since the regions last paired or rejoined. It may have been
+// restored or unpaired afterwards. The command line uses the time of the pairing or rejoin as its generation.
+func (s *PairStatus) TookOver() bool {
+	switch s.State {
+	case PairSurvivor, PairMerging:
+		return true
+	case PairRestored, PairEnded:
+		return s.Takeover.UnixMilli() > s.Generation
+	}
+	return false
+}
+
+// WasRestored reports whether the region was restored or recovered since the regions last paired or rejoined.
+func (s *PairStatus) WasRestored() bool {
+	return s.State == PairRestored || s.Restored.UnixMilli() > s.Generation
 }
 
 // IsConnected reports whether both regions are active and exchange changes.
@@ -175,6 +208,8 @@ type PairFinding struct {
 	PairObject
 	Finding FindingKind `json:"finding"`
 	Text    string      `json:"text"`
+	// Kept is set if a rejoin keeps the returning region's state in this respect, so that the change is no loss.
+	Kept bool `json:"kept,omitempty"`
 }
 
 // PairReview is the field Review of ListPairContents and CheckPairContents.

@@ -28,7 +28,7 @@ const EnvSecurityToken = "ALIBABA_CLOUD_SECURITY_TOKEN"
 
 // The grants that root can give to the sessions of a user.
 const (
-	// GrantOperate gives the permissions of [IsOperatorPermission].
+	// GrantOperate gives the permissions of [IsOperatorPermission], and the other reads of a takeover.
 	GrantOperate = "operate"
 	// GrantAdminister lets sessions create the access keys and trusts that the user's policies allow.
 	GrantAdminister = "administer"

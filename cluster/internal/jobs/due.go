@@ -10,7 +10,7 @@ import (
 )
 
 // deleteDue deletes up to BatchSize keys whose pending-deletion window has passed. Below store.GuardLevel that destroys
-// them, and from that level on they remain until purgeDue.
+// them, and from that level on they remain until PurgeDue.
 func (j *Jobs) deleteDue(now time.Time) (hasMore bool, err error) {
 	ids, err := j.findDue(now, (*store.View).DueDeletions)
 	if err != nil || len(ids) == 0 {
@@ -28,28 +28,6 @@ func (j *Jobs) deleteDue(now time.Time) (hasMore bool, err error) {
 	case storepb.Code_NOT_DUE, storepb.Code_KEY_NOT_FOUND:
 	default:
 		return false, fmt.Errorf("destroying keys: %s", result.Code)
-	}
-	return len(ids) == BatchSize && len(result.Destroyed) > 0, nil
-}
-
-// purgeDue permanently destroys up to BatchSize soft-deleted keys whose grace period has passed.
-func (j *Jobs) purgeDue(now time.Time) (hasMore bool, err error) {
-	ids, err := j.findDue(now, (*store.View).DuePurges)
-	if err != nil || len(ids) == 0 {
-		return false, err
-	}
-	result, err := j.Propose(j.ctx, &storepb.Command{
-		Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}},
-	})
-	if err != nil {
-		return false, err
-	}
-	switch result.Code {
-	case storepb.Code_OK:
-		j.Logger.Info("keys destroyed", "keys", len(result.Destroyed))
-	case storepb.Code_NOT_DUE:
-	default:
-		return false, fmt.Errorf("purging keys: %s", result.Code)
 	}
 	return len(ids) == BatchSize && len(result.Destroyed) > 0, nil
 }

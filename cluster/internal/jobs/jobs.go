@@ -40,6 +40,8 @@ type Config struct {
 	WaitReleased func(ctx context.Context, index uint64) error
 	// DiskLow reports whether this node's disk is nearly full.
 	DiskLow func() bool
+	// ConfirmPurges asks the region's partner, and returns those of the soft-deleted keys that may be purged now.
+	ConfirmPurges func(context.Context, []*store.Key) ([]crypto.KeyID, error)
 }
 
 // Jobs holds the state of the jobs during one term of leadership.
@@ -48,6 +50,7 @@ type Jobs struct {
 	ctx              context.Context                      // cancelled when the term ends
 	rotationsBlocked bool                                 // due rotations are blocked by the limit on key versions
 	seen             map[crypto.VersionID]*pendingVersion // the pending versions of the previous pass
+	duePurges        []crypto.KeyID                       // the due keys that PurgeDue has yet to examine
 }
 
 // New returns the jobs for one term. ctx must be cancelled when the term ends.
@@ -57,7 +60,7 @@ func New(ctx context.Context, cfg Config) *Jobs { return &Jobs{Config: cfg, ctx:
 // jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material. While the
 // disk is nearly full, RunDue only expires key material. It must not be called concurrently.
 //
-// hasMore means that a job had a full batch and made progress on it, so the caller should soon run another pass.
+// hasMore means that a job has made progress and has more keys, so the caller should soon run another pass.
 func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) (hasMore bool, err error) {
 	var errs []error
 	runBatch := func(job func(now time.Time) (hasMore bool, err error)) {
@@ -76,7 +79,7 @@ func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) (hasMore bool, err erro
 	if timeConfirmed {
 		runBatch(j.rotateDue)
 		runBatch(j.deleteDue)
-		runBatch(j.purgeDue)
+		runBatch(j.PurgeDue)
 		errs = append(errs, j.refreshTimestamp(now))
 	}
 	return hasMore, errors.Join(errs...)

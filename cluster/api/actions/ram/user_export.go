@@ -167,6 +167,7 @@ func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err 
 			return err
 		}
 		p.User.AccessKeys[i].Wrapped = nil
+		p.User.AccessKeys[i].CatchUp = 0
 		p.User.AccessKeys[i].CreatedBy = nil // the destination may lack the issuer, or the feature level
 		if !slices.Contains(k.ExportedTo, c.Param(actions.ParamTo)) {
 			k.ExportedTo = append(k.ExportedTo, c.Param(actions.ParamTo))

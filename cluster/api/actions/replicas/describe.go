@@ -30,6 +30,7 @@ func comparisonFields(prefix string) []actions.ResponseField {
 		{Path: other + "Problem", Type: "string", Note: "empty, unreachable, refused, other_primary, lacks_key, " +
 			"lacks_version, extra_version, alias_conflict, unusable or local_fault"},
 		{Path: other + "Reason", Type: "string", Note: "describes the problem"},
+		{Path: other + "Ahead", Type: "boolean", Note: "only if the region has a change of the key that this one lacks"},
 		{Path: other + "AliasConflicts.AliasName[]", Type: "string", Note: "the aliases that name other keys there"},
 	})
 }
@@ -48,6 +49,9 @@ func writeComparison(c *actions.Call, k replicate.Comparison) {
 		c.Response.Number("Versions", int64(o.Report.GetVersions()))
 		c.Response.Text("Problem", string(problem))
 		c.Response.Text("Reason", reason)
+		if o.IsAhead() {
+			c.Response.Bool("Ahead", true)
+		}
 		c.WriteStrings("AliasConflicts", "AliasName", o.Report.GetAliasConflicts())
 	})
 }
@@ -152,6 +156,7 @@ func readReplicatedPage(
 		if err == nil && !isSkipped {
 			examined++
 			isAllowed, err = c.IsAllowedOnKey(v, describeKeyPermission, entry.Key)
+			isAllowed = isAllowed || c.IsOperatorRead() // a takeover must name every key that it has not finished
 		}
 		if isAllowed {
 			ids = append(ids, entry.Key)

@@ -28,6 +28,11 @@ var (
 		Name: "DefaultKeyId",
 		Note: "in a returning region that was rebuilt: the key that alias/default names afterwards; needs feature level 9",
 	}
+	keepKeysParam = actions.ParamSpec{
+		Name: "KeepKeys", Type: actions.TypeBoolean, Default: "false",
+		Note: "in the survivor: the merge waits while it would erase a key or imported material that the returning region " +
+			"has kept; needs feature level 10",
+	}
 	leaveOutParams = []actions.ParamSpec{
 		{Name: "LeaveOutKeys", Note: "comma-separated ids of this region's keys that become local"},
 		{Name: "LeaveOutUsers", Note: "likewise, names; the policies that only these users have become local too"},
@@ -80,7 +85,7 @@ var rejoinRegionAction = actions.Action{
 	Params: slices.Concat([]actions.ParamSpec{
 		regionParam, accountParam, generationParam,
 		{Name: "Role", Required: true, Enum: []string{protocol.RoleSurvivor, protocol.RoleReturning}, Note: "this region's"},
-		defaultKeyParam,
+		defaultKeyParam, keepKeysParam,
 	}, leaveOutParams),
 	Errors: pairErrors,
 	Handle: func(ctx context.Context, c *actions.Call) error {
@@ -98,6 +103,10 @@ func startGeneration(ctx context.Context, c *actions.Call, state storepb.Pair_St
 		Partner:        c.Param(regionParam.Name),
 		PartnerAccount: c.Param(accountParam.Name),
 		Generation:     c.IntParam(generationParam.Name),
+		KeepKeys:       actions.IsTrue(c.Params.Value(keepKeysParam.Name)),
+	}
+	if change.KeepKeys && state != storepb.Pair_MERGING {
+		return wire.Invalid(keepKeysParam.Name, "only the survivor of a rejoin takes it")
 	}
 	leaveOut, err := readLeaveOut(c)
 	if err != nil {

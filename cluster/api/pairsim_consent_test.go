@@ -1,0 +1,198 @@
+package api
+
+// These schedules check that a rejoin erases nothing without consent, and undoes no deletion and no cancellation.
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+func TestRejoinNeedsConsentToDeleteAKeyThatIsNotPendingDeletion(t *testing.T) {
+	for weeks, advice := range map[int]string{1: "key undelete", 2: "migrate the data"} {
+		s := newPairScene(t, 0)
+		s.setCut(true)
+		s.b.takeOver()
+		s.succeeds(s.b.deleteKey(s.key))
+		for range weeks {
+			s.skipDays()
+		}
+		if got := s.b.reviewRejoin(s.key); !s.b.findsLostKeys() || !strings.Contains(got, advice) {
+			s.violate(rejoinErases, "the review says %q, want a conflict with %q", got, advice)
+		}
+		s.rejoinSaying("conflict: is lost")
+		s.wantCode(protocol.CodeForbiddenKeyNotFound, s.a, s.b)
+	}
+}
+
+func TestRejoinNeedsConsentToShortenTheLifeOfMaterial(t *testing.T) {
+	const never = 0
+	for _, test := range []struct {
+		survivor, returning, elapsed time.Duration
+		isConflict                   bool
+	}{
+		{survivor: simDay, returning: never, isConflict: true},
+		{survivor: simDay, returning: simDay + time.Second, isConflict: true},
+		{survivor: simDay, returning: 9 * simDay, elapsed: 2 * simDay, isConflict: true},
+		{survivor: simDay, returning: simDay},
+		{survivor: simDay, returning: 2 * simDay, elapsed: 3 * simDay},
+		{survivor: 2 * simDay, returning: simDay},
+		{survivor: never, returning: simDay},
+	} {
+		t.Run(fmt.Sprint(test), func(t *testing.T) {
+			s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+			s.key = s.a.createKey(true)
+			s.a.encrypt(s.key)
+			start := s.a.now()
+			renew := func(r *simRegion, life time.Duration) {
+				if life == never {
+					r.importMaterial(s.key)
+					return
+				}
+				r.importFor(s.key, start.Add(life).Sub(r.now()))
+			}
+			renew(s.a, test.survivor)
+			s.setCut(true)
+			renew(s.a, test.returning)
+			s.b.takeOver()
+			s.skip(test.elapsed)
+			if got := s.b.findsLostKeys(); got != test.isConflict {
+				s.violate(rejoinErases, "the review has a conflict: %t, want %t", got, test.isConflict)
+			}
+			if test.isConflict { // as the review advises
+				renew(s.b, test.returning)
+			}
+			s.rejoinSaying("")
+			s.requireDecrypts(s.key)
+		})
+	}
+}
+
+func TestMergeWaitsAtAKeyThatWasPurgedAfterTheReview(t *testing.T) {
+	s := newDeletedScene(t)
+	s.setCut(true)
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.b.takeOver()
+	s.setCut(false)
+	for i, step := range s.b.rejoinSteps(false) {
+		if !step() {
+			t.Fatalf("step %d of the rejoin fails", i)
+		}
+		if i == 0 { // the operator leaves the prompt open
+			s.skipDays()
+		}
+	}
+	s.wantProblem(s.b, "the rejoin would erase")
+	s.rejoinSaying("conflict: is lost")
+}
+
+func TestReturningRegionRejectsACancellationThatTheMergeCouldMiss(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.scheduleDeletionAndCut()
+	s.b.rejoin()
+	s.settle()
+	if r := s.a.write("CancelKeyDeletion", params{"KeyId": s.key.id, "Scope": "region"}); r.code != rejectedReplication {
+		s.violate(keptKeyDeleted, "got %s, want a rejection", r.raw)
+	}
+}
+
+func TestRejoinDoesNotRepeatTheDeletionOfAKeyThatItCopies(t *testing.T) {
+	s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+	s.setCut(true)
+	s.a.takeOver()
+	s.key = s.a.createKey(false)
+	s.a.encrypt(s.key)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.skipDays()
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.rejoinSaying("kept and copied")
+	s.skipDays()
+	s.requireDecrypts(s.key)
+}
+
+func TestRejoinKeepsRevocationsMadeAfterARestoreFromBeforeThePairing(t *testing.T) {
+	for name, revoke := range map[string]func(*pairScene) reply{
+		"user":       func(s *pairScene) reply { return s.a.deleteUser(s.user) },
+		"access key": func(s *pairScene) reply { return s.a.deleteAccessKey(s.accessKey) },
+		"attachment": func(s *pairScene) reply { return s.a.attachAllow(s.user, false) },
+		"policy":     func(s *pairScene) reply { return s.a.setAllowed(s.user) },
+		"key policy": func(s *pairScene) reply { return s.a.setKeyPolicy(s.key, s.user) },
+		"nothing":    func(s *pairScene) reply { return s.a.attachDeny(s.user, false) },
+	} {
+		for _, usesList := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/list=", usesList), func(t *testing.T) {
+				s := &pairScene{pairWorld: newPairWorld(t, 1, 0)}
+				s.key = s.a.createKey(false)
+				s.user = s.a.createUser(s.key)
+				backup := s.a.backUp()
+				s.accessKey = s.accessKeys[0]
+				s.pair()
+				s.requireReady()
+				s.a.restore(backup, usesList)
+				s.succeeds(revoke(s))
+				if says := fmt.Sprintf("%#v", s.b.rejoinFindings()); name == "nothing" && strings.Contains(says, "deleted") {
+					t.Errorf("the review reports a deletion: %s", says)
+				}
+				s.rejoinSaying("")
+				if name == "nothing" {
+					s.wantCode("", s.a, s.b)
+				} else if s.a.serves(simCall{s.accessKey, s.key}) {
+					s.violate(revokedServes, "the rejoin has undone the revocation")
+				}
+			})
+		}
+	}
+}
+
+func TestVersionsOfACopyThatWasDeletedDuringTheRejoinAreReported(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.a.takeOver()
+	s.succeeds(s.a.rotate(s.key))
+	s.succeeds(s.a.deleteKey(s.key))
+	s.skipDays()
+	s.setCut(false)
+	s.b.rejoin()
+	s.wantProblem(s.a, "has versions that "+s.b.id+" lacks")
+	s.a.followAdvice()
+	s.wantKeptButDisabled()
+}
+
+func TestRejoinNeedsConsentForMaterialThatHadExpiredInARestoredSurvivor(t *testing.T) {
+	s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+	backup := s.b.backUp()
+	s.key = s.a.createKey(true)
+	s.a.importFor(s.key, simDay)
+	s.skipDays()
+	s.b.restore(backup, true)
+	s.a.importMaterial(s.key)
+	s.rejoinSaying("conflict: loses its imported material")
+}
+
+func TestRevocationOfAKeyThatARestoreHasLostOutlastsAnUnpair(t *testing.T) {
+	s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+	backup := s.a.backUp()
+	s.key = s.b.createKey(false)
+	s.setCut(true)
+	s.succeeds(s.a.disableKey(s.key))
+	s.a.restore(backup, true)
+	s.succeeds(s.a.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.rejoinSaying("")
+	if s.b.serves(simCall{nil, s.key}) {
+		t.Error("the home still serves the key")
+	}
+}
+
+func TestDeletionDuringTheEndOfAPairReachesTheReturningRegion(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.b.takeOver()
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.succeeds(s.b.deleteKey(s.key))
+	s.rejoinSaying("is going to be deleted")
+	s.wantCode(protocol.CodeRejectedPendingDeletion, s.a, s.b)
+}

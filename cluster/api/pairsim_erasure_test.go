@@ -1,0 +1,204 @@
+package api
+
+// This file has the part of the simulation that erases keys, with the invariants that every erasure must keep.
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"meridian/cluster/internal/jobs"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const simDay = 24 * time.Hour
+
+// skipDays outlasts the waiting period of a deletion, or the time in which a key can be undeleted.
+func (w *pairWorld) skipDays() { w.skip(8 * simDay) }
+
+// skip lets time pass, and then runs the leaders' jobs in a random order.
+func (w *pairWorld) skip(d time.Duration) {
+	w.logf("%v pass", d)
+	w.advance(d)
+	regions := w.regions()
+	if w.rng.IntN(2) == 0 {
+		slices.Reverse(regions)
+	}
+	for _, r := range regions {
+		r.expireMaterial()
+	}
+	for _, r := range regions {
+		r.purgeDueKeys()
+		r.deleteDueKeys()
+	}
+}
+
+// findDue returns the ids of the keys that a query finds to be due.
+func (r *simRegion) findDue(find func(*store.View, time.Time, int) ([]crypto.KeyID, error)) (ids [][]byte) {
+	for _, id := range read(r, func(v *store.View) ([]crypto.KeyID, error) { return find(v, r.now(), 1000) }) {
+		ids = append(ids, id[:])
+	}
+	return ids
+}
+
+// keysAmong returns the model's keys with the given ids.
+func (w *pairWorld) keysAmong(ids [][]byte) []*simKey {
+	return slices.DeleteFunc(slices.Clone(w.keys), func(k *simKey) bool {
+		return !slices.ContainsFunc(ids, func(id []byte) bool { return crypto.KeyID(id).String() == k.id })
+	})
+}
+
+func (r *simRegion) expireMaterial() {
+	ids := r.findDue((*store.View).DueExpiries)
+	if len(ids) == 0 {
+		return
+	}
+	r.w.logf("the material of %x expires in %s", ids, r.id)
+	body := &storepb.ExpireKeyMaterial{KeyIds: ids}
+	r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_ExpireKeyMaterial{ExpireKeyMaterial: body}})
+	for _, k := range r.w.keysAmong(ids) {
+		k.mayLackMaterial = k.mayLackMaterial || r.isHomeOfKey(k) || !r.other().hasMaterial(k)
+	}
+}
+
+func (r *simRegion) hasMaterial(k *simKey) bool {
+	found := r.findKey(k)
+	return found != nil && found.Versions > 0
+}
+
+// deleteDueKeys soft-deletes the keys whose waiting period is over.
+func (r *simRegion) deleteDueKeys() {
+	ids := r.findDue((*store.View).DueDeletions)
+	if len(ids) == 0 {
+		return
+	}
+	r.w.logf("%s deletes %x", r.id, ids)
+	for _, k := range r.w.keysAmong(ids) {
+		switch {
+		case r.isHomeOfKey(k):
+			k.isDeleted = true
+		case !k.deletedIn[r]:
+			r.w.violate(ciphertextLost, "%s has deleted %s without being its home", r.id, k.id)
+		case r.other().findKey(k) == nil: // the operator has deleted the last copy
+			k.isDeleted = true
+		}
+	}
+	r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: ids}}})
+	r.w.checkInvariants()
+}
+
+// purgeDueKeys runs the leader's job until it has examined all due keys.
+func (r *simRegion) purgeDueKeys() {
+	w := r.w
+	leader := jobs.New(w.t.Context(), jobs.Config{
+		BootTime:      func() time.Duration { return 0 },
+		Logger:        slog.New(slog.DiscardHandler),
+		Store:         r.store,
+		ConfirmPurges: r.server.replication.service.ConfirmPurges,
+		Propose: func(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
+			r.checkPurge(c.GetPurgeKeys().KeyIds)
+			return r.Propose(ctx, c)
+		},
+	})
+	for hasMore := true; hasMore; {
+		var err error
+		if hasMore, err = leader.PurgeDue(r.now()); err != nil { // requirePurged finds a failure that lasts
+			w.logf("the purge in %s fails: %v", r.id, err)
+		}
+	}
+	w.checkInvariants()
+}
+
+// checkPurge checks the eighth invariant for the keys that the region is about to purge.
+func (r *simRegion) checkPurge(ids [][]byte) {
+	w := r.w
+	p := r.pairRecord()
+	for _, k := range w.keysAmong(ids) {
+		w.logf("%s purges %s in the state %s", r.id, k.id, p.GetState())
+		switch sinceTakeover := r.now().Sub(time.UnixMilli(p.GetTakeoverMs())); {
+		case !p.Exists(), r.findKey(k) != nil: // the command skips a key that was undeleted meanwhile
+		case p.State == storepb.Pair_SURVIVOR && sinceTakeover >= 3*simDay:
+		case p.State != storepb.Pair_ACTIVE:
+			w.violate(purgedAlone, "%s purges %s in the state %s", r.id, k.id, p.State)
+		case isKept(r.other().findKey(k)) && !k.deletedIn[r]: // docs/guides/pairs.md: --here erases one copy
+			w.violate(keptKeyPurged, "%s purges %s", r.id, k.id)
+		}
+		if k.isDeleted && r.findKey(k) == nil { // the deletion covers the versions that only this region had
+			k.ciphertexts = slices.DeleteFunc(k.ciphertexts, func(c simCiphertext) bool { return !r.other().holds(k, c) })
+		}
+	}
+}
+
+// forgetLocalCopies removes the keys from the model that have left the pair. See docs/guides/pairs.md: a copy whose
+// deletion was cancelled with --here becomes local.
+func (r *simRegion) forgetLocalCopies() {
+	isLocal := func(k *simKey) bool { return k.deletedIn[r] && r.findKey(k) != nil && r.findKey(k).Pairing.GetLocal() }
+	if slices.ContainsFunc(r.w.keys, isLocal) {
+		r.w.keys = slices.DeleteFunc(slices.Clone(r.w.keys), isLocal)
+	}
+}
+
+// isKept reports whether a copy of a key exists, and is not pending deletion.
+func isKept(k *store.Key) bool { return k != nil && k.State != store.PendingDeletion }
+
+// watchRejoin returns a function that checks the ninth invariant after the region has applied a request.
+func (r *simRegion) watchRejoin() (check func()) {
+	w := r.w
+	if r.pairRecord().GetState() != storepb.Pair_RETURNING {
+		return func() {}
+	}
+	var before []*store.Key
+	for _, k := range w.keys {
+		before = append(before, r.findKey(k))
+	}
+	return func() {
+		for i, old := range before {
+			k := w.keys[i]
+			now := r.findKey(k)
+			isDeleted := isKept(old) && now == nil
+			hadMaterial := old != nil && lifeOfMaterial(old).After(r.now())
+			losesMaterial := hadMaterial && now != nil && lifeOfMaterial(now).Before(lifeOfMaterial(old))
+			switch {
+			case old != nil && !isKept(old) && now == nil: // both regions have meant to delete their copies
+				k.isDeleted = true
+			case !isDeleted && !losesMaterial, k.isErasedOnPurpose:
+			case !w.acceptsLostKeys:
+				w.violate(rejoinErases, "%s in %s; deleted: %t", k.id, r.id, isDeleted)
+			case isDeleted:
+				k.keptBy = nil
+				k.isDeleted = true
+			default:
+				k.mayLackMaterial = true
+			}
+		}
+	}
+}
+
+// lifeOfMaterial returns the time until which a key has material.
+func lifeOfMaterial(k *store.Key) time.Time {
+	switch {
+	case k.Versions == 0:
+		return time.Time{}
+	case k.MaterialExpires.IsZero():
+		return time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+	return k.MaterialExpires
+}
+
+// requirePurged requires that a ready pair purges all keys that are due, within two passes of the leaders' jobs.
+func (w *pairWorld) requirePurged() {
+	w.t.Helper()
+	for range 2 {
+		for _, r := range w.regions() {
+			r.purgeDueKeys()
+		}
+	}
+	for _, r := range w.regions() {
+		if due := r.findDue((*store.View).DuePurges); len(due) > 0 {
+			w.violate(isStuck, "%s does not purge %x", r.id, due)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package api
+
+// These schedules check when a paired region purges a key.
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/jobs"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+// newDeletedScene returns a scene whose key is soft-deleted in both regions.
+func newDeletedScene(t *testing.T) *pairScene {
+	s := newPairScene(t, 0)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.settle()
+	s.skipDays()
+	s.requireReady()
+	return s
+}
+
+func (r *simRegion) isSoftDeleted(k *simKey) bool {
+	return read(r, func(v *store.View) (*store.Key, error) { return v.DeletedKey(crypto.KeyID(k.item().Name)) }) != nil
+}
+
+// wantHeld requires that the regions keep the key deleted, and that their status names it.
+func (s *pairScene) wantHeld(regions ...*simRegion) {
+	s.t.Helper()
+	for _, r := range regions {
+		r.purgeDueKeys()
+		if !r.isSoftDeleted(s.key) {
+			s.violate(purgedAlone, "%s does not hold %s", r.id, s.key.id)
+		}
+		if held := r.status().HeldKeys; held.Count != 1 || !slices.Equal(held.IDs, []string{s.key.id}) {
+			s.t.Errorf("%s reports the held keys %+v, want %s", r.id, held, s.key.id)
+		}
+	}
+}
+
+func TestFollowerHoldsKeyThatItsHomeHasUndeleted(t *testing.T) {
+	s := newDeletedScene(t)
+	s.setCut(true)
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.skipDays()
+	s.wantHeld(s.b)
+	s.setCut(false)
+	s.b.stepPair() // the regions have contact, but the undelete is still pending
+	s.wantHeld(s.b)
+	s.requireReady()
+	s.wantKeptButDisabled()
+}
+
+func TestFollowerPurgesOnlyAfterItsHome(t *testing.T) {
+	s := newDeletedScene(t)
+	s.advance(4 * simDay)
+	s.wantHeld(s.b)
+	s.requirePurged()
+}
+
+func TestHomeHoldsKeyUntilItsDeletionIsDelivered(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.settle()
+	s.skipDays()
+	s.skipDays()
+	s.wantHeld(s.a)
+	s.settle()
+	s.requirePurged()
+}
+
+func TestLostRegionHoldsKeyThatTheSurvivorHasKept(t *testing.T) {
+	for _, isCut := range []bool{false, true} {
+		s := newPairScene(t, 0)
+		s.scheduleDeletionAndCut()
+		s.b.takeOver()
+		s.succeeds(s.b.cancelDeletion(s.key))
+		s.setCut(isCut)
+		s.settle()
+		s.skipDays()
+		s.skipDays()
+		s.wantHeld(s.a)
+		s.rejoinSaying("")
+		if code := s.b.decide(simCall{s.accessKey, s.key}); code != "" {
+			s.violate(keptKeyDeleted, "the survivor responds %s", code)
+		}
+	}
+}
+
+func TestHomeHoldsKeyUnlessItsPartnerIsActive(t *testing.T) {
+	s := newDeletedScene(t)
+	s.b.restore(s.b.backUp(), true)
+	s.link()
+	s.advance(4 * simDay)
+	s.wantHeld(s.a)
+}
+
+func TestSurvivorPurgesThreeDaysAfterItsTakeover(t *testing.T) {
+	s := newDeletedScene(t)
+	s.setCut(true)
+	s.skipDays()
+	s.b.takeOver()
+	s.advance(store.UndeleteWindow - time.Millisecond)
+	s.wantHeld(s.a, s.b)
+	s.advance(time.Millisecond)
+	s.b.purgeDueKeys()
+	if s.b.isSoftDeleted(s.key) {
+		t.Error("the survivor still holds the key")
+	}
+}
+
+func TestSurvivorDoesNotPurgeWhileItMerges(t *testing.T) {
+	s := newDeletedScene(t)
+	s.b.rejoin()
+	s.setCut(true)
+	s.settle()
+	s.skipDays()
+	s.wantHeld(s.a, s.b)
+}
+
+func TestUnpairReleasesHeldKeys(t *testing.T) {
+	s := newDeletedScene(t)
+	s.setCut(true)
+	s.skipDays()
+	s.wantHeld(s.a, s.b)
+	for _, r := range s.regions() {
+		s.succeeds(r.changePair(protocol.ActionUnpairRegion))
+	}
+	s.requirePurged()
+}
+
+func TestCopyThatWasDeletedHereIsPurged(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.b.deleteCopy(s.key))
+	s.skipDays()
+	s.skipDays()
+	s.requirePurged()
+	s.wantCode("", s.a)
+}
+
+func TestCopyThatWasKeptHereHoldsNoPurge(t *testing.T) {
+	for _, movesHome := range []bool{false, true} {
+		w := newPairedWorld(t, 0)
+		key := params{"KeyId": w.a.createUntrackedKey(nil).id}
+		w.a.ok(t, "ScheduleKeyDeletion", with(key, "PendingWindowInDays", "7"))
+		w.settle()
+		w.b.ok(t, "CancelKeyDeletion", with(key, "Scope", "region"))
+		w.skipDays()
+		w.settle()
+		if movesHome {
+			w.b.rejoin()
+		}
+		w.requireReady()
+		w.advance(store.UndeleteWindow)
+		w.requirePurged()
+		w.b.ok(t, "DescribeKey", key)
+	}
+}
+
+func TestHomeUndeletesCopyThatARestoreHasDeleted(t *testing.T) {
+	s := newDeletedScene(t)
+	s.b.restore(s.b.backUp(), true)
+	s.a.rejoin()
+	s.requireReady()
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.wantKeptButDisabled()
+}
+
+func TestNeitherHeldKeysNorPendingChangesDelayOtherPurges(t *testing.T) {
+	s := newPairScene(t, 0)
+	createAndDelete := func(p params) *simKey {
+		k := s.a.createUntrackedKey(p)
+		s.a.ok(t, "ScheduleKeyDeletion", params{"KeyId": k.id, "PendingWindowInDays": "7"})
+		return k
+	}
+	var kept *simKey
+	for range jobs.BatchSize + 1 {
+		kept = createAndDelete(nil)
+	}
+	s.settle()
+	s.skipDays()
+	local := createAndDelete(params{"Local": "true"})
+	s.settle()
+	s.setCut(true)
+	s.skipDays()
+	s.skipDays()
+	if s.a.isSoftDeleted(local) || s.a.status().HeldKeys.Count != jobs.BatchSize+1 {
+		s.violate(isStuck, "the local key waits behind the held ones, or those are purged")
+	}
+
+	s.a.ok(t, protocol.ActionUndeleteKey, params{"KeyId": kept.id})
+	s.b.createKey(false)
+	s.setCut(false)
+	for _, r := range s.regions() {
+		r.status() // contact, which delivers nothing
+		r.purgeDueKeys()
+	}
+	if held := s.b.status().HeldKeys.IDs; !slices.Equal(held, []string{kept.id}) {
+		s.violate(isStuck, "the follower holds %v, want only %s", held, kept.id)
+	}
+}

@@ -1,0 +1,245 @@
+package api
+
+// This file adds a third region to the simulation, which has replicas of paired keys.
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
+	"meridian/crypto"
+)
+
+func (w *pairWorld) addThirdRegion() {
+	w.third = w.newRegion(regionC, testAccount)
+	w.third.clock.advance(w.a.now().Sub(w.third.now()))
+	w.link()
+}
+
+// sendOutsidePair carries a request to or from the third region.
+func (r *simRegion) sendOutsidePair(peer string, secret crypto.Secret, request []byte) (replicate.Reply, error) {
+	w := r.w
+	if w.isThirdCut {
+		return replicate.Reply{}, errors.New("connection refused")
+	}
+	to := map[string]*simRegion{w.a.id: w.a, w.b.id: w.b, w.third.id: w.third}[peer]
+	service := to.follower.server.replication.service
+	if known, _, err := service.Secret(w.t.Context(), r.id); err != nil || !bytes.Equal(known, secret) {
+		return replicate.Reply{}, &replicate.RejectedError{Text: to.id + " does not accept the link"}
+	}
+	return service.Receive(w.t.Context(), r.id, secret, request, to.Propose)
+}
+
+// listsThird reports whether the region's copy of a key lists the third region.
+func (r *simRegion) listsThird(k *simKey) bool {
+	found := r.findKey(k)
+	return found != nil && slices.Contains(found.Replication.GetRegions(), regionC)
+}
+
+// scopeOf returns the parameters with which the command line changes the whole key.
+func (r *simRegion) scopeOf(k *simKey) params {
+	if r.listsThird(k) {
+		return params{"Scope": "all"}
+	}
+	return nil
+}
+
+func (r *simRegion) addReplica(k *simKey) {
+	r.write(protocol.ActionReplicateKey, params{"KeyId": k.id, "Region": regionC, "KeepAliasConflicts": "true"})
+	k.hasReplica = k.hasReplica || r.listsThird(k)
+}
+
+func (r *simRegion) removeReplica(k *simKey) {
+	r.write(protocol.ActionRemoveKeyReplica, params{"KeyId": k.id, "Region": regionC})
+}
+
+func (r *simRegion) setPrimary(k *simKey, primary *simRegion, more ...string) bool {
+	return r.write(protocol.ActionUpdatePrimaryRegion, with(params{"KeyId": k.id, "Region": primary.id}, more...)).code == ""
+}
+
+// promoteKeysWithThirdRegion makes the calls with which the command takeover finishes such keys. Any of them may fail.
+func (r *simRegion) promoteKeysWithThirdRegion() {
+	third := r.w.third
+	lost := []string{"Lost", r.other().id}
+	for _, k := range r.w.keys {
+		if !r.listsThird(k) || r.isHomeOfKey(k) || r.w.isThirdCut {
+			continue
+		}
+		compared := r.ok(r.w.t, protocol.ActionDescribeKeyReplicas, params{"KeyId": k.id})
+		isAhead := strings.Contains(string(compared.raw), `"Ahead"`)
+		if isAhead && r.setPrimary(k, third) && third.setPrimary(k, third, lost...) {
+			third.write(protocol.ActionReplicateKey, params{"KeyId": k.id, "Region": r.id, "KeepAliasConflicts": "true"})
+		}
+		third.setPrimary(k, r)
+		r.setPrimary(k, r, lost...)
+	}
+}
+
+// redirectThirdRegion makes the third region follow each key's home, as the command rejoin does in the end.
+func (w *pairWorld) redirectThirdRegion() {
+	for _, k := range w.keys {
+		if home := w.homeOf(k); home.listsThird(k) {
+			w.third.setPrimary(k, home)
+		}
+	}
+}
+
+// requireReplicaCovered checks the tenth invariant in a ready pair: the replica has every version, and obeys a disable.
+func (w *pairWorld) requireReplicaCovered(k *simKey) {
+	home := w.homeOf(k)
+	if !k.hasReplica || !isKept(home.findKey(k)) {
+		return
+	}
+	w.succeeds(home.revokeKey(k, "DisableKey", "Scope", "all"))
+	if !home.listsThird(k) || w.third.serves(simCall{nil, k}) {
+		w.violate(replicaForgotten, "a disable of %s does not reach %s", k.id, regionC)
+	}
+	for _, c := range k.ciphertexts {
+		if !w.third.holds(k, c) {
+			w.violate(ciphertextLost, "%s lacks the version %s of %s", regionC, c.version, k.id)
+		}
+	}
+}
+
+func TestRejoinKeepsReplicaThatTheSurvivorNeverKnew(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.setCut(true)
+	s.a.addReplica(s.key)
+	s.b.takeOver()
+	s.succeeds(s.b.rotate(s.key))
+	s.rejoinSaying("keeps its replica in " + regionC)
+	compared := s.b.ok(t, protocol.ActionDescribeKeyReplicas, params{"KeyId": s.key.id})
+	s.redirectThirdRegion()
+	s.requireReplicaCovered(s.key)
+	if reasons := compared.list("Replicas", "Replica", "Reason"); !strings.Contains(strings.Join(reasons, ""), "--take-over") {
+		t.Errorf("the problems before the redirection are %q, want the command that solves them", reasons)
+	}
+}
+
+func TestRejoinAddsNoReplicaThatWasRemoved(t *testing.T) {
+	for name, remove := range map[string]func(*pairScene){
+		"by the survivor": func(s *pairScene) {
+			s.setCut(true)
+			s.a.rotate(s.key) // the returning region's list is then no older than the split
+			s.b.takeOver()
+			s.b.removeReplica(s.key)
+		},
+		"before the survivor was rebuilt": func(s *pairScene) {
+			backup := s.a.backUp()
+			s.a.removeReplica(s.key)
+			s.b.reinstall()
+			s.a.rejoin()
+			s.requireReady()
+			s.a.restore(backup, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.addThirdRegion()
+			s.a.addReplica(s.key)
+			s.requireReady()
+			remove(s)
+			s.rejoinSaying("no longer lists " + regionC)
+			if s.b.listsThird(s.key) {
+				s.violate(removedReturns, "%s lists %s again", s.key.id, regionC)
+			}
+		})
+	}
+}
+
+func TestSurvivorGetsTheVersionsOfAThirdRegionThatIsAhead(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	if s.b.setPrimary(s.key, s.third) {
+		t.Fatal("a paired key follows a third region without a takeover")
+	}
+	s.setCut(true)
+	s.a.takeOver()
+	s.succeeds(s.a.rotate(s.key))
+	s.b.takeOver()
+	if !s.b.isHomeOfKey(s.key) {
+		s.violate(isStuck, "the takeover does not finish %s", s.key.id)
+	}
+	s.a.reinstall()
+	s.rejoinSaying("")
+	if got := s.b.findKey(s.key).Versions; got != 2 {
+		t.Errorf("the survivor has %d versions, want 2", got)
+	}
+	s.requireDecrypts(s.key)
+}
+
+func TestRejoinKeepsARotationWithoutWaitingForAThirdRegionThatHasIt(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.setCut(true)
+	s.a.takeOver()
+	s.succeeds(s.a.rotate(s.key))
+	s.isThirdCut = true
+	s.rejoinSaying("encrypts with the version " + s.a.primaryVersion(s.key))
+}
+
+func TestSurvivorUndeletesAKeyWithAThirdRegion(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.settle()
+	s.skipDays()
+	s.requireReady()
+	s.b.takeOver()
+	s.succeeds(s.b.undeleteKey(s.key))
+	s.rejoinSaying("")
+	s.wantKeptButDisabled()
+}
+
+func TestReplicaOutlastsAnUnpairAndARejoin(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.rejoinSaying("keeps its replica")
+	s.redirectThirdRegion()
+	s.requireReplicaCovered(s.key)
+}
+
+func TestDeletionWaitsIfOnlyAThirdRegionHasItsCancellation(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.scheduleDeletionAndCut()
+	s.succeeds(s.a.cancelDeletion(s.key))
+	s.a.reinstall()
+	s.isThirdCut = true
+	s.rejoinSaying("")
+	s.isThirdCut = false
+	s.redirectThirdRegion()
+	s.settle()
+	s.skipDays()
+	compared := s.b.ok(t, protocol.ActionDescribeKeyReplicas, params{"KeyId": s.key.id})
+	if reasons := compared.list("Replicas", "Replica", "Reason"); !strings.Contains(strings.Join(reasons, ""), "undelete") {
+		t.Errorf("the problems are %q, want the advice to undelete the key", reasons)
+	}
+	s.requireDecrypts(s.key)
+}
+
+func TestPendingRotationOfAPlainPairNeedsNoKeyExport(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.setCut(true)
+	s.a.rotate(s.key)
+	for _, want := range []bool{false, true} {
+		s.settle()
+		if status := s.a.keySyncer.Status(); status.PendingKeys != 1 || status.HasReplicas != want {
+			t.Errorf("the status is %+v, want a pending key and HasReplicas = %t", status, want)
+		}
+		s.a.addReplica(s.key)
+	}
+}

@@ -1,0 +1,72 @@
+package jobs
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// maxPurgeSearch bounds the time that one pass spends on keys that it may not purge, so that the other jobs can run.
+const maxPurgeSearch = time.Second
+
+// PurgeDue permanently destroys up to BatchSize soft-deleted keys whose undelete window has passed. It holds a paired
+// key until the partner confirms the purge. Successive passes go through all due keys, so that no held key blocks
+// another.
+func (j *Jobs) PurgeDue(now time.Time) (hasMore bool, err error) {
+	if len(j.duePurges) == 0 {
+		j.duePurges, err = store.FromView(j.Store, func(v *store.View) ([]crypto.KeyID, error) {
+			return v.DuePurges(now, math.MaxInt)
+		})
+	}
+	var ids []crypto.KeyID
+	started := j.BootTime()
+	for err == nil && len(ids) == 0 && len(j.duePurges) > 0 && j.BootTime()-started < maxPurgeSearch {
+		batch := j.duePurges[:min(len(j.duePurges), BatchSize)]
+		j.duePurges = j.duePurges[len(batch):]
+		ids, err = j.selectPurges(batch, now)
+	}
+	if len(ids) > 0 {
+		err = errors.Join(err, j.purge(ids))
+	}
+	return err == nil && len(j.duePurges) > 0, err
+}
+
+// selectPurges returns the keys of a batch that may be purged now. If the partner fails, it returns the other keys
+// together with the error.
+func (j *Jobs) selectPurges(batch []crypto.KeyID, now time.Time) ([]crypto.KeyID, error) {
+	v, err := j.Store.View()
+	if err != nil {
+		return nil, err
+	}
+	alone, shared, err := v.SplitPurges(batch, now)
+	v.Close()
+	if len(shared) == 0 {
+		return alone, err
+	}
+	confirmed, err := j.ConfirmPurges(j.ctx, shared)
+	return append(alone, confirmed...), err
+}
+
+func (j *Jobs) purge(ids []crypto.KeyID) error {
+	body := new(storepb.PurgeKeys)
+	for _, id := range ids {
+		body.KeyIds = append(body.KeyIds, id[:])
+	}
+	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: body}})
+	if err != nil {
+		return err
+	}
+	switch result.Code {
+	case storepb.Code_OK:
+		j.Logger.Info("keys destroyed", "keys", len(result.Destroyed))
+	case storepb.Code_NOT_DUE:
+	default:
+		return fmt.Errorf("purging keys: %s", result.Code)
+	}
+	return nil
+}
