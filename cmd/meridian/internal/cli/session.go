@@ -70,10 +70,6 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 			s.WarnAlways("this dry run did not check permissions, because the node runs a release before 0.4.0: the " +
 				"real command may be denied")
 		})
-		s.OnBridge = func(end string) {
-			s.WarnAlways("clients that trust only a replaced root CA work until %s. %s",
-				cliout.FormatDate(end), NewRootAdvice)
-		}
 		err = pending.report(s.Printer, do(ctx, s, args))
 		if errors.Is(err, kms.ErrExplained) {
 			return nil

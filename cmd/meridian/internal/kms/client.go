@@ -31,8 +31,6 @@ type Client struct {
 	// OnUnchecked is told of each write of a dry run whose permissions the node cannot check. If it is nil, such a
 	// check fails.
 	OnUnchecked func()
-	// OnBridge, unless nil, is told when the bridge from a replaced root to an imported CA expires.
-	OnBridge func(end string)
 	// Pair, unless nil, connects the client with the region's partner.
 	Pair *Pair
 

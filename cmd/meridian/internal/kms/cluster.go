@@ -176,8 +176,5 @@ type CA struct {
 func (c *Client) ImportAuthority(ctx context.Context, ca CA, dryRun bool) (r Reissued, err error) {
 	r.DryRun = dryRun
 	r.ResponseInfo, err = c.change(ctx, protocol.ActionImportAuthority, encode(ca), dryRun, &r)
-	if c.OnBridge != nil && r.BridgeEnd != "" {
-		c.OnBridge(r.BridgeEnd)
-	}
 	return r, err
 }

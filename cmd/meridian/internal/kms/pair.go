@@ -67,6 +67,7 @@ type PairRequest struct {
 	Region, Account string  // of the other region
 	LeftOut         LeftOut // in the client's region
 	DefaultKeyID    string  // the key that alias/default names in a rebuilt region once it has rejoined
+	KeepKeys        bool    // in the survivor of a rejoin: the merge waits at a key that it would erase
 }
 
 func (r PairRequest) params() params {
@@ -86,6 +87,9 @@ func (c *Client) PairRegion(ctx context.Context, r PairRequest, generation int64
 // RejoinRegion starts a rejoin in the client's region. role is protocol.RoleSurvivor or protocol.RoleReturning.
 func (c *Client) RejoinRegion(ctx context.Context, r PairRequest, role string, generation int64) error {
 	p := r.params().set("Role", role).set("Generation", strconv.FormatInt(generation, 10))
+	if r.KeepKeys {
+		p = p.set("KeepKeys", "true")
+	}
 	_, err := c.send(ctx, protocol.ActionRejoinRegion, p)
 	return err
 }

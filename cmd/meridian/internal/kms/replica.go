@@ -26,6 +26,7 @@ type Replica struct {
 	Problem                                   protocol.ReplicaProblem
 	Versions                                  int
 	AliasConflicts                            []string
+	Ahead                                     bool // the region has a change that the client's region lacks
 }
 
 // DescribeReplicas makes the client's region ask the other regions of a key for its condition there.
@@ -152,7 +153,7 @@ func (k Key) CheckPrimary(operation string) error {
 		return nil
 	case k.Pairing.IsPaired() && r.Primary == "":
 		return fmt.Errorf("%s needs the home region of key %s, which has had none since %s was restored: run meridian "+
-			"region rejoin in the partner or, if that is lost, meridian region takeover here. See %s",
+			"region rejoin --dry-run in the partner or, if that is lost, meridian region takeover here. See %s",
 			operation, k.ID, k.Region, protocol.LostRegionPage)
 	case k.Pairing.IsPaired():
 		return fmt.Errorf("%s needs the home region of key %s: run it in %s or, if that region is lost, first run "+

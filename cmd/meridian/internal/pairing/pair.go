@@ -20,8 +20,8 @@ func (rs Regions) CheckPair() error {
 	for _, r := range rs.both() {
 		switch {
 		case HasPartner(r.status) && !r.isActive():
-			return fmt.Errorf("%s is already paired with %s, and is in the state %s: run meridian region rejoin in the "+
-				"region that has survived", r.ID, r.other.ID, r.status.State)
+			return fmt.Errorf("%s is already paired with %s, and is in the state %s: run meridian region rejoin, "+
+				"first with --dry-run", r.ID, r.other.ID, r.status.State)
 		case r.isActive() && r.other.status.State == protocol.PairEnded && rs.haveSameGeneration():
 			return fmt.Errorf("%s has ended the pair, but %s has not: first run meridian region unpair in %[2]s",
 				r.other.ID, r.ID)

@@ -113,6 +113,20 @@ func (rs Regions) CheckAccounts() error {
 	return nil
 }
 
+// CheckFormerNames returns an error if a region serves the name of a former partner, and would lose that name to the
+// new one.
+func (rs Regions) CheckFormerNames() error {
+	for _, r := range rs.both() {
+		if former := r.status.Partner; r.status.KeepsName && former != r.other.ID {
+			return fmt.Errorf("%s serves the applications that name its former partner %s, and a pair with %s would stop "+
+				"them permanently. Nothing was changed: create the new region with meridian init --region %[2]s --account "+
+				"%[4]s and run meridian region rejoin in %[1]s, or pass --drop-former-name",
+				r.ID, former, r.other.ID, r.status.PartnerAccount)
+		}
+	}
+	return nil
+}
+
 // HasPartner reports whether a region is part of a pair, in any state.
 func HasPartner(status protocol.PairStatus) bool {
 	return status.Partner != "" && status.State != protocol.PairEnded

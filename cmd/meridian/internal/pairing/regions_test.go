@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/kms"
@@ -85,13 +86,40 @@ func TestRejoinStartsOnlyInTheSurvivor(t *testing.T) {
 			regions.Here.status.Generation++
 		}
 		got := wait
-		if regions.CheckRejoin() != nil {
+		if regions.CheckRejoin() != nil || regions.CheckSurvivor() != nil {
 			got = refuse
 		} else if regions.NeedRejoin() {
 			got = start
 		}
 		if got != test.want {
 			t.Errorf("%+v: the rejoin would %s", test, got)
+		}
+	}
+}
+
+func TestTakeoverCountsAfterARestoreOrAnUnpair(t *testing.T) {
+	const generation = 1000
+	for _, state := range []protocol.PairState{protocol.PairRestored, protocol.PairEnded} {
+		for _, test := range []struct {
+			name                        string
+			takeover, partnerGeneration int64
+			wins                        bool
+		}{
+			{"after the last rejoin", generation + 1, generation, true},
+			{"before the last rejoin", generation - 1, generation, false},
+			{"before a rejoin that the region has lost", generation + 1, 2 * generation, false},
+		} {
+			east := &Region{ID: "east", status: protocol.PairStatus{
+				State: state, Partner: "west", Generation: generation, Takeover: time.UnixMilli(test.takeover),
+			}}
+			west := &Region{ID: "west", status: protocol.PairStatus{
+				State: protocol.PairActive, Partner: "east", Generation: test.partnerGeneration,
+			}}
+			inEast := regionsOf(east, west).CheckSurvivor()
+			inWest := regionsOf(west, east).CheckSurvivor()
+			if (inEast == nil) != test.wins || (inWest == nil) == test.wins {
+				t.Errorf("east is %s, and took over %s: got %v there, and %v in west", state, test.name, inEast, inWest)
+			}
 		}
 	}
 }

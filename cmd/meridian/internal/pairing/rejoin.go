@@ -9,31 +9,24 @@ import (
 	"meridian/store"
 )
 
-// CheckRejoin returns an error unless Here may be the survivor of a rejoin.
+// CheckRejoin returns an error unless Here can be the survivor of a rejoin.
 func (rs Regions) CheckRejoin() error {
-	here := rs.Here
-	there := rs.There
 	switch {
-	case here.Client.Explain:
+	case rs.Here.Client.Explain, rs.Here.canSurvive():
 		return nil
-	case here.wasUnpairedFrom(there) && !there.isActive() && !there.HasTakenOver():
-		return nil // the regions have changed their copies since, so only a merge can pair them again
-	case !HasPartner(here.status) && HasPartner(there.status):
-		return fmt.Errorf("%s is not paired, but %s is: run meridian region rejoin in %[2]s", here.ID, there.ID)
-	case !HasPartner(here.status):
-		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s is not paired: run meridian region pair", here.ID))
-	case here.HasTakenOver(), here.isActive() && !there.HasTakenOver():
-		return nil
-	case there.isActive() || there.HasTakenOver():
-		return fmt.Errorf("%s is in the state %s and %s in the state %s, so %[3]s has the newer data: run meridian "+
-			"region rejoin there. To overwrite that data instead, first run meridian region takeover --lost %[3]s here",
-			here.ID, here.status.State, there.ID, there.status.State)
+	case HasPartner(rs.There.status):
+		return fmt.Errorf("%s is not paired, so only %s can be the survivor: run meridian region rejoin in %[2]s, first "+
+			"with --dry-run to see its losses", rs.Here.ID, rs.There.ID)
 	}
-	return nil
+	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s is not paired: run meridian region pair", rs.Here.ID))
 }
 
-func (r *Region) wasUnpairedFrom(other *Region) bool {
-	return r.status.State == protocol.PairEnded && r.status.Partner == other.ID
+// canSurvive reports whether the region is or was paired with the other one.
+func (r *Region) canSurvive() bool { return r.status.Partner == r.other.ID }
+
+// WasRebuilt reports whether the region has neither been paired nor restored, so that it has none of its former data.
+func (r *Region) WasRebuilt() bool {
+	return r.status.State == protocol.PairNone && r.status.Restored.IsZero()
 }
 
 // HasTakenOver reports whether the region had taken over when Inspect asked it.
@@ -42,12 +35,13 @@ func (r *Region) HasTakenOver() bool {
 }
 
 // NeedRejoin reports whether a rejoin has yet to start. That is not so if one is in progress in both regions, or if
-// they are paired and agree.
+// they are paired and agree. A merge that waits at a problem starts again, because it needs a new review.
 func (rs Regions) NeedRejoin() bool {
 	if rs.ArePaired() {
 		return rs.Here.status.Mismatch != "" || rs.There.status.Mismatch != ""
 	}
-	hereHasStarted := rs.Here.isActive() || rs.Here.status.State == protocol.PairMerging
+	isMerging := rs.Here.status.State == protocol.PairMerging && rs.Here.status.MissingHere.Problems == 0
+	hereHasStarted := rs.Here.isActive() || isMerging
 	thereHasStarted := rs.There.isActive() || rs.There.status.State == protocol.PairReturning
 	return !hereHasStarted || !thereHasStarted || !rs.haveSameGeneration()
 }
@@ -62,13 +56,15 @@ func (rs Regions) FormerDefaultKey() string {
 }
 
 // Rejoin starts a rejoin in both regions. They must be linked, and Here must have taken over. The caller calls Await
-// next.
-func (rs Regions) Rejoin(ctx context.Context) error {
+// next. Without acceptLostKeys, the merge waits at a key that has come into danger since the review.
+func (rs Regions) Rejoin(ctx context.Context, acceptLostKeys bool) error {
 	generation := rs.nextGeneration()
-	if err := rs.Here.Client.RejoinRegion(ctx, rs.Here.request(), protocol.RoleSurvivor, generation); err != nil {
+	request := rs.Here.request()
+	request.KeepKeys = !acceptLostKeys && rs.Here.level >= store.SafeRejoinLevel
+	if err := rs.Here.Client.RejoinRegion(ctx, request, protocol.RoleSurvivor, generation); err != nil {
 		return unfinished(rs.Here.wrap(err))
 	}
-	request := rs.There.request()
+	request = rs.There.request()
 	if rs.There.level >= store.OneNameLevel {
 		request.DefaultKeyID = rs.FormerDefaultKey()
 	}

@@ -44,11 +44,14 @@ func (p *Pair) faults() []Problem {
 func (p *Pair) stateFault() string {
 	switch {
 	case p.haveBothTakenOver():
-		return fmt.Sprintf("%s and %s have both taken over, so no change or revocation reaches the other. Choose the "+
-			"region whose state wins, and run there, with a HOST of the other: %s", p.region, p.Partner, cli.RejoinCommand)
+		return fmt.Sprintf("%s and %s have both taken over, so no change or revocation reaches the other. %s",
+			p.region, p.Partner, compareAdvice)
 	case p.State == protocol.PairSurvivor && p.Converting:
 		return fmt.Sprintf("%s is taking over from %s. To wait for the end, run: %s",
 			p.region, p.Partner, takeoverCommand(p.Partner))
+	case p.State == protocol.PairSurvivor && p.WasRestored():
+		return fmt.Sprintf("%s took over %s after a restore, so %s may have newer data if it returns. %s",
+			p.region, ago(p.StateAge), p.Partner, compareAdvice)
 	case p.State == protocol.PairSurvivor && p.PartnerState != "" && !p.Unreachable && p.Error == "":
 		return fmt.Sprintf("%s took over %s, and %s responds again but has not rejoined. Keep applications away from "+
 			"it, and %s", p.region, ago(p.StateAge), p.Partner, rejoinAdvice(p.region, p.Partner))
@@ -56,8 +59,12 @@ func (p *Pair) stateFault() string {
 		return fmt.Sprintf("%s took over from %s %s, so no other region has its changes. Once %[2]s runs again, with "+
 			"its data, from a backup or empty%[5]s, %[4]s. To end the pair instead, run: meridian region unpair %[2]s",
 			p.region, p.Partner, ago(p.StateAge), rejoinAdvice(p.region, p.Partner), accountHint(p.PartnerAccount))
+	case p.State == protocol.PairLost && p.Mismatch != "":
+		return fmt.Sprintf("%s has taken over, so %s serves no paired user, but %[1]s may have lost data since. %[3]s",
+			p.Partner, p.region, compareAdvice)
 	case p.State == protocol.PairLost:
-		return fmt.Sprintf("%s has taken over, as %s learned %s, so %[2]s serves no paired user. To bring it back, %[4]s",
+		return fmt.Sprintf("%s has taken over, as %s learned %s, so %[2]s serves no paired user. To bring it back, %[4]s. "+
+			"If %[1]s was restored, first add --dry-run, which lists what each choice loses",
 			p.Partner, p.region, ago(p.StateAge), rejoinAdvice(p.Partner, p.region))
 	case p.State == protocol.PairRestored:
 		return fmt.Sprintf("%s was restored or recovered %s, and serves no paired user. %s",
@@ -133,14 +140,17 @@ func backlogFaults(receiver, sender string, b protocol.PairBacklog, reportPendin
 func (p *Pair) warnings() []Problem {
 	var warnings []Problem
 	if held := p.HeldUsers; len(held) > 0 {
-		names := strings.Join(held[:min(len(held), maxPairExamples)], ", ")
-		if len(held) > maxPairExamples {
-			names += fmt.Sprintf(" and %d more", len(held)-maxPairExamples)
-		}
+		names := nameExamples(held, len(held))
 		text := fmt.Sprintf("%s does not serve %s (%s) until %s has sent the rest of a change of permissions. If that "+
 			"region is lost, a takeover disables such users: check their policies, then run meridian user enable NAME",
 			p.region, count(len(held), "user", "users"), names, p.Partner)
 		warnings = append(warnings, Problem{text, runbookPairIncomplete})
+	}
+	if held := p.HeldKeys; held.Count > 0 {
+		text := fmt.Sprintf("%s holds %s (%s), which %s may have undeleted. A held key is unusable, and is purged when "+
+			"that region confirms the deletion, or three days after a takeover here", p.region,
+			count(held.Count, "deleted key", "deleted keys"), nameExamples(held.IDs, held.Count), p.Partner)
+		warnings = append(warnings, Problem{text, runbookOverdueKeys})
 	}
 	if p.State == protocol.PairActive && p.Error != "" && !p.Unreachable && p.Mismatch == "" {
 		text := fmt.Sprintf("the last request to the paired region %s failed%s. The leader tries again every five seconds",
@@ -159,6 +169,15 @@ func (p *Pair) warnings() []Problem {
 	return warnings
 }
 
+// nameExamples lists the first few names, and counts the rest of total.
+func nameExamples(names []string, total int) string {
+	names = names[:min(len(names), maxPairExamples)]
+	if total > len(names) {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
+	}
+	return strings.Join(names, ", ")
+}
+
 // accountHint names the account that a rebuilt partner needs. Earlier releases do not report it.
 func accountHint(account string) string {
 	if account == "" {
@@ -169,9 +188,13 @@ func accountHint(account string) string {
 
 // RestoredPairAdvice says how a paired region serves its users again after a restore or recovery.
 func RestoredPairAdvice(partner string) string {
-	return fmt.Sprintf("If %s still runs, run there, with a HOST of this region: %s. Only if %[1]s is lost too, run "+
-		"here: %[3]s", partner, cli.RejoinCommand, takeoverCommand(partner))
+	return fmt.Sprintf("If %s still runs, the regions must rejoin. %s. Only if %[1]s is lost too, run here: %[3]s",
+		partner, compareAdvice, takeoverCommand(partner))
 }
+
+// compareAdvice is for a region that cannot know whether it or its partner has the newer data.
+const compareAdvice = "To choose the region whose state wins, list what each choice loses. Run in either region, with a " +
+	"HOST of the other: " + cli.RejoinCommand + " --dry-run"
 
 func rejoinAdvice(survivor, returning string) string {
 	return fmt.Sprintf("run in %s, with a HOST of %s: %s", survivor, returning, cli.RejoinCommand)

@@ -80,6 +80,12 @@ func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
 			[]string{"sh is in the state restored", page}},
 		{"held users", func(r *report) { r.HeldUsers = []string{"a", "b", "c", "d"} }, StateOK, 1,
 			[]string{"does not serve 4 users (a, b, c and 1 more)", "meridian user enable"}},
+		{"held keys", func(r *report) { r.HeldKeys = protocol.HeldKeys{Count: 200, IDs: []string{"a", "b", "c", "d"}} },
+			StateOK, 1, []string{"holds 200 deleted keys (a, b, c and 197 more)"}},
+		{"a restored survivor", func(r *report) {
+			r.State = protocol.PairSurvivor
+			r.Restored = time.UnixMilli(r.Generation + 1)
+		}, StateDegraded, 1, []string{"sh may have newer data", "--dry-run"}},
 		{"taking over", func(r *report) {
 			r.State = protocol.PairSurvivor
 			r.Converting = true

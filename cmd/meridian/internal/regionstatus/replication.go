@@ -38,7 +38,8 @@ const replicationGracePeriod = time.Minute
 // replicaAdvice says what to do about the kinds of problems whose own text does not.
 var replicaAdvice = map[protocol.ReplicaProblem]string{
 	protocol.ReplicaUnreachable: "Check that region and the network to it. If it is permanently lost, run: " +
-		"meridian key promote KEY --lost REGION" + seeLostRegion,
+		"meridian key promote KEY --lost REGION or, for a third region of a paired key, meridian key replica remove KEY " +
+		"REGION. If it was created again, link it again" + seeLostRegion,
 	protocol.ReplicaLacksKey:     resendAdvice,
 	protocol.ReplicaLacksVersion: resendAdvice,
 }

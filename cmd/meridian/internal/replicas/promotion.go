@@ -41,6 +41,9 @@ type PromotedKey struct {
 	Regions  []kms.RegionResult `json:"regions"`            // whether each other region follows the new primary region
 	Removed  []string           `json:"removed,omitempty"`  // the regions that the key no longer lists
 	Detached bool               `json:"detached,omitempty"` // a removed region's copy is now a key of its own
+	// UpdatedFrom is the third region that was ahead, and has sent its changes of a paired key.
+	UpdatedFrom     string `json:"updated_from,omitempty"`
+	PendingDeletion bool   `json:"pending_deletion,omitempty"` // after those changes
 }
 
 // Run promotes keys in the session's region, and returns their results and errors as ForEach does.
@@ -52,6 +55,9 @@ func (p *Promotion) Run(ctx context.Context, s *cli.Session, others *Sessions, k
 			if err := check.restoredCopy(ctx, k, region); err != nil {
 				return nil, err
 			}
+		}
+		if k.Pairing.IsPaired() && !p.DryRun {
+			return p.promotePaired(ctx, s, others, k)
 		}
 		return p.promote(ctx, s, others, k)
 	})
@@ -191,6 +197,14 @@ func (k *PromotedKey) Write(w io.Writer, primary string, dryRun bool) {
 	cli.WriteRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r kms.RegionResult) bool {
 		return dryRun && r.Result == protocol.OrderDone
 	}))
+	if k.UpdatedFrom != "" {
+		fmt.Fprintf(w, "! %s was ahead, and has sent its versions, aliases and changes made with --everywhere: check "+
+			"meridian key describe %s\n", k.UpdatedFrom, k.Key)
+	}
+	if k.PendingDeletion {
+		fmt.Fprintf(w, "! key %s is pending deletion; if the lost region may have cancelled that: meridian key undelete %[1]s "+
+			"--everywhere --disabled\n", k.Key)
+	}
 	if k.Detached {
 		fmt.Fprintf(w, "! %s had been removed from the key, so its copy %s independent of the other regions\n",
 			primary, is)

@@ -75,7 +75,8 @@ every node gets new certificates immediately, without a restart. Use an
 intermediate CA that signs nothing else.
 
 The current API CA cross-signs the new one, so clients that trust only the old CA
-keep working. If it cannot, the import fails unless you pass --clients-trust-it.`,
+keep working until that expires. If it cannot, the import fails unless you pass
+--clients-trust-it. On a node's host, the command also replaces an expired CA.`,
 		Example: `  meridian cluster authority import --cert chain.crt --key issuing.key
   meridian cluster authority import --for nodes --cert nodes.crt --key nodes.key`,
 		Args: cli.NoArgs,
@@ -91,6 +92,10 @@ keep working. If it cannot, the import fails unless you pass --clients-trust-it.
 			ca.PrivateKey = "{content of " + key + "}"
 		}
 		view, err := s.ImportAuthority(ctx, ca, dryRun)
+		if view.BridgeEnd != "" {
+			s.WarnAlways("clients that trust only a replaced root CA work until %s. %s",
+				cliout.FormatDate(view.BridgeEnd), cli.NewRootAdvice)
+		}
 		return printReissued(s, err, view,
 			"the CA would be imported",
 			"the CA was imported, and each node gets its certificates once the cause is fixed",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
@@ -110,7 +111,7 @@ func warnAboutOtherRegions(ctx context.Context, s *cli.Session, home, node strin
 			"first run this in %[2]s, which then accepts nothing from %[1]s: meridian region takeover --lost %[1]s. "+
 			"Then follow docs/operations/compromise.md#a-paired-region", home, trust.Partner)
 	}
-	user := hostUserName(home, node)
+	user := protocol.HostUserName(home, node)
 	var all []regionAccess
 	for _, other := range trust.Trusted {
 		all = append(all, regionAccess{Region: other.ID, User: user})

@@ -2,11 +2,9 @@ package region
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 
 	"meridian/cluster/api/protocol"
@@ -30,7 +28,7 @@ func newHostUser(home string, remote *cli.Session) (*hostUser, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &hostUser{name: hostUserName(home, host), home: home, remote: remote}, nil
+	return &hostUser{name: protocol.HostUserName(home, host), home: home, remote: remote}, nil
 }
 
 // hostID returns the id of this host's node if that belongs to the region, and otherwise the host name.
@@ -43,22 +41,6 @@ func hostID(region string) (string, error) {
 		return cfg.Node.ID, nil
 	}
 	return os.Hostname()
-}
-
-const maxUserNameBytes = 64
-
-var notInUserName = regexp.MustCompile(`[^A-Za-z0-9._-]`)
-
-// hostUserName returns host.REGION.HOST. If that is not a valid user name, it is shortened and ends with a hash.
-func hostUserName(region, host string) string {
-	name := "host." + region + "." + host
-	valid := notInUserName.ReplaceAllString(name, "-")
-	if valid == name && len(name) <= maxUserNameBytes {
-		return name
-	}
-	sum := sha256.Sum256([]byte(name))
-	suffix := fmt.Sprintf("-%x", sum[:4])
-	return valid[:min(len(valid), maxUserNameBytes-len(suffix))] + suffix
 }
 
 // hostUserActions returns the permissions of a host of region home in a region with this trust. They include neither
@@ -199,18 +181,22 @@ func (u *hostUser) attachPolicy(ctx context.Context) error {
 	return err
 }
 
-func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, error) {
-	old, err := u.remote.AccessKeys(ctx, u.name)
-	if ignoreMissingUser(err) != nil {
-		return cli.StoredAccessKey{}, err
+func deleteAccessKeys(ctx context.Context, c *kms.Client, user string) error {
+	keys, err := c.AccessKeys(ctx, user)
+	if err != nil || c.Explain { // a new user has none
+		return ignoreMissingUser(err)
 	}
-	if u.remote.Explain {
-		old = nil // a new user has none
-	}
-	for _, k := range old {
-		if _, err := u.remote.DeleteAccessKey(ctx, &k); err != nil {
-			return cli.StoredAccessKey{}, err
+	for _, k := range keys {
+		if _, err := c.DeleteAccessKey(ctx, &k); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, error) {
+	if err := deleteAccessKeys(ctx, &u.remote.Client, u.name); err != nil {
+		return cli.StoredAccessKey{}, err
 	}
 	created, _, err := u.remote.CreateAccessKey(ctx, kms.AccessKeyRequest{UserName: u.name})
 	key := kms.Credentials{AccessKeyID: created.AccessKeyID, AccessKeySecret: created.AccessKeySecret}

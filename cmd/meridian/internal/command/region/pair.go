@@ -44,7 +44,11 @@ the access key of a host user, as "meridian region trust --create-user" does.
 Nothing is changed if a user, policy, access key or alias of the same name is in
 both regions, or if export.keys is off in either. --dry-run also lists who gains
 access to which keys. An object that you leave out stays in each region that has
-one of that name.`,
+one of that name.
+
+A region that serves its former partner's name loses that name to a new partner,
+so the command then needs --drop-former-name. To keep the name, give the new region
+the former id and account, and run "meridian region rejoin".`,
 		Example: "  " + pairPipeline + " --dry-run\n  " + pairPipeline + " --leave-out-user backup",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -29,6 +29,7 @@ type pairingFlags struct {
 	other            otherRegionFlags
 	leftOut          kms.LeftOut
 	acceptNewAccount bool
+	dropFormerName   bool
 }
 
 func (f *pairingFlags) addTo(c *cobra.Command) {
@@ -41,6 +42,8 @@ func (f *pairingFlags) addTo(c *cobra.Command) {
 		"keep the policy with this `NAME` in its region (repeatable)")
 	fl.BoolVar(&f.acceptNewAccount, "accept-new-account", false,
 		"accept a former partner that has another account now, although its old ARNs stop working")
+	fl.BoolVar(&f.dropFormerName, "drop-former-name", false,
+		"accept a new partner, although the applications that name a former one stop working")
 }
 
 // openPair finds the other region in source, and checks that both regions can be trusted, linked and paired. It changes
@@ -66,6 +69,9 @@ func openPair(
 		pairing.Region{ID: pins[1].Region, Client: p.there.WithReason(reason)})
 	if err == nil && !flags.acceptNewAccount {
 		err = p.CheckAccounts()
+	}
+	if err == nil && !flags.dropFormerName {
+		err = p.CheckFormerNames()
 	}
 	if err != nil {
 		return nil, err

@@ -1,16 +1,19 @@
 package region
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/pairing"
 )
 
@@ -24,6 +27,12 @@ type rejoinView struct {
 	InheritedDeletions []string `json:"inherited_deletions,omitempty"`
 	// DefaultKey is the key that alias/default named in a rebuilt region, and names again.
 	DefaultKey string `json:"default_key,omitempty"`
+	// Choices compares this rejoin with one in the other region, unless the choice is clear.
+	Choices []pairing.Choice `json:"choices,omitempty"`
+	// FormerHosts are the survivor's users for the old hosts of a rebuilt region. They lose their access keys.
+	FormerHosts []string `json:"former_host_users,omitempty"`
+	// Unfinished are the keys with a third region that does not follow the survivor yet, or could not be asked.
+	Unfinished []string `json:"unfinished_keys,omitempty"`
 	pairOutcome
 	DryRun bool `json:"dry_run"`
 }
@@ -32,6 +41,7 @@ type rejoinFlags struct {
 	cli.ConfirmFlags
 	pairingFlags
 	acceptLostKeys bool
+	overwrite      bool
 }
 
 func newRegionRejoinCommand(v *cli.APICommand) *cobra.Command {
@@ -47,9 +57,15 @@ taken over, it does so first. An empty region needs its former id and account.
 The survivor's state wins, and overwrites the returning region's policy versions.
 Keys and key versions that only the returning region has are kept. Users that only
 it has are kept, but disabled. Its revocations apply, but its deletions only
-disable. A key whose deletion it has cancelled stays, but disabled; if this region
-has destroyed that key, the command refuses. The command lists these changes before
-it asks for confirmation.
+disable. A key whose deletion it has cancelled stays, but disabled. The command
+lists these changes before it asks for confirmation. If either region could be the
+survivor, as after a restore, it lists the losses of both choices.
+
+The command needs --accept-lost-keys to delete a key that is not pending deletion
+in the returning region, to remove imported material, or to shorten its life.
+
+Replicas in third regions then follow the survivor. A third region does not block
+the rejoin: the command names the keys that it could not finish.
 
 The command waits until either region could be lost, and can be repeated. The
 --leave-out flags name objects of a returning region that is not paired, such as
@@ -61,7 +77,9 @@ one that was restored from a backup older than the pair.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, v, s, args[0]) })
 	f.pairingFlags.addTo(c)
 	c.Flags().BoolVar(&f.acceptLostKeys, "accept-lost-keys", false,
-		"delete the keys that this region has destroyed, even if the returning region has kept them")
+		"erase the keys and imported material that this region has deleted, although the returning region has them")
+	c.Flags().BoolVar(&f.overwrite, "overwrite", false,
+		"let this region's state win, although the other region may have newer data")
 	f.AddTo(c)
 	return c
 }
@@ -83,16 +101,16 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if err := f.review(ctx, p, &view); err != nil {
 		return err
 	}
-	t := takeover{v, s, view.Returning, f.Reason, false}
+	t := takeover{command: v, session: s, lost: view.Returning, reason: f.Reason, timeout: thirdRegionTimeout}
 	if view.TakesOver {
 		view.InheritedDeletions = view.withoutReviewed(t.findInheritedDeletions(ctx))
 	}
-	if err := f.checkLostKeys(view); err != nil {
+	if err := cmp.Or(f.checkSurvivor(p, view), f.checkLostKeys(view)); err != nil {
 		return printThenFail(s, view, view.writeChanges, err)
 	}
 	if f.DryRun && !s.Explain {
 		if view.Review != nil { // the caller is root in both regions, but may be denied in a key's third region
-			_, err = t.promoteRemainingKeys(ctx, true)
+			view.Unfinished, err = t.tolerateUnfinished(t.promoteRemainingKeys(ctx, true))
 		}
 		return printThenFail(s, view, view.write, err)
 	}
@@ -106,10 +124,7 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		return err
 	}
 	if view.Review != nil {
-		if _, err := t.run(ctx); err != nil {
-			return clierr.Wrap(err, "the takeover that precedes the rejoin is not finished: ")
-		}
-		if err := p.Rejoin(ctx); err != nil {
+		if err := f.start(ctx, p, t, view); err != nil {
 			return err
 		}
 	}
@@ -118,7 +133,25 @@ func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 		return err
 	}
 	view.checkDefaultKey(ctx, p)
-	return s.Value(view, view.write)
+	view.Unfinished, err = t.tolerateUnfinished(t.redirectThirdRegions(ctx))
+	return printThenFail(s, view, view.write, err)
+}
+
+// start takes over, and starts the merge in both regions.
+func (f *rejoinFlags) start(ctx context.Context, p *pairSession, t takeover, view rejoinView) error {
+	keys, err := t.run(ctx)
+	if _, err := t.tolerateUnfinished(keys, err); err != nil {
+		return clierr.Wrap(err, "the takeover that precedes the rejoin is not finished: ")
+	}
+	for _, k := range keys.Promoted {
+		if k.UpdatedFrom != "" {
+			k.Write(p.here.Err, view.Survivor, false)
+		}
+	}
+	if err := p.revokeFormerHosts(ctx, view.FormerHosts); err != nil {
+		return err
+	}
+	return p.Rejoin(ctx, f.acceptLostKeys)
 }
 
 // checkDefaultKey warns unless alias/default names its former key again. A region at feature level 8 does not do that.
@@ -149,16 +182,31 @@ func (f *rejoinFlags) review(ctx context.Context, p *pairSession, view *rejoinVi
 	view.Review = &review
 	view.TakesOver = !p.Here.HasTakenOver()
 	view.DefaultKey = p.FormerDefaultKey()
+	if err != nil || p.here.Explain {
+		return err
+	}
+	view.Choices, err = p.CompareChoices(ctx, review)
+	if err != nil {
+		return err
+	}
+	view.FormerHosts, err = p.findFormerHosts(ctx)
 	return err
 }
 
-// checkLostKeys refuses a rejoin that would delete a key which the returning region has kept.
+func (f *rejoinFlags) checkSurvivor(p *pairSession, view rejoinView) error {
+	if f.overwrite || view.Review == nil {
+		return nil
+	}
+	return p.CheckSurvivor()
+}
+
+// checkLostKeys rejects a rejoin that would erase a key or imported material which the returning region has kept.
 func (f *rejoinFlags) checkLostKeys(view rejoinView) error {
 	if f.acceptLostKeys || view.Review == nil || len(view.Review.Filter(protocol.FindingConflict)) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the rejoin would delete keys that %s has kept, so nothing was changed: resolve the conflicts, or "+
-		"pass --accept-lost-keys", view.Returning)
+	return fmt.Errorf("the rejoin would erase keys or material that %s still has, so nothing was changed: resolve the "+
+		"conflicts, or pass --accept-lost-keys", view.Returning)
 }
 
 // withoutReviewed removes the keys that the review names.
@@ -180,6 +228,13 @@ func (view rejoinView) write(w io.Writer) {
 		view.writeChanges(w)
 		fmt.Fprintf(w, "%s would rejoin %s; nothing was changed\n", view.Returning, view.Survivor)
 	}
+	for _, id := range view.Unfinished {
+		fmt.Fprintf(w, "! key %s is not finished in a third region\n", id)
+	}
+	if len(view.Unfinished) > 0 {
+		fmt.Fprintln(w, "  correct the problems that meridian key replica list names, and repeat the rejoin; to give up a "+
+			"region afterwards: meridian key replica remove KEY REGION")
+	}
 }
 
 func (view rejoinView) writeChanges(w io.Writer) {
@@ -195,4 +250,26 @@ func (view rejoinView) writeChanges(w io.Writer) {
 	}
 	fmt.Fprintf(w, "%s then gets the keys, users and policies of %s, which replace its own policy versions\n",
 		view.Returning, view.Survivor)
+	for _, name := range view.FormerHosts {
+		fmt.Fprintf(w, "user %s loses its access key in %s, because %s was created again\n", name, view.Survivor, view.Returning)
+	}
+	if len(view.Choices) > 0 {
+		fmt.Fprintln(w, "! Either region could be the survivor, which is the one where you run the rejoin.")
+		writeChoice(w, view.Choices[0], view.Choices[1])
+		writeChoice(w, view.Choices[1], view.Choices[0])
+	}
+}
+
+func writeChoice(w io.Writer, c, other pairing.Choice) {
+	fmt.Fprintf(w, "%s %s. If it wins, %s loses:\n", c.Survivor, cliout.Printable(c.History), other.Survivor)
+	writeFindings(w, pairing.Review{Findings: c.Losses}, protocol.FindingConflict, protocol.FindingChange)
+	if c.Restored {
+		fmt.Fprintf(w, "  any deletion of a user, access key or alias that the backup and the revocation list of %s lack\n",
+			c.Survivor)
+		if users := other.Users(); len(users) > 0 {
+			fmt.Fprintf(w, "  check these users, which may regain access: %s\n", cliout.Printable(strings.Join(users, ", ")))
+		}
+	} else if len(c.Losses) == 0 {
+		fmt.Fprintln(w, "  no key, alias, user, access key or permission")
+	}
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,13 +33,6 @@ type takeoverView struct {
 	DryRun bool `json:"dry_run"`
 }
 
-// remainingKeys holds the results for the keys that a region cannot take over without calling other regions.
-type remainingKeys struct {
-	Promoted   []*replicas.PromotedKey `json:"promoted,omitempty"`
-	Unfinished []string                `json:"unfinished_keys,omitempty"`
-	Unpaired   []string                `json:"unpaired_keys,omitempty"` // single replicas, which still follow the lost region
-}
-
 type takeoverFlags struct {
 	cli.ConfirmFlags
 	lost            string
@@ -57,8 +50,9 @@ never need a takeover. From then on, this region also accepts changes that name 
 lost one. It accepts nothing from that region until you run "meridian region rejoin".
 
 A key that also has a replica in a third region is promoted as by
-"meridian key promote --lost", which needs an access key for that region. The
-command fails if it cannot finish such a key, and can be repeated.`,
+"meridian key promote --lost", which needs an access key for that region. If that
+region is ahead, it first sends its changes. The command fails if it cannot finish
+such a key, and can be repeated. The grant operate leaves these keys to root.`,
 		Example: `  meridian region takeover --lost cn-local-1 --dry-run
   meridian region takeover --lost cn-local-1 --yes --reason "data center fire"`,
 		Args: cli.NoArgs,
@@ -113,7 +107,7 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 		s.WarnAlways("%s still responds, and is in the state %s. After a takeover, it serves none of the pair's users "+
 			"until you run meridian region rejoin.", f.lost, status.PartnerState)
 	}
-	t := takeover{v, s, f.lost, f.Reason, f.keepDifferences}
+	t := takeover{command: v, session: s, lost: f.lost, reason: f.Reason, keepDifferences: f.keepDifferences}
 	view.InheritedDeletions = t.findInheritedDeletions(ctx)
 	view.DeletedKeys, err = kms.Collect(s.ListDeletedKeys(ctx, ""))
 	if err != nil { // that must not hold up a takeover
@@ -124,7 +118,7 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 			return err
 		}
 		view.remainingKeys, err = t.promoteRemainingKeys(ctx, true)
-		return printThenFail(s, view, view.write, err)
+		return printThenFail(s, view, view.write, t.adviseOnUnfinished(view.remainingKeys, err))
 	}
 	if err := f.Prompt(s, f.lost, "declare it lost", view.writeLosses); err != nil {
 		return err
@@ -133,7 +127,7 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	if err != nil && len(view.Unfinished) == 0 {
 		return err
 	}
-	return printThenFail(s, view, view.write, err)
+	return printThenFail(s, view, view.write, t.adviseOnUnfinished(view.remainingKeys, err))
 }
 
 // takeover makes the session's region take over from its partner.
@@ -142,6 +136,7 @@ type takeover struct {
 	session         *cli.Session
 	lost, reason    string
 	keepDifferences bool
+	timeout         time.Duration // of the promotions of keys with a third region; 0 for none
 }
 
 func (t takeover) run(ctx context.Context) (remainingKeys, error) {
@@ -181,61 +176,6 @@ func writeInheritedDeletions(w io.Writer, lost string, keys []string) {
 	}
 }
 
-// promoteRemainingKeys promotes the paired keys that have a third region.
-func (t takeover) promoteRemainingKeys(ctx context.Context, dryRun bool) (result remainingKeys, _ error) {
-	keys, unpaired, err := t.findRemainingKeys(ctx)
-	if err != nil {
-		return result, err
-	}
-	result.Unpaired = unpaired
-	others := replicas.NewSessions(t.command, t.session)
-	defer others.Close()
-	promotion := replicas.Promotion{
-		Lost:            []string{t.lost},
-		KeepDifferences: t.keepDifferences,
-		DryRun:          dryRun,
-		IsTakeover:      true,
-	}
-	result.Promoted, err = promotion.Run(ctx, t.session, others, keys)
-	if err == nil {
-		return result, nil
-	}
-	isDone := map[string]bool{}
-	for _, k := range result.Promoted {
-		isDone[k.Key] = cli.CheckAllDone(k.Regions, "") == nil
-	}
-	for _, k := range keys {
-		if !isDone[k.ID] {
-			result.Unfinished = append(result.Unfinished, k.ID)
-		}
-	}
-	return result, clierr.Fail(clierr.ExitCode(err), fmt.Errorf("%w. To finish a key, or to give up a third region with "+
-		"another --lost: meridian key promote KEY --lost %s", err, t.lost))
-}
-
-// findRemainingKeys returns the paired keys that have a third region and need a promotion. It also returns the ids of the
-// other keys whose primary region is the lost one.
-func (t takeover) findRemainingKeys(ctx context.Context) (keys []kms.Key, unpaired []string, _ error) {
-	s := t.session
-	listed, err := replicas.List(ctx, s, kms.ReplicaQuery{SkipPaired: true}, func(k kms.Key) bool {
-		r := k.MultiRegion
-		return (r.Primary == t.lost || r.Primary == "") && r.Has(k.Region)
-	})
-	if err != nil || s.Explain {
-		return listed, nil, err
-	}
-	isThird := func(region string) bool { return region != t.lost && region != listed[0].Region }
-	for _, k := range listed {
-		switch {
-		case k.Pairing.IsPaired() && slices.ContainsFunc(k.MultiRegion.Regions, isThird):
-			keys = append(keys, k)
-		case !k.Pairing.IsPaired() && k.MultiRegion.Primary == t.lost:
-			unpaired = append(unpaired, k.ID)
-		}
-	}
-	return keys, unpaired, nil
-}
-
 // writeLosses prints the changes that may be missing, the users that are disabled, and the inherited deletions.
 func (view takeoverView) writeLosses(w io.Writer) {
 	if pending := view.Missing.Pending; pending.Total() > 0 {
@@ -252,11 +192,13 @@ func (view takeoverView) writeLosses(w io.Writer) {
 	}
 	writeInheritedDeletions(w, view.Lost, view.InheritedDeletions)
 	for _, k := range view.DeletedKeys {
-		fmt.Fprintf(w, "! key %s is deleted, and is destroyed at %s; if %s may have undone that: meridian key undelete %[1]s\n",
-			k.ID, cliout.Printable(k.Until), view.Lost)
+		fmt.Fprintf(w, "! key %s is deleted, and is destroyed at %s or, if it is paired, no earlier than three days after the "+
+			"takeover; if %s may have undone that: meridian key undelete %[1]s\n", k.ID, cliout.Printable(k.Until), view.Lost)
 	}
 	fmt.Fprintf(w, "%s lacks the local objects of %s, and any change made there since their last contact\n",
 		view.Region, view.Lost)
+	fmt.Fprintf(w, "%s may not know all replicas in third regions: until the rejoin, --everywhere misses those added since\n",
+		view.Region)
 }
 
 func (view takeoverView) write(w io.Writer) {

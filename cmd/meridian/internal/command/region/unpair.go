@@ -26,7 +26,10 @@ type unpairView struct {
 	Missing     protocol.PairBacklog `json:"missing"`     // those of the partner that this region lacks
 	// KeepsName is set if the region keeps serving the applications that name the partner.
 	KeepsName bool `json:"keeps_partner_name"`
-	DryRun    bool `json:"dry_run"`
+	// Fences is set if the region goes on telling the partner that it is lost.
+	Fences   bool              `json:"fences_partner,omitempty"`
+	HeldKeys protocol.HeldKeys `json:"held_keys,omitzero"` // the region purges them once the pair has ended
+	DryRun   bool              `json:"dry_run"`
 }
 
 func newRegionUnpairCommand(v *cli.APICommand) *cobra.Command {
@@ -40,7 +43,11 @@ every key version that it has, and accepts the same access keys. The regions sti
 trust each other and stay linked. REGION, if given, must be the partner.
 
 A region that has taken over keeps serving the applications that name its former
-partner. In any other region, such applications stop working.
+partner. In any other region, such applications stop working. A region that was
+declared lost serves none of the pair's users until you unpair it too.
+
+The command lists the deleted keys that the region has held for its partner. They
+are destroyed as soon as the pair has ended.
 
 The pair ends even if a revocation cannot be delivered. The command then names it,
 and exits with code 5.`,
@@ -74,6 +81,8 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 		Undelivered: status.MissingThere,
 		Missing:     status.MissingHere,
 		KeepsName:   status.KeepsName,
+		Fences:      status.Fences,
+		HeldKeys:    status.HeldKeys,
 		DryRun:      f.DryRun,
 	}
 	if f.DryRun && !s.Explain {
@@ -92,6 +101,7 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 	view.PartnerTold = ended.PartnerTold
 	view.KeepsName = ended.Status.KeepsName
 	view.Undelivered = ended.Status.MissingThere
+	view.HeldKeys = ended.Status.HeldKeys
 	view.Missing = ended.Status.MissingHere
 	// The result is printed in any case, because the region no longer knows the undelivered revocations.
 	if err = pairing.AwaitConversion(ctx, &s.Client); err != nil {
@@ -119,6 +129,13 @@ func (view unpairView) writeEffects(w io.Writer) {
 		fmt.Fprintf(w, "! not revoked in %s: %d more; see meridian audit search\n", view.Partner, more)
 	}
 	writeBacklog(w, view.Region, view.Missing)
+	for _, id := range view.HeldKeys.IDs {
+		fmt.Fprintf(w, "! key %s is held, because %s may have undeleted it; the end of the pair destroys it here\n",
+			cliout.Printable(id), view.Partner)
+	}
+	if more := view.HeldKeys.Count - len(view.HeldKeys.IDs); more > 0 {
+		fmt.Fprintf(w, "! at least %d more keys are held; see meridian key deleted\n", more)
+	}
 	if view.KeepsName {
 		fmt.Fprintf(w, "%s has taken over, so it keeps serving the applications that name %s\n", view.Region, view.Partner)
 	} else {
@@ -151,8 +168,14 @@ func (view unpairView) write(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "%s and %s are no longer paired\n", view.Region, view.Partner)
-	if !view.PartnerTold {
-		fmt.Fprintf(w, "! %s could not be told: if it returns, run meridian region unpair there too\n", view.Partner)
+	switch {
+	case view.PartnerTold:
+	case view.Fences:
+		fmt.Fprintf(w, "! if %s returns, it learns that it is lost, but only while this region trusts it and has no other "+
+			"partner: wipe or block it first\n", view.Partner)
+	default:
+		fmt.Fprintf(w, "! %s could not be told: if it returns, it serves the keys and users that it had, so run meridian "+
+			"region unpair there too, or block it\n", view.Partner)
 	}
 	fmt.Fprintf(w, "to end the trust too: meridian region untrust %s\n", view.Partner)
 }
