@@ -3,7 +3,8 @@ package ram
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
+	"crypto/rand"
+	"encoding/binary"
 	"slices"
 	"strings"
 	"time"
@@ -76,8 +77,13 @@ func userWriteHandler(
 	}
 }
 
-// newUserID returns a random ID of 18 digits, the format that RAM clients expect.
-func newUserID() string { return actions.Decimal(1e17 + rand.Int64N(9e17)) }
+// newUserID returns a random ID of 18 digits, the format that RAM clients expect. It reads crypto/rand like the
+// other ids, because simulations can seed only that source.
+func newUserID() string {
+	var random [8]byte
+	rand.Read(random[:])
+	return actions.Decimal(1e17 + int64(binary.BigEndian.Uint64(random[:])%9e17))
+}
 
 var createUserAction = actions.Action{
 	Version:        protocol.RAMVersion,
