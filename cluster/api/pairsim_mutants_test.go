@@ -20,7 +20,7 @@ type pairMutant struct {
 // pairMutants must also break an invariant in the random schedules.
 var pairMutants = []pairMutant{
 	{
-		"a rejoin drops the versions of the returning region", "TestRejoinMergesTwoRegionsThatHaveTakenOver", ciphertextLost,
+		"a rejoin drops the versions of the returning region", "TestRejoinMergesTwoRegionsThatHaveTakenOver", isStuck,
 		mutant.Edit{Path: "store", Old: "return s.takeVersions(k, share)", New: "return true"},
 	},
 	{
