@@ -9,7 +9,7 @@ const (
 	MaxExpiringKeys = 1000
 )
 
-// ExpiryStatus says what expires in a node's state.
+// ExpiryStatus summarizes the expiring material and access keys in a node's state.
 type ExpiryStatus struct {
 	Material   ExpiringKeys `json:"material,omitzero"`
 	AccessKeys ExpiringKeys `json:"access_keys,omitzero"` // usable ones that were issued for longer than ExpiryNotice

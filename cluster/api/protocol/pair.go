@@ -53,7 +53,7 @@ type PairStatus struct {
 	KeepsName bool `json:"keeps_partner_name,omitempty"`
 	// Takeover is when the region last took over. It rejects the changes of paired users that are not dated later.
 	Takeover time.Time `json:"takeover,omitzero"`
-	// Fences is set if the region tells its partner of the takeover, and goes on doing so after an unpair.
+	// Fences is set if the region reports its takeover to its partner, even after an unpair.
 	Fences bool `json:"fences_partner,omitempty"`
 	// Restored is when the region was last restored or recovered, and RestoredFrom is the time of the last write that it
 	// had then.
