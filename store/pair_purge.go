@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math"
 	"time"
 
 	"meridian/crypto"
@@ -29,4 +30,29 @@ func (v *View) SplitPurges(ids []crypto.KeyID, now time.Time) (alone []crypto.Ke
 		}
 	}
 	return alone, shared, nil
+}
+
+// AllowedDeletions is like [View.DueDeletions], but leaves out the paired keys of a survivor during a rejoin. Their
+// deletion would erase a copy that is not pending deletion yet. Once the keys are converted, each deletion waits for its
+// delivery, as in any pair.
+func (v *View) AllowedDeletions(now time.Time, limit int) (allowed []crypto.KeyID, _ error) {
+	p, err := v.Pair()
+	if err != nil {
+		return nil, err
+	}
+	isConverting := p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom != nil
+	if p.GetState() != storepb.Pair_MERGING && !isConverting {
+		return v.DueDeletions(now, limit)
+	}
+	due, err := v.DueDeletions(now, math.MaxInt)
+	for _, id := range due {
+		k, err := v.Key(id)
+		if err != nil {
+			return nil, err
+		}
+		if !p.MayShare(k.Pairing) && len(allowed) < limit {
+			allowed = append(allowed, id)
+		}
+	}
+	return allowed, err
 }

@@ -196,3 +196,32 @@ func TestDeletionDuringTheEndOfAPairReachesTheReturningRegion(t *testing.T) {
 	s.rejoinSaying("is going to be deleted")
 	s.wantCode(protocol.CodeRejectedPendingDeletion, s.a, s.b)
 }
+
+func TestSurvivorPostponesADeletionAtEachStepOfARejoin(t *testing.T) {
+	for steps := 0; ; steps++ {
+		s := newPairScene(t, 1)
+		s.setCut(true)
+		s.b.takeOver()
+		s.settle()
+		s.succeeds(s.b.deleteKey(s.key))
+		s.b.rejoin()
+		s.setCut(false)
+		for i := range steps {
+			s.advance(time.Second)
+			s.regions()[i%2].stepPair()
+		}
+		isDelivered := !isKept(s.a.findKey(s.key))
+		s.skipDays()
+		if !isDelivered && s.b.findKey(s.key) == nil {
+			s.violate(rejoinErases, "the key is deleted after %d steps", steps)
+		}
+		s.requireReady()
+		s.skipDays()
+		if s.b.findKey(s.key) != nil {
+			s.violate(isStuck, "the key is never deleted after %d steps", steps)
+		}
+		if isDelivered {
+			return
+		}
+	}
+}

@@ -71,7 +71,7 @@ func (r *simRegion) hasMaterial(k *simKey) bool {
 
 // deleteDueKeys soft-deletes the keys whose waiting period is over.
 func (r *simRegion) deleteDueKeys() {
-	ids := r.findDue((*store.View).DueDeletions)
+	ids := r.findDue((*store.View).AllowedDeletions)
 	if len(ids) == 0 {
 		return
 	}
@@ -164,7 +164,7 @@ func (r *simRegion) watchRejoin() (check func()) {
 			switch {
 			case old != nil && !isKept(old) && now == nil: // both regions have meant to delete their copies
 				k.isDeleted = true
-			case !isDeleted && !losesMaterial, k.isErasedOnPurpose:
+			case !isDeleted && (!losesMaterial || k.isMaterialChanged):
 			case !w.acceptsLostKeys:
 				w.violate(rejoinErases, "%s in %s; deleted: %t", k.id, r.id, isDeleted)
 			case isDeleted:

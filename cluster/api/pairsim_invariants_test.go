@@ -48,9 +48,9 @@ type simKey struct {
 	isProtected     bool // status has called it protected, and the regions have not been split since
 	isDeleted       bool // a region that was its home has deleted it, and no ready pair has had it since
 	mayLackMaterial bool // its imported material was deleted or has expired, and no ready pair has had it since
-	// isErasedOnPurpose is set if the survivor's operator has asked for an erasure that can fall into the current rejoin.
-	// See docs/operations/rejoin.md: pending deletions and later changes need no flag.
-	isErasedOnPurpose bool
+	// isMaterialChanged is set if the survivor's operator has deleted or imported the material during the current rejoin.
+	// That command then changes both copies, as in any pair: see docs/operations/rejoin.md.
+	isMaterialChanged bool
 	deletedIn         map[*simRegion]bool // the regions whose operator has deleted their copy alone
 	isRegional        bool                // a region may have disabled its copy alone
 	hasReplica        bool                // a region of the pair has recorded a replica in the third region

@@ -116,6 +116,10 @@ var rarePairMutants = []pairMutant{
 		mutant.Edit{Path: "store/pair", Old: "next.KeepsKeys = c.KeepKeys", New: ""},
 	},
 	{
+		"a survivor deletes during a rejoin", "TestSurvivorPostponesADeletionAtEachStepOfARejoin", rejoinErases,
+		mutant.Edit{Path: "store", Old: "&& !isConverting {", New: "|| isConverting {"},
+	},
+	{
 		"a returning region cancels too late", "TestReturningRegionRejectsACancellationThatTheMergeCouldMiss", keptKeyDeleted,
 		mutant.Edit{Path: "store", Old: "a.requireNotReturning(k.Pairing.GetLocal())", New: "nil"},
 	},

@@ -117,7 +117,6 @@ func (r *simRegion) scheduleDeletion(k *simKey, p params) reply {
 	e := revokes(k.id, func(c simCall) bool { return c.key == k })
 	k.deletions = append(k.deletions, e.revokes...)
 	k.keptBy = nil
-	k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
 	reply := r.writeWith(e, "ScheduleKeyDeletion", with(p, "KeyId", k.id, "PendingWindowInDays", "7"))
 	if reply.code != "" {
 		*k = before
@@ -205,7 +204,7 @@ func (r *simRegion) enableCopy(k *simKey) reply {
 func (r *simRegion) deleteMaterial(k *simKey) {
 	if r.isHomeOfKey(k) {
 		k.mayLackMaterial = true
-		k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
+		k.isMaterialChanged = k.isMaterialChanged || r.isSurvivorOfRejoin()
 	}
 	r.revokeKey(k, "DeleteKeyMaterial")
 }
@@ -217,7 +216,7 @@ func (r *simRegion) isSurvivorOfRejoin() bool {
 
 // importFor imports material that expires.
 func (r *simRegion) importFor(k *simKey, life time.Duration) {
-	k.isErasedOnPurpose = k.isErasedOnPurpose || r.isSurvivorOfRejoin()
+	k.isMaterialChanged = k.isMaterialChanged || r.isSurvivorOfRejoin()
 	r.importMaterial(k, "KeyMaterialExpireUnix", fmt.Sprint(r.now().Add(life).Unix()))
 }
 

@@ -38,8 +38,8 @@ var pairMixes = []pairMix{
 // and requires a ready pair. To repeat one schedule, pass -run TestRandomPairSchedules/MIX/SEED$ and a higher number of
 // seeds.
 func TestRandomPairSchedules(t *testing.T) {
-	for _, mix := range pairMixes {
-		for seed := range *pairSeeds {
+	for seed := range *pairSeeds {
+		for _, mix := range pairMixes {
 			t.Run(fmt.Sprint(mix.name, "/", seed), func(t *testing.T) {
 				// The seed also decides the ids. No other test does this: replacing crypto/rand.Reader races with the
 				// goroutines that close TLS connections.

@@ -419,8 +419,7 @@ func (r *simRegion) rejoinSteps(acceptsLostKeys bool) []func() bool {
 			generation = w.nextGeneration()
 			w.acceptsLostKeys = acceptsLostKeys
 			for _, k := range w.keys {
-				found := r.findKey(k)
-				k.isErasedOnPurpose = found != nil && found.State == store.PendingDeletion
+				k.isMaterialChanged = false
 			}
 			return rejoin(r, "Role", protocol.RoleSurvivor, "KeepKeys", fmt.Sprint(!acceptsLostKeys))
 		},

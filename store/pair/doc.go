@@ -70,6 +70,7 @@
 //     has purged the key, because the home can undelete it until then.
 //   - A survivor purges alone, from three days after its takeover. In the other states, a region holds its paired keys.
 //   - A rejoin needs consent for the copies that [IsKept] and [Outlasts] find. Both its review and its merge check that.
+//     The survivor deletes no paired key until the returning region has heard of that deletion.
 //
 // The leader's job applies the first two rules. The index of due keys must not, because it follows from the records.
 //

@@ -12,7 +12,7 @@ import (
 // deleteDue deletes up to BatchSize keys whose pending-deletion window has passed. Below store.GuardLevel that destroys
 // them, and from that level on they remain until PurgeDue.
 func (j *Jobs) deleteDue(now time.Time) (hasMore bool, err error) {
-	ids, err := j.findDue(now, (*store.View).DueDeletions)
+	ids, err := j.findDue(now, (*store.View).AllowedDeletions)
 	if err != nil || len(ids) == 0 {
 		return false, err
 	}

@@ -17,7 +17,7 @@ func (j *Jobs) CountOverdue(now time.Time) error {
 	defer v.Close()
 	count := 0
 	for _, find := range []dueQuery{
-		(*store.View).DueRotations, (*store.View).DueExpiries, (*store.View).DueDeletions, (*store.View).DuePurges,
+		(*store.View).DueRotations, (*store.View).DueExpiries, (*store.View).AllowedDeletions, (*store.View).DuePurges,
 	} {
 		ids, err := find(v, now.Add(-protocol.OverdueAfter), protocol.MaxOverdueKeys-count)
 		if err != nil {
