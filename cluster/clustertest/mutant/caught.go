@@ -1,9 +1,11 @@
 package mutant
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -25,4 +27,18 @@ func RequireCaught(t *testing.T, overlay string, tests []string, violation strin
 		}
 		t.Logf("%s: %s", test, caught)
 	}
+}
+
+// RequireFailure requires that a test fails with an overlay, which also applies to any program that the test builds. dir
+// is the test's directory, relative to the module's root.
+func RequireFailure(t *testing.T, overlay, dir, test string) {
+	t.Helper()
+	pattern := "^" + strings.ReplaceAll(test, "/", "$/^") + "$"
+	run := exec.CommandContext(t.Context(), "go", "test", "-tags=e2e", "-vet=off", "-run", pattern, "meridian/"+dir)
+	run.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
+	out, err := run.CombinedOutput()
+	if !strings.Contains(string(out), "--- FAIL: "+test+" (") {
+		t.Errorf("%s does not fail: %v", test, err)
+	}
+	t.Logf("%s", out)
 }
