@@ -138,7 +138,11 @@ func (c *CSV) parse(row *Row, rec *record) {
 		if role == roleNone {
 			continue
 		}
-		switch value := rec.bytes(rec.fields[i]); role {
+		value := rec.bytes(rec.fields[i])
+		if role != roleID && role != roleBlob { // an id may have spaces, and a new blob keeps those around the old one
+			value = bytes.Trim(value, " ")
+		}
+		switch role {
 		case roleID:
 			row.ID = string(value)
 		case roleTo:

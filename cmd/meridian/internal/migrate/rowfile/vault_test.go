@@ -28,13 +28,15 @@ func TestParametersOfVaultBecomeTheContext(t *testing.T) {
 	const both = `{"vault_associated_data":"NDI=","vault_context":"YQ=="}`
 	const start = `{"ciphertext":"vault:v1:AAAA",`
 	for text, want := range map[string]string{
-		start + `"context":"YQ==","associated_data":"NDI="}`:                   both,
-		start + `"associated_data":"NDI=","context":"Y\nQ=="}`:                 both,
-		start + `"context":{"vault_context":"YQ=="},"associated_data":"NDI="}`: both,
-		start + `"associated_data":"NDI="}`:                                    `{"vault_associated_data":"NDI="}`,
-		start + `"context":"","associated_data":null}`:                         `{}`,
-		"ciphertext,context,associated_data\nvault:v1:AAAA,YQ==,NDI=\n":        both,
-		"ciphertext\tassociated_data\nvault:v1:AAAA\tNDI=\n":                   `{"vault_associated_data":"NDI="}`,
+		start + `"context":"YQ==","associated_data":"NDI="}`:                       both,
+		start + `"associated_data":"NDI=","context":"Y\nQ=="}`:                     both,
+		start + `"context":{"vault_context":"YQ=="},"associated_data":"NDI="}`:     both,
+		start + `"associated_data":"NDI="}`:                                        `{"vault_associated_data":"NDI="}`,
+		start + `"context":"","associated_data":null}`:                             `{}`,
+		"ciphertext,context,associated_data\nvault:v1:AAAA,YQ==,NDI=\n":            both,
+		"ciphertext\tassociated_data\nvault:v1:AAAA\tNDI=\n":                       `{"vault_associated_data":"NDI="}`,
+		"id, ciphertext, context, associated_data\n1, vault:v1:AAAA, YQ==, NDI=\n": both,
+		"ciphertext, context, associated_data\nvault:v1:AAAA, , \n":                `{}`,
 
 		// Nothing is dropped: these rows fail.
 		start + `"context":"YQ"}`:       "",
@@ -56,6 +58,12 @@ func TestParametersOfVaultBecomeTheContext(t *testing.T) {
 		if again, _ := firstRow(t, output); again.Err != nil || string(again.Blob) != "new" || !again.Context.Equal(expected.Context) {
 			t.Errorf("%q comes out as %q: %v; want the new ciphertext in Base64, with %s", text, output, again.Err, want)
 		}
+	}
+}
+
+func TestSpaceAfterACommaIsNoPartOfAKeysName(t *testing.T) {
+	if row, _ := firstRow(t, "ciphertext, source_key\nvault:v1:AAAA, cards\n"); row.SourceKey != "cards" {
+		t.Errorf("the source key is %q, want cards", row.SourceKey)
 	}
 }
 
