@@ -75,7 +75,7 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	case isCipher:
 		return f.decodeCipher(text, spec)
 	case f.vaultVersion != "":
-		material, err = decodeVaultExport(text, f.vaultVersion, a)
+		material, err = decodeVaultExport(text, f.vaultVersion, a, s.WarnAlways)
 	default:
 		material, err = f.decodeVariable(text, a)
 	}

@@ -45,13 +45,14 @@ func decodePEM(text []byte) (crypto.Secret, error) {
 func (f *materialFlags) decodeVariable(input crypto.Secret, a crypto.Algorithm) (crypto.Secret, error) {
 	text, err := textfile.Normalize(input)
 	defer clear(text)
-	isText := err == nil && isText(text) && len(text) > 0
+	hasPEM := bytes.Contains(text, []byte(pemStart)) // OpenSSL writes the attributes around the blocks in Latin-1
+	isText := err == nil && len(text) > 0 && (hasPEM || isText(text))
 	isPair := a.Kind() == crypto.KindKeyPair
 	switch {
 	case !isText || f.format != "raw":
 	case bytes.HasPrefix(text, []byte("{")) && bytes.Contains(text, []byte(`"keys"`)):
 		return nil, clierr.UsageError("the material looks like an export of Vault; name the version with --vault-version")
-	case bytes.Contains(text, []byte(pemStart)) && isPair:
+	case hasPEM && isPair:
 		return decodePEM(text)
 	case isPair:
 		return nil, clierr.UsageError("the material is text, but not PEM; for encoded DER, pass --format base64 or hex")

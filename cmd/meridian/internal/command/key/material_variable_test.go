@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
 
@@ -29,7 +31,7 @@ func readMaterial(t *testing.T, spec, input string, flags ...string) (crypto.Sec
 	if err := c.ParseFlags(flags); err != nil {
 		t.Fatal(err)
 	}
-	return f.read(&cli.Session{In: strings.NewReader(input)}, spec)
+	return f.read(&cli.Session{Printer: &cliout.Printer{Err: t.Output()}, In: strings.NewReader(input)}, spec)
 }
 
 func pemOf(kind string, der []byte) string {
@@ -50,6 +52,7 @@ func TestPrivateKeyIsReadAsPeopleSaveIt(t *testing.T) {
 		"PEM":                  {input: key},
 		"from Windows":         {input: "\ufeff" + strings.ReplaceAll(key, "\n", "\r\n")},
 		"with a certificate":   {input: "Bag Attributes\n" + certificate + key},
+		"a name in Latin-1":    {input: "Bag Attributes\n    friendlyName: caf\xe9\n" + key},
 		"Vault's data":         {input: export, flag: "--vault-version=7"},
 		"Vault's response":     {input: `{"data":` + export + "}", flag: "--vault-version=7"},
 		"another version":      {export, "--vault-version=1", "only 7"},
@@ -84,12 +87,32 @@ func TestHMACKeyIsTextOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestImportWarnsIfTheKeyMayNotMatchVault(t *testing.T) {
+	keys := strings.NewReplacer("MAC", `"AAAA"`, "PAIR", `"`+base64.StdEncoding.EncodeToString(testEd25519)+`"`)
+	for _, tc := range []struct {
+		algorithm    crypto.Algorithm
+		export, want string
+	}{
+		{crypto.AlgorithmHMAC256, `{"type":"hmac","keys":{"2":MAC}}`, ""},
+		{crypto.AlgorithmHMAC256, `{"type":"hmac","keys":{"1":MAC,"10":MAC,"2":MAC,"3":MAC}}`, "behind: 1, 3, 10."},
+		{crypto.AlgorithmHMAC256, `{"type":"aes256-gcm96","keys":{"2":MAC}}`, "meridian mac verify"},
+		{crypto.AlgorithmEd25519, `{"type":"ed25519","keys":{"2":PAIR}}`, "derived"},
+	} {
+		var got string
+		warn := func(format string, args ...any) { got += fmt.Sprintf(format, args...) }
+		_, err := decodeVaultExport(crypto.Secret(keys.Replace(tc.export)), "2", tc.algorithm, warn)
+		if err != nil || !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("%s: got the warning %q and %v; want %q", tc.export, got, err, tc.want)
+		}
+	}
+}
+
 func FuzzDecodeVaultExport(f *testing.F) {
 	f.Add(`{"data":{"keys":{"1":"` + base64.StdEncoding.EncodeToString(testEd25519) + `"}}}`)
 	f.Add(`{"keys":{"1":"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----","2":null}}`)
 	f.Fuzz(func(t *testing.T, export string) {
 		for _, a := range []crypto.Algorithm{crypto.AlgorithmEd25519, crypto.AlgorithmHMAC256} {
-			material, err := decodeVaultExport(crypto.Secret(export), "1", a)
+			material, err := decodeVaultExport(crypto.Secret(export), "1", a, t.Logf)
 			if err != nil && (material != nil || clierr.ExitCode(err) != clierr.ExitUsage) {
 				t.Fatalf("%q: %d bytes and %v; want only a usage error", export, len(material), err)
 			}
