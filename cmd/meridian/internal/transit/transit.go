@@ -41,6 +41,14 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("HTTP status %d: %s", e.Status, e.Reason)
 }
 
+// TooLarge reports whether the server says that the request exceeds one of its limits. Vault reports its limits on JSON
+// with status 500, so only the message tells them from an outage.
+func (e *Error) TooLarge() bool {
+	exceedsJSONLimit := strings.Contains(e.Reason, "JSON") && strings.Contains(e.Reason, "exceed")
+	return e.Status == http.StatusRequestEntityTooLarge || exceedsJSONLimit ||
+		strings.Contains(e.Reason, "request body too large")
+}
+
 // ErrMalformed means that a response lacks the data that the call asked for.
 var ErrMalformed = errors.New("the response is not that of a transit secrets engine")
 
@@ -65,6 +73,7 @@ type Key struct {
 	SupportsDecryption   bool   `json:"supports_decryption"`
 	MinDecryptionVersion int    `json:"min_decryption_version"`
 	LatestVersion        int    `json:"latest_version"`
+	SoftDeleted          bool   `json:"soft_deleted"` // only in OpenBao
 }
 
 // request has the fields of all requests. JSON has Plaintext in Base64.

@@ -58,9 +58,12 @@ func (f *regionFlags) checkExternal(c *cobra.Command) error {
 
 // openExternal opens the external source, and prints its endpoint even with --quiet, because the files that --aws
 // writes for Meridian's own AWS API set the same variables.
-func (f *regionFlags) openExternal(ctx context.Context, p *cliout.Printer) (external.Source, error) {
+func (f *regionFlags) openExternal(
+	ctx context.Context, p *cliout.Printer, warnOfMove func(string, ...any),
+) (external.Source, error) {
 	source, err := external.Open(ctx, external.Config{
 		Name: f.from, Timeout: f.timeout, InstanceMetadata: f.instanceMetadata, Warn: p.WarnAlways,
+		WarnOfMove: warnOfMove,
 	})
 	if err != nil {
 		return nil, clierr.UsageError("--from %s: %w", f.from, err)
@@ -75,7 +78,7 @@ func (f *regionFlags) openExternal(ctx context.Context, p *cliout.Printer) (exte
 func (f *methodFlags) connectExternal(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, w *transfer, mapping remote.Mapping,
 ) error {
-	source, err := f.regions.openExternal(ctx, p)
+	source, err := f.regions.openExternal(ctx, p, p.WarnAlways)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/external"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -122,10 +124,21 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
-	if plan.Failing > 0 {
-		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows would fail", plan.Failing, plan.Rows))
+	return v.failure()
+}
+
+// failure returns an error if any row would fail. It names the envelopes too, because a large or textual one is
+// rejected before an external source sees it.
+func (v planView) failure() error {
+	if v.Failing == 0 {
+		return nil
 	}
-	return nil
+	err := fmt.Errorf("%d of %d rows would fail", v.Failing, v.Rows)
+	isNoBlob := func(f journal.Failure) bool { return f.Code == rowfile.CodeNoBlob }
+	if remote.IsExternal(v.from) && slices.ContainsFunc(v.Failures, isNoBlob) {
+		err = fmt.Errorf("%w; %s", err, external.EnvelopeAdvice)
+	}
+	return clierr.Fail(clierr.ExitFailedRows, err)
 }
 
 // openRows opens the rows to plan. The caller must call end after reading them.

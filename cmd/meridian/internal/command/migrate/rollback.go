@@ -37,7 +37,9 @@ writer has changed since are left unchanged and counted.
 
 The command first asks the source whether each old key version is still usable,
 and refuses otherwise. If the source is not configured, or the caller may not
-ask, it warns and continues.
+ask a region, it warns and continues. Vault must also decrypt one old ciphertext
+of each key version, and AWS KMS all of them. These plaintexts pass through the
+command's memory. If the run had --context, pass it again.
 
 You can roll back a finished or an unfinished run, but you cannot resume the run
 afterwards. To resume an interrupted rollback, run it again. --dry-run changes
@@ -57,6 +59,7 @@ row could not be restored.`,
 	fl.StringVar(&f.journal, "journal", "", "`FILE` of the run's journal")
 	fl.StringVar(&f.table.db, "db", "", dbUsage)
 	fl.BoolVar(&f.dryRun, "dry-run", false, "count the rows without changing anything")
+	fl.StringArrayVar(&f.context, "context", nil, "`NAME=VALUE` of the encryption context, as passed to the run")
 	f.regions.addAccessTo(c)
 	fl.BoolVar(&f.force, "force", false, "restore the old ciphertexts without checking that their keys are usable")
 	return c
@@ -65,6 +68,7 @@ row could not be restored.`,
 // rollbackFlags are the flags of `meridian migrate rollback`.
 type rollbackFlags struct {
 	journal string
+	context []string
 	table   tableFlags
 	regions regionFlags
 	dryRun  bool
@@ -82,6 +86,9 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if advice := f.contextAdvice(header); advice != "" && len(f.context) > 0 {
+		return clierr.UsageError("%s", advice)
+	}
 	process.TuneMemory(runMemory())
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
@@ -96,7 +103,8 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err := f.regions.checkExternal(c); err != nil {
 		return err
 	}
-	if err := f.checkOldKeys(ctx, c, p, undoLog, header, history.Groups); err != nil {
+	oldRows := f.oldRows(ctx, p, header, undoLog, to)
+	if err := f.checkOldKeys(ctx, c, p, undoLog, header, history.Groups, oldRows); err != nil {
 		return err
 	}
 	r, err := undo.RollBack(ctx, undoLog, to, f.dryRun, rollbackProgress(p))
@@ -118,7 +126,7 @@ func (f *rollbackFlags) openRestorer(
 		if err := f.table.applyHeader(h); err != nil {
 			return nil, nil, err
 		}
-		// The undo log says which rows to restore, and nothing is decrypted.
+		// The undo log says which rows to restore, and restoring them needs no context.
 		f.table.spec = table.Spec{Table: f.table.spec.Table, Key: f.table.spec.Key, Blob: f.table.spec.Blob}
 		status, err := undoLog.Status()
 		if err != nil {

@@ -20,12 +20,12 @@ import (
 
 const forceAdvice = "pass --force to roll back anyway"
 
-// checkOldKeys returns an error unless the source region would decrypt the ciphertexts that a rollback restores. It
+// checkOldKeys returns an error unless the source would decrypt the ciphertexts that a rollback restores. It
 // only warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still
 // work. A regions file that the user has passed must work, and so must the credentials of an external source.
 func (f *rollbackFlags) checkOldKeys(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, header journal.Header,
-	groups []journal.GroupCount,
+	groups []journal.GroupCount, oldRows remote.OldRows,
 ) error {
 	warn := func(reason string) {
 		p.WarnAlways("It was not checked that %s can still decrypt the old ciphertexts: %s", f.regions.from, reason)
@@ -35,7 +35,7 @@ func (f *rollbackFlags) checkOldKeys(
 		return nil
 	}
 	mayLackAccess := !remote.IsExternal(f.regions.from) && f.regions.regionsFile == ""
-	check, err := f.openSource(ctx, c, p, header.Options[optionSourceAddress])
+	check, err := f.openSource(ctx, c, p, header.Options[optionSourceAddress], oldRows)
 	switch {
 	case errors.Is(err, external.ErrNotConfigured):
 		warn(err.Error())
@@ -50,7 +50,11 @@ func (f *rollbackFlags) checkOldKeys(
 	if err != nil || len(keys) == 0 {
 		return err
 	}
-	switch err := f.regions.callError(check(keys)); {
+	err = check(keys)
+	if rowErr, ok := errors.AsType[*remote.OldRowError](err); ok {
+		return f.oldRowError(header, rowErr)
+	}
+	switch err := f.regions.callError(err); {
 	case ctx.Err() != nil:
 		return sourceError(clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted")))
 	case mayLackAccess && clierr.ExitCode(err) == clierr.ExitDenied:
@@ -59,7 +63,7 @@ func (f *rollbackFlags) checkOldKeys(
 	case err != nil:
 		return sourceError(err)
 	}
-	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return k.Unusable == "" })
+	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return !isUnusable(k) })
 	if len(unusable) > 0 {
 		commands := " (meridian key undelete, meridian key enable)"
 		if remote.IsExternal(f.regions.from) {
@@ -85,19 +89,22 @@ func isNotConfigured(err error) bool {
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
-// openSource returns a function that has the source of the run check keys, and then closes the connections. An external
-// source must have the address that the run has used.
+// openSource returns a function that has the source of the run check keys and old rows, and then closes the
+// connections. An external source must have the address that the run has used.
 func (f *rollbackFlags) openSource(
-	ctx context.Context, c *cobra.Command, p *cliout.Printer, address string,
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, address string, oldRows remote.OldRows,
 ) (check func([]*remote.OldKey) error, err error) {
 	if remote.IsExternal(f.regions.from) {
-		source, err := f.regions.openExternal(ctx, p)
+		source, err := f.regions.openExternal(ctx, p, func(string, ...any) {}) // no row gets a new ciphertext
 		if err == nil && source.Address() != address {
 			err = clierr.UsageError("the run has used the source at %s, not at %s", address, source.Address())
 		}
 		return func(keys []*remote.OldKey) error {
 			defer source.Close()
-			return remote.CheckSourceKeys(ctx, source, keys)
+			if err := remote.CheckSourceKeys(ctx, source, keys); err != nil || slices.ContainsFunc(keys, isUnusable) {
+				return err
+			}
+			return remote.DecryptOldRows(ctx, source, oldRows)
 		}, err
 	}
 	targets, err := f.regions.targets(ctx, c, f.regions.from)
@@ -110,7 +117,10 @@ func (f *rollbackFlags) openSource(
 		if err := f.regions.identify(ctx, region); err != nil {
 			return err
 		}
-		return region.CheckKeys(ctx, keys)
+		if err := region.CheckKeys(ctx, keys); err != nil || slices.ContainsFunc(keys, isUnusable) {
+			return err
+		}
+		return region.TryReimportedKeys(ctx, keys, oldRows)
 	}, err
 }
 
@@ -118,6 +128,8 @@ func (f *rollbackFlags) openSource(
 func sourceError(err error) error {
 	return clierr.Wrap(err, "nothing was restored, because the old keys could not be checked (%s): ", forceAdvice)
 }
+
+func isUnusable(k *remote.OldKey) bool { return k.Unusable != "" }
 
 func describeOldKey(k *remote.OldKey) string {
 	if k.Version == "" {

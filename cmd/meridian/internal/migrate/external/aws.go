@@ -142,7 +142,9 @@ func (a *awsKMS) IsCredential(name, value string) bool {
 func (a *awsKMS) KeyOf(row *rowfile.Row) (remote.SourceKey, *rowfile.RowError) {
 	switch {
 	case len(row.Blob) == 0 || len(row.Blob) > maxAWSBlobBytes || blobtext.IsVault(row.Blob):
-		return remote.SourceKey{}, rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a ciphertext of AWS KMS")
+		return remote.SourceKey{}, rowfile.RowErrorf(
+			rowfile.CodeNoBlob, "the value is not a ciphertext of AWS KMS; %s", EnvelopeAdvice,
+		)
 	case len(row.SourceKey) > maxAWSKeyBytes:
 		return remote.SourceKey{}, rowfile.RowErrorf(rowfile.CodeNoSource, "the name of the row's source key is too long")
 	}
@@ -274,8 +276,9 @@ func (a *awsKMS) call(ctx context.Context, do func(context.Context) (string, err
 		return err
 	case apiErr.ErrorCode() == "AccessDeniedException":
 		return &rowfile.RowError{Code: remote.CodeDenied, Reason: apiErr.ErrorMessage()}
-	case apiErr.ErrorCode() == "InvalidCiphertextException" && apiErr.ErrorMessage() == "":
-		return rowfile.RowErrorf(apiErr.ErrorCode(), "the ciphertext is damaged, or has another encryption context")
+	case apiErr.ErrorCode() == "InvalidCiphertextException":
+		reason := cmp.Or(apiErr.ErrorMessage(), "the ciphertext is corrupt, or has another encryption context")
+		return rowfile.RowErrorf(apiErr.ErrorCode(), "%s; %s", strings.TrimSuffix(reason, "."), EnvelopeAdvice)
 	}
 	return &rowfile.RowError{Code: apiErr.ErrorCode(), Reason: cmp.Or(apiErr.ErrorMessage(), "AWS KMS gave no reason")}
 }

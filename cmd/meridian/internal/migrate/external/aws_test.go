@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 func awsError(status int, errorType string) response {
@@ -82,5 +83,35 @@ func TestInstanceMetadataIsAskedOnlyOnRequest(t *testing.T) {
 	cfg.InstanceMetadata = true
 	if source, err := Open(t.Context(), cfg); err != nil || !strings.Contains(source.Describe(), "of-role") {
 		t.Errorf("with the flag: %v; want the role's credentials", err)
+	}
+}
+
+func openScriptedAWS(t *testing.T, responses ...response) Source {
+	startAWS(t, responses...)
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "hidden")
+	source, _ := open(t, "aws:eu-west-1")
+	return source
+}
+
+func TestErrorOfAnEnvelopeNamesTheFormats(t *testing.T) {
+	source := openScriptedAWS(t, awsError(400, "InvalidCiphertextException"))
+	for _, size := range []int{500, maxAWSBlobBytes + 1} {
+		results, err := source.Decrypt(t.Context(), []*rowfile.Row{{Blob: make([]byte, size)}})
+		if err != nil || results[0].Err == nil || !strings.Contains(results[0].Err.Reason, "SDK, Tink, SOPS") {
+			t.Errorf("%d bytes: got %v and %v; want the row's error to name the envelopes", size, results[0].Err, err)
+		}
+	}
+}
+
+// A ciphertext of AWS does not show its key, so one row proves nothing about the next.
+func TestRollbackHasAWSDecryptEveryRow(t *testing.T) {
+	source := openScriptedAWS(t, awsPlaintext, awsPlaintext, awsError(400, "InvalidCiphertextException"))
+	row := &rowfile.Row{Blob: []byte("blob")}
+	err := remote.DecryptOldRows(t.Context(), source, func(do func([]*rowfile.Row) error) error {
+		return do([]*rowfile.Row{row, row, row})
+	})
+	if !errors.As(err, new(*remote.OldRowError)) {
+		t.Errorf("got %v, want the error of the third row", err)
 	}
 }

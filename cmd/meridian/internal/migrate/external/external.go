@@ -22,8 +22,9 @@ type Config struct {
 	Timeout time.Duration
 	// InstanceMetadata allows AWS's SDK to ask EC2's instance metadata service for credentials.
 	InstanceMetadata bool
-	// Warn prints a warning about the rows or the connection. It may be called on any goroutine.
-	Warn func(format string, args ...any)
+	// Warn prints a warning about the connection, and WarnOfMove one about the rows' new ciphertexts. They may be
+	// called on any goroutine.
+	Warn, WarnOfMove func(format string, args ...any)
 }
 
 // Source is a [remote.Source] as [Open] has set it up from the environment.
@@ -41,6 +42,10 @@ type Source interface {
 
 // maxIdleConnections lets each concurrent call of a run keep its connection.
 const maxIdleConnections = 1024
+
+// EnvelopeAdvice ends the error for a value that may hold the source's ciphertext inside another format.
+const EnvelopeAdvice = "envelopes of the AWS Encryption SDK, Tink, SOPS and the S3 or DynamoDB encryption clients " +
+	"cannot move (docs/guides/move-in.md)"
 
 // ErrNotConfigured means that the environment names no address or no credentials.
 var ErrNotConfigured = errors.New("the source is not configured")

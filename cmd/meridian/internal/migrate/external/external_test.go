@@ -54,7 +54,7 @@ func open(t *testing.T, name string) (Source, *strings.Builder) {
 	t.Helper()
 	warnings := &strings.Builder{}
 	warn := func(format string, args ...any) { fmt.Fprintf(warnings, format+"\n", args...) }
-	source, err := Open(t.Context(), Config{Name: name, Timeout: time.Minute, Warn: warn})
+	source, err := Open(t.Context(), Config{Name: name, Timeout: time.Minute, Warn: warn, WarnOfMove: warn})
 	if err != nil {
 		t.Fatal(err)
 	}

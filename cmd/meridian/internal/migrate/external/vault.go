@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/migrate/remote"
@@ -29,6 +30,9 @@ type vault struct {
 	transport   *http.Transport
 	key         string // for rows that name none; may be empty
 	description string
+	address     string // identifies the installation, even if the calls go to an agent
+
+	rowsPerCall atomic.Int64 // vaultRowsPerCall, or fewer if the server has lower limits
 
 	keys sync.Map // name -> func() (transit.Key, error); only keys that have decrypted a row
 	// Each kind of warning appears once, because a run may have a key for each tenant.
@@ -36,7 +40,8 @@ type vault struct {
 }
 
 const (
-	vaultRowsPerCall = 500
+	// vaultRowsPerCall fits OpenBao's default of 1,000 JSON strings in a request. A row has three names and values.
+	vaultRowsPerCall = 160
 	// maxVaultOverhead is more than any of Vault's ciphers adds to a large plaintext.
 	maxVaultOverhead = 64
 	// maxVaultResponseBytes leaves room for a full batch of the largest plaintexts, or of long messages.
@@ -62,12 +67,16 @@ func openVault(cfg Config, path string) (*vault, error) {
 	if slices.ContainsFunc(strings.Split(mount, "/"), isOdd) || v.key != "" && !isVaultKeyName(v.key) {
 		return nil, errors.New("want vault:MOUNT/KEY, such as vault:transit/orders")
 	}
+	v.rowsPerCall.Store(vaultRowsPerCall)
 	variable, address := vaultVariable("ADDR")
+	v.address = address
+	if agentVariable, agent := vaultVariable("AGENT_ADDR"); agent != "" {
+		variable = agentVariable
+		address = agent
+		v.address = cmp.Or(v.address, agent)
+	}
 	if address == "" {
 		return nil, fmt.Errorf("%w: set VAULT_ADDR to the address of Vault or OpenBao", ErrNotConfigured)
-	}
-	if _, err := parseEndpoint(cfg, address); err != nil {
-		return nil, fmt.Errorf("%s: %w", variable, err)
 	}
 	token, origin, err := readVaultToken()
 	if err != nil {
@@ -77,9 +86,13 @@ func openVault(cfg Config, path string) (*vault, error) {
 	if err != nil {
 		return nil, err
 	}
+	baseURL, err := routeToVault(cfg, v.transport, address)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", variable, err)
+	}
 	v.service = remote.NewService(cfg.Name, address)
 	v.client = transit.Client{
-		Address: address, Mount: mount, Token: token, Transport: v.transport, MaxResponseBytes: maxVaultResponseBytes,
+		Address: baseURL, Mount: mount, Token: token, Transport: v.transport, MaxResponseBytes: maxVaultResponseBytes,
 	}
 	v.description = fmt.Sprintf("%s (from %s), with %s", address, variable, origin)
 	_, v.client.Namespace = vaultVariable("NAMESPACE")
@@ -91,12 +104,12 @@ func openVault(cfg Config, path string) (*vault, error) {
 
 func (v *vault) Service() *remote.Service { return v.service }
 func (v *vault) Realm() string            { return rowfile.VaultPrefix + url.PathEscape(v.client.Mount) }
-func (v *vault) RowsPerCall() int         { return vaultRowsPerCall }
+func (v *vault) RowsPerCall() int         { return int(v.rowsPerCall.Load()) }
 func (v *vault) Describe() string         { return v.description }
 func (v *vault) Close()                   { v.transport.CloseIdleConnections() }
 
 func (v *vault) Address() string {
-	return strings.TrimSpace(strings.TrimRight(v.client.Address, "/") + " " + strings.Trim(v.client.Namespace, "/"))
+	return strings.TrimSpace(strings.TrimRight(v.address, "/") + " " + strings.Trim(v.client.Namespace, "/"))
 }
 
 func (v *vault) IsCredential(name, value string) bool {
@@ -133,6 +146,8 @@ func (v *vault) CheckKey(ctx context.Context, key remote.SourceKey) error {
 	switch {
 	case err != nil:
 		return err
+	case k.SoftDeleted:
+		return rowfile.RowErrorf(codeVault, "the key is soft-deleted")
 	case !k.SupportsDecryption:
 		return rowfile.RowErrorf(codeVault, "the key has the type %s, which does not decrypt", k.Type)
 	case version > 0 && (version < k.MinDecryptionVersion || version > k.LatestVersion):
@@ -161,7 +176,9 @@ func (v *vault) KeyOf(row *rowfile.Row) (remote.SourceKey, *rowfile.RowError) {
 	switch {
 	case !ok:
 		return remote.SourceKey{}, rowfile.RowErrorf(
-			rowfile.CodeNoBlob, "the value is neither a ciphertext of Vault (vault:v1:...) nor under a key of the destination",
+			rowfile.CodeNoBlob,
+			"the value is neither a ciphertext of Vault (vault:v1:...) nor under a key of the destination; %s",
+			EnvelopeAdvice,
 		)
 	case name == "":
 		return remote.SourceKey{}, rowfile.RowErrorf(rowfile.CodeNoSource, "neither the row nor --from names a source key")
@@ -188,8 +205,11 @@ func (v *vault) itemOf(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
 			item.AssociatedData = pair.Value
 		default:
 			v.warnedEntry.Do(func() {
-				v.cfg.Warn("Vault cannot confirm the entry %q of the encryption context, which the new ciphertexts need. "+
-					"Vault's own parameters are %s and %s.", pair.Name, rowfile.VaultContext, rowfile.VaultAssociatedData)
+				v.cfg.WarnOfMove(
+					"Vault cannot confirm the entry %q of the encryption context, which the new ciphertexts need. "+
+						"Vault's own parameters are %s and %s.",
+					pair.Name, rowfile.VaultContext, rowfile.VaultAssociatedData,
+				)
 			})
 			continue
 		}
@@ -204,7 +224,7 @@ func (v *vault) itemOf(row *rowfile.Row) (transit.Item, *rowfile.RowError) {
 	return item, nil
 }
 
-// vaultBatch identifies the rows that Vault decrypts in one call.
+// vaultBatch identifies the rows that can share a call.
 type vaultBatch struct {
 	key        string
 	hasContext bool
@@ -226,50 +246,83 @@ func (v *vault) Decrypt(ctx context.Context, rows []*rowfile.Row) (remote.Result
 		}
 	}
 	for batch, indexes := range batches {
-		for part := range slices.Chunk(indexes, vaultRowsPerCall) {
-			if err := v.decryptBatch(ctx, batch, part, items, results); err != nil {
-				return results, err
-			}
+		if err := v.decryptBatch(ctx, batch, indexes, items, results); err != nil {
+			return results, err
 		}
 	}
 	return results, nil
 }
 
-// decryptBatch decrypts the items with the given indexes, and stores their results.
+// decryptBatch decrypts the items with the given indexes, and stores their results. It halves a request that the server
+// rejects as a whole. Later batches keep the smaller size, unless a single row has turned out to be the cause.
 func (v *vault) decryptBatch(
 	ctx context.Context, batch vaultBatch, indexes []int, items []transit.Item, results remote.Results,
 ) error {
+	if err := v.service.AwaitRate(ctx, len(indexes)); err != nil {
+		return err
+	}
+	size := v.RowsPerCall()
+	keepsSize := true
+	for rest := indexes; len(rest) > 0; {
+		part := rest[:min(size, len(rest))]
+		mayBeTooLarge, err := v.decryptPart(ctx, batch.key, part, items, results)
+		if mayBeTooLarge && len(part) > 1 {
+			size = len(part) / 2
+			continue
+		}
+		rowErr, err := remote.SplitRowError(err)
+		if err != nil {
+			return err
+		}
+		if rowErr != nil {
+			keepsSize = false
+			for _, i := range part {
+				results[i].Err = rowErr
+			}
+		}
+		rest = rest[len(part):]
+	}
+	if keepsSize && size < v.RowsPerCall() {
+		v.rowsPerCall.Store(int64(size))
+	}
+	if !slices.ContainsFunc(indexes, func(i int) bool { return results[i].Err == nil }) {
+		return nil
+	}
+	return v.warnOfKey(ctx, batch)
+}
+
+// decryptPart sends the items with the given indexes in one request, and stores their results unless the request fails.
+func (v *vault) decryptPart(
+	ctx context.Context, key string, indexes []int, items []transit.Item, results remote.Results,
+) (mayBeTooLarge bool, err error) {
 	sent := make([]transit.Item, len(indexes))
 	for at, i := range indexes {
 		sent[at] = items[i]
 	}
-	if err := v.service.AwaitRate(ctx, len(sent)); err != nil {
-		return err
-	}
 	var decrypted []transit.Result
-	rowErr, err := remote.SplitRowError(v.call(ctx, "decrypt/"+batch.key, func(ctx context.Context) (err error) {
-		decrypted, err = v.client.DecryptBatch(ctx, batch.key, sent)
+	err = v.call(ctx, "decrypt/"+key, func(ctx context.Context) (err error) {
+		decrypted, err = v.client.DecryptBatch(ctx, key, sent)
+		mayBeTooLarge = mayConcernSize(err)
 		return err
-	}))
-	if err != nil {
-		return err
-	}
-	opened := false
-	for at, i := range indexes {
-		switch {
-		case rowErr != nil:
-			results[i].Err = rowErr
-		case decrypted[at].Error != "":
-			results[i].Err = rejectionOf(decrypted[at].Error)
-		default:
-			results[i].Data = decrypted[at].Plaintext
-			opened = true
+	})
+	for at, result := range decrypted {
+		if result.Error != "" {
+			results[indexes[at]].Err = rejectionOf(result.Error)
+		} else {
+			results[indexes[at]].Data = result.Plaintext
 		}
 	}
-	if !opened {
-		return nil
+	return mayBeTooLarge, err
+}
+
+// mayConcernSize reports whether a smaller request might succeed. Servers and proxies word their limits differently, so
+// any status 400 counts, except for a missing key.
+func mayConcernSize(err error) bool {
+	failure, ok := errors.AsType[*transit.Error](err)
+	if !ok || strings.HasSuffix(failure.Reason, "key not found") {
+		return false
 	}
-	return v.warnOfKey(ctx, batch)
+	return failure.Status == http.StatusBadRequest || failure.TooLarge()
 }
 
 // rejectionOf returns the error of a row for which Vault has returned a message.
@@ -287,7 +340,7 @@ func (v *vault) warnOfKey(ctx context.Context, batch vaultBatch) error {
 	}))
 	k, err := read.(func() (transit.Key, error))()
 	rowErr, err := remote.SplitRowError(err)
-	warn := func(once *sync.Once, text string) { once.Do(func() { v.cfg.Warn(text, batch.key) }) }
+	warn := func(once *sync.Once, text string) { once.Do(func() { v.cfg.WarnOfMove(text, batch.key) }) }
 	switch {
 	case err != nil:
 		return err
@@ -315,6 +368,8 @@ func (v *vault) call(ctx context.Context, path string, do func(context.Context) 
 	switch {
 	case !ok:
 		return err
+	case failure.TooLarge():
+		return rowfile.RowErrorf(codeVault, "the request exceeds a limit of the server: %v", failure)
 	case failure.Status == http.StatusBadRequest && failure.Reason != "":
 		return &rowfile.RowError{Code: codeVault, Reason: failure.Reason}
 	case failure.Status != http.StatusForbidden:
@@ -328,14 +383,23 @@ func (v *vault) call(ctx context.Context, path string, do func(context.Context) 
 	if lookup, ok := errors.AsType[*transit.Error](lookupErr); !ok || lookup.Status != http.StatusForbidden {
 		return lookupErr
 	}
+	cause := `so the token has expired, is wrong or lacks the policy "default"; log in to Vault again`
+	if v.client.Token == "" {
+		cause = "and no token was found in VAULT_TOKEN or ~/.vault-token"
+	}
 	return &remote.SourceError{Status: http.StatusForbidden, Err: fmt.Errorf(
-		"%s: Vault denies %s and auth/token/lookup-self, so the token has expired, is wrong or lacks the policy "+
-			"\"default\"; log in to Vault again",
-		v.cfg.Name, path,
+		"%s: Vault denies %s and auth/token/lookup-self, %s. With a token helper, set VAULT_TOKEN=$(vault print token)",
+		v.cfg.Name, path, cause,
 	)}
 }
 
-// retry repeats a call while Vault is unreachable, sealed or throttling.
+// errStandby replaces the client's advice to use another address, with which a run could not be resumed.
+var errStandby = errors.New(
+	"HTTP status 307: the server is a standby that does not forward requests now, and redirects are not followed",
+)
+
+// retry repeats a call while Vault is unreachable, sealed, throttling or changing its leader. A standby redirects until
+// it can forward to the new leader. Following the redirect would send the token to a host that the user has not named.
 func (v *vault) retry(ctx context.Context, do func(context.Context) error) error {
 	return v.service.Retry(ctx, func(int) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, v.cfg.Timeout)
@@ -345,6 +409,10 @@ func (v *vault) retry(ctx context.Context, do func(context.Context) error) error
 		switch {
 		case ok && failure.Status == http.StatusPreconditionFailed: // a standby lags behind
 			return "", &remote.SourceError{Status: http.StatusServiceUnavailable, Err: err}
+		case ok && failure.Status == http.StatusTemporaryRedirect:
+			return "", &remote.SourceError{Status: http.StatusServiceUnavailable, Err: errStandby}
+		case ok && failure.TooLarge():
+			return "", &remote.SourceError{Status: http.StatusRequestEntityTooLarge, Err: err}
 		case ok:
 			return "", &remote.SourceError{Status: failure.Status, Err: err}
 		case errors.Is(err, transit.ErrMalformed):

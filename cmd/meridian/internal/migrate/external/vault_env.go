@@ -1,11 +1,13 @@
 package external
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -70,6 +72,19 @@ func newVaultTransport(cfg Config) (*http.Transport, error) {
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings, MaxIdleConnsPerHost: maxIdleConnections,
 	}, nil
+}
+
+// routeToVault checks an address, and returns the URL to call. For unix://PATH, it makes the transport dial the socket.
+func routeToVault(cfg Config, transport *http.Transport, address string) (baseURL string, err error) {
+	socket, isSocket := strings.CutPrefix(address, "unix://")
+	if !isSocket || socket == "" {
+		_, err := parseEndpoint(cfg, address)
+		return address, err
+	}
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	return "http://localhost", nil // which no proxy variable applies to
 }
 
 // readVaultCAs returns the CAs of the file or directory that the environment names, or nil for those of the host.

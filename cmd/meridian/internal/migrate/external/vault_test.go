@@ -4,6 +4,8 @@ import (
 	"encoding/pem"
 	"io"
 	"log"
+	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -26,22 +28,24 @@ func TestResponseOfVaultFailsTheRowOrStopsTheRun(t *testing.T) {
 		responses []response
 		want      string
 	}{
-		"throttled":        {[]response{{429, `{"errors":["quota"]}`}, vaultPlaintext, vaultKey}, "secret"},
-		"sealed":           {[]response{{503, `{"errors":["sealed"]}`}, vaultPlaintext, vaultKey}, "secret"},
-		"lagging standby":  {[]response{{412, ``}, vaultPlaintext, vaultKey}, "secret"},
-		"failed item":      {[]response{{400, `{"data":{"batch_results":[{"error":"no"}]}}`}}, codeVault},
-		"denied key":       {[]response{vaultDenial, {200, `{}`}}, remote.CodeDenied},
-		"expired token":    {[]response{vaultDenial}, "log in to Vault again"},
-		"error of a proxy": {[]response{{400, `<html>`}}, "HTTP status 400"},
-		"redirect":         {[]response{{307, ``}}, "active server"},
-		"no results":       {[]response{{200, `{"data":{"plaintext":"` + secretBase64 + `"}}`}}, "not that of a transit"},
-		"cut off":          {[]response{{200, vaultPlaintext.body[:50]}}, "not that of a transit"},
+		"throttled":         {[]response{{429, `{"errors":["quota"]}`}, vaultPlaintext, vaultKey}, "secret"},
+		"sealed":            {[]response{{503, `{"errors":["sealed"]}`}, vaultPlaintext, vaultKey}, "secret"},
+		"lagging standby":   {[]response{{412, ``}, vaultPlaintext, vaultKey}, "secret"},
+		"failed item":       {[]response{{400, `{"data":{"batch_results":[{"error":"no"}]}}`}}, codeVault},
+		"denied key":        {[]response{vaultDenial, {200, `{}`}}, remote.CodeDenied},
+		"expired token":     {[]response{vaultDenial}, "log in to Vault again"},
+		"error of a proxy":  {[]response{{400, `<html>`}}, "HTTP status 400"},
+		"redirect":          {[]response{{301, ``}}, "redirects are not followed"},
+		"row above a limit": {[]response{{500, `{"errors":["JSON string value exceeds allowed length"]}`}}, codeVault},
+		"no results":        {[]response{{200, `{"data":{"plaintext":"` + secretBase64 + `"}}`}}, "not that of a transit"},
+		"cut off":           {[]response{{200, vaultPlaintext.body[:50]}}, "not that of a transit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)
 			server := httptest.NewServer(&script{responses: tc.responses})
 			defer server.Close()
 			t.Setenv("VAULT_ADDR", server.URL)
+			t.Setenv("VAULT_TOKEN", "hvs.test")
 			source, _ := open(t, "vault:transit/orders")
 			if got := outcome(t, source, vaultCiphertext); !strings.Contains(got, tc.want) {
 				t.Errorf("got %q, want %q", got, tc.want)
@@ -97,5 +101,67 @@ func TestNetworkWithoutTLSGetsAWarning(t *testing.T) {
 		if _, warnings := open(t, "vault:transit/orders"); strings.Contains(warnings.String(), "unencrypted") != warns {
 			t.Errorf("%s: the warnings are %q", address, warnings)
 		}
+	}
+}
+
+// startVault serves a handler as Vault, and opens it without a token.
+func startVault(t *testing.T, handler http.Handler) Source {
+	isolate(t)
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	t.Setenv("VAULT_ADDR", server.URL)
+	source, _ := open(t, "vault:transit/orders")
+	return source
+}
+
+func TestRedirectOfAStandbyIsRetriedAndNotFollowed(t *testing.T) {
+	leader := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the redirect was followed")
+	}))
+	defer leader.Close()
+	standby := &script{responses: []response{{307, ``}, vaultPlaintext, {307, ``}, vaultKey}}
+	source := startVault(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Location", leader.URL+r.URL.Path)
+		standby.ServeHTTP(w, r)
+	}))
+	if got := outcome(t, source, vaultCiphertext); got != "secret" {
+		t.Errorf("got %q, want the plaintext", got)
+	}
+}
+
+func TestDenialSaysThatNoTokenWasFound(t *testing.T) {
+	got := outcome(t, startVault(t, &script{responses: []response{vaultDenial}}), vaultCiphertext)
+	if !strings.Contains(got, "no token was found") || !strings.Contains(got, "vault print token") {
+		t.Errorf("got %q, want advice for a token helper", got)
+	}
+}
+
+func TestSoftDeletedKeyIsNotUsable(t *testing.T) {
+	deleted := response{200, `{"data":{"latest_version":1,"supports_decryption":true,"soft_deleted":true}}`}
+	source := startVault(t, &script{responses: []response{deleted}})
+	err := source.CheckKey(t.Context(), remote.SourceKey{Name: "orders", Version: "1"})
+	if err == nil || !strings.Contains(err.Error(), "soft-deleted") {
+		t.Errorf("got %v, want the key to be soft-deleted", err)
+	}
+}
+
+func TestAgentOnASocketTakesTheCalls(t *testing.T) {
+	isolate(t)
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	listener, err := net.Listen("unix", "agent.sock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	handler := &script{responses: []response{vaultPlaintext, vaultKey}}
+	agent := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	agent.Start()
+	defer agent.Close()
+	vault := httptest.NewServer(http.NotFoundHandler())
+	defer vault.Close()
+	t.Setenv("VAULT_ADDR", vault.URL)
+	t.Setenv("VAULT_AGENT_ADDR", "unix://agent.sock")
+	source, _ := open(t, "vault:transit/orders")
+	if got := outcome(t, source, vaultCiphertext); got != "secret" || source.Address() != vault.URL {
+		t.Errorf("got %q from %s; want the plaintext, and VAULT_ADDR for the journal", got, source.Address())
 	}
 }

@@ -160,6 +160,8 @@ func (c *fakeRegion) answer(action string, form map[string]string) (answer any, 
 			return map[string]any{"Aliases": map[string]any{"Alias": []map[string]string{{"AliasName": "alias/pay" + form["PageNumber"]}}}, "TotalCount": 1 << 30}, 200, ""
 		}
 		return map[string]any{"Aliases": map[string]any{"Alias": []map[string]string{{"AliasName": "alias/pay"}}}, "TotalCount": 1}, 200, ""
+	case "DescribeKeyVersion":
+		return map[string]any{}, 200, ""
 	case "ListKeyVersions":
 		return map[string]any{"KeyVersions": map[string]any{"KeyVersion": []map[string]string{{"KeyVersionId": transportID}}}}, 200, ""
 	case "GetPublicKey":

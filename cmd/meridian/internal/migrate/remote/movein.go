@@ -42,12 +42,15 @@ func NewMoveIn(ctx context.Context, from Source, to *Region, mapping Mapping) (*
 	return &MoveIn{from: from, to: to, importer: im, mapping: mapping, targets: targetKeys{region: to}}, err
 }
 
-// minBatchRows keeps the calls to the destination few, even if the source needs one for each row.
-const minBatchRows = 100
+// These keep the calls to the destination few, although the source takes fewer rows in a call, or only one.
+const (
+	minBatchRows        = 100
+	sourceCallsPerBatch = 3
+)
 
 // BatchSize returns the number of rows that are decrypted and encrypted together.
 func (m *MoveIn) BatchSize() int {
-	return m.from.Service().batchSize(max(m.from.RowsPerCall(), minBatchRows))
+	return m.from.Service().batchSize(max(sourceCallsPerBatch*m.from.RowsPerCall(), minBatchRows))
 }
 
 // Move transfers the rows and returns an outcome for each.

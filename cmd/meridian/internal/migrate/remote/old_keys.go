@@ -26,6 +26,9 @@ type OldKey struct {
 	Unusable, Unchecked string
 
 	blob []byte // a Meridian blob under the version, or nil
+	// isReimported means that an imported key lacks the version, as after a restore from before its import. The region
+	// then decrypts with the material that it has now, which may be another.
+	isReimported bool
 }
 
 // OldKeys returns the key versions of the old blobs in an undo log. Another service's blobs have no header, so their
@@ -70,11 +73,16 @@ func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
 	return checkKeys(ctx, keys, r.checkKey)
 }
 
-// CheckSourceKeys is [Region.CheckKeys] for an external source.
+// CheckSourceKeys is [Region.CheckKeys] for an external source. It leaves Unchecked empty, because [DecryptOldRows]
+// covers those keys.
 func CheckSourceKeys(ctx context.Context, source Source, keys []*OldKey) error {
-	return checkKeys(ctx, keys, func(ctx context.Context, k *OldKey) error {
+	err := checkKeys(ctx, keys, func(ctx context.Context, k *OldKey) error {
 		return source.CheckKey(ctx, SourceKey{Name: k.Key, Version: k.Version})
 	})
+	for _, k := range keys {
+		k.Unchecked = ""
+	}
+	return err
 }
 
 // checkKeys calls check for each key that is known, and stores an error that concerns only that key in the key.
@@ -110,8 +118,18 @@ func (r *Region) checkKey(ctx context.Context, k *OldKey) error {
 		err = r.dryRun(ctx, protocol.ActionDecrypt, decryptParams(&rowfile.Row{Blob: k.blob}))
 	}
 	if !canTry || isForbidden(err) {
-		err = r.describeOldKey(ctx, k)
+		return r.describeOldKey(ctx, k)
 	}
+	if err != nil {
+		return err
+	}
+	return r.checkReimported(ctx, k)
+}
+
+// checkReimported sets k.isReimported if a key that is able to decrypt lacks the version.
+func (r *Region) checkReimported(ctx context.Context, k *OldKey) error {
+	rowErr, err := SplitRowError(r.describeOldVersion(ctx, k))
+	k.isReimported = rowErr != nil && !isDenied(rowErr)
 	return err
 }
 
@@ -125,9 +143,15 @@ func (r *Region) describeOldKey(ctx context.Context, k *OldKey) error {
 	case described.State != "Enabled":
 		k.Unusable = "the key's state is " + described.State
 		return nil
-	case k.Version == "" || described.isImported: // imported material decrypts under any version id
+	case k.Version == "":
 		return nil
+	case described.isImported: // imported material decrypts under any version id
+		return r.checkReimported(ctx, k)
 	}
+	return r.describeOldVersion(ctx, k)
+}
+
+func (r *Region) describeOldVersion(ctx context.Context, k *OldKey) error {
 	return r.Call(
 		ctx, protocol.ActionDescribeKeyVersion, map[string]string{"KeyId": k.Key, "KeyVersionId": k.Version}, nil,
 	)

@@ -193,5 +193,33 @@ func (p *Pairs) nextChange() (Change, error) {
 	return Change{Row: p.differing[key].number, Key: key}, nil
 }
 
+// EachRestorable passes the rows that a rollback would restore to do, in batches, with their old blobs. Like a rollback
+// and unlike [Pairs.Next], it passes over corrupt lines and the rows that the store rejects.
+func (p *Pairs) EachRestorable(ctx context.Context, store Restorer, do func([]*rowfile.Row) error) error {
+	return EachBatch(p.file, func(batch []Change) error {
+		states, err := store.Restore(ctx, batch, true)
+		if err != nil {
+			return err
+		}
+		var restorable []Change
+		for i, c := range batch {
+			if states[i] == StateAfter {
+				restorable = append(restorable, c)
+			}
+		}
+		found, err := p.lookup(ctx, restorable)
+		if err != nil {
+			return err
+		}
+		var rows []*rowfile.Row
+		for _, r := range found {
+			if r.State == StateAfter {
+				rows = append(rows, r.Before)
+			}
+		}
+		return do(rows)
+	}, nil)
+}
+
 // Close closes the undo log.
 func (p *Pairs) Close() error { return p.changes.Close() }

@@ -1,0 +1,99 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/external"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// oldRows returns the rows that the rollback would restore. They are opened only when they are read, so that a rollback
+// that decrypts nothing does not need their contexts.
+func (f *rollbackFlags) oldRows(
+	ctx context.Context, p *cliout.Printer, h journal.Header, undoLog undo.File, to undo.Restorer,
+) remote.OldRows {
+	return func(do func([]*rowfile.Row) error) error {
+		store, end, err := f.openWithContexts(ctx, p, h)
+		if err != nil {
+			return err
+		}
+		defer end()
+		pairs, err := store.Pairs(undoLog)
+		if err != nil {
+			return err
+		}
+		defer pairs.Close()
+		checked := 0
+		next := time.Now().Add(progressInterval)
+		return tableError(pairs.EachRestorable(ctx, to, func(rows []*rowfile.Row) error {
+			if !p.NoProgress && time.Now().After(next) {
+				next = time.Now().Add(progressInterval)
+				p.Warn("checked %d, restored 0", checked)
+			}
+			checked += len(rows)
+			return do(rows)
+		}))
+	}
+}
+
+// changedStore is a table or directory that a run has changed in place.
+type changedStore interface {
+	Pairs(undo.File) (*undo.Pairs, error)
+}
+
+// openWithContexts opens the run's table or directory to read the rows' encryption contexts. The caller must call end.
+func (f *rollbackFlags) openWithContexts(
+	ctx context.Context, p *cliout.Printer, h journal.Header,
+) (store changedStore, end func() error, err error) {
+	if journal.IsTableRun(h) {
+		flags := tableFlags{db: f.table.db, constants: f.context}
+		if err := flags.applyHeader(h); err != nil {
+			return nil, nil, err
+		}
+		flags.spec.Where = "" // the undo log says which rows the run has changed
+		flags.spec.To = ""
+		t, err := flags.open(ctx, p)
+		return t, closer(t), err
+	}
+	constants, err := cli.ParseContext(f.context)
+	if err != nil {
+		return nil, nil, err
+	}
+	dir, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[journal.OptionGlob], Context: constants})
+	return dir, dir.Close, err
+}
+
+// contextAdvice returns "" if --context is that of the run. The journal has only the hashes of its values.
+func (f *rollbackFlags) contextAdvice(h journal.Header) string {
+	recorded := h.Options[journal.OptionContext]
+	if recorded == journal.RedactValues(f.context) {
+		return ""
+	}
+	return fmt.Sprintf("pass the same --context as for the run, which used %q", recorded)
+}
+
+// oldRowError explains why an old ciphertext that the source has not decrypted stops the rollback.
+func (f *rollbackFlags) oldRowError(h journal.Header, err *remote.OldRowError) error {
+	if err.Cause.Code == remote.CodeDenied {
+		return sourceError(clierr.Fail(clierr.ExitDenied, err))
+	}
+	advice := f.contextAdvice(h)
+	if advice == "" {
+		advice = "restore the key or the row's context if it was replaced after the run"
+	}
+	failure := strings.TrimSuffix(err.Error(), "; "+external.EnvelopeAdvice) // a row that has moved is no envelope
+	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+		"nothing was restored, because %s does not decrypt %s; %s, or %s",
+		f.regions.from, strings.TrimSuffix(failure, "."), advice, forceAdvice,
+	))
+}
