@@ -31,6 +31,7 @@ type verifyFlags struct {
 	all      bool
 	open     bool
 
+	before   *rowInput           // the opened INPUT; nil for a table or a directory
 	recorded *journal.Checkpoint // the last checkpoint in the run's journal; nil if there is no journal
 	// hasAllShards is true for a run with --exec. Its program prints the rows of all shards, also after the run.
 	hasAllShards bool
@@ -109,7 +110,8 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	}
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
-	transfer, err := f.method.open(ctx, c, f.output.Printer(c))
+	p := f.output.Printer(c)
+	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
 		return err
 	}
@@ -137,11 +139,13 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	}
 	defer end()
 	if transfer.name != journal.MethodNative {
-		if err := f.recordExposure(f.output.Printer(c)); err != nil {
+		if err := f.recordExposure(p); err != nil {
 			return err
 		}
 	}
-	v, err := verifier.Verify(ctx, pairs, func() bool { return rand.Float64() < rate }, f.parallel)
+	counted, bar := f.showProgress(p, pairs)
+	v, err := verifier.Verify(ctx, counted, func() bool { return rand.Float64() < rate }, f.parallel)
+	bar.Stop()
 	err = tableError(err)
 	switch {
 	case errors.Is(err, migrate.ErrRowMismatch):
@@ -151,7 +155,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	case err != nil:
 		return f.method.regions.callError(err)
 	}
-	return f.report(f.output.Printer(c), v, pairs)
+	return f.report(p, v, pairs)
 }
 
 // check rejects an inconsistent command line. It also completes the output flags.
@@ -246,7 +250,7 @@ func (f *verifyFlags) recordExposure(p *cliout.Printer) error {
 	return nil
 }
 
-// pairs returns the rows before and after the run, and a function that closes them.
+// pairs returns the rows before and after the run, and a function that closes them. For files, it sets f.before.
 func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string) (migrate.Pairs, func(), error) {
 	switch {
 	case f.table.given():
@@ -262,6 +266,7 @@ func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string
 	if err != nil {
 		return nil, nil, err
 	}
+	f.before = before
 	after, err := openRowFile(ctx, f.out)
 	if err != nil {
 		_ = before.Close() // opened read-only
