@@ -25,6 +25,11 @@ const OptionShard = "shard"
 // IsTableRun reports whether a header belongs to a run over a table.
 func IsTableRun(h Header) bool { return h.Options["table"] != "" }
 
+// IsProgramRun reports whether a header belongs to a run that passed its rows to a program.
+func IsProgramRun(h Header) bool {
+	return strings.HasPrefix(h.Input, "exec ") && h.Output == "" && !IsDirRun(h) && !IsTableRun(h)
+}
+
 // RedactValues encodes NAME=VALUE pairs, or bare names, as a header option. It replaces each value with a hash, because
 // an encryption context may be confidential and a journal only needs to detect a change.
 func RedactValues(texts []string) string {

@@ -64,9 +64,12 @@ func (r Report) summaryRows() [][]string {
 			formatCount(r.Exposures.Times), formatTime(r.Exposures.Last),
 		)
 	}
-	output := "output"
-	if r.InPlace {
-		output = "replaced in place, undo file"
+	output := []string{"output", r.Output.summary()}
+	switch {
+	case r.InPlace && r.Output.Name == "":
+		output[1] = "written by the program; the run cannot be rolled back"
+	case r.InPlace:
+		output[0] = "replaced in place, undo file"
 	}
 	ended := "ended"
 	if !r.Done {
@@ -78,7 +81,7 @@ func (r Report) summaryRows() [][]string {
 		{"rows", formatCount(r.Rows)}, {"moved", formatCount(r.Counts.Moved)}, {"kept", formatCount(r.Counts.Kept)},
 		{"skipped", formatCount(r.Counts.Skipped)}, {"failed", formatCount(r.Counts.Failed)},
 		{"began", formatTime(r.Started)}, {ended, formatTime(r.Ended)}, {"input", r.Input.summary()},
-		{output, r.Output.summary()},
+		output,
 	}
 }
 

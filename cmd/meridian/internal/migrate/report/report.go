@@ -52,7 +52,8 @@ type Report struct {
 	Omitted  int64             `json:"failed_cut,omitempty"` // failures that are not listed
 
 	Input FileDigest `json:"input"` // the part that was read
-	// InPlace is true if the rows were replaced in place. Output then describes the undo log.
+	// InPlace is true if the rows were replaced in place. Output then describes the undo log, or is empty for a
+	// run through a program, which has none.
 	InPlace bool       `json:"in_place,omitempty"`
 	Output  FileDigest `json:"output"` // as it is now
 }
@@ -113,6 +114,10 @@ func New(
 		if s.Last.After(r.Ended) {
 			r.Ended = s.Last
 		}
+	}
+	if journal.IsProgramRun(header) {
+		r.InPlace = true
+		return r, nil
 	}
 	var err error
 	r.Status, err = undo.ReadStatus(journalPath, header, h)

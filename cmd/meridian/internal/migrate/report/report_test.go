@@ -50,3 +50,19 @@ func TestStateOfARollback(t *testing.T) {
 		}
 	}
 }
+
+func TestReportNamesAnUndoFileOnlyIfTheRunHasOne(t *testing.T) {
+	for want, header := range map[string]journal.Header{
+		"":       {Input: "exec ./keys"},
+		"j.undo": {Input: "exec keys", Options: map[string]string{journal.OptionGlob: "*"}},
+	} {
+		r, err := New(t.Context(), "j", header, journal.History{}, 10)
+		if err != nil || r.Output.Name != want || !r.InPlace {
+			t.Errorf("%s: got %+v, %v; want a run in place with the output %q", header.Input, r, err, want)
+		}
+		var page strings.Builder
+		if err := r.Markdown(&page); err != nil || strings.Contains(page.String(), "undo") != (want != "") {
+			t.Errorf("%s: got %v\n%s\nwant the undo file %q", header.Input, err, &page, want)
+		}
+	}
+}
