@@ -18,19 +18,25 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 )
 
-// The program that docs/guides/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
-func TestProgramOfTheDocs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow and sequential")
-	}
+// programOfTheDocs returns the guide's example of a program for --exec.
+func programOfTheDocs(t *testing.T) []byte {
+	t.Helper()
 	page, err := os.ReadFile("../../../../docs/guides/migrate-tables.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, opened := strings.Cut(string(page), "```sh\n#!/bin/sh\n")
+	_, rest, opened := strings.Cut(string(page), "```python\n")
 	script, _, closed := strings.Cut(rest, "```\n")
 	if !opened || !closed {
 		t.Fatal("docs/guides/migrate-tables.md has no program")
+	}
+	return []byte(script)
+}
+
+// The program that docs/guides/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
+func TestProgramOfTheDocs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	d := startDev(t, "--regions", "2")
 	ready := d.ready()
@@ -43,7 +49,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(os.WriteFile(program, []byte("#!/bin/sh\n"+script), 0o700))
+	must(os.WriteFile(program, programOfTheDocs(t), 0o700))
 	must(os.Mkdir(rows, 0o700))
 	wants := map[string]string{}
 	for i := range 5 {
@@ -52,7 +58,8 @@ func TestProgramOfTheDocs(t *testing.T) {
 		must(err)
 		id := fmt.Sprintf("row-%d", i)
 		wants[id] = made.Plaintext
-		must(os.WriteFile(filepath.Join(rows, id+".json"), fmt.Appendf(nil, `{"id":"%s","ciphertext":"%s"}`+"\n", id, made.CiphertextBlob), 0o600))
+		row := fmt.Appendf(nil, `{"id":"%s","ciphertext":"%s","owner":{"id":"row-3"}}`+"\n", id, made.CiphertextBlob)
+		must(os.WriteFile(filepath.Join(rows, id+".json"), row, 0o600))
 	}
 	run := func(verb string, args ...string) (string, error) {
 		args = append([]string{"migrate", verb, "--exec", program, "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID, "--allow-plaintext"}, args...)
@@ -78,6 +85,9 @@ func TestProgramOfTheDocs(t *testing.T) {
 			t.Fatalf("%v: run() returned %s; want it to contain %q and no error",
 				err, out, "rows 5: moved 5, kept 0, failed 0, with the plaintext method; done\n")
 		}
+	}
+	if out, err := run("run", "--journal", journal, "-q"); err != nil || !strings.Contains(out, "must be stopped") {
+		t.Errorf("a run without --exec-swap: %v: %s; want a warning about other writers", err, out)
 	}
 	list("after")
 	if out, err := exec.Command(harness.Binary, "migrate", "verify", lists["before"], "--out", lists["after"], "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID).CombinedOutput(); err != nil || string(out) != "rows 5: moved 5, compared 5, equal 5\n" {

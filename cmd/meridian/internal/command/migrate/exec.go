@@ -20,6 +20,7 @@ import (
 type execFlags struct {
 	command string
 	pass    []string // if not nil, the only variables passed besides alwaysPassed
+	swap    bool     // write by compare-and-swap
 	started atomic.Pointer[program.Exec]
 }
 
@@ -35,6 +36,15 @@ func (f *execFlags) addTo(c *cobra.Command) {
 			"those with the credentials of either side, or a database URL with a password)",
 	)
 	cli.AllowEmpty(c, "exec-env") // only the variables in alwaysPassed
+}
+
+// addSwapTo declares the flag that only a run has.
+func (f *execFlags) addSwapTo(c *cobra.Command) {
+	c.Flags().BoolVar(
+		&f.swap, "exec-swap", false,
+		"keep the application's concurrent writes: start the program with swap instead of write, and also send it "+
+			"each row's old ciphertext to compare",
+	)
 }
 
 // newStore returns the row store for the program, without starting it, and remembers it for kill. It warns about
@@ -88,11 +98,14 @@ func (f *execFlags) kill() {
 // given reports whether --exec is set.
 func (f *execFlags) given() bool { return f.command != "" }
 
-// check rejects --exec-env without --exec, and --exec with a flag about the output. fileFlags holds the values of those
-// flags.
+// check rejects --exec-env and --exec-swap without --exec, and --exec with a flag about the output. fileFlags holds the
+// values of those flags.
 func (f *execFlags) check(fileFlags ...string) error {
 	if !f.given() && f.pass != nil {
 		return clierr.UsageError("--exec-env requires --exec")
+	}
+	if !f.given() && f.swap {
+		return clierr.UsageError("--exec-swap requires --exec")
 	}
 	if f.given() && strings.Join(fileFlags, "") != "" {
 		return clierr.UsageError(

@@ -16,7 +16,8 @@ var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 
 // environment returns the program's environment. With --exec-env that is the named variables, which must be set and may
 // hold secrets, plus alwaysPassed. Otherwise it is all variables that hold no secret, and withheld names the others.
-// The program never needs the credentials of the source or the destination.
+// The program never needs the credentials of the source or the destination. It may need those of its own store, so
+// variables such as PGPASSWORD are passed.
 func (f *execFlags) environment(all []string, sides *regionFlags) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {

@@ -13,6 +13,7 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 	all := []string{
 		"PATH=/bin", "HOME=/root", "LANG=C", "ROWS=/rows", "EMPTY=", "PUBLIC_DB=postgres://reader@db/keys", "SITE=https://app:pw@example.org",
 		"ALIBABA_CLOUD_ACCESS_KEY_ID=ak", "ALIBABA_CLOUD_ACCESS_KEY_SECRET=other", "SOURCE_SECRET=s3cret\n", "DB=postgres://app:pw@db/keys", "OLD_DB=mysql://app:p%w@db/keys",
+		"PGPASSWORD=pw", "MYSQL_PWD=pw", // released programs rely on these
 	}
 	for _, variable := range all {
 		name, value, _ := strings.Cut(variable, "=")
@@ -22,7 +23,7 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 		pass           []string
 		want, withheld string
 	}{
-		{nil, "PATH HOME LANG ROWS EMPTY PUBLIC_DB SITE ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET SOURCE_SECRET DB OLD_DB"},
+		{nil, "PATH HOME LANG ROWS EMPTY PUBLIC_DB SITE ALIBABA_CLOUD_ACCESS_KEY_ID PGPASSWORD MYSQL_PWD", "ALIBABA_CLOUD_ACCESS_KEY_SECRET SOURCE_SECRET DB OLD_DB"},
 		{[]string{}, "PATH HOME LANG", ""},
 		{[]string{"DB", "ROWS"}, "PATH HOME LANG ROWS DB", ""},
 	} {

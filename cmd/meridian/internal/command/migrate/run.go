@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/program"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -90,7 +91,8 @@ After a run in place, the rows are read back. Moved rows that have fallen back,
 as in a failover of the database, are moved again. The run then reports how many
 other rows still need a key of the source.
 
-Other storage: --exec runs your own program to read and write the rows. See
+Other storage: --exec runs your own program to read and write the rows. Stop
+all other writers first, or pass --exec-swap if the program supports it. See
 docs/guides/migrate-tables.md.
 
 To resume an interrupted run, run the same command again. A finished run only
@@ -140,6 +142,7 @@ Exits with code 7 if any row failed.` + externalHelp,
 	)
 	f.addIDsTo(c)
 	f.program.addTo(c)
+	f.program.addSwapTo(c)
 	f.dir.addTo(c)
 	f.window.addTo(c)
 	f.metrics.addTo(c)
@@ -212,7 +215,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		cfg.Header = f.tableHeader(tableName, rows.KeyOrder(), transfer)
 		cfg.Store = rows.NewStore(transfer, transfer.rules, tableName, undo.Path(f.journal))
 	case f.program.given():
-		cfg.Store, err = f.newExecStore(c, p, cfg.Shard)
+		cfg.Store, err = f.newExecStore(c, p, cfg)
 		if err != nil {
 			return err
 		}
@@ -317,15 +320,23 @@ func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, 
 }
 
 // newExecStore returns the row store for --exec. The store sets f.read when it starts the program.
-func (f *runFlags) newExecStore(c *cobra.Command, p *cliout.Printer, shard migrate.Shard) (migrate.RowStore, error) {
+func (f *runFlags) newExecStore(c *cobra.Command, p *cliout.Printer, cfg migrate.Config) (migrate.RowStore, error) {
 	e, err := f.program.newStore(c, p, f.columns, &f.method.regions)
 	if err != nil {
 		return nil, err
 	}
 	e.OnStall = warnStalled(p)
 	e.WrapRows = func(rows rowfile.Format) rowfile.Format {
-		f.read = f.unique(rows, shard)
+		f.read = f.unique(rows, cfg.Shard)
 		return f.read
+	}
+	if f.program.swap {
+		e.Swap = &program.Swap{Method: cfg.Method, Rules: cfg.Rules}
+	} else {
+		p.WarnAlways(
+			"All other writers must be stopped, because this run can overwrite their changes and restore deleted " +
+				"rows. To keep them running, use --exec-swap; see docs/guides/migrate-tables.md.",
+		)
 	}
 	return e, nil
 }

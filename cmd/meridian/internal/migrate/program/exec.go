@@ -43,6 +43,8 @@ type Exec struct {
 	// OnStall, if not nil, is called periodically while the writer does not acknowledge a row. The run waits
 	// indefinitely.
 	OnStall func(Stall)
+	// Swap, if not nil, selects the writer's other protocol, which keeps the changes of other writers.
+	Swap *Swap
 
 	columns    rowfile.Columns
 	grace      time.Duration // time that the writer gets to exit
@@ -77,15 +79,14 @@ func (e *Exec) Again() *Exec {
 
 // Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer. When ctx is done,
 // the writer is stopped after a grace period.
-func (e *Exec) Begin(ctx context.Context, h journal.History) (err error) {
+func (e *Exec) Begin(ctx context.Context, h journal.History) error {
 	if err := e.startRead(); err != nil {
 		return err
 	}
 	if err := migrate.SkipRows(ctx, e, h); err != nil {
 		return err
 	}
-	e.writer, err = e.launcher.start("write", true)
-	if err != nil {
+	if err := e.startWrite(); err != nil {
 		return err
 	}
 	e.cancelStop = e.writer.stopAfter(ctx, e.grace)
@@ -104,6 +105,20 @@ func (e *Exec) startRead() (err error) {
 	if e.WrapRows != nil {
 		e.rows = e.WrapRows(e.rows)
 	}
+	return nil
+}
+
+// startWrite starts the program with the argument "write" or "swap".
+func (e *Exec) startWrite() (err error) {
+	if e.Swap == nil {
+		e.writer, err = e.launcher.start("write", true)
+		return err
+	}
+	e.writer, err = e.launcher.start("swap", true)
+	if err != nil {
+		return err
+	}
+	e.writer.stdout = bufio.NewReaderSize(e.writer.stdout, maxSwapAckBytes)
 	return nil
 }
 
@@ -188,11 +203,30 @@ func (e *Exec) Position() journal.Position {
 
 // Write sends the moved rows to the writer and waits, without a time limit, until it has acknowledged each. It changes
 // the outcome of a row that the writer rejects to Failed. After an error Write must not be called again.
-func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+func (e *Exec) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	if e.Swap != nil {
+		return e.swap(ctx, rows, outcomes)
+	}
+	return e.exchange(rows, outcomes, e.rows.AppendRow, func(i int, reason string, rejected bool) error {
+		if rejected {
+			fail(&outcomes[i], CodeNotWritten, reason)
+		}
+		return nil
+	})
+}
+
+// ackHandler interprets the acknowledgement of the row with index i. response is the text after the id and a tab.
+type ackHandler func(i int, response string, hasTab bool) error
+
+// exchange sends a line for each moved row to the writer, and passes the acknowledgements to handle.
+func (e *Exec) exchange(
+	rows []*rowfile.Row, outcomes []rowfile.Outcome,
+	appendLine func([]byte, *rowfile.Row, *rowfile.Outcome) []byte, handle ackHandler,
+) error {
 	var text []byte
 	for i, row := range rows {
 		if outcomes[i].Status == rowfile.Moved {
-			text = e.rows.AppendRow(text, row, &outcomes[i])
+			text = appendLine(text, row, &outcomes[i])
 		}
 	}
 	// The writer may respond or exit before it has read everything, so the sending goroutine uses neither e nor
@@ -204,7 +238,7 @@ func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.
 		sent <- err
 	}()
 	defer e.watch.stop()
-	err := e.readAcks(rows, outcomes)
+	err := e.readAcks(rows, outcomes, handle)
 	if err != nil {
 		return e.abortWriter(err, sent)
 	}
@@ -214,8 +248,14 @@ func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.
 // maxReasonBytes limits how much of a program's message is repeated in a failure.
 const maxReasonBytes = 1000
 
-// readAcks reads the acknowledgement of each moved row, and marks the rows that the writer rejected as failed.
-func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+// fail changes an outcome to a failure.
+func fail(o *rowfile.Outcome, code, reason string) {
+	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "")
+	*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: &rowfile.RowError{Code: code, Reason: reason}}
+}
+
+// readAcks reads the acknowledgement of each moved row, checks its id, and passes the rest to handle.
+func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome, handle ackHandler) error {
 	for i, row := range rows {
 		if outcomes[i].Status != rowfile.Moved {
 			continue
@@ -232,7 +272,7 @@ func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 		case err != nil:
 			return fmt.Errorf("%s: %w", e.writer.name, err)
 		}
-		id, reason, rejected := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
+		id, response, hasTab := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
 		if id != row.ID {
 			return fmt.Errorf(
 				"%s acknowledged id %q, but row %d has id %q", e.writer.name, id[:min(len(id), maxReasonBytes)],
@@ -240,12 +280,8 @@ func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 				row.ID,
 			)
 		}
-		if rejected {
-			reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "")
-			outcomes[i] = rowfile.Outcome{
-				Status: rowfile.Failed, From: outcomes[i].From,
-				Err: &rowfile.RowError{Code: CodeNotWritten, Reason: reason},
-			}
+		if err := handle(i, response, hasTab); err != nil {
+			return err
 		}
 	}
 	return nil

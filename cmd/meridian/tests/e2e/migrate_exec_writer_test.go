@@ -1,0 +1,122 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// busyProgram runs the guide's program beside an application. After the first listing, the application replaces the
+// rows that are in the directory "early" and deletes row 0. While the rows are swapped, it replaces those in "late".
+const busyProgram = `#!/bin/sh -e
+if [ "$1" = swap ]; then
+	read -r first
+	for row in late/*; do flock rows mv "$row" rows; done &
+	{ printf '%s\n' "$first"; cat; } | ./program swap
+	wait $!
+	exit
+fi
+./program read >listed
+if [ -e rows/0.json ]; then
+	mv early/* rows
+	rm rows/0.json
+fi
+cat listed
+`
+
+func TestProgramOfTheDocsBesideAWriter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
+	d := startDev(t, "--regions", "2")
+	regions := d.ready().Regions
+	const source, destination = 0, 1
+	dir := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(os.WriteFile(filepath.Join(dir, "program"), programOfTheDocs(t), 0o700))
+	must(os.WriteFile(filepath.Join(dir, "busy"), []byte(busyProgram), 0o700))
+
+	type row struct {
+		ID         int             `json:"id"`
+		Ciphertext string          `json:"ciphertext"`
+		Context    json.RawMessage `json:"context"`
+		Revision   int64           `json:"revision"`
+	}
+	plaintexts := map[string]string{} // by ciphertext
+	newRow := func(id, region int, context string) row {
+		var key struct{ CiphertextBlob, Plaintext string }
+		params := map[string]string{"KeyId": "alias/demo", "EncryptionContext": context}
+		_, err := d.client(regions[region]).Call(t.Context(), "GenerateDataKey", params, &key)
+		must(err)
+		plaintexts[key.CiphertextBlob] = key.Plaintext
+		return row{id, key.CiphertextBlob, json.RawMessage(context), 1<<60 + 1} // a float would round the revision
+	}
+	latest := map[int]row{}
+	save := func(subdir string, r row) {
+		text, err := json.Marshal(r)
+		must(err)
+		must(os.MkdirAll(filepath.Join(dir, subdir), 0o700))
+		must(os.WriteFile(filepath.Join(dir, subdir, fmt.Sprintf("%d.json", r.ID)), text, 0o600))
+		latest[r.ID] = r
+	}
+	const oldContext, newContext = `{"id":"3"}`, `{"id":"3","app":"pay"}` // this id is not the row's
+	for id := range 50 {
+		r := newRow(id, source, oldContext)
+		save("rows", r)
+		switch id % 5 {
+		case 1:
+			save("early", newRow(id, source, oldContext))
+		case 2:
+			save("early", newRow(id, destination, newContext))
+		case 3:
+			r.Revision++
+			save("early", r)
+		case 4:
+			save("late", newRow(id, destination, newContext))
+		}
+	}
+
+	run := exec.Command(harness.Binary, "migrate", "run", "--exec", "./busy", "--exec-swap", "--journal", "journal",
+		"--map-context", "app=pay", "--regions", d.readyFile,
+		"--from", regions[source].ID, "--to", regions[destination].ID)
+	run.Dir = dir
+	run.Env = append(os.Environ(), "ROWS=rows")
+	out, err := run.CombinedOutput()
+	if run.ProcessState.ExitCode() != 7 || !strings.Contains(string(out), "meridian: 1 of 50 rows were not moved") ||
+		strings.Contains(string(out), "Warning") {
+		t.Fatalf("the run returned %v:\n%swant exit code 7 for only the deleted row, and no warning", err, out)
+	}
+	for id, want := range latest {
+		text, err := os.ReadFile(filepath.Join(dir, "rows", fmt.Sprintf("%d.json", id)))
+		if id == 0 {
+			if !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("the deleted row is %s, %v; want no file", text, err)
+			}
+			continue
+		}
+		var got row
+		must(errors.Join(err, json.Unmarshal(text, &got)))
+		var opened struct{ Plaintext string }
+		params := map[string]string{"CiphertextBlob": got.Ciphertext, "EncryptionContext": string(got.Context)}
+		_, err = d.client(regions[destination]).Call(t.Context(), "Decrypt", params, &opened)
+		if err != nil || opened.Plaintext != plaintexts[want.Ciphertext] || got.Revision != want.Revision ||
+			!strings.Contains(string(got.Context), "pay") {
+			t.Errorf("row %d is %s, %v; want its last data key and revision, with the new context", id, text, err)
+		}
+	}
+}
