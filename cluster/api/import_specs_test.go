@@ -195,6 +195,22 @@ func TestAWSImportsKeyMaterial(t *testing.T) {
 	wantKey("Enabled", "KEY_MATERIAL_DOES_NOT_EXPIRE")
 }
 
+func TestAWSKeyKeepsTheIDOfDeletedMaterial(t *testing.T) {
+	h := newAWSHarness(t)
+	id := h.newExternalKey(t, "Aliyun_AES_256")
+	key := fields{"KeyId": id}
+	current := func() string { return h.okAWS(t, "DescribeKey", key).text("KeyMetadata.CurrentKeyMaterialId") }
+	if got := current(); got != "" {
+		t.Errorf("the material id before the import is %q; want none", got)
+	}
+	h.ok(t, "ImportKeyMaterial", h.keyWrapParams(t, id, testMaterial))
+	imported := current()
+	h.okAWS(t, "DeleteImportedKeyMaterial", key)
+	if got := current(); got == "" || got != imported {
+		t.Errorf("the material id after the deletion is %q; want %q, as before", got, imported)
+	}
+}
+
 func TestImportedKeyPairFollowsThePairAndTheBackup(t *testing.T) {
 	w := newPairedWorld(t, 0)
 	w.a.learnPartnerLevel(t)

@@ -39,9 +39,13 @@ func (x *Exchange) writeSourceMaterialID(out *wire.Response, field string) {
 	x.writeMaterialID(out, field, k, version)
 }
 
-// writeMaterial writes the fields of a key's metadata that describe its material, if it has any.
+// writeMaterial writes the fields of a key's metadata that describe its material, if it has any. As at AWS, a key
+// keeps the id of imported material that has been deleted.
 func (x *Exchange) writeMaterial(out *wire.Response, k *store.Key) {
 	if k.PrimaryVersion.IsZero() || x.call.KeyState(k) == store.PendingImport {
+		if !k.ImportVersion.IsZero() {
+			x.writeMaterialID(out, "CurrentKeyMaterialId", k, k.ImportVersion)
+		}
 		return
 	}
 	x.writeCurrentMaterialID(out, "CurrentKeyMaterialId")
