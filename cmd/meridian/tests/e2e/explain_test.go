@@ -131,6 +131,7 @@ var explained = []struct{ line, actions string }{
 	{"decrypt aGVsbG8= --key alias/a", "DescribeKey ListKeyVersions AsymmetricDecrypt"},
 	{"file encrypt alias/a --in JSON --out OUT", "Encrypt"},
 	{"file decrypt --in AGE --out OUT", "Decrypt"},
+	{"file reencrypt alias/a AGE", "Decrypt Encrypt"},
 	{"reencrypt alias/a aGVsbG8= --out OUT", "ReEncrypt"},
 	{"reencrypt alias/a aGVsbG8= --from-key alias/b", "DescribeKey ListKeyVersions ReEncrypt"},
 	{"datakey alias/a --plaintext-out OUT", "GenerateDataKey"},

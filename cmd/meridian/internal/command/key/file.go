@@ -19,7 +19,8 @@ func NewFileCommand() *cobra.Command {
 		Example: `  meridian file encrypt alias/backups --in db.tar --out db.tar.age
   meridian file decrypt --in db.tar.age --out db.tar`,
 	}
-	c.AddCommand(newFileEncryptCommand(), newFileDecryptCommand(), newFileRecipientCommand(), newFileIdentityCommand())
+	c.AddCommand(newFileEncryptCommand(), newFileDecryptCommand(), newFileReencryptCommand(),
+		newFileRecipientCommand(), newFileIdentityCommand())
 	return c
 }
 

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -20,6 +21,8 @@ type fileKeyCalls struct {
 	context  string        // in JSON
 	failover *cli.Failover // for decryption; may be nil
 	result   fileResult    // describes the last successful call
+	// regionAdvice, if set, replaces the advice for a file of another region.
+	regionAdvice string
 }
 
 // recipient returns a recipient that calls Encrypt with a key reference.
@@ -51,7 +54,7 @@ func (f *fileKeyCalls) identity(ctx context.Context) agefile.Identity {
 		result, err := request.sendWithFailover(ctx, f.session, f.failover)
 		defer result.Plaintext.Wipe()
 		if err != nil {
-			return nil, explainUnwrapError(err)
+			return nil, f.explainUnwrapError(err)
 		}
 		f.record(result)
 		fileKey, err := result.Plaintext.Decode()
@@ -63,13 +66,14 @@ func (f *fileKeyCalls) identity(ctx context.Context) agefile.Identity {
 }
 
 // explainUnwrapError adapts an error of Decrypt to a file. The region's own advice is about short ciphertexts.
-func explainUnwrapError(err error) error {
+func (f *fileKeyCalls) explainUnwrapError(err error) error {
 	const prefix = "cannot unwrap the file's key"
 	apiErr, ok := errors.AsType[*client.Error](err)
 	switch {
 	case ok && apiErr.Details.OwnerRegion != "":
 		owner := apiErr.Details.OwnerRegion
-		reason := fmt.Errorf("%s: it belongs to region %s, so decrypt the file there", prefix, owner)
+		advice := cmp.Or(f.regionAdvice, "decrypt the file there")
+		reason := fmt.Errorf("%s: it belongs to region %s, so %s", prefix, owner, advice)
 		return clierr.Fail(clierr.ExitCode(err), reason)
 	case ok && apiErr.Details.Reason == protocol.ReasonInvalidCiphertext:
 		return clierr.Wrap(err, prefix+", which needs the same --context as at encryption: ")

@@ -188,7 +188,11 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	ref string,
 	blob []byte,
 ) error {
-	from, to, err := f.openSessions(ctx, v, s, blob)
+	var sourceID string
+	if parsed, err := crypto.ParseBlob(blob); err == nil {
+		sourceID = parsed.Region
+	}
+	from, to, err := openSessions(ctx, v, s, sourceID, f.toRegion)
 	if err != nil {
 		return err
 	}
@@ -250,21 +254,20 @@ func explainAcrossRegions(
 }
 
 // openSessions opens a session with the source region and one with the destination region. The source is the region of
-// --region or --endpoint, or else the region in the ciphertext's header. The caller closes both clients.
-func (f *reencryptFlags) openSessions(
+// --region or --endpoint, or else sourceID, from the ciphertext's header. The caller closes both clients.
+func openSessions(
 	ctx context.Context,
 	v *cli.APICommand,
 	s *cli.Session,
-	blob []byte,
+	sourceID, toRegion string,
 ) (from, to *cli.Session, err error) {
-	sourceID := "" // empty means the region that s calls
-	if b, err := crypto.ParseBlob(blob); err == nil && v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 {
-		sourceID = b.Region
+	if v.Flags.Region != "" || len(v.Flags.Endpoints) > 0 {
+		sourceID = "" // empty means the region that s calls
 	}
 	if s.Target.File != nil {
-		return f.openSessionsFromFile(ctx, v, s, sourceID)
+		return openSessionsFromFile(ctx, v, s, sourceID, toRegion)
 	}
-	targets, err := s.ResolveRegions(ctx, sourceID, f.toRegion)
+	targets, err := s.ResolveRegions(ctx, sourceID, toRegion)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -280,11 +283,11 @@ func (f *reencryptFlags) openSessions(
 
 // openSessionsFromFile is openSessions for regions that a regions file or the dev instance describes. If sourceID is
 // empty or not in the file, the source is the region that s calls.
-func (f *reencryptFlags) openSessionsFromFile(
+func openSessionsFromFile(
 	ctx context.Context,
 	v *cli.APICommand,
 	s *cli.Session,
-	sourceID string,
+	sourceID, toRegion string,
 ) (from, to *cli.Session, err error) {
 	file := s.Target.File
 	var source *cli.ReadyRegion
@@ -299,7 +302,7 @@ func (f *reencryptFlags) openSessionsFromFile(
 	if err != nil {
 		return nil, nil, err
 	}
-	to, err = v.OtherRegion(ctx, s, f.toRegion)
+	to, err = v.OtherRegion(ctx, s, toRegion)
 	if err != nil {
 		from.Client.Close()
 	}

@@ -22,6 +22,7 @@ func Results() map[string]any {
 		"alias list":                           aliasList{},
 		"encrypt, decrypt, datakey, reencrypt": kms.CryptoResult{},
 		"file encrypt, file decrypt":           fileResult{},
+		"file reencrypt":                       movedFiles{},
 		"file recipient":                       recipientView{},
 		"file identity":                        identityView{},
 		"sign":                                 signatureView{},
