@@ -103,18 +103,19 @@ func ParseBlob(b []byte) (Blob, error) {
 	if err != nil {
 		return Blob{}, err
 	}
+	return Blob{Header: decodeHeader(header), header: header, encrypted: b[len(header):]}, nil
+}
+
+// decodeHeader decodes a valid header.
+func decodeHeader(header []byte) Header {
 	ids := len(header) - blobIDsBytes
-	return Blob{
-		Header: Header{
-			Algorithm: Algorithm(header[1]),
-			Region:    regionString(header[blobFixedBytes:ids]),
-			KeyID:     KeyID(header[ids:]),
-			VersionID: VersionID(header[ids+16:]),
-			Text:      header[2]&flagText != 0,
-		},
-		header:    header,
-		encrypted: b[len(header):],
-	}, nil
+	return Header{
+		Algorithm: Algorithm(header[1]),
+		Region:    regionString(header[blobFixedBytes:ids]),
+		KeyID:     KeyID(header[ids:]),
+		VersionID: VersionID(header[ids+16:]),
+		Text:      header[2]&flagText != 0,
+	}
 }
 
 // lastRegion is the region of a recently parsed blob.

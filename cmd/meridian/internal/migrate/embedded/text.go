@@ -1,0 +1,98 @@
+package embedded
+
+import "bytes"
+
+// minTextBytes is the length from which text within binary data is decoded. No encoded header is shorter.
+const minTextBytes = 48
+
+// escapes lists the escape sequences of JSON, YAML, URLs and XML that can interrupt Base64 or hexadecimal, by their
+// first character. Those for white space and padding have no replacement, because the decoders ignore both.
+var escapes = [256][]struct{ sequence, replacement string }{
+	'\\': {
+		{`\n`, ""}, {`\r`, ""}, {`\t`, ""}, {`\u000a`, ""}, {`\u000d`, ""}, {`\u003d`, ""},
+		{`\u002b`, "+"}, {`\u002f`, "/"},
+	},
+	'%': {{"%0a", ""}, {"%0d", ""}, {"%20", ""}, {"%3d", ""}, {"%2b", "+"}, {"%2f", "/"}},
+	'&': {
+		{"&#10;", ""}, {"&#13;", ""}, {"&#xa;", ""}, {"&#xd;", ""}, {"&#x0a;", ""}, {"&#x0d;", ""},
+		{"&#43;", "+"}, {"&#x2b;", "+"}, {"&#47;", "/"}, {"&#x2f;", "/"},
+	},
+}
+
+const maxEscapeBytes = 6
+
+// textFilter extracts the text from a stream, and replaces its escape sequences.
+type textFilter struct {
+	held []byte // the last characters, in which an escape sequence may have begun
+	text []byte
+}
+
+func (f *textFilter) reset() { f.held = f.held[:0] }
+
+// filter returns the text in the next part of the stream. The result is valid until the next call.
+func (f *textFilter) filter(data []byte) []byte {
+	escaped := appendText(f.held, data)
+	text := f.text[:0]
+	at := 0
+	for at+maxEscapeBytes <= len(escaped) {
+		if escapes[escaped[at]] != nil {
+			replacement, length := matchEscape(escaped[at:])
+			text = append(text, replacement...)
+			at += length
+			continue
+		}
+		text = append(text, escaped[at])
+		at++
+	}
+	f.held = append(escaped[:0], escaped[at:]...)
+	f.text = text
+	return text
+}
+
+// matchEscape returns the replacement and the length of the escape sequence at the start of text. For an unknown
+// sequence, it drops only the first character.
+func matchEscape(text []byte) (replacement string, length int) {
+	for _, e := range escapes[text[0]] {
+		if bytes.EqualFold(text[:len(e.sequence)], []byte(e.sequence)) {
+			return e.replacement, len(e.sequence)
+		}
+	}
+	return "", 1
+}
+
+// appendText appends each run of text that has minTextBytes, or that may continue in another part of the stream. It
+// drops zero bytes, which turns UTF-16 into ASCII.
+func appendText(text, data []byte) []byte {
+	for at := 0; at < len(data); at = nextRun(data, at+1) {
+		for ; at < len(data) && isText[data[at]]; at++ {
+			if data[at] != 0 {
+				text = append(text, data[at])
+			}
+		}
+	}
+	return text
+}
+
+// nextRun returns the start of the next run of text that has minTextBytes or reaches the end of data. It checks each
+// candidate from its end, and so skips most bytes of binary data.
+func nextRun(data []byte, from int) int {
+	for from < len(data) {
+		start := min(from+minTextBytes, len(data))
+		for start > from && isText[data[start-1]] {
+			start--
+		}
+		if start == from {
+			break
+		}
+		from = start
+	}
+	return from
+}
+
+// isText is true for the bytes of printable ASCII and white space, in UTF-8 or UTF-16.
+var isText = func() (table [256]bool) {
+	for c := range table {
+		table[c] = c >= ' ' && c <= '~' || c >= '\t' && c <= '\r' || c == 0
+	}
+	return table
+}()
