@@ -131,3 +131,11 @@ func ReadLine(in io.Reader) (string, error) {
 	lines.Scan()
 	return strings.TrimSpace(lines.Text()), lines.Err()
 }
+
+// AddKeepModTime declares --keep-mtime, for a command that rewrites files.
+func AddKeepModTime(c *cobra.Command, keep *bool) {
+	c.Flags().BoolVar(
+		keep, "keep-mtime", false,
+		"keep the modification times of rewritten files; rsync and incremental backups may then miss the change",
+	)
+}

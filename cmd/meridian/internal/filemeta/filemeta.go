@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,6 +50,21 @@ func CopyExceptOwner(dst, src *os.File) error {
 		return fmt.Errorf("cannot preserve the file's mode: %w", err)
 	}
 	return nil
+}
+
+// HasACL reports whether a file is known to have a POSIX ACL.
+func HasACL(file *os.File) bool {
+	_, err := unix.Fgetxattr(int(file.Fd()), posixACL, nil)
+	return err == nil
+}
+
+// NextModTime returns the modification time for a file's replacement: the present, but in a later second than old. A
+// new ciphertext rarely changes the size, and rsync compares whole seconds.
+func NextModTime(old time.Time) time.Time {
+	if now := time.Now(); now.Unix() > old.Unix() {
+		return now
+	}
+	return old.Truncate(time.Second).Add(time.Second)
 }
 
 func statBoth(dst, src *os.File) (dstInfo, srcInfo fs.FileInfo, _ error) {

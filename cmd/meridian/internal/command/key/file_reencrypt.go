@@ -24,7 +24,8 @@ const minBarBytes = 32 << 20
 // fileMove is one run of `meridian file reencrypt`.
 type fileMove struct {
 	fileRewrapper
-	dryRun bool
+	dryRun      bool
+	keepModTime bool
 }
 
 func newFileReencryptCommand() *cobra.Command {
@@ -81,6 +82,7 @@ same calls, but writes no file.`,
 	cli.FailOverToPartner(c)
 	addContextFlag(c, &contexts)
 	cli.AddDryRun(c, &m.dryRun)
+	cli.AddKeepModTime(c, &m.keepModTime)
 	c.Flags().StringVar(&m.toRegion, "to-region", "", "`ID` of another region to encrypt in")
 	c.Flags().StringVar(&fromKey, "from-key", "",
 		"`KEY` to replace in a file that has several; an alias is looked up in --region")
@@ -143,11 +145,11 @@ func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
 		return movedFile{}, err
 	}
 	defer original.Close()
+	original.keepsModTime = m.keepModTime
 	file, err := agefile.Open(original, original.opened.Size)
 	switch {
 	case errors.Is(err, agefile.ErrNotAge):
-		return movedFile{}, fmt.Errorf("%w; move a SOPS file with sops updatekeys, "+
-			"and the output of meridian encrypt with meridian reencrypt", err)
+		return movedFile{}, fmt.Errorf("%w; docs/guides/migrate.md says how to move SOPS files and other formats", err)
 	case errors.Is(err, agefile.ErrNoStanza):
 		return movedFile{}, errors.New("it is not encrypted under a Meridian key")
 	case err != nil:

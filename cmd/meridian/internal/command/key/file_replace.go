@@ -33,7 +33,8 @@ type replaceableFile struct {
 	dir    string
 	// tempPath is the same in every run, so that a run finds the leftover of a crash. Only the process that has locked
 	// the temporary file renames or removes it.
-	tempPath string
+	tempPath     string
+	keepsModTime bool
 }
 
 // openReplaceable opens a file, or the target of a symbolic link.
@@ -143,21 +144,17 @@ func (f *replaceableFile) removeLeftover() error {
 	return os.Remove(f.tempPath)
 }
 
-// fill writes and syncs the temporary file, with the attributes of f and a later modification time.
+// fill writes and syncs the temporary file, with the attributes of f.
 func (f *replaceableFile) fill(temp *os.File, write func(io.Writer) error) error {
 	if err := write(temp); err != nil {
 		return err
 	}
-	info, err := temp.Stat()
-	if err != nil {
-		return err
+	modTime := time.Unix(f.opened.Mtim.Unix())
+	if !f.keepsModTime {
+		modTime = filemeta.NextModTime(modTime)
 	}
-	// The size rarely changes, and rsync compares whole seconds.
-	earliest := time.Unix(int64(f.opened.Mtim.Sec)+1, 0)
-	if info.ModTime().Before(earliest) {
-		if err := os.Chtimes(f.tempPath, time.Time{}, earliest); err != nil {
-			return err
-		}
+	if err := os.Chtimes(f.tempPath, time.Time{}, modTime); err != nil {
+		return err
 	}
 	if err := filemeta.Copy(temp, f.File); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +12,15 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
+
+// censusView is the output of `meridian key census`.
+type censusView struct {
+	report.Census
+	rowdir.Omissions
+}
 
 // NewCensusCommand is `meridian key census`.
 func NewCensusCommand(v *cli.APICommand) *cobra.Command {
@@ -30,8 +38,12 @@ nothing.
 The ciphertexts can be in:
   - files of rows: JSON lines, CSV or TSV, optionally compressed with gzip or
     zstd (- is standard input)
-  - a directory of files that hold one ciphertext each (--dir)
-  - a database table (--db), with its history if it is system-versioned`,
+  - the files of a directory (--dir)
+  - a database table (--db), with its history if it is system-versioned
+
+A value may contain ciphertexts in another format: raw, in Base64 or in hex. That
+covers encrypted files, SOPS, Tink and the AWS Encryption SDK. A value without a
+match is unknown: it may be compressed, or belong to another service.`,
 		Example: `  meridian key census keys.jsonl archive.csv --output json
   meridian key census --dir keys --glob '*.dek'
   meridian key census --db env://DB --table data_keys --key id --column wrapped_key`,
@@ -43,24 +55,12 @@ The ciphertexts can be in:
 		if err := errors.Join(f.check(), table.check(c)); err != nil {
 			return err
 		}
-		var census report.Census
+		var census censusView
 		p := v.Output.Printer(c)
 		if err := countAll(c, p, &census, f, dir, table, args); err != nil {
 			return err
 		}
-		err := p.Value(census, func(w io.Writer) {
-			var cells [][]string
-			for _, n := range census.Counts {
-				cells = append(cells, []string{n.Key, n.Version, n.Region, cliout.FormatNumber(uint64(n.Blobs))})
-			}
-			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
-			if census.NotBlobs > 0 {
-				fmt.Fprintf(
-					w, "%s of %s rows contain no Meridian ciphertext\n", cliout.FormatNumber(uint64(census.NotBlobs)),
-					cliout.FormatNumber(uint64(census.Rows)),
-				)
-			}
-		})
+		err := p.Value(census, func(w io.Writer) { writeCensus(p, w, &census) })
 		if err == nil && census.Unreadable > 0 {
 			err = clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
 				"%d of %d rows cannot be read, so their keys are unknown; %s", census.Unreadable,
@@ -69,16 +69,46 @@ The ciphertexts can be in:
 		}
 		return err
 	}
-	f.addTo(c)
-	dir.addDirTo(c)
-	table.addTo(c)
+	addCensusFlags(c, f, dir, table)
 	return c
+}
+
+// addCensusFlags declares the flags that select the ciphertexts. A census needs no encryption context, but accepts the
+// flags with which a migration describes the same table or directory.
+func addCensusFlags(c *cobra.Command, files *rowFlags, dir *dirFlags, table *tableFlags) {
+	files.addTo(c)
+	dir.addContextTo(c)
+	table.addTo(c)
+	table.addContextTo(c)
+	table.addExternalTo(c)
+}
+
+func writeCensus(p *cliout.Printer, w io.Writer, census *censusView) {
+	var cells [][]string
+	for _, n := range census.Counts {
+		cells = append(cells, []string{n.Key, n.Version, n.Region, cliout.FormatNumber(uint64(n.Blobs))})
+	}
+	p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
+	if census.Envelopes > 0 {
+		fmt.Fprintf(w, "%s have ciphertexts inside another format; %s\n", shareOfRows(census.Envelopes, census.Rows),
+			howToMove)
+	}
+	if census.Unknown > 0 {
+		fmt.Fprintf(w, "%s are unknown, and may need any key; the first: %s\n", shareOfRows(census.Unknown, census.Rows),
+			cliout.Printable(strings.Join(census.FirstUnknown, ", ")))
+	}
+}
+
+const howToMove = "docs/guides/migrate.md says how to move each kind"
+
+func shareOfRows(part, all int64) string {
+	return cliout.FormatNumber(uint64(part)) + " of " + cliout.FormatNumber(uint64(all)) + " rows"
 }
 
 // countAll adds the rows of the files, the directory or the table to the census. The command line may name only one of
 // these kinds.
 func countAll(
-	c *cobra.Command, p *cliout.Printer, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags,
+	c *cobra.Command, p *cliout.Printer, census *censusView, files *rowFlags, dir *dirFlags, table *tableFlags,
 	args []string,
 ) error {
 	switch {
@@ -96,7 +126,7 @@ func countAll(
 		if err := dir.check(c); err != nil {
 			return err
 		}
-		return dir.count(c, census)
+		return dir.count(c, p, census)
 	}
 	if err := checkNoDirFlags(c); err != nil {
 		return err
@@ -116,7 +146,7 @@ func countAll(
 }
 
 // count adds the rows of a file to the census.
-func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) error {
+func (f *rowFlags) count(c *cobra.Command, census *censusView, path string) error {
 	file, err := openInput(c.Context(), c, path)
 	if err != nil {
 		return err
@@ -124,10 +154,10 @@ func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) e
 	defer file.Close()
 	rows, err := f.rows(path, file)
 	if err == nil {
-		err = census.Add(rows)
+		err = census.Add(c.Context(), rows)
 	}
-	if errors.Is(err, rowfile.ErrHeader) && !errors.Is(err, rowfile.ErrNoField) {
-		err = fmt.Errorf("%w; for files that hold one ciphertext each, use --dir DIR --glob PATTERN", err)
+	if (errors.Is(err, rowfile.ErrHeader) || errors.Is(err, rowfile.ErrNotLines)) && !errors.Is(err, rowfile.ErrNoField) {
+		err = fmt.Errorf("%w; to search whole files, use --dir DIR --glob PATTERN", err)
 	}
 	if err != nil {
 		return clierr.Wrap(err, "%s: ", path)

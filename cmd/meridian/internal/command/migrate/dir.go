@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path"
@@ -10,17 +11,19 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 )
 
 // dirFlags select the files of a directory that each hold one data key.
 type dirFlags struct {
-	dir, glob string
-	context   []string
-	key       string
+	dir, glob   string
+	context     []string
+	key         string
+	keepModTime bool
+	legacyGlob  bool // see [rowdir.Config]
 }
 
 func (f *dirFlags) addTo(c *cobra.Command) {
@@ -42,9 +45,10 @@ func (f *dirFlags) addContextTo(c *cobra.Command) {
 // addDirTo declares the flags that select the files.
 func (f *dirFlags) addDirTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.dir, "dir", "", "`DIR` to search recursively for files that hold one ciphertext each")
+	fl.StringVar(&f.dir, "dir", "", "`DIR` to search recursively for files with ciphertexts")
 	fl.StringVar(
-		&f.glob, "glob", "", "`PATTERN` that file names must match; with a slash, it matches paths relative to DIR",
+		&f.glob, "glob", "",
+		"`PATTERN` that file names must match; with a slash, it matches paths relative to DIR, and ** matches any depth",
 	)
 	cli.OnlyOnce(c, "dir", "glob")
 }
@@ -54,7 +58,7 @@ func (f *dirFlags) given() bool { return f.dir != "" }
 
 // checkNoDirFlags rejects the flags that require --dir. A table takes --context too.
 func checkNoDirFlags(c *cobra.Command) error {
-	for _, name := range []string{"glob", "to-key"} {
+	for _, name := range []string{"glob", "to-key", "keep-mtime"} {
 		if c.Flags().Changed(name) {
 			return clierr.UsageError("--%s requires --dir", name)
 		}
@@ -101,7 +105,10 @@ func (f *dirFlags) checkDir() error {
 
 // config returns the directory's configuration for a run with the given output and journal.
 func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
-	cfg := rowdir.Config{Dir: f.dir, Glob: f.glob, Out: out, Journal: journalPath, Input: f.dir, To: f.key}
+	cfg := rowdir.Config{
+		Dir: f.dir, Glob: f.glob, LegacyGlob: f.legacyGlob, Out: out, Journal: journalPath, Input: f.dir, To: f.key,
+		KeepModTime: f.keepModTime,
+	}
 	var err error
 	cfg.Context, err = cli.ParseContext(f.context)
 	return cfg, err
@@ -109,10 +116,51 @@ func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
 
 // options returns the journal header's options for the directory.
 func (f *dirFlags) options() map[string]string {
-	return map[string]string{
+	options := map[string]string{
 		journal.OptionGlob: f.glob, journal.OptionContext: journal.RedactValues(f.context), "key": f.key,
 	}
+	if rowdir.IsRecursive(f.glob) && !f.legacyGlob {
+		options[optionGlobDepth] = "any"
+	}
+	return options
 }
+
+// optionGlobDepth is the header option that marks a run in which ** matches any depth.
+const optionGlobDepth = "depth of **"
+
+// keepMeaningOfGlob gives the pattern the meaning that it had in the run of an existing journal.
+func (f *dirFlags) keepMeaningOfGlob(p *cliout.Printer, journalPath string) {
+	if !rowdir.IsRecursive(f.glob) {
+		return
+	}
+	h, _, err := journal.Read(journalPath) // the command reports an error when it opens the journal itself
+	f.legacyGlob = err == nil && h.Options[journal.OptionGlob] == f.glob && h.Options[optionGlobDepth] == ""
+	if f.legacyGlob {
+		p.WarnAlways("An earlier version began this run, so ** matches exactly one directory. To move the files at " +
+			"other depths, run meridian migrate run with --restart.")
+	}
+}
+
+// findOmissions walks the directory, if there is one, and warns of the parts that a migration does not read.
+func (f *dirFlags) findOmissions(ctx context.Context, p *cliout.Printer) (rowdir.Omissions, error) {
+	if !f.given() {
+		return rowdir.Omissions{}, nil
+	}
+	omitted, err := rowdir.FindOmissions(ctx, rowdir.Config{Dir: f.dir, Glob: f.glob, LegacyGlob: f.legacyGlob})
+	f.warnOfOmissions(p, omitted)
+	return omitted, err
+}
+
+func (f *dirFlags) warnOfOmissions(p *cliout.Printer, omitted rowdir.Omissions) {
+	for _, place := range omitted.PassedOver {
+		p.WarnAlways("%s was not read: %s", filepath.Join(f.dir, place.Path), place.Reason)
+	}
+	if omitted.Unmatched > 0 {
+		p.WarnAlways("--glob %s left out %s in %s.", cliout.ShellQuote(f.glob), formatFiles(omitted.Unmatched), f.dir)
+	}
+}
+
+func formatFiles(n int64) string { return cliout.FormatCount(uint64(n), "file", "files") }
 
 // openDir opens a directory for use without a run.
 func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
@@ -121,15 +169,17 @@ func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
 }
 
 // count adds the directory's files to the census.
-func (f *dirFlags) count(c *cobra.Command, census *report.Census) error {
+func (f *dirFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	files, err := openDir(rowdir.Config{Dir: f.dir, Glob: f.glob})
 	if err != nil {
 		return clierr.UsageError("--dir: %w", err)
 	}
-	if err := errors.Join(census.Add(files.Rows(ctx)), files.Close()); err != nil {
+	if err := errors.Join(census.Add(ctx, files.Rows(ctx)), files.Close()); err != nil {
 		return clierr.Wrap(err, "%s: ", f.dir)
 	}
+	census.Omissions = files.Omissions()
+	f.warnOfOmissions(p, census.Omissions)
 	return nil
 }

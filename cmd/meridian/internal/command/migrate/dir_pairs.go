@@ -14,11 +14,12 @@ import (
 )
 
 // openDirOfRun opens the directory that a run has changed in place.
-func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Dir, error) {
+func openDirOfRun(h journal.Header, journalPath string, keepModTime bool) (*rowdir.Dir, error) {
 	// no shard option gives the zero Shard, which is all rows
 	shard, _ := migrate.ParseShard(h.Options[journal.OptionShard])
 	files, err := openDir(rowdir.Config{
 		Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1,
+		KeepModTime: keepModTime,
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(

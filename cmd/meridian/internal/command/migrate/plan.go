@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/external"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
@@ -27,6 +28,7 @@ type planView struct {
 	Input  string `json:"input"`
 	Method string `json:"way"`
 	remote.Plan
+	rowdir.Omissions
 
 	from string // the source
 }
@@ -120,6 +122,10 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	v := planView{
 		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan,
 		from: f.method.regions.from,
+	}
+	v.Omissions, err = f.dir.findOmissions(ctx, p)
+	if err != nil {
+		return err
 	}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 // Results returns the type that each command prints with --output json, for generating the schema.
 func Results() map[string]any {
 	return map[string]any{
-		"key census":                  report.Census{},
+		"key census":                  censusView{},
 		"key retire":                  retirement{},
 		"migrate plan":                planView{},
 		"migrate run, migrate status": runView{},

@@ -16,7 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
@@ -27,10 +27,10 @@ type retirement struct {
 	Version     string   `json:"key_version_id"`
 	Number      int      `json:"version"` // 1 is the oldest
 	Created     string   `json:"created"`
-	Census      []string `json:"census"` // the files, directory and table that were read
-	Rows        int64    `json:"rows"`   // in them
-	Unreadable  int64    `json:"unreadable"`
-	Ciphertexts int64    `json:"ciphertexts"` // rows under the version; always 0 on success
+	Census      []string `json:"census"`      // the files, directory and table that were read
+	Rows        int64    `json:"rows"`        // in them
+	Unreadable  int64    `json:"unreadable"`  // unknown rows, and other places that were not read
+	Ciphertexts int64    `json:"ciphertexts"` // under the version; always 0 on success
 	At          string   `json:"checked"`
 	// Destroyed is true if this was the key's only version and the key is now scheduled for deletion. A region cannot
 	// destroy a single version.
@@ -41,12 +41,15 @@ type retirement struct {
 	Use       *kms.KeyUsage `json:"use,omitempty"` // of the key
 	// Regions has the result of the deletion in each region of a key with replicas.
 	Regions []kms.RegionResult `json:"regions,omitempty"`
+	rowdir.Omissions
 	kms.ResponseInfo
-	onlyVersion bool     // the key has no other version, so retiring this one deletes the key
-	everywhere  bool     // the key has replicas, so it is deleted in all its regions
-	incomplete  error    // set if a region has not confirmed the deletion
-	hasNonFiles bool     // Census includes a directory or a table
-	empty       []string // entries of Census that had no rows
+	hasEnvelopes bool     // the census has found ciphertexts inside another format
+	knownRows    int64    // the rows whose keys the census has found
+	onlyVersion  bool     // the key has no other version, so retiring this one deletes the key
+	everywhere   bool     // the key has replicas, so it is deleted in all its regions
+	incomplete   error    // set if a region has not confirmed the deletion
+	hasNonFiles  bool     // Census includes a directory or a table
+	empty        []string // entries of Census that had no rows
 }
 
 // retireFlags are the flags of `meridian key retire`.
@@ -81,8 +84,9 @@ A key with replicas is deleted in all its regions, from its primary region. The
 last use that the statement shows covers only the region that was called.
 
 The check covers only the places that you pass, so include every place that
-stores ciphertexts. Use --dir and --glob for a directory of files that hold one
-ciphertext each, and --db for a table.`,
+stores ciphertexts. Use --dir and --glob for a directory, and --db for a table.
+Like "meridian key census", the command finds ciphertexts inside other formats,
+and no flag overrides one that it has found.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --version 1 --census keys.jsonl --pending-days 30`,
 		Args:              cobra.MinimumNArgs(1),
@@ -93,15 +97,16 @@ ciphertext each, and --db for a table.`,
 		return retire(ctx, s, c, f, args[0])
 	})
 	f.ConfirmFlags.AddTo(c)
-	f.rows.addTo(c)
-	f.dir.addDirTo(c)
-	f.table.addTo(c)
+	addCensusFlags(c, &f.rows, &f.dir, &f.table)
 	fl := c.Flags()
 	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest)")
 	fl.StringArrayVar(
 		&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow",
 	)
-	fl.BoolVar(&f.unreadable, "allow-unreadable", false, "continue even if some rows contain no Meridian ciphertext")
+	fl.BoolVar(
+		&f.unreadable, "allow-unreadable", false,
+		"continue although some values are unknown or some places cannot be read; they may need the version",
+	)
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
 		"days until the key is destroyed, if this is its only version; 7 to 366",
@@ -202,82 +207,6 @@ func (f *retireFlags) checkDir(c *cobra.Command) error {
 	return f.dir.checkDir()
 }
 
-// count runs the census over all sources and adds the totals to r. It returns an error if a row is under the version, a
-// source is empty, or a row holds no Meridian ciphertext without --allow-unreadable.
-func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) error {
-	var found []string
-	for _, path := range f.census {
-		var census report.Census
-		switch err := f.rows.count(c, &census, path); {
-		case rowfile.IsFormatError(err):
-			return clierr.UsageError("%w", err)
-		case err != nil:
-			return err
-		}
-		found = append(found, r.add(&census, path)...)
-	}
-	if f.dir.given() {
-		var census report.Census
-		if err := f.dir.count(c, &census); err != nil {
-			return err
-		}
-		source := fmt.Sprintf("%s (%s)", f.dir.dir, f.dir.glob)
-		r.Census = append(r.Census, source)
-		r.hasNonFiles = true
-		found = append(found, r.add(&census, source)...)
-	}
-	if f.table.given() {
-		var census report.Census
-		if err := f.table.count(c, p, &census); err != nil {
-			return err
-		}
-		source := "table " + f.table.spec.Table
-		r.Census = append(r.Census, source)
-		r.hasNonFiles = true
-		found = append(found, r.add(&census, source)...)
-	}
-	switch {
-	case r.Ciphertexts > 0:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"version %d of key %s is still needed by %s of %s rows (%s); re-encrypt them under another version first "+
-				"(meridian migrate, meridian reencrypt)",
-			r.Number, r.Key, cliout.FormatNumber(uint64(r.Ciphertexts)), cliout.FormatNumber(uint64(r.Rows)), strings.Join(found, ", "),
-		))
-
-	case len(r.empty) > 0: // for example, a pattern that matches no file
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s: no rows found, so there is no evidence whether version %d of key %s is needed; if that source should "+
-				"be empty, omit it and pass one that has ciphertexts",
-			strings.Join(r.empty, ", "), r.Number, r.Key,
-		))
-
-	case r.Unreadable > 0 && !f.unreadable:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s of %s rows contain no readable ciphertext, so they might still need version %d of key %s; pass "+
-				"--allow-unreadable if they are not ciphertexts",
-			cliout.FormatNumber(uint64(r.Unreadable)), cliout.FormatNumber(uint64(r.Rows)), r.Number, r.Key,
-		))
-
-	}
-	return nil
-}
-
-// add adds the census of one source, and describes the rows in it that are under the version.
-func (r *retirement) add(census *report.Census, source string) (found []string) {
-	r.Rows += census.Rows
-	r.Unreadable += census.NotBlobs
-	if census.Rows == 0 {
-		r.empty = append(r.empty, source)
-	}
-	for _, n := range census.Counts {
-		if n.Key == r.Key && n.Version == r.Version {
-			r.Ciphertexts += n.Blobs
-			found = append(found, fmt.Sprintf("%s in %s", cliout.FormatNumber(uint64(n.Blobs)), source))
-		}
-	}
-	return found
-}
-
 // deleteRetired asks for confirmation, schedules the deletion of a key whose only version is being retired, and prints
 // the statement. With --dry-run it schedules nothing.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k kms.Key, r *retirement) error {
@@ -341,22 +270,6 @@ func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *r
 	return err
 }
 
-// censusSummary describes the census in one line.
-func (r *retirement) censusSummary() string {
-	noun := "files"
-	if r.hasNonFiles {
-		noun = "places"
-	}
-	text := fmt.Sprintf(
-		"%d %s, %s rows: none is encrypted under this version", len(r.Census), noun,
-		cliout.FormatNumber(uint64(r.Rows)),
-	)
-	if r.Unreadable > 0 {
-		text += fmt.Sprintf("; %s rows contain no Meridian ciphertext", cliout.FormatNumber(uint64(r.Unreadable)))
-	}
-	return text
-}
-
 // statement prints the retirement as text.
 func (r *retirement) statement(w io.Writer) {
 	outcome := "is not needed by the ciphertexts that were checked"
@@ -371,6 +284,8 @@ func (r *retirement) statement(w io.Writer) {
 		outcome = "is retired"
 	case r.DryRun && r.onlyVersion:
 		outcome = "would be retired"
+	case r.Unreadable > 0:
+		outcome = "was not found, but the census is incomplete"
 	}
 	fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
 	cliout.Fields(

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
@@ -60,6 +61,7 @@ row could not be restored.`,
 	fl.StringVar(&f.table.db, "db", "", dbUsage)
 	fl.BoolVar(&f.dryRun, "dry-run", false, "count the rows without changing anything")
 	fl.StringArrayVar(&f.context, "context", nil, "`NAME=VALUE` of the encryption context, as passed to the run")
+	cli.AddKeepModTime(c, &f.keepModTime)
 	f.regions.addAccessTo(c)
 	fl.BoolVar(&f.force, "force", false, "restore the old ciphertexts without checking that their keys are usable")
 	return c
@@ -67,13 +69,14 @@ row could not be restored.`,
 
 // rollbackFlags are the flags of `meridian migrate rollback`.
 type rollbackFlags struct {
-	journal string
-	context []string
-	table   tableFlags
-	regions regionFlags
-	dryRun  bool
-	force   bool
-	output  cliout.PrinterFlags
+	journal     string
+	context     []string
+	table       tableFlags
+	regions     regionFlags
+	dryRun      bool
+	force       bool
+	keepModTime bool
+	output      cliout.PrinterFlags
 }
 
 // run implements "migrate rollback": it restores the old ciphertexts from the journal's undo file, or only counts them
@@ -120,6 +123,8 @@ func (f *rollbackFlags) openRestorer(
 	ctx context.Context, p *cliout.Printer, h journal.Header, undoLog undo.File,
 ) (to undo.Restorer, end func() error, err error) {
 	switch {
+	case f.keepModTime && !journal.IsDirRun(h):
+		return nil, nil, clierr.UsageError("--keep-mtime applies only to a run over a directory")
 	case journal.IsTableRun(h) && !f.table.given():
 		return nil, nil, clierr.UsageError("--db URL is required to roll back a table")
 	case journal.IsTableRun(h) || f.table.given():
@@ -155,7 +160,7 @@ func (f *rollbackFlags) openRestorer(
 				"ciphertexts that it replaced", h.Input,
 		)
 	}
-	dir, err := openDirOfRun(h, f.journal)
+	dir, err := openDirOfRun(h, f.journal, f.keepModTime)
 	if err != nil {
 		return nil, nil, err
 	}

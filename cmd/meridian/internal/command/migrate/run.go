@@ -1,18 +1,17 @@
 package migrate
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
@@ -40,6 +39,7 @@ type runFlags struct {
 
 	read    rowfile.Format // the format that the run reads from
 	checked *migrate.Check // the result of the final check of a run in place
+	omitted rowdir.Omissions
 }
 
 func newRunCommand() *cobra.Command {
@@ -76,7 +76,7 @@ its configuration (export.allow, peers).
 
 Directories: With --dir DIR --glob PATTERN, each row is a file that holds one
 ciphertext, in Base64 or binary. Each file is replaced atomically and keeps its
-mode, owner and time, and the old ciphertexts are saved next to the journal.
+mode, owner and ACL, and the old ciphertexts are saved next to the journal.
 With --out, the new files go to that directory instead. The encryption context
 of FILE comes from FILE.context, a JSON object, or from --context.
 
@@ -144,6 +144,7 @@ Exits with code 7 if any row failed.` + externalHelp,
 	f.program.addTo(c)
 	f.program.addSwapTo(c)
 	f.dir.addTo(c)
+	cli.AddKeepModTime(c, &f.dir.keepModTime)
 	f.window.addTo(c)
 	f.metrics.addTo(c)
 	return c
@@ -173,6 +174,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	ctx, stop := process.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
 	p := f.output.Printer(c)
+	if !f.restart {
+		f.dir.keepMeaningOfGlob(p, f.journalPath())
+	}
 	rows, tableName, err := f.openTable(ctx, p)
 	if err != nil {
 		return err
@@ -220,7 +224,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 			return err
 		}
 	case f.dir.given():
-		cfg.Store, err = f.newDirStore(cfg.Shard)
+		cfg.Store, err = f.newDirStore(p, cfg.Shard)
 		if err != nil {
 			return err
 		}
@@ -264,6 +268,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	warnUntrackedIDs(p, f.read)
 	if err == nil && f.program.given() {
 		f.countRestOfProgram(ctx, p, cfg)
+	}
+	if err == nil {
+		f.omitted, err = f.dir.findOmissions(ctx, p)
 	}
 	return f.report(p, transfer.name, last, tableError(err))
 }
@@ -378,12 +385,13 @@ func (f *runFlags) archiveIfRestart(p *cliout.Printer) error {
 }
 
 // newDirStore returns the row store for --dir.
-func (f *runFlags) newDirStore(shard migrate.Shard) (migrate.RowStore, error) {
+func (f *runFlags) newDirStore(p *cliout.Printer, shard migrate.Shard) (migrate.RowStore, error) {
 	cfg, err := f.dir.config(f.out, f.journal)
 	if err != nil {
 		return nil, err
 	}
 	cfg.Shared = shard.Count > 1
+	cfg.Warn = func(err error) { p.WarnAlways("%v", err) }
 	return rowdir.New(cfg), nil
 }
 
@@ -404,96 +412,4 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 		Method: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out,
 		Options: options,
 	}
-}
-
-// report prints the result of a run, and then returns an error if any row failed. If runErr is not nil, it prints
-// nothing and returns an error that says how far the run got and how to continue.
-func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpoint, runErr error) error {
-	if runErr != nil {
-		err := f.method.regions.callError(runErr)
-		advice := "run the same command to resume"
-		if f.toStdout() {
-			advice = "the output is incomplete"
-		}
-		switch {
-		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
-			return clierr.Fail(clierr.ExitInterrupted, fmt.Errorf(
-				"stopped after %s rows%s; %s", cliout.FormatNumber(uint64(last.Rows)), f.orMore(), advice,
-			))
-		case isUsageError(runErr):
-			return clierr.UsageError("%w", runErr)
-		case errors.Is(runErr, migrate.ErrTooManyFailures):
-			err = clierr.Fail(clierr.ExitFailedRows, runErr)
-		case errors.Is(runErr, journal.ErrCorrupt):
-			err = fmt.Errorf("%s: %w; use --restart to start over, which deletes nothing", f.journalPath(), runErr)
-		case errors.Is(runErr, undo.ErrCorrupt):
-			err = fmt.Errorf(
-				"%w; meridian migrate rollback restores the rows that the file still has, and --restart starts over",
-				runErr,
-			)
-		}
-		switch {
-		case f.toStdout():
-			return clierr.Wrap(err, "after %s rows: ", cliout.FormatNumber(uint64(last.Rows)))
-		case !f.isResumable(last, runErr):
-			return err
-		case last.Rows == 0 && f.out != "":
-			return err
-		case f.out == "":
-			return clierr.Wrap(
-				err, "failed after %s rows%s (run the same command to resume): ",
-				cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
-			)
-		}
-		return clierr.Wrap(
-			err, "failed after %s rows, which are saved (run the same command to resume): ",
-			cliout.FormatNumber(uint64(last.Rows)),
-		)
-	}
-	header := journal.Header{Output: f.out, Method: method}
-	var history journal.History
-	if !f.toStdout() {
-		var err error
-		header, history, err = journal.Read(f.journalPath())
-		if err != nil {
-			return err
-		}
-	}
-	v := newRunView(f.journalPath(), header, last, history)
-	if f.checked != nil {
-		v.MovedAgain = &f.checked.MovedAgain
-		v.NeedSource = &f.checked.NeedSource
-	}
-	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
-		return err
-	}
-	f.warnOfRest(p)
-	if v.Rows == 0 && !p.Quiet {
-		fmt.Fprintln(p.Err, "there were no rows to move; check that the input is correct")
-	}
-	if v.Failed > 0 {
-		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
-	}
-	return nil
-}
-
-// isResumable reports whether the rows that the last checkpoint covers are intact. They may not be if the journal or
-// undo log is corrupt, or the output has been changed.
-func (f *runFlags) isResumable(last journal.Checkpoint, runErr error) bool {
-	switch {
-	case errors.Is(runErr, journal.ErrCorrupt), errors.Is(runErr, undo.ErrCorrupt):
-		return false
-	case f.out == "": // an in-place run
-		return true
-	}
-	output, err := os.Stat(f.out)
-	return err == nil && (output.IsDir() || output.Size() >= last.Output)
-}
-
-// orMore returns a caveat for in-place runs, which may have written rows beyond the last checkpoint.
-func (f *runFlags) orMore() string {
-	if f.out == "" {
-		return " recorded in the journal, and possibly more"
-	}
-	return ""
 }

@@ -14,7 +14,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate/journal"
-	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/table"
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -265,10 +264,10 @@ func warnOfHistory(p *cliout.Printer, t *table.Table) {
 }
 
 // count adds the table's rows to the census, including those of its history.
-func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *report.Census) error {
+func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
-	f.spec.History = true
+	f.spec.ForCensus = true
 	t, err := f.open(ctx, p)
 	if err != nil {
 		return err
@@ -277,7 +276,7 @@ func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *report.C
 	if t.IsVersioned() {
 		p.Warn("The table is system-versioned, so the rows of its history are counted too.")
 	}
-	return census.Add(tableRows{ctx, t})
+	return tableError(census.Add(ctx, tableRows{ctx, t}))
 }
 
 // tableRows adapts a table to a read-only [rowfile.Format] whose errors carry exit codes.

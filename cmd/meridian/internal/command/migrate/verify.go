@@ -111,6 +111,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	p := f.output.Printer(c)
+	f.dir.keepMeaningOfGlob(p, f.journalPath())
 	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
 		return err
@@ -154,6 +155,11 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	case err != nil:
 		return f.method.regions.callError(err)
+	}
+	if f.out != "" { // otherwise the undo log has named the files
+		if _, err := f.dir.findOmissions(ctx, p); err != nil {
+			return err
+		}
 	}
 	return f.report(p, v, pairs)
 }

@@ -8,6 +8,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
@@ -30,8 +31,9 @@ type runView struct {
 	Others     int64  `json:"others,omitempty"` // rows of other shards
 	// MovedAgain and NeedSource are the result of the final check. Only run sets them, and only for rows that it
 	// replaces in place or through a program.
-	MovedAgain *int64 `json:"moved_again,omitempty"`
-	NeedSource *int64 `json:"need_source,omitempty"`
+	MovedAgain       *int64 `json:"moved_again,omitempty"`
+	NeedSource       *int64 `json:"need_source,omitempty"`
+	rowdir.Omissions        // only run sets them
 	journal.RunStatus
 	// Status says whether some or all of the old ciphertexts have since been restored.
 	undo.Status

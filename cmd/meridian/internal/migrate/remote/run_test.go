@@ -163,11 +163,11 @@ func TestCensus(t *testing.T) {
 	for _, text := range []string{
 		a.row(t, "1", "") + "\n" + b.row(t, "2", "") + "\n" + a.row(t, "3", `{"a":"b"}`) + "\nbroken\n", a.row(t, "4", "") + "\n" + `{"ciphertext":"AAAA"}`,
 	} {
-		if err := c.Add(rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)); err != nil {
+		if err := c.Add(t.Context(), rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if c.Rows != 6 || c.NotBlobs != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
+	if c.Rows != 6 || c.Unknown != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
 		t.Errorf("got the census %+v; want 6 rows, 2 of them not blobs, 3 blobs under the key of cn-a and 1 under "+
 			"another", c)
 	}

@@ -2,12 +2,14 @@ package report
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 
+	"meridian/cmd/meridian/internal/migrate/embedded"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
@@ -20,18 +22,25 @@ type Count struct {
 	Blobs   int64  `json:"blobs"`
 }
 
-// Census counts blobs by the key version in their headers. It calls no region and decrypts nothing, so it trusts the
-// headers.
+// Census counts blobs by the key version in their headers, also inside other formats. It calls no region and decrypts
+// nothing, so it trusts the headers.
 type Census struct {
-	Rows     int64   `json:"rows"`
-	NotBlobs int64   `json:"not_blobs"` // rows that are unreadable or hold no Meridian blob
-	Counts   []Count `json:"counts"`    // sorted by region, key and version
-	// Unreadable is the part of NotBlobs that could not be parsed, and so might hold a blob of any key. FirstError says
-	// why the first such row is unreadable.
+	Rows    int64   `json:"rows"`
+	Unknown int64   `json:"not_blobs"` // rows that may need any key, because their value shows no blob or is unreadable
+	Counts  []Count `json:"counts"`    // sorted by region, key and version
+	// Unreadable is the part of Unknown that could not be parsed. FirstError says why the first such row is unreadable.
 	Unreadable int64  `json:"unreadable,omitempty"`
 	FirstError string `json:"fault,omitempty"`
+	// Envelopes counts the rows whose blobs are inside a larger value. A migration cannot move those.
+	Envelopes int64 `json:"envelopes,omitempty"`
+	// FirstUnknown names the first of the unknown rows, by id if they have one.
+	FirstUnknown []string `json:"first_unknown,omitempty"`
 
+	blobs  int64
 	counts map[keyVersion]map[string]int64 // by region
+	values *embedded.Scanner
+	// lines searches the lines without a value. It is never reset, because a malformed row can span several lines.
+	lines *embedded.Scanner
 }
 
 // keyVersion identifies a version of a key in all regions that hold it.
@@ -42,9 +51,11 @@ type keyVersion struct {
 
 // Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
 // they all count as unreadable. After an error the census is incomplete.
-func (c *Census) Add(rows rowfile.Format) error {
+func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 	if c.counts == nil {
 		c.counts = map[keyVersion]map[string]int64{}
+		c.values = embedded.NewScanner(c.countBlob)
+		c.lines = embedded.NewScanner(c.countBlob)
 	}
 	before := c.Rows
 	absent := int64(0)
@@ -54,12 +65,16 @@ func (c *Census) Add(rows rowfile.Format) error {
 		if err == io.EOF {
 			break
 		}
-		if err != nil {
+		if long, ok := err.(*rowfile.LongLineError); ok {
+			row = long.Row()
+		} else if err != nil {
 			return err
 		}
-		c.count(row)
+		if err := c.countRow(ctx, row); err != nil {
+			return err
+		}
 		if row.Absent {
-			absent = absent + 1
+			absent++
 			reason = row.Err.Reason
 		}
 	}
@@ -71,29 +86,95 @@ func (c *Census) Add(rows rowfile.Format) error {
 	return nil
 }
 
-// count adds a row to the census: under its ciphertext's region, key and version, or under NotBlobs if it has no
-// Meridian ciphertext. An unreadable row is also counted in Unreadable, and a row with Skip set is ignored.
-func (c *Census) count(row *rowfile.Row) {
+// countRow counts a row and the blobs in its value.
+func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 	if row.Skip { // the row has no value at all
-		return
+		return nil
 	}
 	c.Rows++
-	if row.Err != nil && row.Blob == nil && !row.Empty {
-		c.Unreadable++
-		if c.Unreadable == 1 {
-			c.FirstError = fmt.Sprintf("row %d: %s", row.Number, row.Err.Reason)
-		}
-	}
 	blob, err := crypto.ParseBlob(row.Blob)
-	if err != nil {
-		c.NotBlobs++
-		return
+	startsWithBlob := err == nil
+	if startsWithBlob && blob.PlaintextBytes() < crypto.BlobBytes("", 0) { // no second blob fits
+		c.countBlob(blob.Header)
+		return nil
 	}
-	id := keyVersion{blob.KeyID, blob.VersionID}
-	if c.counts[id] == nil {
-		c.counts[id] = map[string]int64{}
+	before := c.blobs
+	err = c.search(ctx, row, startsWithBlob)
+	found := c.blobs - before
+	switch rowErr, isRowErr := err.(*rowfile.RowError); {
+	case isRowErr:
+		c.countUnreadable(row, rowErr)
+	case err != nil:
+		return err
+	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
+		c.countBlob(blob.Header)
+	case startsWithBlob && found == 1:
+	case found > 0:
+		c.Envelopes++
+	default:
+		c.countWithoutBlob(row)
 	}
-	c.counts[id][blob.Region]++
+	return nil
+}
+
+// search counts the blobs in a row's value.
+func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bool) error {
+	c.values.Reset()
+	switch source, isStreamed := row.Source.(rowfile.ValueOpener); {
+	case isStreamed:
+		value, err := source.OpenValue()
+		if err != nil {
+			return err
+		}
+		return cmp.Or(c.values.Search(ctx, value), value.Close())
+	case startsWithBlob && row.HasOneEncodedValue(): // it was decoded at the right alignment, which saves the others
+		c.values.Scan(row.Blob)
+	default:
+		c.values.Scan(row.Value())
+	}
+	return nil
+}
+
+// countWithoutBlob counts a row whose value shows no blob. If the row has no value, the blobs elsewhere in its line count,
+// so that neither a syntax error nor a wrong field name hides them.
+func (c *Census) countWithoutBlob(row *rowfile.Row) {
+	if row.Value() == nil {
+		c.lines.Scan(row.Text())
+	}
+	if row.Err != nil && row.Blob == nil && !row.Empty {
+		c.countUnreadable(row, row.Err)
+	} else {
+		c.countUnknown(row)
+	}
+}
+
+// maxNamedRows limits Census.FirstUnknown.
+const maxNamedRows = 10
+
+func (c *Census) countUnknown(row *rowfile.Row) {
+	c.Unknown++
+	if c.Unknown <= maxNamedRows {
+		c.FirstUnknown = append(c.FirstUnknown, cmp.Or(row.ID, fmt.Sprint("row ", row.Number)))
+	}
+}
+
+func (c *Census) countUnreadable(row *rowfile.Row, cause *rowfile.RowError) {
+	c.countUnknown(row)
+	c.Unreadable++
+	if c.Unreadable == 1 {
+		c.FirstError = fmt.Sprintf("row %d: %s", row.Number, cause.Reason)
+	}
+}
+
+func (c *Census) countBlob(h crypto.Header) {
+	id := keyVersion{h.KeyID, h.VersionID}
+	byRegion := c.counts[id]
+	if byRegion == nil {
+		byRegion = map[string]int64{}
+		c.counts[id] = byRegion
+	}
+	byRegion[h.Region]++
+	c.blobs++
 }
 
 // sortCounts rebuilds Counts from the map of counters.

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"unicode/utf8"
 
 	"meridian/cluster/disk"
@@ -21,7 +20,6 @@ import (
 	"meridian/cmd/meridian/internal/migrate/undo"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
-	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/outfile"
 )
@@ -29,15 +27,21 @@ import (
 // Config selects the files to migrate and says where their new versions go.
 type Config struct {
 	Dir string // searched recursively
-	// Glob is a [path.Match] pattern for file names, or for paths relative to Dir if it contains a slash.
+	// Glob is a [path.Match] pattern for file names, or for paths relative to Dir if it contains a slash. In a path, **
+	// matches any number of directories.
 	Glob string
-	Out  string // a separate directory for the new files; empty replaces them in place
+	// LegacyGlob makes ** match like a single star, as it does in a run that version 0.4.0 or earlier has begun.
+	LegacyGlob bool
+	Out        string // a separate directory for the new files; empty replaces them in place
 	// Journal is the path of the run's journal, next to which an in-place run keeps its undo log. Input is the
 	// directory's name in the journal's header.
 	Journal, Input string
 	Shared         bool           // runs of other shards may write to the same directory concurrently
 	Context        crypto.Context // for files without a NAME.context file next to them
 	To             string         // name of the target key; if empty, the mapping decides
+	KeepModTime    bool           // a changed file keeps its modification time
+	// Warn, if not nil, is called for each file in Out that lacks an attribute of its original.
+	Warn func(error)
 }
 
 // CodeFile is the error code of a file that cannot be read or replaced because of its type, name, size or permissions.
@@ -49,11 +53,10 @@ const CodeFile = "File"
 // Nothing outside the directory is read or written. Symbolic links are never followed. A link or any other irregular
 // file that matches the pattern is a failed row.
 //
-// A file is replaced by renaming a synced temporary file with the same mode, owner, group and modification time. The
-// file is left unchanged if its owner cannot be preserved, or if its content has changed since it was read. Only a
-// write between that comparison and the rename goes unnoticed. Other hard links keep the old blob, and extended
-// attributes are not copied. The directory that is written to is locked against other runs and rollbacks on this
-// machine.
+// A file is replaced by renaming a synced temporary file with the same mode, owner, group, ACL and extended attributes.
+// The file is left unchanged if those cannot be preserved, or if its content has changed since it was read. Only a
+// write between that comparison and the rename goes unnoticed. Other hard links keep the old blob. The directory that
+// is written to is locked against other runs and rollbacks on this machine.
 type Dir struct {
 	cfg      Config
 	runID    string // distinguishes this run's temporary files from those of other runs
@@ -69,17 +72,20 @@ type Dir struct {
 	last   string // the last path that Next returned
 	blobs  blobtext.Column
 
+	madeDir string // the last directory that makeDir has created
+
 	mu    sync.Mutex
 	dirty map[string]bool // directories to sync, relative to root or out
 }
 
 // blobFile is the Source of a row: the data needed to write its file again.
 type blobFile struct {
-	info     fs.FileInfo
-	content  []byte // nil if the file could not be read
-	form     *blobtext.Form
-	siblings *blobtext.Column // the encodings seen in the other files
-	context  *contextFile     // nil if there is no context file
+	dir     *Dir
+	path    string
+	info    fs.FileInfo // nil for a directory that cannot be read
+	content []byte      // nil if the file could not be read
+	form    *blobtext.Form
+	context *contextFile // nil if there is no context file
 }
 
 // contextFile is the file NAME.context next to a blob's file.
@@ -109,7 +115,7 @@ func (f *Dir) Open() (err error) {
 	if err != nil {
 		return err
 	}
-	f.walk = newWalker(f.root, f.cfg.Glob, "")
+	f.walk = newWalker(f.root, f.cfg.matcher(), "")
 	return nil
 }
 
@@ -123,7 +129,7 @@ func (f *Dir) Begin(_ context.Context, h journal.History) error {
 	f.number = last.Rows
 	f.bytes = last.Input
 	f.last = last.Key
-	f.walk = newWalker(f.root, f.cfg.Glob, f.last)
+	f.walk = newWalker(f.root, f.cfg.matcher(), f.last)
 	if f.cfg.Out != "" {
 		return f.openOut(h)
 	}
@@ -228,17 +234,14 @@ func checkOutside(dir, out string) error {
 // Next returns the row for the next file, or [io.EOF] after the last. An unreadable file or subdirectory is returned as
 // an invalid row. The directory must be open.
 func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	at, info, err := f.walk.next()
+	at, info, err := f.walk.next(ctx)
 	var dirErr *rowfile.RowError
 	if err != nil && !errors.As(err, &dirErr) {
 		return nil, err
 	}
 	f.number++
 	f.last = at
-	file := &blobFile{info: info, siblings: &f.blobs}
+	file := &blobFile{dir: f, path: at, info: info}
 	row := &rowfile.Row{Number: f.number, ID: at, Context: f.cfg.Context, To: f.cfg.To, Source: file}
 	if !utf8.ValidString(at) {
 		row.Reject(CodeFile, "the file name is not UTF-8")
@@ -275,71 +278,9 @@ func (r dirRows) AppendRow(dst []byte, row *rowfile.Row, o *rowfile.Outcome) []b
 // newContent returns the file's content after the migration.
 func (f *blobFile) newContent(o *rowfile.Outcome) []byte {
 	if o.Status == rowfile.Moved {
-		return f.siblings.Form(f.form).Append(nil, o.Blob)
+		return f.dir.blobs.Form(f.form).Append(nil, o.Blob)
 	}
 	return f.content
-}
-
-// read reads a file's blob and encryption context into the row.
-func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowfile.RowError) {
-	file.content, rowErr = readSmall(f.root, row.ID, file.info, maxBytes)
-	if rowErr != nil {
-		return rowErr
-	}
-	var err error
-	row.Blob, file.form, err = blobtext.ParseFile(file.content)
-	if err != nil {
-		return rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
-	}
-	f.blobs.Learn(file.content, file.form)
-	return f.readContext(row, file)
-}
-
-// readContext reads the row's context file, if there is one.
-func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
-	info, err := f.root.Lstat(row.ID + contextSuffix)
-	// no file can have so long a name
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
-		return nil
-	}
-	if err != nil {
-		return rowfile.RowErrorf(rowfile.CodeContext, "%v", err)
-	}
-	content, rowErr := readSmall(f.root, row.ID+contextSuffix, info, 4*crypto.MaxContextBytes)
-	if rowErr != nil {
-		return rowfile.RowErrorf(rowfile.CodeContext, "context file: %s", rowErr.Reason)
-	}
-	file.context = &contextFile{info, content}
-	row.ReadContextFile(content)
-	return row.Err
-}
-
-// readSmall reads a regular file of at most maxBytes. It fails if the path no longer refers to the file that info
-// describes.
-func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte, *rowfile.RowError) {
-	switch {
-	case info.Mode()&fs.ModeSymlink != 0:
-		return nil, rowfile.RowErrorf(CodeFile, "the file is a symbolic link, and links are not followed")
-	case !info.Mode().IsRegular():
-		return nil, rowfile.RowErrorf(CodeFile, "not a regular file")
-	}
-	// O_NONBLOCK keeps the open from hanging if the file has just been replaced by a FIFO.
-	file, err := root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, rowfile.RowErrorf(CodeFile, "%v", err)
-	}
-	defer file.Close()
-	if opened, err := file.Stat(); err != nil || !opened.Mode().IsRegular() || !os.SameFile(info, opened) {
-		return nil, rowfile.RowErrorf(rowfile.CodeChanged, "another writer replaced the file during the run")
-	}
-	content, err := bounded.Read(file, "it", maxBytes)
-	switch {
-	case errors.Is(err, bounded.ErrTooLong):
-		return nil, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
-	case err != nil:
-		return nil, rowfile.RowErrorf(CodeFile, "%v", err)
-	}
-	return content, nil
 }
 
 // IsInPlace reports whether the run replaces the files, rather than writing them to another directory.
@@ -349,7 +290,7 @@ func (f *Dir) IsInPlace() bool { return f.cfg.Out == "" }
 // file could stop meeting.
 func (f *Dir) Rewind() bool {
 	f.number = 0
-	f.walk = newWalker(f.root, f.cfg.Glob, "")
+	f.walk = newWalker(f.root, f.cfg.matcher(), "")
 	return true
 }
 
@@ -368,6 +309,9 @@ func (f *Dir) Sync() (int64, error) {
 	}
 	for at := range f.dirty {
 		dir, err := root.Open(at)
+		if isGone(err) && f.out == nil { // the application has deleted it
+			continue
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -64,8 +64,8 @@ func TestFolderInPlace(t *testing.T) {
 	}
 	checkFolder(t, base, before)
 	info, err := os.Stat(filepath.Join(dir, "a.dek"))
-	if err != nil || info.Mode() != 0o640 || !info.ModTime().Equal(migratetest.Past) {
-		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() = migratetest.Past and no error",
+	if err != nil || info.Mode() != 0o640 || !info.ModTime().After(migratetest.Past) {
+		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() after migratetest.Past and no error",
 			info, err)
 	}
 	if s := info.Sys().(*syscall.Stat_t); owned && (s.Uid != 12345 || s.Gid != 23456) {
@@ -129,8 +129,8 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 			t.Errorf("%s is %.60q, and was %.60q", name, after[name], was)
 		}
 	}
-	if info, err := os.Stat(filepath.Join(base, "keys/a.dek")); err != nil || info.Mode() != 0o640 || !info.ModTime().Equal(migratetest.Past) {
-		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() = migratetest.Past and no error",
+	if info, err := os.Stat(filepath.Join(base, "keys/a.dek")); err != nil || info.Mode() != 0o640 || !info.ModTime().After(migratetest.Past) {
+		t.Errorf("Stat returned %v, %v; want info.Mode() = 0o640, info.ModTime() after migratetest.Past and no error",
 			info, err)
 	}
 }

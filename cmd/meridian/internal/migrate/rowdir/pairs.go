@@ -3,10 +3,8 @@ package rowdir
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -86,13 +84,13 @@ func (f *Dir) currentRows(ctx context.Context, changes []undo.Change) (found []u
 // currentRow returns the current state of a changed file. Anything but a regular file counts as missing.
 func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
 	info, err := f.root.Lstat(c.Key)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+	if isGone(err) || err == nil && !info.Mode().IsRegular() {
 		return undo.CurrentRow{State: undo.StateMissing}, nil
 	}
 	if err != nil {
 		return undo.CurrentRow{}, err
 	}
-	file := &blobFile{info: info, siblings: &f.blobs}
+	file := &blobFile{dir: f, path: c.Key, info: info}
 	row := &rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context, To: f.cfg.To, Source: file}
 	row.Err = f.read(row, file, maxReplacedBytes)
 	r := undo.CurrentRow{State: undo.StateOther, Now: row}

@@ -3,8 +3,6 @@ package rowdir
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
@@ -45,7 +43,7 @@ func (f *Dir) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]u
 // rename is durable only after the next Sync.
 func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
-	if errors.Is(err, fs.ErrNotExist) {
+	if isGone(err) {
 		return undo.StateMissing, nil
 	}
 	if err != nil && isDenied(err) {

@@ -1,6 +1,7 @@
 package rowdir
 
 import (
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -18,9 +19,10 @@ import (
 // walk is never found if it sorts before the current position.
 type walker struct {
 	root     *os.Root
-	glob     string // matches names, or relative paths if it contains a slash
-	maxNames int    // the maximum held per directory
+	matches  func(at string) bool
+	maxNames int // the maximum held per directory
 	stack    []walkLevel
+	omitted  Omissions
 }
 
 // walkLevel is the state of one directory on the path to the current file.
@@ -42,8 +44,8 @@ const (
 )
 
 // newWalker returns a walker that starts after the given path, or at the beginning if that is empty.
-func newWalker(root *os.Root, glob, after string) *walker {
-	w := &walker{root: root, glob: glob, maxNames: defaultMaxNames, stack: []walkLevel{{path: "."}}}
+func newWalker(root *os.Root, matches func(at string) bool, after string) *walker {
+	w := &walker{root: root, matches: matches, maxNames: defaultMaxNames, stack: []walkLevel{{path: "."}}}
 	if after == "" {
 		return w
 	}
@@ -59,8 +61,11 @@ func newWalker(root *os.Root, glob, after string) *walker {
 
 // next returns the next non-directory that matches the pattern, or [io.EOF] after the last. For a subdirectory that the
 // user may not read, it returns the path with a [*rowfile.RowError], and the next call continues after it.
-func (w *walker) next() (string, fs.FileInfo, error) {
+func (w *walker) next(ctx context.Context) (string, fs.FileInfo, error) {
 	for len(w.stack) > 0 {
+		if err := ctx.Err(); err != nil {
+			return "", nil, err
+		}
 		level := &w.stack[len(w.stack)-1]
 		if len(level.names) == 0 {
 			if level.read && !level.more {
@@ -78,12 +83,12 @@ func (w *walker) next() (string, fs.FileInfo, error) {
 		at := path.Join(level.path, name)
 		info, err := w.root.Lstat(at)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // deleted since the listing
+		case isGone(err): // deleted since the listing
 		case err != nil:
 			return w.skipDenied(err)
 		case info.IsDir():
 			w.stack = append(w.stack, walkLevel{path: at})
-		case w.matches(at):
+		case w.selects(at, info):
 			return at, info, nil
 		}
 	}
@@ -99,7 +104,9 @@ func (w *walker) skipDenied(err error) (string, fs.FileInfo, error) {
 	}
 	at := w.stack[last].path
 	w.stack = w.stack[:last]
-	return at, nil, rowfile.RowErrorf(CodeFile, "cannot read the directory: %v", err)
+	rowErr := rowfile.RowErrorf(CodeFile, "cannot read the directory: %v", err)
+	w.passOver(Place{Path: at, Reason: rowErr.Reason, IsRow: true})
+	return at, nil, rowErr
 }
 
 // isDenied reports whether err is due to permissions or a read-only file system, rather than an I/O failure.
@@ -107,33 +114,22 @@ func isDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// matches reports whether a path matches the pattern. Temporary files and context files never match.
-func (w *walker) matches(at string) bool {
-	name := path.Base(at)
-	if strings.HasPrefix(name, tempPrefix) || strings.HasSuffix(name, contextSuffix) {
-		return false
-	}
-	if strings.Contains(w.glob, "/") {
-		name = at
-	}
-	ok, _ := path.Match(w.glob, name) // Open has validated the pattern
-	return ok
-}
+// isGone reports whether err means that a file, or a directory above it, has been deleted.
+func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
 
-// load reads the next batch of names of a directory.
+// load reads the next batch of names of a directory. A directory that has been deleted has none.
 func (w *walker) load(level *walkLevel) error {
+	level.read = true
+	level.more = false
 	dir, err := w.root.Open(level.path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) { // no longer a directory
-		level.read = true
-		level.more = false
+	if err == nil {
+		level.names, level.more, err = smallestNames(dir, level.last, w.maxNames)
+		err = errors.Join(err, dir.Close())
+	}
+	if isGone(err) {
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	level.names, level.more, err = smallestNames(dir, level.last, w.maxNames)
-	level.read = true
-	return errors.Join(err, dir.Close())
+	return err
 }
 
 // smallestNames returns, in order, up to limit of the smallest names in dir that sort after the given name. It also

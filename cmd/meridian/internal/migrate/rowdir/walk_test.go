@@ -32,10 +32,10 @@ func TestFolderWalk(t *testing.T) {
 	}
 	defer root.Close()
 	walk := func(held int, after string) (names []string) {
-		w := newWalker(root, "*.dek", after)
+		w := newWalker(root, Config{Glob: "*.dek"}.matcher(), after)
 		w.maxNames = held
 		for {
-			at, _, err := w.next()
+			at, _, err := w.next(t.Context())
 			if err == io.EOF {
 				return names
 			}

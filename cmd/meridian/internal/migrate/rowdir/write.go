@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"syscall"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -85,11 +85,14 @@ func (f *Dir) markDirty(name string) {
 	f.dirty[path.Dir(name)] = true
 }
 
-// replace gives a file the content c.After if it still has c.Before. info supplies its mode, owner and time. A
-// permission error fails only this row.
+// replace gives a file the content c.After if it still has c.Before. A deleted file, a missing permission or an
+// attribute that cannot be kept fails only this row.
 func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	rowErr, err := f.tryReplace(c, info)
-	if err != nil && isDenied(err) {
+	switch {
+	case isGone(err):
+		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the file during the run"), nil
+	case isDenied(err):
 		return rowfile.RowErrorf(CodeFile, "cannot replace the file: %v", err), nil
 	}
 	return rowErr, err
@@ -97,24 +100,26 @@ func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error
 
 // tryReplace writes a temporary file, checks that the original is unchanged, and renames the temporary file over it.
 func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
-	temp, rowErr, err := f.writeTemp(f.root, c.Key, c.After, info, true)
-	if rowErr != nil || err != nil {
-		return rowErr, err
-	}
-	current, err := f.root.Lstat(c.Key)
-	if errors.Is(err, fs.ErrNotExist) {
-		return rowfile.RowErrorf(
-			rowfile.CodeChanged, "another writer deleted the file during the run",
-		), f.root.Remove(temp)
-	}
+	var errAttributes error
+	temp, err := f.writeTemp(f.root, c.Key, c.After, f.modTimeAfter(info), func(file *os.File) error {
+		errAttributes = f.keepAttributes(file, c.Key) // reported below, unless another writer is the cause
+		return nil
+	})
 	if err != nil {
 		return nil, err
+	}
+	current, err := f.root.Lstat(c.Key)
+	if err != nil {
+		return nil, errors.Join(err, f.root.Remove(temp))
 	}
 	content, rowErr := readSmall(f.root, c.Key, current, maxReplacedBytes)
 	if rowErr != nil || !bytes.Equal(content, c.Before) {
 		return rowfile.RowErrorf(
 			rowfile.CodeChanged, "another writer changed the file during the run; that change is kept",
 		), f.root.Remove(temp)
+	}
+	if errAttributes != nil {
+		return rowfile.RowErrorf(CodeFile, "%v", errAttributes), f.root.Remove(temp)
 	}
 	if err := f.root.Rename(temp, c.Key); err != nil {
 		return nil, errors.Join(err, f.root.Remove(temp))
@@ -140,16 +145,23 @@ func (f *Dir) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 		if file.content == nil {
 			return nil
 		}
-		if err := f.put(at, file.newContent(&outcomes[i]), file.info); err != nil || file.context == nil {
+		modTime := file.info.ModTime()
+		if outcomes[i].Status == rowfile.Moved {
+			modTime = f.modTimeAfter(file.info)
+		}
+		err := f.put(at, file.newContent(&outcomes[i]), file.info.Mode(), modTime)
+		if err != nil || file.context == nil {
 			return err
 		}
-		return f.put(at+contextSuffix, file.context.content, file.context.info)
+		return f.put(at+contextSuffix, file.context.content, file.context.info.Mode(), file.context.info.ModTime())
 	})
 }
 
-// put atomically writes a file in the output directory, with the attributes of like.
-func (f *Dir) put(at string, content []byte, like fs.FileInfo) error {
-	temp, _, err := f.writeTemp(f.out, at, content, like, false)
+// put atomically writes a file in the output directory, with the attributes of its original.
+func (f *Dir) put(at string, content []byte, mode fs.FileMode, modTime time.Time) error {
+	temp, err := f.writeTemp(f.out, at, content, modTime, func(file *os.File) error {
+		return f.copyAttributes(file, at, mode)
+	})
 	if err != nil {
 		return err
 	}
@@ -157,11 +169,10 @@ func (f *Dir) put(at string, content []byte, like fs.FileInfo) error {
 	return f.out.Rename(temp, at)
 }
 
-// makeDir creates a directory and its parents in the output, with the modes that they have in the input plus full
-// access for the owner. It copies their owners if it can. It reads dirty without mu, so it must not run concurrently
-// with writes.
+// makeDir creates a directory and its parents in the output, with the attributes that they have in the input plus full
+// access for the owner. It is not safe for concurrent use.
 func (f *Dir) makeDir(at string) error {
-	if at == "." || f.dirty[at] {
+	if at == "." || isWithin(f.madeDir, at) {
 		return nil
 	}
 	if err := f.makeDir(path.Dir(at)); err != nil {
@@ -175,39 +186,51 @@ func (f *Dir) makeDir(at string) error {
 	if err != nil { // deleted from the input meanwhile
 		return nil
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-		_ = f.out.Lchown(at, int(stat.Uid), int(stat.Gid)) // best effort, as for files
+	dir, err := f.out.Open(at)
+	if err != nil {
+		return err
 	}
-	return f.out.Chmod(at, info.Mode()&preservedModes|0o700) // ignore the umask, but keep the run's access
+	defer dir.Close()
+	if err := f.copyAttributes(dir, at, info.Mode()); err != nil {
+		return err
+	}
+	info, err = dir.Stat()
+	if err != nil {
+		return err
+	}
+	f.madeDir = at
+	return dir.Chmod(info.Mode() | 0o700)
 }
 
-// writeTemp writes and syncs a temporary file next to name, with the mode, owner and modification time of like, and
-// returns its path. If keepOwner is true and the owner cannot be set, the row fails.
+// isWithin reports whether a relative path is dir or lies below it.
+func isWithin(at, dir string) bool { return strings.HasPrefix(at+"/", dir+"/") }
+
+// writeTemp writes and syncs a temporary file next to name, and returns its path.
 func (f *Dir) writeTemp(
-	root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool,
-) (temp string, rowErr *rowfile.RowError, err error) {
-	temp = f.tempName(name)
+	root *os.Root, name string, content []byte, modTime time.Time, setAttributes func(*os.File) error,
+) (string, error) {
+	temp := f.tempName(name)
 	if err := root.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", nil, err
+		return "", err
 	}
 	file, err := root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
 	_, err = file.Write(content)
 	if err == nil {
-		rowErr, err = copyAttributes(file, like, keepOwner)
+		err = root.Chtimes(temp, time.Time{}, modTime)
 	}
-	if err == nil && rowErr == nil {
-		err = root.Chtimes(temp, time.Time{}, like.ModTime())
+	if err == nil {
+		err = setAttributes(file)
 	}
-	if err == nil && rowErr == nil {
+	if err == nil {
 		err = file.Sync()
 	}
-	if err = errors.Join(err, file.Close()); err != nil || rowErr != nil {
-		return "", rowErr, errors.Join(err, root.Remove(temp))
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", errors.Join(err, root.Remove(temp))
 	}
-	return temp, nil, nil
+	return temp, nil
 }
 
 // tempName returns the temporary name for a file. It is the same on every start of a run, so that kills do not
@@ -216,24 +239,3 @@ func (f *Dir) tempName(name string) string {
 	sum := sha256.Sum256([]byte(f.runID + "\x00" + path.Base(name)))
 	return path.Join(path.Dir(name), tempPrefix+hex.EncodeToString(sum[:8]))
 }
-
-// copyAttributes gives a file the owner, group and mode of like. A failure to set the owner or group is a row error if
-// keepOwner is true, and is ignored otherwise.
-func copyAttributes(file *os.File, like fs.FileInfo, keepOwner bool) (*rowfile.RowError, error) {
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	stat, statOK := info.Sys().(*syscall.Stat_t)
-	want, wantOK := like.Sys().(*syscall.Stat_t)
-	if statOK && wantOK && (stat.Uid != want.Uid || stat.Gid != want.Gid) {
-		err := file.Chown(int(want.Uid), int(want.Gid))
-		if err != nil && keepOwner {
-			return rowfile.RowErrorf(CodeFile, "cannot preserve the file's owner and group: %v", err), nil
-		}
-	}
-	return nil, file.Chmod(like.Mode() & preservedModes)
-}
-
-// preservedModes are the mode bits that are copied.
-const preservedModes = fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky

@@ -62,7 +62,7 @@ func TestFolderToAnother(t *testing.T) {
 			return nil
 		}}})
 		cfg.Parallel = 1
-		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
+		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, KeepModTime: true})
 		if last, err := migrate.Run(t.Context(), cfg); err != nil && !errors.Is(err, killed) || start == 3 && last.Counts != (journal.Counts{Moved: 2, Failed: 2}) {
 			t.Fatalf("Run returned %+v, %v; "+
 				"want either no error or the error %v and either start != 3 or Counts = journal.Counts{Moved: 2, "+
@@ -124,7 +124,7 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 	t.Cleanup(func() { _ = os.Chmod(filepath.Join(dir, "s/t"), 0o700) }) // so that it can be deleted
 	modes["s/t"] |= 0o700                                                // else nobody could write there
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1}})
-	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
+	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, KeepModTime: true})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
 		t.Fatalf("Run returned %+v, %v; want Counts = journal.Counts{Moved: 1} and no error", last, err)
 	}

@@ -2,7 +2,6 @@ package rowfile
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"slices"
 )
@@ -52,7 +51,9 @@ func (c *CSV) readRecord(values int) (*record, error) {
 		case err == errTooLong && lines > 1:
 			return c.rewindToFirstLine(first, values), nil
 		case err == errTooLong:
-			return nil, fmt.Errorf("line %d: %w", c.line+1, err)
+			c.line++
+			c.number++
+			return nil, &LongLineError{input: c.input, line: c.line, number: c.number}
 		case err != nil && err != io.EOF:
 			return nil, err
 		case len(text) == 0:

@@ -85,7 +85,9 @@ func (j *JSONLines) Next() (*Row, error) {
 	for {
 		line, err := j.input.line()
 		if err == errTooLong {
-			return nil, fmt.Errorf("line %d: %w", j.line+1, err)
+			j.line++
+			j.number++
+			return nil, &LongLineError{input: j.input, line: j.line, number: j.number}
 		}
 		if err != nil && (err != io.EOF || len(line) == 0) {
 			return nil, err
@@ -246,6 +248,7 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		} else if ok || string(m.value) == "null" {
 			row.rejectMissingBlob(j.columns.Blob)
 		} else {
+			row.value = m.value
 			row.Reject(CodeNoBlob, "%q is not a string", j.columns.Blob)
 		}
 	case roleID:
@@ -292,6 +295,7 @@ func (r *Row) optionalString(m jsonField, name string) string {
 // decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding. It rejects the row if the
 // text cannot be decoded.
 func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
+	r.value = text
 	blob, form, err := blobtext.Parse(text, buf.alloc(blobtext.MaxDecodedLen(len(text))))
 	if err != nil {
 		r.Reject(CodeNoBlob, "%v", err)

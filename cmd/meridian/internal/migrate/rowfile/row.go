@@ -31,6 +31,7 @@ type Row struct {
 	form   *blobtext.Form // the blob's encoding, which the new blob reuses
 	mapped bool           // Context has entries that the file holds in Vault's fields
 	size   int            // approximate size of the row's text
+	value  []byte         // the content of the ciphertext's field or column
 	Source any            // private data that the format needs to write the row
 }
 
@@ -51,6 +52,7 @@ func (r *Row) Detach() *Row {
 	row := *r
 	row.Blob = bytes.Clone(r.Blob)
 	row.Source = nil
+	row.value = nil
 	return &row
 }
 

@@ -25,6 +25,7 @@ const minEncodedBytes = 32
 // ReadBinaryBlob reads a blob from a binary table column. The column holds either the raw blob, or its text as the API
 // returned it.
 func (r *Row) ReadBinaryBlob(column *blobtext.Column, value []byte) {
+	r.value = value
 	r.Blob = value
 	if len(value) < minEncodedBytes || !utf8.Valid(value) {
 		return

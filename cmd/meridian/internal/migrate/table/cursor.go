@@ -36,7 +36,11 @@ func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 	t.page = t.page[1:]
 	t.last = r.key
 	t.number++
-	return t.row(r, t.number), nil
+	row := t.row(r, t.number)
+	if r.size > maxColumnBytes {
+		row.Source = largeValue{ctx: ctx, table: t, key: r.key, unread: r.size}
+	}
+	return row, nil
 }
 
 // readPage reads the page after the last key.

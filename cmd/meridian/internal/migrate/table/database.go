@@ -15,6 +15,8 @@ type database interface {
 	// find returns the row for each key, or nil if there is none. The database's collation decides which keys are
 	// equal.
 	find(ctx context.Context, keys []string) ([]*record, error)
+	// part returns one part of a row's ciphertext column: see partLength. It is empty if the row has no such part.
+	part(ctx context.Context, key string, index int64) ([]byte, error)
 	// swap replaces Before with After in one transaction, and waits for no row. The changes have distinct keys. If
 	// guarded is true, a row must also still meet the condition and name the same target key. After an error it is
 	// unknown whether the transaction committed, except that [errAltered] means that it did not.

@@ -229,7 +229,7 @@ func TestHistoryOfAVersionedTable(t *testing.T) {
 			current := s.open(t, spec)
 			swapEach(t, current, wantKeys(t, current, 2)) // adds two versions to each row
 			s.withURL("system_versioning_asof='2020-01-01'").isUnfit(t, spec, "system_versioning_asof")
-			spec.History = true
+			spec.ForCensus = true
 			wantKeys(t, s.withURL("time_zone='%2B00:00'").open(t, spec), 7)
 		})
 	}

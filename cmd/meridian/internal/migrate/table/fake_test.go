@@ -166,6 +166,12 @@ func (f *fake) classify(err error) errorClass {
 	return classifyCommon(err)
 }
 
+func (f *fake) part(_ context.Context, key string, index int64) ([]byte, error) {
+	blob := f.rows[key].blob
+	rest := blob[min(len(blob), int(index)*partLength):]
+	return rest[:min(len(rest), partLength)], nil
+}
+
 func (f *fake) dropConnections() {}
 func (f *fake) close()           {}
 

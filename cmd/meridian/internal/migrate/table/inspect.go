@@ -130,6 +130,9 @@ func (d *sqlDatabase) inspectBlob(columns map[string]column) error {
 		d.blobKind = kindText
 	case slices.Contains(strings.Fields(types.bytes), blob.kind):
 		d.blobKind = kindBytes
+	case d.spec.ForCensus && slices.Contains(strings.Fields(types.json), blob.kind):
+		d.blobKind = kindText
+		blob.sql = d.asText(blob)
 	default:
 		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, blob.name, blob.kind, types.blobs)
 	}

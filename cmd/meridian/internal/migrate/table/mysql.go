@@ -98,6 +98,20 @@ func (m *mySQL) compareKey(key string, isAfter bool, args *[]any) (string, error
 	return condition + m.key[last].ordered + final + strings.Repeat(")", last), nil
 }
 
+func (m *mySQL) equalsKey(key string) (condition string, args []any, err error) {
+	args, err = m.keyValues(key)
+	return m.keyEqualsParameters(), args, err
+}
+
+// keyEqualsParameters returns the condition that each column of the key equals a parameter.
+func (m *mySQL) keyEqualsParameters() string {
+	condition := m.key[0].ordered + " = ?"
+	for _, c := range m.key[1:] {
+		condition += " AND " + c.ordered + " = ?"
+	}
+	return condition
+}
+
 const (
 	// maxStatementRows limits the keys of a statement, because the server compares each row with each key.
 	maxStatementRows = 125
@@ -138,10 +152,7 @@ func (m *mySQL) statementFor(keys []string, valueOf func(i int) (value any, size
 		s.where = m.key[0].ordered + " IN (?" + strings.Repeat(", ?", s.rows-1) + ")"
 		return s, nil
 	}
-	matches := m.key[0].ordered + " = ?"
-	for _, c := range m.key[1:] {
-		matches += " AND " + c.ordered + " = ?"
-	}
+	matches := m.keyEqualsParameters()
 	s.value = "CASE" + strings.Repeat(" WHEN "+matches+" THEN ?", s.rows) + " END"
 	s.where = matches + strings.Repeat(" OR "+matches, s.rows-1)
 	return s, nil

@@ -55,7 +55,7 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	m.from = m.name + " AS t"
 	m.versioned = kind == "SYSTEM VERSIONED"
 	switch {
-	case m.versioned && m.spec.History:
+	case m.versioned && m.spec.ForCensus:
 		m.from = m.name + " FOR SYSTEM_TIME ALL AS t"
 	case m.versioned:
 		if err := m.checkReadsPresent(ctx); err != nil {
@@ -166,7 +166,7 @@ func (m *mySQL) setKey(ctx context.Context, x index, columns map[string]column) 
 		return err
 	}
 	names := x.columns
-	if m.versioned && m.spec.History {
+	if m.versioned && m.spec.ForCensus {
 		names = append(slices.Clone(names), m.rowEnd)
 	}
 	m.key = make(keyColumns, len(names))

@@ -57,6 +57,19 @@ func (p *postgres) beforeCommit(ctx context.Context, tx *sql.Tx, _ txMode) error
 }
 
 func (p *postgres) compareKey(key string, isAfter bool, args *[]any) (string, error) {
+	if isAfter {
+		return p.keyCondition(">", key, args)
+	}
+	return p.keyCondition("<=", key, args)
+}
+
+func (p *postgres) equalsKey(key string) (condition string, args []any, err error) {
+	condition, err = p.keyCondition("=", key, &args)
+	return condition, args, err
+}
+
+// keyCondition compares a row's key with the given one, and appends the parameters to args.
+func (p *postgres) keyCondition(operator, key string, args *[]any) (string, error) {
 	texts, err := p.key.split(key)
 	if err != nil {
 		return "", err
@@ -65,10 +78,6 @@ func (p *postgres) compareKey(key string, isAfter bool, args *[]any) (string, er
 	for i, text := range texts {
 		*args = append(*args, text)
 		values[i] = fmt.Sprintf(p.key[i].cast, fmt.Sprintf("$%d::text", len(*args)))
-	}
-	operator := "<="
-	if isAfter {
-		operator = ">"
 	}
 	return fmt.Sprintf("(%s) %s (%s)", p.key.ordered(), operator, strings.Join(values, ", ")), nil
 }

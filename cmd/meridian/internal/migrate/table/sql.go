@@ -21,6 +21,8 @@ type dialect interface {
 	// compareKey returns the condition that a row's key is after the given key, or else not after it. It appends the
 	// condition's parameters to args.
 	compareKey(key string, isAfter bool, args *[]any) (string, error)
+	// equalsKey returns the condition that a row has the given key, with its parameters.
+	equalsKey(key string) (condition string, args []any, err error)
 	// findRows is [database.find]. If lock is true, it locks the rows, and passes over those that are locked already.
 	findRows(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error)
 	// update writes the new blobs to rows that the transaction has locked. If dry is true, it only has the statement
