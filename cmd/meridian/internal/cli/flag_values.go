@@ -102,8 +102,8 @@ func (v checkedValue) Set(text string) error {
 	if !isList && len(values) > 1 {
 		return v.fail(" takes only one value, but has %d lines", len(values))
 	}
-	if _, onlyOnce := v.flag.Annotations[onlyOnceAnnotation]; onlyOnce && v.flag.Changed {
-		return v.fail(" takes only one value: run the command once for each")
+	if advice, onlyOnce := v.flag.Annotations[onlyOnceAnnotation]; onlyOnce && v.flag.Changed {
+		return v.fail(" takes only one value: run the command once for each%s", strings.Join(advice, ""))
 	}
 	previous := v.String()
 	for _, value := range values {
@@ -186,4 +186,13 @@ func checkTargetVariables() error {
 		}
 	}
 	return nil
+}
+
+// AdviseOnRepetition completes the advice to run a command once for each value of a flag that OnlyOnce has marked.
+func AdviseOnRepetition(c *cobra.Command, advice string) {
+	c.Flags().VisitAll(func(flag *pflag.Flag) {
+		if _, onlyOnce := flag.Annotations[onlyOnceAnnotation]; onlyOnce {
+			flag.Annotations[onlyOnceAnnotation] = []string{" " + advice}
+		}
+	})
 }

@@ -19,6 +19,10 @@ func (r Rules) Apply(row *rowfile.Row) {
 	if row.Err != nil {
 		return
 	}
+	if hasSeveralBlobs(row.Blob) { // the first alone would decide that the row is kept
+		row.Reject(rowfile.CodeNoBlob, "the value holds several ciphertexts; see docs/guides/migrate.md")
+		return
+	}
 	if len(r.Skip) > 0 {
 		if r.Skip[blobKeyID(row.Blob)] {
 			row.Skip = true
@@ -35,6 +39,14 @@ func (r Rules) Apply(row *rowfile.Row) {
 		return
 	}
 	row.Target = &target
+}
+
+func hasSeveralBlobs(value []byte) bool {
+	headers := 0
+	if len(value) >= 2*crypto.BlobBytes("", 0) {
+		crypto.SearchHeaders(value, func(crypto.Header, int) { headers++ })
+	}
+	return headers > 1
 }
 
 // blobKeyID returns the key id that a blob claims to be under, whichever region made the blob. For any other input it

@@ -167,7 +167,10 @@ func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
 	switch {
 	case !isChanged:
 		result.Status = fileSkipped
-		if !m.dryRun {
+		if file.IsArmored { // only its end shows whether it is complete, and whether another file follows
+			err = file.Copy(&progressWriter{ctx: ctx, writer: io.Discard})
+		}
+		if err == nil && !m.dryRun {
 			err = original.keep()
 		}
 	case m.dryRun:

@@ -156,7 +156,7 @@ func (f *rowFlags) count(c *cobra.Command, census *censusView, path string) erro
 	if err == nil {
 		err = census.Add(c.Context(), rows)
 	}
-	if (errors.Is(err, rowfile.ErrHeader) || errors.Is(err, rowfile.ErrNotLines)) && !errors.Is(err, rowfile.ErrNoField) {
+	if errors.Is(err, rowfile.ErrHeader) && !errors.Is(err, rowfile.ErrNoField) {
 		err = fmt.Errorf("%w; to search whole files, use --dir DIR --glob PATTERN", err)
 	}
 	if err != nil {

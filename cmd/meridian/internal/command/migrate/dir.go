@@ -119,25 +119,25 @@ func (f *dirFlags) options() map[string]string {
 	options := map[string]string{
 		journal.OptionGlob: f.glob, journal.OptionContext: journal.RedactValues(f.context), "key": f.key,
 	}
-	if rowdir.IsRecursive(f.glob) && !f.legacyGlob {
-		options[optionGlobDepth] = "any"
+	if rowdir.IsExtended(f.glob) && !f.legacyGlob {
+		options[optionGlobSyntax] = "extended"
 	}
 	return options
 }
 
-// optionGlobDepth is the header option that marks a run in which ** matches any depth.
-const optionGlobDepth = "depth of **"
+// optionGlobSyntax is the header option that marks a run whose pattern has the meaning of [rowdir.IsExtended].
+const optionGlobSyntax = "glob syntax"
 
 // keepMeaningOfGlob gives the pattern the meaning that it had in the run of an existing journal.
 func (f *dirFlags) keepMeaningOfGlob(p *cliout.Printer, journalPath string) {
-	if !rowdir.IsRecursive(f.glob) {
+	if !rowdir.IsExtended(f.glob) {
 		return
 	}
 	h, _, err := journal.Read(journalPath) // the command reports an error when it opens the journal itself
-	f.legacyGlob = err == nil && h.Options[journal.OptionGlob] == f.glob && h.Options[optionGlobDepth] == ""
+	f.legacyGlob = err == nil && h.Options[journal.OptionGlob] == f.glob && h.Options[optionGlobSyntax] == ""
 	if f.legacyGlob {
-		p.WarnAlways("An earlier version began this run, so ** matches exactly one directory. To move the files at " +
-			"other depths, run meridian migrate run with --restart.")
+		p.WarnAlways("An earlier version began this run, so ** matches exactly one directory, and [! negates " +
+			"nothing. To move the other files, run meridian migrate run with --restart.")
 	}
 }
 

@@ -86,7 +86,8 @@ last use that the statement shows covers only the region that was called.
 The check covers only the places that you pass, so include every place that
 stores ciphertexts. Use --dir and --glob for a directory, and --db for a table.
 Like "meridian key census", the command finds ciphertexts inside other formats,
-and no flag overrides one that it has found.`,
+and no flag overrides one that it has found. It takes one directory and one table,
+so check any others with --dry-run first.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --version 1 --census keys.jsonl --pending-days 30`,
 		Args:              cobra.MinimumNArgs(1),
@@ -98,6 +99,7 @@ and no flag overrides one that it has found.`,
 	})
 	f.ConfirmFlags.AddTo(c)
 	addCensusFlags(c, &f.rows, &f.dir, &f.table)
+	cli.AdviseOnRepetition(c, "with --dry-run, and without it only after all have passed")
 	fl := c.Flags()
 	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest)")
 	fl.StringArrayVar(

@@ -62,8 +62,8 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 
 	case r.Unreadable > 0 && !f.unreadable:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s might still need version %d of key %s; meridian key census names the first. Pass --allow-unreadable "+
-				"only if you know that none does",
+			"some values were not recognized (%s), so they might still need version %d of key %s; meridian key census "+
+				"names the first. Pass --allow-unreadable only if you know that none does",
 			r.describeUnknown(), r.Number, r.Key,
 		))
 
@@ -107,6 +107,8 @@ func (r *retirement) censusSummary() string {
 	case r.Unreadable > 0:
 		finding = fmt.Sprintf("%s under other versions; %s may need this version",
 			cliout.FormatNumber(uint64(r.knownRows)), r.describeUnknown())
+	case r.hasEnvelopes:
+		finding = "a search, which cannot see into compressed parts, found none under this version"
 	}
 	if r.Unmatched > 0 {
 		finding += "; the pattern left out " + formatFiles(r.Unmatched)

@@ -156,10 +156,8 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	case err != nil:
 		return f.method.regions.callError(err)
 	}
-	if f.out != "" { // otherwise the undo log has named the files
-		if _, err := f.dir.findOmissions(ctx, p); err != nil {
-			return err
-		}
+	if _, err := f.dir.findOmissions(ctx, p); err != nil {
+		return err
 	}
 	return f.report(p, v, pairs)
 }

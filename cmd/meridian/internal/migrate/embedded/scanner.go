@@ -55,13 +55,15 @@ func (s *Scanner) Write(data []byte) (int, error) {
 }
 
 // Reset makes the next Scan start a new value.
-func (s *Scanner) Reset() { s.top.reset() }
+func (s *Scanner) Reset() {
+	s.top.reset()
+	s.start.Reset()
+}
 
 // Search searches one value, and returns any error of its reader. It reads only the start of a large binary age file,
 // whose header has all its keys. Armored files are read whole, because a text can hold several.
 func (s *Scanner) Search(ctx context.Context, value io.Reader) error {
 	s.Reset()
-	s.start.Reset()
 	size, err := s.start.ReadFrom(io.LimitReader(value, largeBytes))
 	s.Scan(s.start.Bytes())
 	if err != nil || size < largeBytes {

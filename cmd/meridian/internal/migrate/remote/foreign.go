@@ -17,7 +17,9 @@ import (
 // the source runs Meridian, unless the row is already under a key of a foreign destination. The route has no target if
 // only decryption can reveal the source key and the row names no target itself.
 func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
-	rowErr := rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a Meridian ciphertext")
+	rowErr := rowfile.RowErrorf(
+		rowfile.CodeNoBlob, "the value is not a Meridian ciphertext; for other formats, see docs/guides/migrate.md",
+	)
 	if crypto.IsBase64OfBlob(row.Blob) {
 		return route{}, rowfile.RowErrorf(
 			rowfile.CodeNoBlob, "the ciphertext is Base64-encoded twice; decode it once",

@@ -57,6 +57,9 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		c.values = embedded.NewScanner(c.countBlob)
 		c.lines = embedded.NewScanner(c.countBlob)
 	}
+	if format, ok := rows.(rowfile.HeaderFormat); ok { // sorting a file can put rows above its header
+		c.lines.Scan(format.Header())
+	}
 	before := c.Rows
 	absent := int64(0)
 	reason := ""
@@ -109,7 +112,7 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
 		c.countBlob(blob.Header)
 	case startsWithBlob && found == 1:
-	case found > 0:
+	case found > 0 && !c.values.WasContainer():
 		c.Envelopes++
 	default:
 		c.countWithoutBlob(row)
@@ -135,8 +138,8 @@ func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bo
 	return nil
 }
 
-// countWithoutBlob counts a row whose value shows no blob. If the row has no value, the blobs elsewhere in its line count,
-// so that neither a syntax error nor a wrong field name hides them.
+// countWithoutBlob counts a row whose value may hide a blob. If the row has no value, the blobs elsewhere in its line
+// count, so that neither a syntax error nor a wrong field name hides them.
 func (c *Census) countWithoutBlob(row *rowfile.Row) {
 	if row.Value() == nil {
 		c.lines.Scan(row.Text())

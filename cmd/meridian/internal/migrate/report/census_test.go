@@ -70,6 +70,7 @@ func TestCensusSearchesEachValue(t *testing.T) {
 		"a long row":            {row(huge[15<<20:]), inside},
 		"a huge row":            {row(huge) + row(encode(blob)), totals{rows: 2, blobs: 2, envelopes: 1}},
 		"a huge last row":       {"id,ciphertext\n1," + huge, inside},
+		"above the header":      {"1," + encode(blob) + "\nid,ciphertext\n2," + encode(blob), totals{rows: 1, blobs: 2}},
 		"a syntax error":        {`{"ciphertext":"` + encode(blob), damaged},
 		"another field name":    {keyset, damaged},
 		"an open quote":         {"id,ciphertext\n1,\"" + armored, totals{lines, 1, 0, lines, lines}},

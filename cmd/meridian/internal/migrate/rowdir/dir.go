@@ -30,7 +30,7 @@ type Config struct {
 	// Glob is a [path.Match] pattern for file names, or for paths relative to Dir if it contains a slash. In a path, **
 	// matches any number of directories.
 	Glob string
-	// LegacyGlob makes ** match like a single star, as it does in a run that version 0.4.0 or earlier has begun.
+	// LegacyGlob gives Glob only the meaning of path.Match, as in a run that version 0.4.0 or earlier has begun.
 	LegacyGlob bool
 	Out        string // a separate directory for the new files; empty replaces them in place
 	// Journal is the path of the run's journal, next to which an in-place run keeps its undo log. Input is the

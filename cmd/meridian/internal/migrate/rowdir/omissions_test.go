@@ -37,7 +37,8 @@ func TestPatterns(t *testing.T) {
 		{Config{Glob: "**/b/**"}, "a/b/2.dek a/b/.c/3.dek"},
 		{Config{Glob: "**/{*}.dek"}, "a/{5}.dek"},
 		{Config{Glob: `**/\{*`}, "a/{5}.dek"},
-		{Config{Glob: "**/[!2].dek"}, "a/b/2.dek"},
+		{Config{Glob: "[!1-3].dek"}, "0.dek ab/4.dek"},
+		{Config{Glob: "[!2].dek", LegacyGlob: true}, "a/b/2.dek"},
 		{Config{Glob: "**/[^1-3].dek"}, "0.dek ab/4.dek"},
 	} {
 		matches := c.cfg.matcher()

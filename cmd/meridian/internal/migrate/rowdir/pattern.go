@@ -8,15 +8,14 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// IsRecursive reports whether a pattern has a ** that can match several directories. A pattern without a slash needs
-// none, because it applies to the file names in all directories.
-func IsRecursive(glob string) bool {
-	return strings.Contains(glob, "**") && strings.Contains(glob, "/")
+// IsExtended reports whether a pattern means more than it does to [path.Match]: it has a ** in a path, or a shell's "[!".
+func IsExtended(glob string) bool {
+	return strings.Contains(glob, "**") && strings.Contains(glob, "/") || strings.Contains(glob, "[!")
 }
 
 // matcher returns a function that reports whether a relative path matches the pattern, which must be valid.
 func (c Config) matcher() func(at string) bool {
-	if IsRecursive(c.Glob) && !c.LegacyGlob {
+	if IsExtended(c.Glob) && !c.LegacyGlob {
 		glob := toDoublestar(c.Glob)
 		return func(at string) bool { return doublestar.MatchUnvalidated(glob, at) }
 	}
@@ -32,21 +31,22 @@ func (c Config) matcher() func(at string) bool {
 // specialSyntax matches an escaped character, a character class, several stars or a brace.
 var specialSyntax = regexp.MustCompile(`\\.|\[(\\.|[^\]])*\]|\*\*+|[{}]`)
 
-// toDoublestar translates a pattern for the library. Braces and "[!" stay literal, as in patterns without **. A ** within
+// toDoublestar translates a pattern for the library. Braces stay literal, as in other patterns. A ** within
 // a name also matches any depth, where the library would take it for a single star.
 func toDoublestar(glob string) string {
 	translate := func(special string) string {
 		switch {
 		case strings.HasPrefix(special, "**"):
 			return "{*,*/**/*}"
-		case strings.HasPrefix(special, "[!"):
-			return `[\` + special[1:]
 		case special == "{", special == "}":
 			return `\` + special
 		}
 		return special
 	}
 	names := strings.Split(glob, "/")
+	if len(names) == 1 {
+		names = []string{"**", glob}
+	}
 	for i, name := range names {
 		if name != "**" {
 			names[i] = specialSyntax.ReplaceAllStringFunc(name, translate)

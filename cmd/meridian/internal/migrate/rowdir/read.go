@@ -26,7 +26,11 @@ func (f *Dir) read(row *rowfile.Row, file *blobFile, maxBytes int) (rowErr *rowf
 		return rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
 	}
 	f.blobs.Learn(file.content, file.form)
-	return f.readContext(row, file)
+	rowErr = f.readContext(row, file)
+	if rowErr != nil { // the file may hold something else than a context
+		f.walk.passOver(Place{Path: row.ID + contextSuffix, Reason: rowErr.Reason})
+	}
+	return rowErr
 }
 
 // readContext reads the row's context file, if there is one.
