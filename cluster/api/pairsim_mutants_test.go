@@ -21,7 +21,7 @@ type pairMutant struct {
 var pairMutants = []pairMutant{
 	{
 		"a rejoin drops the versions of the returning region", "TestRejoinMergesTwoRegionsThatHaveTakenOver", isStuck,
-		mutant.Edit{Path: "store", Old: "return s.takeVersions(k, share)", New: "return true"},
+		mutant.Edit{Path: "store", Old: "= s.mergeVersions(k, share)", New: "= true\nisReplaced = false"},
 	},
 	{
 		"a rejoin ignores a cancellation", "TestRejoinCancelsDeletionThatTheReturningRegionHasCancelled", keptKeyDeleted,
