@@ -85,6 +85,7 @@ func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 	t.Session = nil
 	t.Login = nil
 	t.KeySource = source
+	t.isKeyNamed = false
 }
 
 // findAccessKey sets the target's credentials from the first source that has any: the flags, the key that the target
@@ -101,10 +102,13 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		}
 		secret, err := f.readSecret(id == envID, envSecret, in)
 		t.useAccessKey(id, secret, keySourceFlags)
+		t.isKeyNamed = true
 		return err
+	case f.profile != "", t.File != nil && t.File.isDev && f.selectsProfile():
+		return f.useProfile(t)
 	case t.AccessKeyID != "":
 		return nil
-	case f.profile == "" && envID != "":
+	case envID != "":
 		if envSecret == "" {
 			return clierr.UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
 		}
@@ -115,13 +119,8 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 	if isUsed, err := f.useLoginSession(t); isUsed || err != nil {
 		return err
 	}
-	p, err := f.readProfile()
-	if err != nil {
+	if err := f.useProfile(t); !errors.Is(err, ErrNoAccessKey) {
 		return err
-	}
-	if p != nil {
-		t.useAccessKey(p.AccessKeyID, crypto.Secret(p.AccessKeySecret), "profile "+p.Name)
-		return nil
 	}
 	if t.Known != nil && t.Known.AccessKeyID != "" {
 		t.useAccessKey(t.Known.AccessKeyID, crypto.Secret(t.Known.AccessKeySecret), "the dev instance")

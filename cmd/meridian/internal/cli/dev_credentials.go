@@ -14,14 +14,13 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// preferExplicitKey replaces a dev instance's root access key in t with the access key from the environment or a
-// profile, if the instance knows that key, which it sends a request to find out. This lets people try out policies. The
-// environment often holds an access key for another service instead, in which case the command signs as root and prints
-// a warning. A workload's token always replaces the root key, so that its rejection shows. Other targets are left
-// unchanged.
+// preferExplicitKey replaces a dev instance's root access key in t with the access key from the environment, if the
+// instance knows that key, which it sends a request to find out. This lets people try out policies. The environment
+// often holds an access key for another service instead, in which case the command signs as root and prints a warning.
+// A workload's token always replaces the root key, so that its rejection shows. Other targets are left unchanged.
 func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Reader) error {
 	isDev := t.File != nil && t.File.isDev
-	usesDevRootKey := isDev && t.KeySource != keySourceFlags && t.AccessKeyID == t.Known.AccessKeyID
+	usesDevRootKey := isDev && !t.isKeyNamed && t.AccessKeyID == t.Known.AccessKeyID
 	switch {
 	case !usesDevRootKey:
 		return nil

@@ -1,7 +1,9 @@
 // Package cli holds the code that the commands of the meridian binary share.
 //
-// An [APICommand] declares the flags of a command that calls the API. It resolves a [Target], which is the endpoints
-// and credentials, and runs the command in a [Session]. The session embeds the typed client of package kms, and turns
+// An [APICommand] declares the flags of a command that calls the API. Its resolver finds a [Target] for each region,
+// which is the endpoints, the credentials and their sources. The command then runs in a [Session].
+//
+// The session embeds the typed client of package kms, and turns
 // its errors into messages with exit codes. [ConfirmFlags] previews and confirms destructive changes. A [ReadyFile]
 // describes running regions.
 //

@@ -28,16 +28,7 @@ func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*F
 	if id == "" {
 		return nil, clierr.UsageError("--failover needs the id of a region")
 	}
-	var t *Target
-	var err error
-	switch {
-	case s.Target.Partner != nil && s.Target.Partner.ID == id:
-		t = s.Target.partnerTarget()
-	case s.Target.File != nil:
-		t, err = v.failoverFromFile(ctx, s, id)
-	default:
-		t, err = v.failoverFromHost(s, id)
-	}
+	t, err := v.resolverOf(s).other(ctx, s.Target, id, asFailover)
 	if err != nil {
 		return nil, clierr.Wrap(err, "--failover %s: ", id)
 	}
@@ -56,43 +47,9 @@ func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*F
 	return &Failover{ID: id, Session: second, First: first}, nil
 }
 
-// forFailover returns the flags that also apply to a second region. An access key, a CA and an index belong to one
-// region.
-func (f *ClientFlags) forFailover() *ClientFlags {
-	return &ClientFlags{Signature: f.Signature, Timeout: f.Timeout, consistency: f.consistency}
-}
-
-// failoverFromFile returns the target for another region of the regions file or dev instance that the session uses.
-// --ca applies only if the file has no CA for that region.
-func (v *APICommand) failoverFromFile(ctx context.Context, s *Session, id string) (*Target, error) {
-	f := v.Flags.forFailover()
-	t, err := f.baseTarget()
-	if err != nil {
-		return nil, err
-	}
-	source := "the regions file"
-	if s.Target.File.isDev {
-		source = "the dev instance"
-	}
-	if err := t.useRegionOfFile(s.Target.File, id, source); err != nil {
-		return nil, err
-	}
-	if t.caFile == "" && len(t.CA) == 0 {
-		t.caFile = v.Flags.ca
-	}
-	err = f.findCredentials(t, s.In)
-	if errors.Is(err, ErrNoAccessKey) {
-		return nil, clierr.UsageError("%w: set access_key_id and access_key_secret for that region in %s", err, source)
-	}
-	if err == nil && !s.Explain {
-		err = f.preferExplicitKey(ctx, t, s.In)
-	}
-	return t, err
-}
-
 // failoverFromHost returns the target for the region of this host's node, or for a region that `meridian region trust`
 // saved on this host.
-func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
+func (r resolver) failoverFromHost(own *Target, id string) (*Target, error) {
 	h, err := loadHostNode()
 	if err != nil {
 		return nil, err
@@ -101,14 +58,14 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 		return nil, clierr.UsageError("the region's endpoints are unknown, because this host has no node: " +
 			"describe both regions in a file, and pass it with --regions in place of the endpoint")
 	}
-	f := v.Flags.forFailover()
+	f := r.forOtherRegion()
 	home, err := f.baseTarget()
 	if err != nil {
 		return nil, err
 	}
 	home.useHost(h)
 	if id == h.Region.ID {
-		return home, f.findCredentials(home, s.In)
+		return home, f.findCredentials(home, r.in)
 	}
 	d, err := readSavedRegion(h.Region.ID, id)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -122,15 +79,12 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 		return nil, hostError(err)
 	}
 	saved := &kms.Trust{Trusted: []kms.RegionDescriptor{d}, ResponseInfo: kms.ResponseInfo{Region: h.Region.ID}}
-	t, err := f.trustedTarget(home, saved, id, s.In)
-	isCallersOwn := v.Flags.hasExplicitKey() || s.Target.Session != nil
-	if err == nil && isCallersOwn && s.Target.AccessKeyID != t.AccessKeyID {
+	t, err := f.trustedTarget(home, saved, id, r.in)
+	isCallersOwn := r.hasExplicitKey() || own.Session != nil
+	if err == nil && isCallersOwn && own.AccessKeyID != t.AccessKeyID {
 		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the
 		// caller's user.
-		t.useAccessKey(s.Target.AccessKeyID, slices.Clone(s.Target.Secret), s.Target.KeySource)
-		t.Workload = s.Target.Workload
-		t.Session = s.Target.Session
-		t.Login = s.Target.Login
+		t.signLike(own)
 	}
 	return t, err
 }

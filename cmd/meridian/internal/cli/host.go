@@ -147,6 +147,7 @@ var ErrNoEndpoint = errors.New("no endpoint")
 // useHost makes this host's node the target.
 func (t *Target) useHost(h *hostNode) {
 	t.host = h
+	t.EndpointSource = h.source
 	t.Endpoints = []string{h.Endpoint()}
 	t.CA = h.ca
 	t.Known = &ReadyRegion{

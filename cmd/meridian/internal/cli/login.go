@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,7 +13,6 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/signin"
 )
@@ -66,39 +64,6 @@ func (t *Target) useSettings(s *signin.Settings, region string) {
 	t.CA = t.caText
 }
 
-// useLoginRegion makes the region of the login the target of a command without an endpoint. It does nothing if the
-// flags or the environment select another region.
-func (f *ClientFlags) useLoginRegion(t *Target) (isUsed bool, _ error) {
-	if Getenv(DevFileVariable) != "" {
-		return false, nil
-	}
-	l, err := LoginDir().ReadLogin()
-	if err != nil && (f.hasKeyFlags() || CredentialsVariable() != "") {
-		return false, nil
-	}
-	if !l.IsActive() {
-		return false, err
-	}
-	region := cmp.Or(f.Region, l.Region)
-	if !l.Settings.HasRegion(region) {
-		if _, _, err := findLocal(); errors.Is(err, ErrNoEndpoint) {
-			return false, ErrLoginLacksRegion(&l.Settings, region)
-		}
-		return false, nil
-	}
-	if Getenv(DirVariable) != "" || config.DefinesNode(os.Environ()) { // that node is the target, unless --region differs
-		h, err := loadHostNode()
-		if err != nil {
-			return false, nil // the search for the local node reports it
-		}
-		if h != nil && (cmp.Or(f.Region, h.Region.ID) == h.Region.ID || !l.Settings.HasRegion(h.Region.ID)) {
-			return false, nil
-		}
-	}
-	t.useSettings(&l.Settings, region)
-	return true, nil
-}
-
 // ErrLoginLacksRegion returns the error for a region that the settings of a login do not describe.
 func ErrLoginLacksRegion(s *signin.Settings, id string) error {
 	var ids []string
@@ -106,45 +71,6 @@ func ErrLoginLacksRegion(s *signin.Settings, id string) error {
 		ids = append(ids, r.ID)
 	}
 	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("the login has no region %q, only %s", id, strings.Join(ids, " and ")))
-}
-
-// useLoginSession signs with the session of the login, unless the target is another region. A session that has ended
-// still counts, because the command would otherwise run as root on a node's host.
-func (f *ClientFlags) useLoginSession(t *Target) (isUsed bool, _ error) {
-	if f.namesProfile() {
-		return false, nil
-	}
-	l, err := LoginDir().ReadLogin()
-	if !l.IsActive() || !t.mayBelongTo(&l.Settings) {
-		return false, err
-	}
-	t.useAccessKey("", nil, keySourceLogin)
-	t.Session = LoginDir().Follow(l)
-	t.Login = &l.Settings
-	t.CA = []byte(joinCAs(string(t.CA), LoginRegion(&l.Settings, l.Region).CA))
-	return true, nil
-}
-
-// mayBelongTo reports whether the target may be a region of a login. An unknown endpoint may be that of a new node,
-// unless this host has a node of another region.
-func (t *Target) mayBelongTo(s *signin.Settings) bool {
-	isListed := func(endpoint string) bool {
-		return slices.ContainsFunc(s.Regions, func(r signin.Region) bool {
-			return slices.Contains(r.Endpoints, endpoint)
-		})
-	}
-	switch {
-	case slices.ContainsFunc(t.Endpoints, isListed):
-		return true
-	case t.File != nil && t.File.isDev: // all dev instances have the same ids
-		return false
-	case t.Known != nil:
-		return s.HasRegion(t.Known.ID)
-	case t.Region != "":
-		return s.HasRegion(t.Region)
-	}
-	h, _ := loadHostNode() // a person need not be able to read a node's files
-	return h == nil || s.HasRegion(h.Region.ID)
 }
 
 // CheckLogin returns an error if the session of the target's login has ended, for a command that would otherwise
@@ -175,11 +101,7 @@ func ExchangeLoginToken(
 	t := &Target{KeySource: keySourceProvider}
 	t.useSettings(s, region)
 	t.Workload = s.Workload(token)
-	open := (&Session{Printer: p}).WithTarget
-	if t.Partner != nil {
-		open = (&Session{Printer: p}).withPair
-	}
-	session, err := open(t)
+	session, err := (&Session{Printer: p}).withPair(t)
 	if err != nil {
 		return nil, err
 	}

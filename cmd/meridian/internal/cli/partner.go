@@ -73,6 +73,7 @@ func (t *Target) usePairEnv(region string) (found bool, _ error) {
 		t.Region = pair.Partner
 		t.Partner = &PartnerRegion{ID: pair.Region, Endpoints: t.Endpoints}
 		t.Endpoints = pair.PartnerEndpoints
+		t.EndpointSource = protocol.EnvPartnerEndpoint
 	}
 	return region == t.Region, nil
 }
@@ -82,22 +83,16 @@ func (t *Target) IsInPair(region string) bool {
 	return t.Partner != nil && (region == t.Region || region == t.Partner.ID)
 }
 
-// partnerTarget returns the target that calls the partner with t's access key.
+// partnerTarget returns a target in which t and its partner have changed places. It keeps t's credentials.
 func (t *Target) partnerTarget() *Target {
-	other := &Target{Config: t.Config, KeySource: t.KeySource, Login: t.Login}
+	other := &Target{Config: t.Config, EndpointSource: t.EndpointSource, locatedBy: t.locatedBy}
+	other.signLike(t)
+	other.Partner = &PartnerRegion{ID: t.Region, Endpoints: t.Endpoints}
 	other.Region = t.Partner.ID
 	other.Endpoints = t.Partner.Endpoints
 	other.CA = []byte(joinCAs(string(t.CA), t.Partner.CA))
 	other.MinIndex = 0
 	return other
-}
-
-// InPartner returns a copy of s in which the target and its partner have changed places. The target must have a
-// partner. The caller closes the copy's client.
-func (s *Session) InPartner() (*Session, error) {
-	other := s.Target.partnerTarget()
-	other.Partner = &PartnerRegion{ID: s.Target.Region, Endpoints: s.Target.Endpoints}
-	return s.WithTarget(other)
 }
 
 // newPair returns the connection of s with its region's partner. It reaches the partner only if the target names it.
@@ -150,9 +145,12 @@ func failsOver(c *cobra.Command) bool {
 	return isMarked && !c.Flags().Changed("failover")
 }
 
-// withPair is like WithTarget, with a client that fails over to t's partner. Sessions that are derived from the result's
-// Target do not.
+// withPair is like WithTarget, with a client that fails over to t's partner, if it has one. Sessions that are derived
+// from the result's Target do not.
 func (s *Session) withPair(t *Target) (*Session, error) {
+	if t.Partner == nil {
+		return s.WithTarget(t)
+	}
 	var paired *Session
 	both := *t
 	both.PartnerEndpoints = t.Partner.Endpoints

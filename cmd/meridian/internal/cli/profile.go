@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -25,17 +27,38 @@ type cliProfile struct {
 // profileVariables lists the environment variables that name a profile, in order of precedence.
 var profileVariables = []string{"ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE"}
 
-// readProfile returns the profile that the flags or the environment select, or the file's current profile. Unless a
-// flag asks for a profile, it returns nil if the file is missing or ALIBABA_CLOUD_IGNORE_PROFILE is true. Without a
-// home directory, it returns nil unless --config names the file.
+// selectsProfile reports whether a profile is named, and no access key in the environment takes precedence.
+func (f *ClientFlags) selectsProfile() bool {
+	return f.profile != "" || f.namesProfile() && firstEnv(idVariables...) == ""
+}
+
+// useProfile signs with the result of readProfile, or returns ErrNoAccessKey.
+func (f *ClientFlags) useProfile(t *Target) error {
+	p, err := f.readProfile()
+	if p == nil {
+		return cmp.Or(err, ErrNoAccessKey)
+	}
+	t.useAccessKey(p.AccessKeyID, crypto.Secret(p.AccessKeySecret), "profile "+p.Name)
+	t.isKeyNamed = f.hasKeyFlags()
+	return nil
+}
+
+// readProfile returns the profile that the flags or the environment name, or fails. If they name none, it returns the
+// file's current profile, or nil if there is no file or ALIBABA_CLOUD_IGNORE_PROFILE is true.
 func (f *ClientFlags) readProfile() (*cliProfile, error) {
-	explicit := f.profile != "" || f.profileFile != ""
-	if !explicit && strings.EqualFold(Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
+	explicit := f.namesProfile()
+	if !f.hasKeyFlags() && strings.EqualFold(Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
+		if explicit {
+			return nil, clierr.UsageError("both ALIBABA_CLOUD_PROFILE and ALIBABA_CLOUD_IGNORE_PROFILE are set; unset one")
+		}
 		return nil, nil
 	}
 	path := f.profileFile
 	if path == "" {
 		home, err := os.UserHomeDir()
+		if err != nil && explicit {
+			return nil, clierr.UsageError("profile: %w; name its file with --config", err)
+		}
 		if err != nil {
 			return nil, nil // no home directory, so no default file
 		}

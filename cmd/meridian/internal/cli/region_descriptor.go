@@ -81,7 +81,7 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 // ForRegion returns a target for the region that d describes, with the same client settings as t except for MinIndex,
 // which it clears. The result signs with d's access key, trusts only d's CA if there is one, and has t as its home.
 func (t *Target) ForRegion(d *kms.RegionDescriptor, keySource string) *Target {
-	other := &Target{Config: t.Config, home: t}
+	other := &Target{Config: t.Config, home: t, EndpointSource: "the region's description"}
 	other.Region = d.ID
 	other.Endpoints = d.Endpoints
 	other.CA = []byte(d.CA)

@@ -100,14 +100,20 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 			return nil, err
 		}
 	}
-	if t.Partner != nil && failsOver(c) {
-		return s.withPair(t)
+	t.excludesPartner = needsRegionItself(c)
+	open := s.WithTarget
+	if failsOver(c) {
+		open = s.withPair
 	}
-	s, err = s.WithTarget(t)
+	s, err = open(t)
 	if err != nil {
 		return nil, err
 	}
 	s.Pair.FollowsHome = !staysInRegion(c)
+	if err := s.checkNamedRegion(ctx); err != nil {
+		s.Client.Close()
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -122,6 +128,7 @@ func (s *Session) WithTarget(t *Target) (*Session, error) {
 	other.Retry = true
 	other.ConvertError = func(err error, node string) error { return CallError(err, node, t.KeySource, time.Now()) }
 	other.Target = t
+	other.Named = t.namedRegion()
 	other.account = ""
 	other.Pair, err = other.newPair()
 	if err != nil {

@@ -2,10 +2,7 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"net/url"
 	"os"
@@ -19,7 +16,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/signin"
-	"meridian/crypto"
 )
 
 // ClientFlags holds the flags that select the endpoints and the access key. Missing values come from the environment
@@ -46,7 +42,7 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 	p.StringSliceVar(&f.Endpoints, "endpoint", nil,
 		"`URL` of a node, or of several nodes in one region (MERIDIAN_ENDPOINT)")
 	p.StringVar(&f.Region, "region", "",
-		"`ID` of the region: one trusted by this host's region, listed in --regions, or in the dev instance")
+		"`ID` of the region; the command fails if another one responds (MERIDIAN_REGION)")
 	p.StringVar(&f.RegionsFile, "regions", "", "`FILE` that describes regions (YAML or JSON), such as a ready file")
 	p.StringVar(&f.accessKeyID, "access-key-id", "", "`ID` of the access key (ALIBABA_CLOUD_ACCESS_KEY_ID)")
 	p.StringVar(&f.secretFile, "access-key-secret-file", "",
@@ -68,16 +64,22 @@ func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 // Target is the client configuration for one region, together with where its parts came from.
 type Target struct {
 	client.Config
-	KeySource string           // where the access key or the token came from, for error messages
-	Login     *signin.Settings // set if the session comes from a login
-	Known     *ReadyRegion     // the region's description, or nil if only its endpoints are known
-	File      *ReadyFile       // the file that Known came from; nil for this host's node
-	Partner   *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it
+	Named          string           // the region that the user has named, which the server must confirm; may be empty
+	EndpointSource string           // where the endpoints came from
+	KeySource      string           // where the access key or the token came from, for error messages
+	Login          *signin.Settings // set if the session comes from a login
+	Known          *ReadyRegion     // the region's description, or nil if only its endpoints are known
+	File           *ReadyFile       // the file that Known came from; nil for this host's node
+	Partner        *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it
 
 	caFile string    // the PEM file that CA is read from, if any
 	caText []byte    // the PEM from caVariable, which is trusted in addition to caFile
 	host   *hostNode // set if the target is this host's node
 	home   *Target   // the trusting region through which this one was found, if any
+
+	locatedBy       *signin.Login // set if the endpoints come from a login
+	isKeyNamed      bool          // a flag has named the access key or its profile
+	excludesPartner bool          // the partner may not stand in for the named region
 }
 
 // baseTarget validates the flags for signature, consistency and timeout, and returns a target with only those settings.
@@ -101,39 +103,22 @@ func (f *ClientFlags) baseTarget() (*Target, error) {
 	return t, nil
 }
 
-// locate returns the target with its endpoints. The caller still has to find its credentials.
-func (f *ClientFlags) locate() (*Target, error) {
+// ID returns the id that the settings give the target's region, or "" if they have only its endpoints.
+func (t *Target) ID() string {
+	if t.Known != nil {
+		return t.Known.ID
+	}
+	return cmp.Or(t.Region, t.Named)
+}
+
+// locate returns the target with its endpoints. The caller still has to find its credentials. loginRegion selects among
+// the logins.
+func (f *ClientFlags) locate(loginRegion string) (*Target, error) {
 	t, err := f.baseTarget()
 	if err != nil {
 		return nil, err
 	}
-	return t, f.findEndpoint(t)
-}
-
-// resolveTarget finds the endpoints and credentials for a command. It may read the secret from in, with a prompt if
-// that is a terminal. It may also send requests, to look up a trusted region or to test an access key on the dev
-// instance.
-func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
-	f := &v.Flags
-	t, err := f.locate()
-	if err != nil {
-		return nil, err
-	}
-	if t.IsHostNode() && f.Region != "" && f.Region != t.Known.ID {
-		if v.Explain {
-			return nil, errExplainTrusted
-		}
-		return f.resolveTrusted(ctx, t, in)
-	}
-	err = f.findCredentials(t, in)
-	if errors.Is(err, ErrNoAccessKey) {
-		return nil, clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or "+
-			"pass --access-key-id and --access-key-secret-file, or --profile, or run meridian login", err)
-	}
-	if err == nil && !v.Explain {
-		err = f.preferExplicitKey(ctx, t, in)
-	}
-	return t, err
+	return t, f.findEndpoint(t, loginRegion)
 }
 
 // Scheme returns the signature scheme that --signature selects, and false if the value is invalid.
@@ -152,7 +137,7 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 // findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, a login, or the node or dev
 // instance on this host. If explicit endpoints belong to the dev instance, the target also gets that region's
 // description and CA.
-func (f *ClientFlags) findEndpoint(t *Target) error {
+func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 	switch {
 	case len(f.Endpoints) > 0 && f.RegionsFile != "":
 		return clierr.UsageError("--endpoint and --regions cannot be used together")
@@ -164,12 +149,14 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		return t.useRegionOfFile(file, f.Region, f.RegionsFile)
 	case len(f.Endpoints) > 0:
 		t.Endpoints = f.Endpoints
+		t.EndpointSource = "--endpoint"
 	case firstEnv("MERIDIAN_ENDPOINT") != "":
 		t.Endpoints = config.SplitList(firstEnv("MERIDIAN_ENDPOINT"))
+		t.EndpointSource = "MERIDIAN_ENDPOINT"
 	}
 	t.caFile = cmp.Or(t.caFile, firstEnv("MERIDIAN_CA_FILE"))
 	if len(t.Endpoints) == 0 {
-		if isUsed, err := f.useLoginRegion(t); isUsed || err != nil {
+		if isUsed, err := f.useLoginRegion(t, loginRegion); isUsed || err != nil {
 			return err
 		}
 		return f.useLocal(t)
@@ -192,15 +179,16 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	if err == nil { // with explicit endpoints, an unreadable dev file does not matter
 		t.matchRegion(dev)
 	}
-	switch {
-	case f.Region == "" || isInPair || t.Known != nil && t.Known.ID == f.Region:
-		return nil
-	case t.Known != nil && len(f.Endpoints) == 0: // "meridian dev env" exports the first region's endpoints
+	// "meridian dev env" exports only one region's endpoints.
+	if t.Known != nil && len(f.Endpoints) == 0 && f.Region != "" && !isInPair && t.Known.ID != f.Region {
 		t.caFile = f.ca // each region has its own CA
-		return t.useRegionOfFile(dev, f.Region, "the dev instance")
+		return t.useRegionOfFile(dev, f.Region, dev.name())
 	}
-	return clierr.UsageError("--region cannot be used with an endpoint, which already determines the region; it " +
-		"selects a region from --regions, the dev instance, or the regions that this host's node trusts")
+	if t.Partner != nil && f.Region != "" && !isInPair { // the variables describe another pair
+		t.Region = ""
+		t.Partner = nil
+	}
+	return nil
 }
 
 // normalizeEndpoints checks endpoints as the user typed them, and converts each in place to a URL without a path.
@@ -250,27 +238,6 @@ func redactEndpoint(u *url.URL, typed string) string {
 	return typed
 }
 
-// InRegion returns a copy of s that calls r, which is a region from a ready file or regions file. If r has no access
-// key, the copy signs with that of s. The caller closes the copy's client.
-func (v *APICommand) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
-	t := *s.Target
-	if t.IsHostNode() && r.ID == t.Known.ID {
-		return s.WithTarget(&t)
-	}
-	t.CA = nil
-	t.caFile = v.Flags.ca
-	t.useRegion(r, "the regions file")
-	if err := t.readCA(); err != nil {
-		return nil, err
-	}
-	if !v.Explain {
-		if err := v.Flags.preferExplicitKey(ctx, &t, s.In); err != nil {
-			return nil, err
-		}
-	}
-	return s.WithTarget(&t)
-}
-
 // readCA sets t.CA from the target's CA file, if it has one, plus the certificates from caVariable.
 func (t *Target) readCA() error {
 	if t.caFile == "" {
@@ -290,66 +257,6 @@ func (t *Target) readCA() error {
 		t.CA = slices.Concat(pem, []byte("\n"), t.caText)
 	}
 	return nil
-}
-
-// useRegionOfFile makes the file's region with this id the target. source names the file in messages.
-func (t *Target) useRegionOfFile(file *ReadyFile, id, source string) error {
-	r, err := PickRegion(file, id, source)
-	if err == nil {
-		t.File = file
-		t.useRegion(r, source)
-	}
-	return err
-}
-
-// useRegion makes r the known region, and takes its endpoints, its inline CA (even an empty one) and any access key. It
-// prefers the TLS endpoints. It only records r's CA file, and only if t has none; readCA loads the file. source says in
-// messages where the access key came from.
-func (t *Target) useRegion(r *ReadyRegion, source string) {
-	t.Known = r
-	t.Region = r.ID
-	t.Partner = r.Partner
-	t.CA = []byte(r.CA)
-	t.Endpoints = r.Endpoints
-	if len(t.Endpoints) == 0 {
-		t.Endpoints = r.HTTPEndpoints
-	}
-	t.caFile = cmp.Or(t.caFile, r.CAFile)
-	if r.AccessKeyID != "" {
-		t.useAccessKey(r.AccessKeyID, crypto.Secret(r.AccessKeySecret), source)
-	}
-}
-
-// PickRegion returns the file's region with this id, or its first region if id is empty. source names the file in the
-// error.
-func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
-	var ids []string
-	for i := range file.Regions {
-		r := &file.Regions[i]
-		if id == "" || r.ID == id {
-			return r, nil
-		}
-		ids = append(ids, r.ID)
-	}
-	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-		"%s has no region %q; available regions: %s", source, id, strings.Join(ids, ", ")))
-}
-
-// matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and, if
-// the target has none, its CA file.
-func (t *Target) matchRegion(file *ReadyFile) {
-	for i := range file.Regions {
-		r := &file.Regions[i]
-		inRegion := func(e string) bool {
-			return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e)
-		}
-		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !inRegion(e) }) {
-			t.File = file
-			t.Known = r
-			t.caFile = cmp.Or(t.caFile, r.CAFile)
-			return
-		}
-	}
 }
 
 // firstEnv returns the value of the first of these environment variables that is not empty, as Getenv reads it.

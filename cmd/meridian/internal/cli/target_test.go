@@ -133,17 +133,6 @@ func TestWhomToCall(t *testing.T) {
 	}
 }
 
-// A region cannot be chosen where only an endpoint is known.
-func TestRegionOfAnEndpoint(t *testing.T) {
-	home := clitest.Isolate(t)
-	writeDev(t, home)
-	f := newClientFlags()
-	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--region cannot be used with an endpoint") {
-		t.Errorf("%v", err)
-	}
-}
-
 // A profile file that cannot be used says why, without what is in it.
 func TestBadProfiles(t *testing.T) {
 	for _, tc := range []struct{ text, name, want string }{

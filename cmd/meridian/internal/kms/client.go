@@ -33,6 +33,8 @@ type Client struct {
 	OnUnchecked func()
 	// Pair, unless nil, connects the client with the region's partner.
 	Pair *Pair
+	// Named, unless nil, is the region that Conn must reach.
+	Named *NamedRegion
 
 	probes     bool   // see Probe
 	reason     string // see WithReason
@@ -86,11 +88,13 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
 	}
 	return c.sendToHome(all, func(c *Client, p params) (ResponseInfo, error) {
-		if c.checksOnly && declared.Kind == protocol.KindWrite {
-			return ResponseInfo{}, c.checkPermissions(ctx, action, p)
-		}
-		return c.exchange(ctx, out, func(out any) (client.Response, error) {
-			return c.Conn.CallVersion(ctx, declared.Version, action, p, out)
+		return c.sendToNamed(ctx, declared.Kind, p, func(p params) (ResponseInfo, error) {
+			if c.checksOnly && declared.Kind == protocol.KindWrite {
+				return ResponseInfo{}, c.checkPermissions(ctx, action, p)
+			}
+			return c.exchange(ctx, out, func(out any) (client.Response, error) {
+				return c.Conn.CallVersion(ctx, declared.Version, action, p, out)
+			})
 		})
 	})
 }
@@ -133,7 +137,11 @@ func (c *Client) sendRows(ctx context.Context, action string, p params, rows []b
 	if c.checksOnly {
 		return ResponseInfo{}, errors.New("a dry run cannot check " + action)
 	}
-	return c.exchange(ctx, out, func(out any) (client.Response, error) { return c.Conn.SendRows(ctx, action, p, rows, out) })
+	return c.sendToNamed(ctx, declaredAction(action).Kind, p, func(p params) (ResponseInfo, error) {
+		return c.exchange(ctx, out, func(out any) (client.Response, error) {
+			return c.Conn.SendRows(ctx, action, p, rows, out)
+		})
+	})
 }
 
 // exchange makes the attempts of one call, wipes the response body, and converts the error.

@@ -68,6 +68,7 @@ func (c Client) in(r PairRegion) *Client {
 	c.Conn = r.Conn
 	c.ConvertError = r.ConvertError
 	c.Pair = nil
+	c.Named = nil
 	return &c
 }
 

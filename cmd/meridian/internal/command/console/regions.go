@@ -39,7 +39,7 @@ func openRegions(
 		}
 		partner := s.Target.Partner
 		if partner != nil && !slices.ContainsFunc(regions, func(r console.Region) bool { return r.ID == partner.ID }) {
-			other, err := s.InPartner()
+			other, err := api.OtherRegion(ctx, s, partner.ID)
 			regions = append(regions, console.Region{ID: partner.ID, Session: other, Err: err})
 		}
 	}
@@ -81,13 +81,7 @@ func openOtherRegion(ctx context.Context, api *cli.APICommand, s *cli.Session, i
 	if t.File == nil || t.Known.AccessKeyID == "" || t.Known.AccessKeyID == t.AccessKeyID {
 		return api.OtherRegion(ctx, s, id)
 	}
-	listed, err := cli.PickRegion(t.File, id, "the regions file")
-	if err != nil {
-		return nil, err
-	}
-	withoutKey := *listed
-	withoutKey.AccessKeyID = ""
-	return api.InRegion(ctx, s, &withoutKey)
+	return api.OtherRegionAsCaller(ctx, s, id)
 }
 
 func closeRegions(regions []console.Region) {

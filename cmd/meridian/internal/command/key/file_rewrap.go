@@ -120,7 +120,7 @@ func (w *fileRewrapper) route(ctx context.Context, region string) *rewrapRoute {
 	}
 	w.routes[region] = r
 	if w.toRegion != "" {
-		r.from.session, r.to.session, r.err = openSessions(ctx, w.command, w.session, region, w.toRegion)
+		r.from.session, r.to.session, r.err = w.command.OpenTransfer(ctx, w.session, region, w.toRegion)
 	}
 	if r.err == nil && !w.session.Explain {
 		if err := r.findDestination(ctx, w.key); err != nil {

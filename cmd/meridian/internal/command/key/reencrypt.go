@@ -192,7 +192,7 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	if parsed, err := crypto.ParseBlob(blob); err == nil {
 		sourceID = parsed.Region
 	}
-	from, to, err := openSessions(ctx, v, s, sourceID, f.toRegion)
+	from, to, err := v.OpenTransfer(ctx, s, sourceID, f.toRegion)
 	if err != nil {
 		return err
 	}
@@ -251,60 +251,4 @@ func explainAcrossRegions(
 	encrypt.Plaintext = client.Plaintext(kms.Placeholder("Plaintext", protocol.ActionDecrypt))
 	_, err = to.Encrypt(ctx, encrypt)
 	return err
-}
-
-// openSessions opens a session with the source region and one with the destination region. The source is the region of
-// --region or --endpoint, or else sourceID, from the ciphertext's header. The caller closes both clients.
-func openSessions(
-	ctx context.Context,
-	v *cli.APICommand,
-	s *cli.Session,
-	sourceID, toRegion string,
-) (from, to *cli.Session, err error) {
-	if v.Flags.Region != "" || len(v.Flags.Endpoints) > 0 {
-		sourceID = "" // empty means the region that s calls
-	}
-	if s.Target.File != nil {
-		return openSessionsFromFile(ctx, v, s, sourceID, toRegion)
-	}
-	targets, err := s.ResolveRegions(ctx, sourceID, toRegion)
-	if err != nil {
-		return nil, nil, err
-	}
-	if v.Flags.Region != "" {
-		targets[0] = s.Target
-	}
-	from, err = s.WithTarget(targets[0])
-	if err == nil {
-		to, err = s.WithTarget(targets[1])
-	}
-	return from, to, err
-}
-
-// openSessionsFromFile is openSessions for regions that a regions file or the dev instance describes. If sourceID is
-// empty or not in the file, the source is the region that s calls.
-func openSessionsFromFile(
-	ctx context.Context,
-	v *cli.APICommand,
-	s *cli.Session,
-	sourceID, toRegion string,
-) (from, to *cli.Session, err error) {
-	file := s.Target.File
-	var source *cli.ReadyRegion
-	if sourceID != "" {
-		source, _ = cli.PickRegion(file, sourceID, "")
-	}
-	if source != nil {
-		from, err = v.InRegion(ctx, s, source)
-	} else {
-		from, err = s.WithTarget(s.Target)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	to, err = v.OtherRegion(ctx, s, toRegion)
-	if err != nil {
-		from.Client.Close()
-	}
-	return from, to, err
 }

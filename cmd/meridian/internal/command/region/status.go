@@ -64,7 +64,7 @@ at most: it waits for an election in progress, but not for a node that hangs.`,
 		if partner == nil || v.Flags.Region != "" || slices.ContainsFunc(regions, isPartner) {
 			return printStatus(ctx, s.Printer, check, regions)
 		}
-		other, err := s.InPartner()
+		other, err := v.OtherRegion(ctx, s, partner.ID)
 		if err != nil {
 			return err
 		}
@@ -130,22 +130,16 @@ func printStatus(
 func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []regionstatus.Target {
 	known := s.Target.Known
 	if known == nil {
-		return []regionstatus.Target{{ID: s.Target.Region, Session: s}}
+		return []regionstatus.Target{{ID: s.Target.ID(), Session: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
 	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.IsHostNode() {
-		file, err := cli.ReadDevFile()
-		if v.Flags.RegionsFile != "" {
-			file, err = cli.ReadRegionsFile(v.Flags.RegionsFile)
-		}
-		if err == nil {
-			regions = file.Regions
-		}
+		regions = s.Target.File.Regions
 	}
 	var all []regionstatus.Target
 	for i := range regions {
 		r := regionstatus.Target{ID: regions[i].ID, OpsURLs: regions[i].OpsURLs(), Session: s}
-		if other, err := v.InRegion(ctx, s, &regions[i]); err == nil {
+		if other, err := v.OtherRegion(ctx, s, regions[i].ID); err == nil {
 			r.Session = other
 		}
 		all = append(all, r)

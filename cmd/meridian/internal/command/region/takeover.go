@@ -83,8 +83,8 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	if err := f.Check(s); err != nil {
 		return err
 	}
-	if t := s.Target; t.Login != nil && t.Region == f.lost && t.Partner != nil { // the login has chosen the region
-		survivor, err := s.InPartner()
+	if t := s.Target; t.Login != nil && t.Region == f.lost && t.Partner != nil { // --lost has named the pair
+		survivor, err := v.OtherRegion(ctx, s, t.Partner.ID)
 		if err != nil {
 			return err
 		}

@@ -15,11 +15,13 @@ import (
 
 // callerView is the result of `meridian whoami`.
 type callerView struct {
-	Caller      string `json:"caller"` // root, or the name of a user
-	ARN         string `json:"arn"`
-	Account     string `json:"account"`
-	AccessKeyID string `json:"access_key_id,omitempty"` // empty for a session
-	Source      string `json:"credentials_from"`
+	Caller         string `json:"caller"` // root, or the name of a user
+	ARN            string `json:"arn"`
+	Account        string `json:"account"`
+	AccessKeyID    string `json:"access_key_id,omitempty"` // empty for a session
+	Source         string `json:"credentials_from"`
+	Endpoint       string `json:"endpoint"`
+	EndpointSource string `json:"endpoint_from"`
 	kms.WorkloadSession
 	Expires string `json:"expires,omitempty"`
 	kms.ResponseInfo
@@ -31,14 +33,11 @@ func NewWhoamiCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "whoami",
 		Short: "Show who the region takes you for",
-		Long: `Shows the caller and where its credentials come from. For a session, it also
-shows the issuer, the subject and when it expires. It needs no permission.
+		Long: `Shows the caller and its region, and where the endpoint and the credentials come
+from. For a session, it also shows the issuer, the subject and when it expires.
+It needs no permission.
 
-Commands use the first of these: an access key in the flags, a regions file or the
-environment; a profile that you name; the token in ALIBABA_CLOUD_OIDC_TOKEN_FILE,
-for the user in ALIBABA_CLOUD_ROLE_ARN; the session of "meridian login"; the
-current profile. On the host of a node or of a dev instance, the default is root.
-On a node's host, a token counts only together with an endpoint.`,
+docs/guides/deployments.md lists the sources in their order.`,
 		Example: `  meridian whoami`,
 		Args:    cli.NoArgs,
 		RunE:    v.Run(showCaller),
@@ -62,6 +61,8 @@ func showCaller(ctx context.Context, s *cli.Session, _ []string) error {
 		Account:         caller.AccountID,
 		AccessKeyID:     s.Target.AccessKeyID,
 		Source:          s.Target.KeySource,
+		Endpoint:        s.Conn.Endpoint(),
+		EndpointSource:  s.Target.EndpointSource,
 		WorkloadSession: caller.Session,
 		Expires:         caller.Expiration,
 		ResponseInfo:    info,
@@ -75,6 +76,8 @@ func showCaller(ctx context.Context, s *cli.Session, _ []string) error {
 			"caller", view.Caller,
 			"arn", view.ARN,
 			"region", view.Region,
+			"endpoint", view.Endpoint,
+			"endpoint from", view.EndpointSource,
 			"access key", view.AccessKeyID,
 			"credentials from", view.Source,
 			"issuer", view.Issuer,

@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// namedRegion returns the check of the target's region, or nil if the user has named none. This host's node and the dev
+// instance need no check, because their ids and endpoints come from the servers' own files.
+func (t *Target) namedRegion() *kms.NamedRegion {
+	isLocal := t.IsHostNode() || t.File != nil && t.File.isDev
+	if t.Named == "" || isLocal && t.Known.ID == t.Named {
+		return nil
+	}
+	named := &kms.NamedRegion{
+		ID:                t.Named,
+		Source:            t.EndpointSource,
+		IsExclusive:       t.excludesPartner,
+		MayBeOtherService: t.File != nil,
+	}
+	if len(t.PartnerEndpoints) > 0 {
+		named.Failover = t.Partner.ID
+	}
+	return named
+}
+
+// regionalCommands act on a region's own nodes, state or logs, in which its partner cannot stand in.
+var regionalCommands = []string{"audit", "backup", "bench", "cluster", "recover", "region", "seal", "status"}
+
+// needsRegionItself reports whether a command fails if the partner of the named region responds.
+func needsRegionItself(c *cobra.Command) bool {
+	path := strings.Fields(c.CommandPath())
+	return staysInRegion(c) || len(path) > 1 && slices.Contains(regionalCommands, path[1])
+}
+
+// checkNamedRegion fails if another region responds. It lets an outage pass, so that the command can report it or fail
+// over. The client then repeats the check before its first write.
+func (s *Session) checkNamedRegion(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	defer cancel()
+	responder, err := s.CheckRegion(ctx)
+	if errors.Is(err, kms.ErrWrongRegion) {
+		return err
+	}
+	if responder != "" && responder != s.Target.Named {
+		s.WarnAlways("the endpoint leads to %s, which stands in for its partner %s", responder, s.Target.Named)
+	}
+	return nil
+}
