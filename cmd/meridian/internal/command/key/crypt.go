@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/bounded"
 )
@@ -263,7 +264,6 @@ func askTerminal(s *cli.Session, question string) (bool, error) {
 		defer tty.Close()
 		in = tty
 	}
-	fmt.Fprintf(s.Err, "%s [y/N] ", question)
-	line, err := cli.ReadLine(in)
+	line, err := prompt.Line(in, s.Err, question+" [y/N] ")
 	return strings.EqualFold(line, "y") || strings.EqualFold(line, "yes"), err
 }

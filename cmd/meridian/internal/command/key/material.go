@@ -5,16 +5,15 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/crypto"
 	"meridian/store/textfile"
 	"meridian/store/typo"
@@ -141,10 +140,7 @@ func (f *materialFlags) readText(s *cli.Session, limit int) (crypto.Secret, erro
 			"cannot read binary key material from a terminal; use --in FILE, a pipe, or --format hex or base64",
 		)
 	case typed:
-		fmt.Fprintf(s.Err, "Key material (%s): ", f.format)
-		text, err := term.ReadPassword(int(s.In.(*os.File).Fd())) // a terminal is always an *os.File
-		fmt.Fprintln(s.Err)
-		return text, err
+		return prompt.Secret(s.In, s.Err, "Key material ("+f.format+"): ")
 	}
 	return readInput(s, f.in, "the material", limit)
 }
