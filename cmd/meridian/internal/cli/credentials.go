@@ -3,17 +3,16 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
 
-	"golang.org/x/term"
-
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -163,10 +162,8 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 	case sameAsEnv && envSecret != "":
 		return crypto.Secret(envSecret), nil
 	}
-	if tty, ok := in.(*os.File); ok && term.IsTerminal(int(tty.Fd())) {
-		fmt.Fprintf(os.Stderr, "Secret of access key %s: ", f.accessKeyID)
-		secret, err := term.ReadPassword(int(tty.Fd()))
-		fmt.Fprintln(os.Stderr)
+	if cliout.IsTerminal(in) {
+		secret, err := prompt.Secret(in, os.Stderr, "Secret of access key "+f.accessKeyID+": ")
 		if err == nil && len(secret) == 0 {
 			err = clierr.UsageError("no secret was entered")
 		}
@@ -178,6 +175,8 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 
 // ReadSecretFrom reads a secret that is a single non-empty line. name identifies r in errors.
 func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
+	r, stop := prompt.Interruptible(r)
+	defer stop()
 	secret, err := textfile.ReadSecret(r, name, maxSecretBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
