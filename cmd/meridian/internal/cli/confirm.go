@@ -1,17 +1,18 @@
 package cli
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -60,6 +61,11 @@ func (f *ConfirmFlags) CheckOptional(s *Session) error {
 }
 
 func (f *ConfirmFlags) shouldPrompt() bool { return !f.Yes && !f.DryRun && !f.skipPrompt }
+
+// WillPrompt reports whether Prompt would ask the user.
+func (f *ConfirmFlags) WillPrompt(s *Session) bool {
+	return f.shouldPrompt() && !s.Explain && cliout.IsTerminal(s.In)
+}
 
 // showsPreview reports whether a preview is printed. It always precedes a prompt. Otherwise it needs table output
 // without --quiet, and either a dry run or a terminal on stderr.
@@ -111,10 +117,23 @@ func (f *ConfirmFlags) Prompt(s *Session, name, action string, preview func(io.W
 	return s.ConfirmByTyping(name, action)
 }
 
-// ConfirmByTyping prompts the user to type name, and returns an error if the input differs.
+// ConfirmByTyping is ConfirmInRegion for the region that the session's calls go to. If a change needs a paired object's
+// home, turn there first.
 func (s *Session) ConfirmByTyping(name, action string) error {
-	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, action)
-	line, err := ReadLine(s.In)
+	ctx, stop := process.Interruptible(context.Background())
+	defer stop()
+	region, err := s.ActingRegion(ctx)
+	if err != nil {
+		return err
+	}
+	return ConfirmInRegion(s.In, s.Err, cmp.Or(region, "at "+s.Conn.Endpoint()), name, action)
+}
+
+// ConfirmInRegion names the region of a change, prompts the user to type name, and returns an error if the input
+// differs.
+func ConfirmInRegion(in io.Reader, out io.Writer, region, name, action string) error {
+	question := fmt.Sprintf("[region %s] Type %s to %s: ", region, name, action)
+	line, err := prompt.Line(in, out, "\n"+cliout.Printable(question))
 	if err != nil {
 		return err
 	}
@@ -122,14 +141,6 @@ func (s *Session) ConfirmByTyping(name, action string) error {
 		return clierr.Fail(clierr.ExitFailed, errors.New("the confirmation does not match; nothing was changed"))
 	}
 	return nil
-}
-
-// ReadLine reads one line of user input, without surrounding white space. It returns "" at the end of the input, and
-// may consume input beyond the line.
-func ReadLine(in io.Reader) (string, error) {
-	lines := bufio.NewScanner(in) // limits the length of the line
-	lines.Scan()
-	return strings.TrimSpace(lines.Text()), lines.Err()
 }
 
 // AddKeepModTime declares --keep-mtime, for a command that rewrites files.

@@ -35,6 +35,8 @@ type Client struct {
 	Pair *Pair
 	// Named, unless nil, is the region that Conn must reach.
 	Named *NamedRegion
+	// RegionLog, unless nil, records the regions that respond.
+	RegionLog *RegionLog
 
 	probes     bool   // see Probe
 	reason     string // see WithReason
@@ -88,7 +90,7 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
 	}
 	return c.sendToHome(all, func(c *Client, p params) (ResponseInfo, error) {
-		return c.sendToNamed(ctx, declared.Kind, p, func(p params) (ResponseInfo, error) {
+		return c.sendAndRecord(ctx, declared.Kind, p, func(p params) (ResponseInfo, error) {
 			if c.checksOnly && declared.Kind == protocol.KindWrite {
 				return ResponseInfo{}, c.checkPermissions(ctx, action, p)
 			}
@@ -97,6 +99,17 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 			})
 		})
 	})
+}
+
+// sendAndRecord is sendToNamed that also records the region of a write.
+func (c *Client) sendAndRecord(
+	ctx context.Context, kind protocol.Kind, p params, send func(params) (ResponseInfo, error),
+) (ResponseInfo, error) {
+	info, err := c.sendToNamed(ctx, kind, p, send)
+	if kind == protocol.KindWrite {
+		c.RegionLog.addWrite(c, err)
+	}
+	return info, err
 }
 
 // declaredAction returns the declaration of the named action. If several API versions have the name, Meridian's own
@@ -137,7 +150,7 @@ func (c *Client) sendRows(ctx context.Context, action string, p params, rows []b
 	if c.checksOnly {
 		return ResponseInfo{}, errors.New("a dry run cannot check " + action)
 	}
-	return c.sendToNamed(ctx, declaredAction(action).Kind, p, func(p params) (ResponseInfo, error) {
+	return c.sendAndRecord(ctx, declaredAction(action).Kind, p, func(p params) (ResponseInfo, error) {
 		return c.exchange(ctx, out, func(out any) (client.Response, error) {
 			return c.Conn.SendRows(ctx, action, p, rows, out)
 		})
@@ -164,6 +177,7 @@ func (c *Client) exchange(
 	for _, inResult := range d.infos {
 		*inResult = info
 	}
+	c.RegionLog.addResponse(c.Conn, resp.Region)
 	if c.OnPending != nil && resp.Pending.Region != "" {
 		c.OnPending(resp.Pending)
 	}

@@ -24,6 +24,7 @@ func (c *Client) TurnTo(home string) bool {
 	isPartner := home == c.Pair.Partner.ID
 	hasChanged := c.Pair.hasTurned.Swap(isPartner) != isPartner
 	if hasChanged {
+		c.RegionLog.forgetChecks()
 		c.Pair.Warn("this change needs its home region, so the command continues in %s.", home)
 	}
 	return hasChanged

@@ -281,8 +281,7 @@ func (r *recoverer) askConfirmation() error {
 	if r.confirm.Yes || !cliout.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID,
-		"recover the region from this node alone")
+	return cli.ConfirmInRegion(r.in, r.Err, r.node.Region.ID, r.node.Node.ID, "recover the region from this node alone")
 }
 
 // report prints the result of the recovery, including where the newest set of old files is kept.

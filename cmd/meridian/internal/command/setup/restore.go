@@ -21,6 +21,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/nodeconfig"
@@ -102,6 +103,7 @@ func (r *restorer) write(ctx context.Context) error {
 	if r.recoveryKey == "-" && (r.rootKey == "-" || r.path == "-") {
 		return clierr.UsageError("only one of the backup, --root-key and --recovery-key can come from stdin")
 	}
+	r.in = prompt.WithContext(ctx, r.in)
 	source := backupfile.KeySource{Flag: r.rootKey, Stdin: r.in, Node: r.node}
 	if r.recoveryKey != "" {
 		key, err := r.readRecoveryKey(r.in)
@@ -165,7 +167,7 @@ func (r *restorer) confirmWithoutList(region string) error {
 	if r.dryRun || !cliout.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(region, "restore it without the list")
+	return cli.ConfirmInRegion(r.in, r.Err, region, region, "restore it without the list")
 }
 
 // report removes the staging directory and prints the result of the restore. It is the last step: until it completes,

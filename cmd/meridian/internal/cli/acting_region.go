@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// reportRegions ends the result of a change or a dry run with the regions that acted. It writes to stderr, because
+// programs read stdout. A failed command names only the regions that have accepted one of its writes.
+func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
+	regions, checked := s.RegionLog.Writes()
+	if len(regions) == 0 && commandErr == nil {
+		regions = checked
+		if latest := s.LatestRegion(); len(checked) == 0 && latest != "" && isChangeOrDryRun(c) {
+			regions = []string{latest}
+		}
+	}
+	switch {
+	case len(regions) == 1:
+		s.Warn("Region: %s", regions[0])
+	case len(regions) > 1:
+		s.Warn("Regions: %s", strings.Join(regions, ", "))
+	}
+}
+
+// isChangeOrDryRun reports whether a command names its region even without a write, as when it finds nothing to change.
+// The commands with --dry-run make changes, except for the cryptographic ones.
+func isChangeOrDryRun(c *cobra.Command) bool {
+	dryRun := c.Flags().Lookup("dry-run")
+	_, isCryptographic := c.Annotations[failsOverAnnotation]
+	return dryRun != nil && (!isCryptographic || dryRun.Value.String() == "true")
+}
