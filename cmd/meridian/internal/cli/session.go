@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -54,11 +55,12 @@ type Session struct {
 
 // Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
 // SIGTERM. ErrExplained counts as success. An error after an interrupt gets the exit code ExitInterrupted. Run also
-// reports the writes that are pending in a paired region.
+// reports the regions of a change, and the writes that are pending in a paired region.
 func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
+		c.SetIn(prompt.WithContext(ctx, c.InOrStdin()))
 		s, err := v.newSession(ctx, c)
 		if err != nil {
 			return err
@@ -70,7 +72,10 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 			s.WarnAlways("this dry run did not check permissions, because the node runs a release before 0.4.0: the " +
 				"real command may be denied")
 		})
-		err = pending.report(s.Printer, do(ctx, s, args))
+		s.RegionLog = new(kms.RegionLog)
+		err = do(ctx, s, args)
+		s.reportRegions(c, err)
+		err = pending.report(s.Printer, err)
 		if errors.Is(err, kms.ErrExplained) {
 			return nil
 		}
