@@ -276,6 +276,10 @@ func (w accessKeyRevocation) run(
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
+		goesHome := w.newStatus == "" && s.ReachesPartner() // either region can disable an access key
+		if err := checkUserHome(ctx, s, k.User, goesHome && f.WillPrompt(s)); err != nil {
+			return err
+		}
 		err := f.Prompt(s, k.ID, w.subcommand+" it", func(to io.Writer) {
 			cliout.Fields(to,
 				"access key", k.ID,

@@ -50,8 +50,8 @@ func checkUserHome(ctx context.Context, s *cli.Session, name string, isNeeded bo
 }
 
 // checkPolicyHome is like checkUserHome for a custom policy.
-func checkPolicyHome(ctx context.Context, s *cli.Session, name string, dryRun bool) error {
-	if !skipsWrite(s, dryRun) {
+func checkPolicyHome(ctx context.Context, s *cli.Session, name string, isNeeded bool) error {
+	if !isNeeded || s.Explain {
 		return nil
 	}
 	p, _, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))

@@ -74,6 +74,9 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			result.Done = "attached already"
 			return result.report(s, subject, false)
 		}
+		if err := checkUserHome(ctx, s, user, f.WillPrompt(s)); err != nil {
+			return err
+		}
 		var err error
 		check := policyChange("Attach", p, user)
 		result.Rights, err = confirmPermissionLoss(ctx, s, &f, check, policy, "attach it")
@@ -125,6 +128,9 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 				"user %s has no policy %s; to list the user's policies: meridian user describe %[1]s", user, policy,
 			))
+		}
+		if err := checkUserHome(ctx, s, user, f.WillPrompt(s)); err != nil {
+			return err
 		}
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error

@@ -160,6 +160,9 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 				name, strings.Join(users, ", "), users[0],
 			)
 		}
+		if err := checkPolicyHome(ctx, s, name, f.WillPrompt(s)); err != nil {
+			return err
+		}
 		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
 			cliout.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, permanently")
 		})

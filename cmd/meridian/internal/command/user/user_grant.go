@@ -74,6 +74,9 @@ func setGrant(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, user, gr
 	if err := f.CheckOptional(s); err != nil {
 		return err
 	}
+	if err := checkUserHome(ctx, s, user, f.WillPrompt(s)); err != nil {
+		return err
+	}
 	result := changeResult{Done: "removed", User: user, Reason: f.Reason}
 	label := "sessions cannot"
 	if isGranted {
