@@ -70,7 +70,27 @@ func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadClo
 	case f.in != "":
 		return nil, clierr.UsageError("%s was given twice, as an argument and with --in", label)
 	}
+	switch {
+	case arg[0] == "-":
+		s.WarnAlways("the argument - is used as %s itself. To read stdin, omit the argument.", label)
+	case namesFile(arg[0]):
+		s.WarnAlways("the argument names a file, but is used as %s itself. To read the file, pass --in FILE.", label)
+	}
 	return io.NopCloser(strings.NewReader(arg[0])), nil
+}
+
+// namesFile reports whether text is the path of an existing file, also in the notations of Vault and the AWS CLI.
+func namesFile(text string) bool {
+	for _, prefix := range []string{"", "@", "file://", "fileb://"} {
+		path := strings.TrimPrefix(text, prefix)
+		if strings.HasPrefix(path, "~/") { // a shell does not expand it after a prefix
+			path = os.Getenv("HOME") + path[1:]
+		}
+		if _, err := os.Stat(path); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // readInput reads the file at path, or stdin if path is empty or "-". Input longer than limit bytes is a usage error.
