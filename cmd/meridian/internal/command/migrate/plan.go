@@ -130,6 +130,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
+	f.method.regions.report(p)
 	return v.failure()
 }
 

@@ -76,6 +76,7 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
+	f.method.regions.report(p)
 	f.warnOfRest(p)
 	if v.Rows == 0 && !p.Quiet {
 		fmt.Fprintln(p.Err, "there were no rows to move; check that the input is correct")
@@ -84,6 +85,13 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
 	}
 	return nil
+}
+
+// report names the regions after a result for people. A structured result may itself be on stderr.
+func (f *regionFlags) report(p *cliout.Printer) {
+	if p.IsHuman() {
+		p.Warn("Regions: from %s to %s", f.from, f.to)
+	}
 }
 
 // isResumable reports whether the rows that the last checkpoint covers are intact. They may not be if the journal or
