@@ -5,6 +5,7 @@ package e2e
 import (
 	"errors"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ import (
 //
 // For each denied caller, both must fail with the same exit code. For the permitted caller, the dry run must succeed
 // without a write in any of $REGIONS, and then the real command must succeed. "-" stands for no permitted caller. A
-// caller other than root has its environment in NAME.env.
+// caller other than root has its environment in NAME.env. Both successes must name their region.
 func rehearse(ts *testscript.TestScript, _ bool, args []string) {
 	denied := strings.Split(args[0], ",")
 	permitted := args[1]
@@ -36,11 +37,31 @@ func rehearse(ts *testscript.TestScript, _ bool, args []string) {
 	if code := runAs(ts, permitted, dry); code != 0 || strings.Contains(ts.ReadFile("stderr"), "did not check") {
 		ts.Fatalf("as %s, the dry run exits with %d; want it checked, and 0", permitted, code)
 	}
+	wantRegionNamed(ts, dry)
 	if after := countWrites(ts); after != before {
 		ts.Fatalf("the dry run has made %d writes", after-before)
 	}
 	if code := runAs(ts, permitted, real); code != 0 {
 		ts.Fatalf("as %s, the real command exits with %d; want 0", permitted, code)
+	}
+	if !slices.Contains(cryptographicCommands, real[0]) {
+		wantRegionNamed(ts, real)
+	}
+}
+
+// cryptographicCommands have a dry run, but change no region.
+var cryptographicCommands = []string{"encrypt", "decrypt", "reencrypt", "file", "datakey", "sign", "mac"}
+
+// wantRegionNamed checks that the last command has named the region of its --region, or else the first of $REGIONS.
+// With --quiet, it must not.
+func wantRegionNamed(ts *testscript.TestScript, args []string) {
+	region := strings.Fields(ts.Getenv("REGIONS"))[0]
+	if i := slices.Index(args, "--region"); i >= 0 {
+		region = args[i+1]
+	}
+	isNamed := regexp.MustCompile(`(?m)^Regions?: .*` + region).MatchString(ts.ReadFile("stderr"))
+	if want := !slices.Contains(args, "--quiet"); isNamed != want {
+		ts.Fatalf("stderr names the region %s: got %t, want %t", region, isNamed, want)
 	}
 }
 

@@ -115,6 +115,7 @@ func TestEnvFileNamesThePartnerOfAPairedUser(t *testing.T) {
 		if err != nil || !strings.Contains(stdout, want) || strings.Contains(stdout, "west") != test.hasPartner {
 			t.Errorf("%s with %v: got %v and\n%s\nwant%s", test.line, test.bodies, err, stdout, want)
 		}
+		stderr = strings.TrimSuffix(stderr, "Region: east\n")
 		if !strings.Contains(stderr, test.warning) || (stderr == "") != (test.warning == "") {
 			t.Errorf("%s with %v: stderr is %q, want %q", test.line, test.bodies, stderr, test.warning)
 		}

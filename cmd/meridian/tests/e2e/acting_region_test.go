@@ -1,0 +1,42 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/command"
+)
+
+var (
+	// namesRegionItself lists the commands that make a change outside cli.APICommand.Run.
+	namesRegionItself = []string{
+		"backup restore", "demo", "dev", "init", "join", "migrate plan", "migrate report", "migrate run", "recover",
+		"start",
+	}
+	// changesNoRegion lists the other commands outside cli.APICommand.Run, and the services.
+	changesNoRegion = []string{
+		"backup check", "backup drill", "completion", "config check", "config show", "console", "credentials",
+		"dev env", "dev snippets", "file identity", "file recipient", "health", "k8s-plugin", "login", "logout", "man",
+		"migrate rollback", "migrate status", "migrate verify", "seal keygen", "seal retry", "server", "version",
+	}
+)
+
+// cli.APICommand.Run names the region of every write. TestEveryCallingVerbIsExplained shows that the commands with
+// --explain-api use it, and rehearse checks the output of those with --dry-run. This test finds all others.
+func TestEveryChangingCommandNamesItsRegion(t *testing.T) {
+	listed := slices.Concat(namesRegionItself, changesNoRegion)
+	var walk func(*cobra.Command)
+	walk = func(c *cobra.Command) {
+		name := strings.TrimPrefix(c.CommandPath(), "meridian ")
+		if !isGroup(c) && !c.Hidden && c.Flag("explain-api") == nil && !slices.Contains(listed, name) {
+			t.Errorf("%s does not use cli.APICommand: if it makes a change, name the region; then list it here", name)
+		}
+		for _, sub := range c.Commands() {
+			walk(sub)
+		}
+	}
+	walk(command.NewRoot())
+}
