@@ -73,10 +73,10 @@ func ErrLoginLacksRegion(s *signin.Settings, id string) error {
 	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("the login has no region %q, only %s", id, strings.Join(ids, " and ")))
 }
 
-// CheckLogin returns an error if the session of the target's login has ended, for a command that would otherwise
+// CheckLogin returns an error if the target's session, from any source, has ended, for a command that would otherwise
 // mistake that for an outage. It ignores other failures.
 func (s *Session) CheckLogin(ctx context.Context) error {
-	if s.Target.Login == nil || s.Explain {
+	if !s.Target.UsesSessions() || s.Explain {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
