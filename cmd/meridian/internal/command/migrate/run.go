@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -262,6 +263,8 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		bar.Stop()
 		return err
 	}
+	defer context.AfterFunc(ctx, transfer.from.Stop)()
+	defer context.AfterFunc(ctx, transfer.to.Stop)()
 	last, err := migrate.Run(ctx, cfg)
 	bar.Stop()
 	metrics.finish(last)

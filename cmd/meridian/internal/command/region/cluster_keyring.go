@@ -50,6 +50,8 @@ func awaitKeyRemoval(ctx context.Context, s *cli.Session, id string) (*keyRemova
 		case !seen && (isOlderBuild || time.Since(start) > keyringReadTimeout):
 			s.WarnAlways("it is unknown whether the keys on the host of %s still open the keyring: %v", id, err)
 			return nil, nil
+		case seen && clierr.ExitCode(err) == clierr.ExitDenied:
+			return nil, clierr.Wrap(err, "%s has left the region, but this command cannot check the keyring: ", id)
 		}
 		if time.Since(start) > roleChangeTimeout || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
 			return nil, clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(

@@ -133,7 +133,8 @@ func prepareRemoval(
 }
 
 // awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter. A
-// node that is not listed counts as removed. awaitRole retries failed requests, and gives up after roleChangeTimeout.
+// node that is not listed counts as removed. awaitRole retries failed requests unless they are denied, and gives up
+// after roleChangeTimeout.
 func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*kms.Members, error) {
 	deadline := time.Now().Add(roleChangeTimeout)
 	for {
@@ -141,6 +142,10 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*kms.Membe
 		m := members.Find(id)
 		if err == nil && (cmp.Or(m.Role, "removed") == role || m.Role == "leader" && role == "voter") {
 			return members, nil
+		}
+		if clierr.ExitCode(err) == clierr.ExitDenied {
+			return nil, clierr.Wrap(err, "the change was accepted and continues in the background, but this command "+
+				"cannot follow it: ")
 		}
 		if time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
 			cause := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has since been assigned another role")))

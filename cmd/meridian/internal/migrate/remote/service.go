@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
@@ -34,10 +36,14 @@ type Service struct {
 	liveness  liveness
 	timeouts  timeouts
 	rate      *rate.Limiter // of the rows that the service decrypts; nil if unlimited
+
+	stopping context.Context // done after Stop
+	stop     context.CancelFunc
 }
 
 // NewService returns a Service with one node for each endpoint.
 func NewService(id string, endpoints ...string) *Service {
+	stopping, stop := context.WithCancel(context.Background())
 	return &Service{
 		ID:           id,
 		StartTimeout: DefaultStartTimeout,
@@ -45,8 +51,14 @@ func NewService(id string, endpoints ...string) *Service {
 		nodes:        newNodeList(len(endpoints)),
 		traffic:      trafficCounter{traffic: journal.Traffic{Region: id}},
 		timeouts:     timeouts{row: rowTimeout, warning: FirstWarningDelay},
+		stopping:     stopping,
+		stop:         stop,
 	}
 }
+
+// Stop limits the retries of each call to a few more seconds, after which it fails with migrate.ErrStopped. A run that
+// was interrupted thus finishes its batches in flight, but does not wait for the end of an outage.
+func (s *Service) Stop() { s.stop() }
 
 // Endpoints returns the addresses of the service's nodes.
 func (s *Service) Endpoints() []string { return s.endpoints }
@@ -88,7 +100,7 @@ const (
 
 // Retry repeats call with backoff while the service is unreachable, throttling or responding with a 5xx status. call
 // makes one attempt on a node, and returns the response's request id if it has one. Any error of it other than a
-// [*client.Error] or a [*SourceError] means that the node is unreachable.
+// [*client.Error], a [*SourceError] or a lack of credentials means that the node is unreachable.
 //
 // Retry gives up when ctx is done, or with a [*NoResponseError] after StartTimeout if the service has never responded
 // and after ten minutes otherwise. An expired deadline of ctx also gives a NoResponseError. It does not retry if every
@@ -116,6 +128,9 @@ func (s *Service) tryNodes(ctx context.Context, call func(node int) (string, err
 		node := s.nodes.pick(started, tried)
 		tried[node] = true
 		requestID, err := call(node)
+		if lacksCredentials(err) {
+			return backoff.Permanent(err)
+		}
 		result := classifyAttempt(err)
 		if result != attemptUnreachable {
 			s.traffic.countResponse(requestID)
@@ -199,6 +214,11 @@ func classifyStatus(status int) attemptResult {
 		return attemptServerError
 	}
 	return attemptRejected
+}
+
+// lacksCredentials reports whether a request was not sent, because the login has ended or the token file is unreadable.
+func lacksCredentials(err error) bool {
+	return clierr.ExitCode(err) == clierr.ExitDenied || errors.As(err, new(*fs.PathError))
 }
 
 // isMisconfigured reports whether a connection failed for a reason that retrying cannot fix: the wrong protocol or an

@@ -1,10 +1,61 @@
 package remote
 
 import (
+	"errors"
+	"io"
+	"io/fs"
+	"net/http/httptest"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate"
 )
+
+func TestLackOfCredentialsIsNoOutage(t *testing.T) {
+	ended := clierr.Fail(clierr.ExitDenied, errors.New("your session ended"))
+	workload := &client.Workload{RoleARN: protocol.RoleARN("1", "job"), TokenFile: filepath.Join(t.TempDir(), "token")}
+	for want, cfg := range map[error]client.Config{
+		ended:          {Session: func() (client.Session, error) { return client.Session{}, ended }},
+		fs.ErrNotExist: {Workload: workload},
+	} {
+		node := httptest.NewTLSServer(nil)
+		defer node.Close()
+		cfg.Endpoints = []string{node.URL}
+		r, err := NewRegion("east", cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		if err := r.Identify(t.Context()); !errors.Is(err, want) {
+			t.Errorf("got the error %q, want %q", err, want)
+		}
+	}
+}
+
+func TestStopEndsTheWaitForAnOutageButAllowsCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const signalAt = 20 * time.Second
+		s := NewService("east", "n1")
+		time.AfterFunc(signalAt, s.Stop)
+		started := time.Now()
+		err := s.Retry(t.Context(), func(int) (string, error) { return "", io.EOF })
+		if took := time.Since(started); !errors.Is(err, migrate.ErrStopped) || took != signalAt+stopTimeout {
+			t.Errorf("got %q after %v, want ErrStopped after %v", err, took, signalAt+stopTimeout)
+		}
+		err = s.Retry(t.Context(), func(int) (string, error) {
+			time.Sleep(2 * stopTimeout)
+			return "", nil
+		})
+		if err != nil {
+			t.Errorf("a slow call after Stop failed: %v", err)
+		}
+	})
+}
 
 func TestRateLimitSpreadsTheRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"meridian/cmd/meridian/internal/migrate"
 )
 
 // Timeouts for a region that does not respond.
@@ -17,6 +19,8 @@ const (
 	// rowTimeout applies once a region has responded. It bounds both calls of a row together, including long outages.
 	// When it expires the run stops and can be resumed later.
 	rowTimeout = 10 * time.Minute
+	// stopTimeout applies after [Service.Stop]. It covers a leader election.
+	stopTimeout = 3 * time.Second
 	// FirstWarningDelay is how long a region may be unresponsive before the user is warned.
 	FirstWarningDelay = 5 * time.Second
 	// WarningInterval is the minimum time until the next warning, which also requires a response in between.
@@ -117,6 +121,7 @@ type callWatchdog struct {
 	region  *Service
 	started time.Time
 	cancel  context.CancelCauseFunc
+	detach  func() bool // from Service.Stop
 
 	mu      sync.Mutex
 	timers  []*time.Timer
@@ -134,6 +139,9 @@ func (s *Service) startWatchdog(ctx context.Context) (context.Context, *callWatc
 		if responded, _ := s.liveness.status(); !responded {
 			cancel(errTimedOut)
 		}
+	})
+	w.detach = context.AfterFunc(s.stopping, func() {
+		w.after(stopTimeout, func() { cancel(migrate.ErrStopped) })
 	})
 	return ctx, w
 }
@@ -175,6 +183,7 @@ func (w *callWatchdog) stop(err error) error {
 		timer.Stop()
 	}
 	w.mu.Unlock()
+	w.detach()
 	w.cancel(nil)
 	switch {
 	case err == nil:
