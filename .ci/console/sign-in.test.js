@@ -257,9 +257,10 @@ test('a restore of an earlier backup with the revocation list keeps a lock-out',
   await restored.startNode('meridian backup restore north.backup --destroyed north.destroyed --root-key root.key');
   const report = `${restored.node}`;
   assert.match(report, /remain withdrawn:\n +operate of user kms-admins\n/);
-  assert.match(report, /remain locked out:\n +ada@example.com of issuer company\n/);
+  assert.match(report, /remain locked out:\n( +(ada@example.com|id-of-ada) of issuer company\n){2}/);
   assert.match(report, /are locked out again .*:\n +returned of issuer company\n/);
-  assert.equal(await restored.run('meridian issuer lock-outs company --quiet'), 'ada@example.com\nreturned\n');
+  assert.equal(await restored.run('meridian issuer lock-outs company --quiet'),
+    'ada@example.com\nid-of-ada\nreturned\n');
   await restored.run(`meridian user login-settings kms-admins --client-id meridian-cli \
     --issuer-ca '${provider.caFile}' >acme.json`);
   [lockedOut, member].forEach((person) => restored.copyTo(person, 'acme.json'));

@@ -34,34 +34,43 @@ func clientWithOneLogin(t *testing.T) *Client {
 	return c
 }
 
-func TestLoginCountsOnlyIfItIsRecentAndNotOlderThanItsIssuer(t *testing.T) {
+func TestLoginCountsOnlyIfItIsNotOlderThanItsIssuer(t *testing.T) {
 	c := clientWithOneLogin(t)
-	for _, test := range []struct {
-		created, now time.Duration // after the login
-		missing      int
-	}{
-		{0, loginSearchPeriod, 0},
-		{0, loginSearchPeriod + time.Second, 1},
-		{time.Second, time.Hour, 1},
-	} {
-		issuer := Issuer{Name: "ci", Created: logStart.Add(test.created).Format(time.RFC3339)}
-		got, err := c.FindMissingLogins(t.Context(), issuer, []string{"job"}, logStart.Add(test.now))
-		if err != nil || len(got.People) != test.missing {
-			t.Errorf("%+v: %q are missing (%v)", test, got.People, err)
+	for after, want := range map[time.Duration]int{0: 1, time.Second: 0} {
+		logins, err := c.Logins(t.Context(), Issuer{Name: "ci", Created: logStart.Add(after).Format(time.RFC3339)})
+		if got := logins.Find("job"); err != nil || len(got) != want {
+			t.Errorf("an issuer created %v after the login has the people %v (%v); want %d", after, got, err, want)
 		}
 	}
 }
 
 func TestLoginConfirmsASessionsNameOnlyIfThatComesFromAClaim(t *testing.T) {
 	c := clientWithOneLogin(t)
-	for nameClaim, want := range map[string][]string{"": {"ADA", "Eve"}, "email": {"Eve"}} {
-		issuer := Issuer{Name: "ci", NameClaim: nameClaim}
-		got, err := c.FindMissingLogins(t.Context(), issuer, []string{"ADA", "Eve", "JOB"}, logStart)
-		if err != nil || !slices.Equal(got.People, want) {
-			t.Errorf("with the name claim %q, %q are missing (%v); want %q", nameClaim, got.People, err, want)
+	for nameClaim, want := range map[string]string{"": "", "email": "subject Job (Ada)"} {
+		logins, err := c.Logins(t.Context(), Issuer{Name: "ci", NameClaim: nameClaim})
+		if got := PeopleText(logins.Find("ADA")); err != nil || got != want {
+			t.Errorf("with the name claim %q, found %q (%v); want %q", nameClaim, got, err, want)
 		}
-		if !strings.Contains(strings.Join(got.Notes, " "), "no response from n2") {
-			t.Errorf("the notes %q do not name the unreachable node", got.Notes)
+		if !strings.Contains(strings.Join(logins.Notes, " "), "no response from n2") {
+			t.Errorf("the notes %q do not name the unreachable node", logins.Notes)
 		}
+	}
+}
+
+func TestSubjectPrecedesNameAndNameBelongsToItsLatestHolder(t *testing.T) {
+	logins := Logins{all: []login{{"eve", "a"}, {"A", "Old"}, {"a", "new"}, {"a", "old"}}}
+	for text, want := range map[string]string{
+		"a":     "subject a (new, earlier old)",
+		"NEW":   "subject a (new, earlier old)",
+		"EVE":   "subject eve (a)",
+		"old":   "subject A (Old) and subject a (new, earlier old)",
+		"other": "",
+	} {
+		if got := PeopleText(logins.Find(text)); got != want {
+			t.Errorf("%s finds %q, want %q", text, got, want)
+		}
+	}
+	if got := logins.OwnNames(logins.person("a")); !slices.Equal(got, []string{"new"}) {
+		t.Errorf("the subject a owns the names %q, want only new", got)
 	}
 }

@@ -22,6 +22,7 @@ type filterFlags struct {
 	users, actions, contexts                 []string
 	key, request, outcome, node, file, since string
 	issuer, subject, session                 string
+	isLiteral                                bool
 }
 
 func (f *filterFlags) addTo(c *cobra.Command) {
@@ -32,8 +33,10 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 			"write user/root")
 	fl.StringVar(&f.issuer, "issuer", "", "`NAME` of the issuer of a workload's token; also matches changes to it")
 	fl.StringVar(&f.subject, "subject", "",
-		"`SUBJECT` of a workload's token, without wildcards; also matches changes to a trust in it")
-	fl.StringVar(&f.session, "session", "", "`NAME` that a workload has given its session")
+		"`SUBJECT` of a workload's token, without wildcards, or a person; also matches changes to a trust in it")
+	fl.StringVar(&f.session, "session", "",
+		"`NAME` that a workload has given its session, or a person's present or former name")
+	fl.BoolVar(&f.isLiteral, "literal", false, "match --subject and --session exactly, without looking up a person")
 	fl.StringSliceVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
 	fl.StringVar(&f.request, "request", "", "`ID` of the request")
 	fl.StringArrayVar(&f.contexts, "context", nil,
@@ -81,6 +84,9 @@ func (f *filterFlags) query(ctx context.Context, s *cli.Session) (q kms.AuditQue
 	}
 	if err == nil && f.key != "" {
 		q.KeyID, err = s.KeyRef(ctx, f.key)
+	}
+	if err == nil && !f.isLiteral {
+		followPerson(ctx, s, &q)
 	}
 	return q, err
 }

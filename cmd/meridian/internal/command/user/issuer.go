@@ -165,6 +165,7 @@ configuration. ` + keySourceHelp,
 		if err := result.print(s); err != nil {
 			return err
 		}
+		warnOfUnsharedLockOuts(ctx, s, result.Issuer)
 		if issuer.NameClaim == "" {
 			s.Hint("Next: meridian user create USER --key KEY --allow encrypt,decrypt --issuer %s --subject SUBJECT", name)
 		} else {
@@ -270,6 +271,7 @@ func removeIssuer(ctx context.Context, s *cli.Session, issuer kms.Issuer, f *cli
 			return err
 		}
 	}
+	warnOfLockOuts(ctx, s, issuer, "an issuer that replaces it")
 	err = f.Prompt(s, issuer.Name, "remove it", func(w io.Writer) {
 		pairs := issuerFields(issuer)
 		for _, t := range trusts {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -25,6 +24,12 @@ type lockOutResult struct {
 	Issuer string   `json:"issuer"`
 	People []string `json:"people"`
 	Reason string   `json:"reason,omitempty"`
+	// Found lists the people whom the audit log knows under the subjects or names in People.
+	Found []kms.Person `json:"found,omitempty"`
+	// Entries lists the subjects and names whose lock-outs the command sets or lifts.
+	Entries []string `json:"entries,omitempty"`
+	// NotLockedOut lists the people of an unlock who had no lock-out in force.
+	NotLockedOut []string `json:"not_locked_out,omitempty"`
 	// Unconfirmed lists the people for whom no login was found, and who may therefore be misspelled.
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
 	// Created lists the access keys and trusts that the people have created, and that a lock-out does not revoke.
@@ -36,8 +41,12 @@ type lockOutResult struct {
 // lockOutChange is one run of `meridian issuer lock-out` or `unlock`.
 type lockOutChange struct {
 	lockOutResult
-	confirm cli.ConfirmFlags
-	lifts   bool
+	confirm   cli.ConfirmFlags
+	lifts     bool
+	isLiteral bool
+
+	logins    kms.Logins
+	errLogins error // why logins is incomplete
 }
 
 func newIssuerLockOutCommand(v *cli.APICommand) *cobra.Command {
@@ -47,9 +56,9 @@ func newIssuerLockOutCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Ends the sessions that people have through an issuer, and rejects their tokens for
 every trust, including later ones, in this region and in its partner.
 
-PERSON is a subject, or a value of the issuer's --name-claim, in any case. The
-command warns of a possible misspelling if it finds no recent login of a person in
-the audit log. Use the subject if people can change their names at the provider.
+PERSON is a subject, or a present or former value of the issuer's --name-claim, in
+any case. The command finds the name's latest holder in the audit log, and locks
+out that subject too. It warns if it finds no login of a person.
 
 The access keys and trusts that these people have created keep working, because
 applications may need them. The command lists them for you to replace.`,
@@ -62,13 +71,17 @@ func newIssuerUnlockCommand(v *cli.APICommand) *cobra.Command {
 		Use:   "unlock ISSUER PERSON...",
 		Short: "Lift lock-outs",
 		Long: `Lifts lock-outs, in this region and in its partner. The earlier sessions stay
-revoked, so these people must log in again. Only root can unlock.`,
+revoked, so these people must log in again. Only root can unlock.
+
+The command finds each person as "lock-out" does, and lifts the lock-outs of the
+subject and of its names. To free only an address for a new holder, pass --literal.`,
 		Example: `  meridian issuer unlock company ada@example.com --yes --reason "the laptop was wiped"`,
 	})
 }
 
 func (l *lockOutChange) attach(v *cli.APICommand, c *cobra.Command) *cobra.Command {
 	l.confirm.AddTo(c)
+	c.Flags().BoolVar(&l.isLiteral, "literal", false, "change only the lock-outs of exactly these subjects or names")
 	c.Args = cobra.MinimumNArgs(2)
 	c.ValidArgsFunction = completeByPosition(completeIssuers(v))
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -97,8 +110,17 @@ func (l *lockOutChange) run(ctx context.Context, s *cli.Session, issuerName stri
 	if l.lifts {
 		l.Done = "unlocked"
 	}
+	if err := l.findPeople(ctx, s, issuer); err != nil {
+		return err
+	}
+	l.warnOfSharedNames(s)
 	err = l.confirm.Prompt(s, issuer.Name, "confirm", func(w io.Writer) {
-		cliout.Fields(w, "issuer", issuer.Name, "to be "+l.Done, strings.Join(l.People, ", "), "takes effect", takesEffect)
+		cliout.Fields(w,
+			"issuer", issuer.Name,
+			"to be "+l.Done, strings.Join(l.Entries, ", "),
+			"people", kms.PeopleText(l.Found),
+			"takes effect", takesEffect,
+		)
 	})
 	if err != nil {
 		return err
@@ -109,11 +131,9 @@ func (l *lockOutChange) run(ctx context.Context, s *cli.Session, issuerName stri
 	if l.confirm.DryRun {
 		l.Done = "would be " + l.Done
 	}
+	l.warnOfMisses(s, issuer)
 	if l.lifts {
 		return printResult(s, l.lockOutResult, l.write)
-	}
-	if !s.Explain {
-		l.checkSpelling(ctx, s, issuer)
 	}
 	errRest := cmp.Or(l.findRest(ctx, s, issuer.ID), warnOfSameProvider(ctx, s, issuer))
 	defer warnOtherRegions(s, l.OtherRegions, "issuer", "issuer lock-out "+issuer.ID+" PERSON...")
@@ -128,11 +148,12 @@ func (l *lockOutChange) send(ctx context.Context, s *cli.Session, issuerID strin
 		change = c.UnlockPeople
 	}
 	done := 0
-	for part := range slices.Chunk(l.People, trust.MaxPeoplePerCall) {
+	for part := range slices.Chunk(l.Entries, trust.MaxPeoplePerCall) {
 		_, err := change(ctx, issuerID, part)
 		switch {
 		case err != nil && done > 0 && !l.confirm.DryRun:
-			return clierr.Wrap(err, "only %d of %d people are %s; run the command again: ", done, len(l.People), l.Done)
+			return clierr.Wrap(err, "only %d of %d subjects and names are %s; run the command again: ",
+				done, len(l.Entries), l.Done)
 		case err != nil:
 			return err
 		}
@@ -145,45 +166,17 @@ func (l *lockOutChange) send(ctx context.Context, s *cli.Session, issuerID strin
 	return nil
 }
 
-// checkSpelling warns of the people for whom it finds no login. That is no error, because a person can be locked out
-// before the first login, and a lock-out must not depend on the audit log.
-func (l *lockOutChange) checkSpelling(ctx context.Context, s *cli.Session, issuer kms.Issuer) {
-	missing, err := s.Probe().FindMissingLogins(ctx, issuer, l.People, time.Now())
-	l.Unconfirmed = missing.People
-	if len(missing.People) == 0 {
-		return
-	}
-	const maxNamed = 10
-	who := strings.Join(missing.People[:min(len(missing.People), maxNamed)], ", ")
-	if more := len(missing.People) - maxNamed; more > 0 {
-		who += fmt.Sprintf(" and %d more", more)
-	}
-	if err != nil {
-		s.WarnAlways("the spelling of %s was not checked, because the search of the audit log failed: %v", who, err)
-	} else {
-		s.WarnAlways("found no login of %s in the audit log since %s. A misspelled lock-out stops nobody, so compare "+
-			"with: meridian audit search --issuer %s --action %s", who, missing.Since, issuer.Name,
-			protocol.ActionAssumeRoleWithOIDC)
-	}
-	for _, note := range missing.Notes {
-		s.WarnAlways("%s", note)
-	}
-	isAddress := func(person string) bool { return strings.Contains(person, "@") }
-	if issuer.NameClaim == "" && slices.ContainsFunc(missing.People, isAddress) {
-		s.WarnAlways("issuer %s has no name claim, so an e-mail address locks nobody out, unless it is a subject", issuer.Name)
-	}
-}
-
 // findRest finds the access that the lock-out leaves: the created credentials, and the unpaired copies of the issuer.
 func (l *lockOutChange) findRest(ctx context.Context, s *cli.Session, issuerID string) (err error) {
-	l.Created, err = s.CreatedCredentials(ctx, issuerID, l.People)
+	creators := l.creators()
+	l.Created, err = s.CreatedCredentials(ctx, issuerID, creators)
 	if err == nil {
 		var trusts []kms.UserTrust
 		trusts, err = trustsOfIssuer(ctx, s, issuerID)
 		l.OtherRegions = regionsWithTrusts(ctx, s, trusts)
 	}
 	l.UncountedRegions = s.AskPartner(ctx, func(partner *kms.Client) error {
-		theirs, err := partner.CreatedCredentials(ctx, issuerID, l.People)
+		theirs, err := partner.CreatedCredentials(ctx, issuerID, creators)
 		l.Created = append(l.Created, theirs...)
 		return err
 	})
@@ -227,12 +220,45 @@ func warnOfSameProvider(ctx context.Context, s *cli.Session, issuer kms.Issuer) 
 	return err
 }
 
+// warnOfUnsharedLockOuts warns if a new issuer admits the people who are locked out of another for the same provider.
+func warnOfUnsharedLockOuts(ctx context.Context, s *cli.Session, added kms.Issuer) {
+	all, err := s.Issuers(ctx)
+	if err != nil {
+		s.WarnAlways("could not check for another issuer with the same claim iss: %v", err)
+	}
+	for _, other := range all {
+		if other.ID != added.ID && other.URL == added.URL {
+			warnOfLockOuts(ctx, s, other, "issuer "+added.Name)
+		}
+	}
+}
+
+// warnOfLockOuts says that the lock-outs of an issuer, if it has any, do not apply to its successor.
+func warnOfLockOuts(ctx context.Context, s *cli.Session, issuer kms.Issuer, successor string) {
+	if s.Explain {
+		return
+	}
+	all, err := s.LockOuts(ctx, issuer.ID)
+	switch {
+	case cli.IsUnknownAction(err): // that release has no lock-outs
+	case err != nil:
+		s.WarnAlways("could not check whether issuer %s has lock-outs: %v", issuer.Name, err)
+	case len(all) > 0:
+		people := union(mapSlice(all, func(l kms.LockOut) string { return l.Person }), nil)
+		s.WarnAlways("the lock-outs of issuer %s do not apply to %s: repeat meridian issuer lock-out there for %s",
+			issuer.Name, successor, abbreviatePeople(people))
+	}
+}
+
 func (r *lockOutResult) write(w io.Writer) {
 	who := cliout.FormatCount(uint64(len(r.People)), "person", "people")
 	if len(r.People) == 1 {
 		who = r.People[0]
 	}
 	fmt.Fprintln(w, cliout.Printable("issuer "+r.Issuer+": "+who+" "+r.Done))
+	for _, p := range r.Found {
+		fmt.Fprintln(w, cliout.Printable("  "+p.String()))
+	}
 	for _, k := range r.Created {
 		what := "access key " + k.AccessKeyID + " (" + k.Status + ")"
 		if k.Trust != "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,10 +23,13 @@ type trustRemoval struct {
 	User   string `json:"user"`
 	Issuer string `json:"issuer,omitempty"` // empty means every issuer
 	kms.TrustSelector
-	Reason string `json:"reason,omitempty"`
+	Person *kms.Person `json:"person,omitempty"` // set if the subject was found by a name
+	Reason string      `json:"reason,omitempty"`
 	kms.TrustRemoval
 
-	isExact bool // only the trust with exactly the selector is removed
+	isExact   bool // only the trust with exactly the selector is removed
+	isLiteral bool
+	mayMiss   bool // the subject looks like an address, but the user trusts no issuer with a name claim
 }
 
 func newTrustRemoveCommand(v *cli.APICommand) *cobra.Command {
@@ -41,6 +45,10 @@ its tokens are rejected. If you remove a trust with a wildcard, narrower trusts
 stay, and the command names them. With --claim or --exact, it removes only the
 trust with exactly that subject and those claims.
 
+If the issuer has a name claim, SUBJECT can be a person's present or former name,
+in any case. The command finds the subject in the audit log. If only the person's
+own trust admits the person, it removes that trust.
+
 The change also reaches the partner of a paired user. The command lists any other
 regions that the trust was exported to or imported from.`,
 		Example: `  meridian user trust remove payments-app --subject system:serviceaccount:payments:api \
@@ -50,6 +58,8 @@ regions that the trust was exported to or imported from.`,
 	c.Flags().StringArrayVar(&selector.claims, "claim", nil, "`NAME=VALUE` of each claim of the trust to remove (repeatable)")
 	c.Flags().BoolVar(&r.isExact, "exact", false, "remove only the trust in exactly this subject that has no claims")
 	c.Flags().StringVar(&r.Issuer, "issuer", "", "`NAME` of the only issuer whose trusts change (default: every issuer)")
+	c.Flags().BoolVar(&r.isLiteral, "literal", false,
+		"take the subject and claims as given, without looking up a person")
 	cli.OnlyOnce(c, "issuer", "subject")
 	_ = c.RegisterFlagCompletionFunc("issuer", completeIssuers(v)) // fails only for an unknown flag
 	f.AddTo(c)
@@ -72,6 +82,9 @@ regions that the trust was exported to or imported from.`,
 }
 
 func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) (err error) {
+	if err := r.findPerson(ctx, s); err != nil {
+		return err
+	}
 	if skipsWrite(s, f.DryRun) {
 		_, err := s.CheckOnlyIf(true).RemoveUserTrust(ctx, r.User, r.Issuer, r.TrustSelector, r.isExact)
 		if err != nil {
@@ -99,9 +112,15 @@ func (r *trustRemoval) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFl
 		s.WarnAlways("the trust in %s is not affected, and admits some of these subjects. To remove it too: "+
 			"meridian user trust remove %s --subject %s", pattern, r.User, cliout.ShellQuote(pattern))
 	}
+	if r.mayMiss && r.Removed == 0 {
+		s.WarnAlways("the issuer has no name claim, so an e-mail address removes nobody, unless it is a subject")
+	}
 	warnOfWiderTrusts(s, r.User, r.Wider)
 	defer warnOtherRegions(s, r.OtherRegions, "trust", removalCommand(r.User, r.Issuer, r.TrustSelector, r.isExact))
 	removed := "subject " + r.Subject
+	if r.Person != nil {
+		removed = r.Person.String()
+	}
 	if r.isExact {
 		removed = "the trust in " + r.TrustSelector.String()
 	}
@@ -129,6 +148,9 @@ func (r *trustRemoval) preview(ctx context.Context, s *cli.Session, f *cli.Confi
 			r.TrustSelector))
 	}
 	pairs := []string{"user", r.User, "subject", r.TrustSelector.String()}
+	if r.Person != nil {
+		pairs = append(pairs, "names", strings.Join(r.Person.Names, ", "))
+	}
 	removesTrust := slices.ContainsFunc(trusts, func(t kms.UserTrust) bool { return t.Subject == r.Subject })
 	for _, t := range trusts {
 		r.OtherRegions = union(r.OtherRegions, t.OtherRegions)

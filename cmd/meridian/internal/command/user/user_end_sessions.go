@@ -40,7 +40,7 @@ func newUserEndSessionsCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Ends all sessions of a user, or with --all of every user, and rejects the tokens
 that were issued until now, so that a thief cannot exchange one again. The trusts
 stay. A workload fails until it has a new token: restart its pods or jobs after
-this command has returned.
+this command has returned. For one person, use "meridian issuer lock-out".
 
 A stolen host of the region knows the secrets from which sessions are derived,
 and can forge sessions until you pass --new-secrets. Only a user's home region
@@ -59,7 +59,13 @@ can replace its secrets, so as root, run that in both regions of a pair.`,
 		if err := e.confirm.Check(s); err != nil {
 			return err
 		}
-		return requireWorkloadIdentity(e.run(ctx, s, user))
+		err := requireWorkloadIdentity(e.run(ctx, s, user))
+		code := clierr.ExitCode(err)
+		if kms.IsAddress(user) && (code == clierr.ExitNotFound || code == clierr.ExitUsage) {
+			return fmt.Errorf("%w. To end the sessions of one person: meridian issuer lock-out ISSUER %s",
+				err, cliout.ShellQuote(user))
+		}
+		return err
 	})
 }
 
