@@ -1,0 +1,17 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestBrowserVariableNeedsNoDisplay(t *testing.T) {
+	t.Setenv("DISPLAY", "")
+	t.Setenv("WAYLAND_DISPLAY", "")
+	for value, want := range map[string]string{"": "", "sh": "sh URL", "/absent::sh --url=%s:env": "sh --url=URL"} {
+		t.Setenv("BROWSER", value)
+		if got := strings.Join(browserCommand("URL"), " "); got != want {
+			t.Errorf("BROWSER=%s: got %q, want %q", value, got, want)
+		}
+	}
+}
