@@ -18,7 +18,7 @@ import (
 // clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
 	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, ParentPipe,
-	protocol.EnvPair, protocol.EnvPartnerEndpoint, signin.DirVariable,
+	protocol.EnvPair, protocol.EnvPartnerEndpoint, signin.DirVariable, RegionVariable, LoginVariable,
 }
 
 // ConfigFlags holds the flags of every command that reads a server's configuration.
