@@ -25,8 +25,14 @@ func AWSEnviron(r *ReadyRegion) []string {
 	}, AWSEnvironWithoutKey(r)...)
 }
 
-// AWSEnvironWithoutKey returns the variables of AWSEnviron that do not depend on the kind of credentials.
+// AWSEnvironWithoutKey is like AWSEnviron without the access key, which it does not clear either.
 func AWSEnvironWithoutKey(r *ReadyRegion) []string {
+	return withCleared(awsRegionEnviron(r), targetVariables, awsSessionVariables)
+}
+
+// awsRegionEnviron returns the variables of AWSEnviron that do not depend on the kind of credentials. They also direct
+// meridian to the region, which would otherwise turn to the default login.
+func awsRegionEnviron(r *ReadyRegion) []string {
 	environ := []string{
 		"AWS_REGION=" + r.ID,
 		"AWS_DEFAULT_REGION=" + r.ID, // boto3 reads only this name
@@ -34,6 +40,7 @@ func AWSEnvironWithoutKey(r *ReadyRegion) []string {
 		"AWS_ENDPOINT_URL_STS=" + r.SDKEndpoint(),
 		"AWS_EC2_METADATA_DISABLED=true",
 	}
+	environ = append(environ, targetEnviron(r)...)
 	if !r.hasCompleteCAFile() {
 		return environ
 	}

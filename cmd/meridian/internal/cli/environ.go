@@ -24,18 +24,19 @@ const (
 
 // Environ returns the environment variables with which clients reach a region: meridian, Alibaba Cloud's CLI and SDKs,
 // Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C, Python and Node.js. They include the access
-// key's secret. r.Endpoints must not be empty.
+// key's secret. r.Endpoints must not be empty. An empty value clears a variable of earlier settings.
 func Environ(r *ReadyRegion) []string {
 	return slices.Concat(
 		[]string{"ALIBABA_CLOUD_ACCESS_KEY_ID=" + r.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + r.AccessKeySecret},
-		unsealEnviron(r),
 		[]string{"ALICLOUD_ACCESS_KEY=" + r.AccessKeyID, "ALICLOUD_SECRET_KEY=" + r.AccessKeySecret},
-		regionEnviron(r),
+		EnvironWithoutKey(r),
 	)
 }
 
-// EnvironWithoutKey is like Environ without the access key.
-func EnvironWithoutKey(r *ReadyRegion) []string { return append(unsealEnviron(r), regionEnviron(r)...) }
+// EnvironWithoutKey is like Environ without the access key, which it does not clear either.
+func EnvironWithoutKey(r *ReadyRegion) []string {
+	return withCleared(append(unsealEnviron(r), regionEnviron(r)...), targetVariables, sessionVariables)
+}
 
 // unsealEnviron returns the variables with which the auto-unseal of OpenBao and Vault finds a region.
 func unsealEnviron(r *ReadyRegion) []string {
@@ -85,15 +86,8 @@ func regionEnviron(r *ReadyRegion) []string {
 		"ALIBABA_CLOUD_REGION=" + r.ID,
 		"ALIBABA_CLOUD_ACCOUNT_ID=" + r.Account,
 		"ALIBABA_CLOUD_ACCOUNT_TYPE=Domestic", // otherwise Terraform queries the public cloud
-		"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ","),
 	}
-	if r.Partner != nil {
-		environ = append(environ,
-			protocol.EnvPair+"="+r.ID+","+r.Partner.ID,
-			protocol.EnvPartnerEndpoint+"="+strings.Join(r.Partner.Endpoints, ","),
-		)
-	}
-	environ = append(environ, CAEnviron(r)...)
+	environ = append(environ, targetEnviron(r)...)
 	if !r.hasCompleteCAFile() {
 		return environ
 	}
@@ -108,15 +102,27 @@ func regionEnviron(r *ReadyRegion) []string {
 	return append(environ, "ALIBABA_CLOUD_CA_BUNDLE="+bundle) // the only variable that the classic Python SDK reads
 }
 
+// targetEnviron returns the variables with which Meridian's own clients find a region.
+func targetEnviron(r *ReadyRegion) []string {
+	environ := []string{"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ",")}
+	if r.Partner != nil {
+		environ = append(environ,
+			protocol.EnvPair+"="+r.ID+","+r.Partner.ID,
+			protocol.EnvPartnerEndpoint+"="+strings.Join(r.Partner.Endpoints, ","),
+		)
+	}
+	return append(environ, caEnviron(r)...)
+}
+
 // hasCompleteCAFile reports whether the region has a CA file that may be named to SDKs. A file without the partner's CA
 // would work until the day on which the region is lost.
 func (r *ReadyRegion) hasCompleteCAFile() bool {
 	return r.CAFile != "" && (r.Partner == nil || joinCAs(r.CA, r.Partner.CA) == r.CA)
 }
 
-// CAEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA file.
+// caEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA file.
 // It returns nil without a CA.
-func CAEnviron(r *ReadyRegion) []string {
+func caEnviron(r *ReadyRegion) []string {
 	ca := r.CA
 	if r.Partner != nil {
 		ca = joinCAs(ca, r.Partner.CA)
@@ -127,7 +133,7 @@ func CAEnviron(r *ReadyRegion) []string {
 	case r.hasCompleteCAFile():
 		return []string{"MERIDIAN_CA_FILE=" + r.CAFile}
 	case r.CAFile != "":
-		return append(CAEnviron(&ReadyRegion{CA: r.Partner.CA}), "MERIDIAN_CA_FILE="+r.CAFile)
+		return append(caEnviron(&ReadyRegion{CA: r.Partner.CA}), "MERIDIAN_CA_FILE="+r.CAFile)
 	}
 	return nil
 }
@@ -148,8 +154,7 @@ func (t *Target) readCAVariable() (err error) {
 }
 
 // ConnectionInfo returns what another host needs in order to call the session's region, except for an access key. The
-// endpoints are the target's own. For this host's node they also include the other members, if the caller may list
-// them.
+// endpoints are those of UpdatedEndpoints, or the target's own if the caller may not list the members.
 func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	caller, info, err := s.CallerIdentity(ctx)
 	if err != nil {
@@ -157,12 +162,15 @@ func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	}
 	t := s.Target
 	r := &ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.advertised(t.Endpoints...)}
-	if t.IsHostNode() { // the target names only one of the region's nodes
-		if all, err := s.Probe().currentEndpoints(ctx); err == nil {
-			r.Endpoints = all
-		} else if !IsPermissionDenied(err) {
-			return nil, err
-		}
+	endpoints, err := s.UpdatedEndpoints(ctx)
+	switch {
+	case err == nil:
+		r.Endpoints = endpoints
+	case !IsPermissionDenied(err):
+		return nil, err
+	case t.Login != nil:
+		s.WarnAlways("you lack meridian:DescribeCluster, so the output has the nodes of your file from " +
+			"meridian user login-settings, which may be out of date")
 	}
 	r.CA, err = t.caPEM()
 	if err == nil && t.caFile != "" {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -24,4 +25,42 @@ func (s *Session) WithMemberEndpoints(members *kms.Members, except string) (*Ses
 		}
 	}
 	return s.WithEndpoints(endpoints...)
+}
+
+// UpdatedEndpoints returns the target's endpoints with the nodes that have joined, and without those that have left. If
+// none of them is a member's own, they stay as they are: behind a load balancer or a tunnel, the members' addresses may
+// be unreachable, or lead to another deployment.
+func (s *Session) UpdatedEndpoints(ctx context.Context) ([]string, error) {
+	endpoints := slices.Clone(s.Target.Endpoints)
+	switch {
+	case s.Target.IsHostNode():
+		return s.Probe().currentEndpoints(ctx)
+	case s.Explain, slices.ContainsFunc(endpoints, LacksTLS):
+		return endpoints, nil
+	}
+	members, err := s.Probe().Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return updateEndpoints(endpoints, s.Conn.Endpoint(), members.Nodes), nil
+}
+
+// updateEndpoints implements UpdatedEndpoints. It keeps the endpoint that has responded, and removes none while a
+// member's endpoint is unknown.
+func updateEndpoints(endpoints []string, responded string, members []kms.Member) []string {
+	isMember := func(endpoint string) bool {
+		return slices.ContainsFunc(members, func(m kms.Member) bool { return m.Endpoint == endpoint })
+	}
+	if !slices.ContainsFunc(endpoints, isMember) {
+		return endpoints
+	}
+	if !isMember("") {
+		endpoints = slices.DeleteFunc(endpoints, func(e string) bool { return e != responded && !isMember(e) })
+	}
+	for _, m := range members {
+		if !LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {
+			endpoints = append(endpoints, m.Endpoint)
+		}
+	}
+	return endpoints
 }

@@ -40,21 +40,31 @@ func (t *Target) useWorkloadFromEnv() error {
 // Workload holds the settings with which a program exchanges its token for sessions of a user.
 type Workload struct {
 	User, Issuer, TokenFile string
+	// KeepsAccessKey leaves an access key of earlier settings in place, although it takes precedence over the token.
+	KeepsAccessKey bool
 }
 
 // Environ is like the function Environ for a workload. The variables contain no secret.
 func (w Workload) Environ(r *ReadyRegion) []string {
-	return append([]string{
+	environ := append([]string{
 		protocol.EnvRoleARN + "=" + protocol.RoleARN(r.Account, w.User),
 		protocol.EnvProviderARN + "=" + protocol.ProviderARN(r.Account, w.Issuer),
 		protocol.EnvTokenFile + "=" + w.TokenFile,
 	}, regionEnviron(r)...)
+	if !w.KeepsAccessKey {
+		environ = withCleared(environ, accessKeyVariables)
+	}
+	return withCleared(environ, targetVariables, sessionVariables)
 }
 
 // AWSEnviron is like the function AWSEnviron for a workload. The variables contain no secret.
 func (w Workload) AWSEnviron(r *ReadyRegion) []string {
-	return append([]string{
+	environ := append([]string{
 		"AWS_ROLE_ARN=" + protocol.AWSRoleARN(r.Account, w.User),
 		"AWS_WEB_IDENTITY_TOKEN_FILE=" + w.TokenFile,
-	}, AWSEnvironWithoutKey(r)...)
+	}, awsRegionEnviron(r)...)
+	if !w.KeepsAccessKey {
+		environ = withCleared(environ, awsAccessKeyVariables)
+	}
+	return withCleared(environ, targetVariables, awsSessionVariables)
 }

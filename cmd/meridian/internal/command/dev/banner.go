@@ -38,7 +38,7 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions,
 	if o.pair {
 		fmt.Fprintf(w, "  %-8s %s and %s: either can be lost\n", "pair", l.Regions[0].ID, l.Regions[1].ID)
 	}
-	if login, _ := cli.LoginDir().ReadLogin(); login.IsActive() { // other commands report a damaged login
+	if login, _ := cli.SelectLogin(cli.Getenv(cli.RegionVariable)); login != nil { // other commands report the error
 		fmt.Fprintf(w, "\n  You are logged in, so without the eval below, COMMANDS GO TO %s.\n", cliout.Printable(login.Region))
 	}
 	first := l.Regions[0].Nodes[0]

@@ -25,6 +25,7 @@ type devOptions struct {
 	set            []string      // PATH=VALUE for every node
 	restart        time.Duration // delay before a dead node is restarted; 0 for never
 	command        []string      // program to run; dev exits when it does
+	aws            bool          // give the program the access key for the AWS API too
 }
 
 // NewCommand is `meridian dev`.
@@ -38,7 +39,8 @@ a key named alias/demo. Ctrl-C stops them all. With -- COMMAND, it runs COMMAND
 with the endpoint and access key in its environment, and exits with its exit code.
 Several regions are linked, so that "meridian key replica add" works between them.
 --pair also pairs the first two, which then share all keys and users.
-The servers also serve the AWS KMS API: see "meridian dev env --aws".
+The servers also serve the AWS KMS API: see "meridian dev env --aws". COMMAND's
+AWS KMS calls go to them, but it keeps its AWS credentials unless you pass --aws.
 
 Data is stored in a temporary directory and deleted on exit, unless you pass
 --persist. Do not use this in production: the access key is public.
@@ -95,6 +97,7 @@ and other containers reach the API. Everyone who can connect then has root acces
 	)
 	f.StringArrayVar(&o.set, "set", nil, "set a configuration value on every server, as `PATH=VALUE`; may be repeated")
 	f.DurationVar(&o.restart, "restart", 0, "restart a server this long after it dies (default: do not restart)")
+	f.BoolVar(&o.aws, "aws", false, "replace COMMAND's AWS credentials and region with those of the dev instance")
 	c.AddCommand(newDevEnvCommand(), newDevSnippetsCommand())
 	return c
 }
@@ -121,6 +124,9 @@ func (o *devOptions) check() error {
 			return clierr.UsageError("--host is %q; it must be a host name or an address that clients use, "+
 				"without a port", host)
 		}
+	}
+	if o.aws && len(o.command) == 0 {
+		return clierr.UsageError("--aws needs a command after --; for a shell, use meridian dev env --aws")
 	}
 	if o.restart < 0 {
 		return clierr.UsageError("--restart cannot be negative")

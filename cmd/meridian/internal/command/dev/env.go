@@ -2,9 +2,10 @@ package dev
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -12,14 +13,34 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/bounded"
 )
 
-// commandEnviron returns the client environment plus REQUESTS_CA_BUNDLE, for a program that exits before the region
-// does. A shell does not get that variable, because Python's requests fails on every call once the file is gone.
-func commandEnviron(r *cli.ReadyRegion) []string {
-	return append(cli.Environ(r), "REQUESTS_CA_BUNDLE="+cli.TrustFile(r.CAFile))
+// commandEnviron returns the whole environment of a program that runs under the dev instance. Its KMS calls go to the
+// region r through both APIs. Unless aws is set, it keeps its AWS credentials, which it may need for other services.
+func commandEnviron(r *cli.ReadyRegion, devFile string, aws bool) []string {
+	changes := append(cli.Environ(r),
+		cli.DevFileVariable+"="+devFile,
+		"AWS_ENDPOINT_URL_KMS="+r.SDKEndpoint(),
+		// A shell does not get this variable, because Python's requests fails on every call once the file is gone.
+		"REQUESTS_CA_BUNDLE="+cli.TrustFile(r.CAFile),
+	)
+	sts := cli.Getenv("AWS_ENDPOINT_URL_STS")
+	if aws {
+		changes = append(changes, cli.AWSEnviron(r)...)
+		changes = append(changes, "AWS_PROFILE=") // the JavaScript SDK prefers it to an access key
+	} else if sts != "" && sts == cli.Getenv("AWS_ENDPOINT_URL_KMS") { // the settings of another deployment
+		changes = append(changes, "AWS_ENDPOINT_URL_STS="+r.SDKEndpoint())
+	}
+	environ := os.Environ()
+	for _, pair := range changes {
+		name, value, _ := strings.Cut(pair, "=")
+		environ = slices.DeleteFunc(environ, func(old string) bool { return strings.HasPrefix(old, name+"=") })
+		if value != "" {
+			environ = append(environ, pair)
+		}
+	}
+	return environ
 }
 
 func newDevEnvCommand() *cobra.Command {
@@ -45,11 +66,7 @@ func newDevEnvCommand() *cobra.Command {
 				cli.WarnWithoutAWS(c.Context(), c.ErrOrStderr(), r.Endpoints[0], ca)
 				environ = cli.AWSEnviron(r)
 			}
-			for _, pair := range environ {
-				name, value, _ := strings.Cut(pair, "=")
-				fmt.Fprintf(c.OutOrStdout(), "export %s=%s\n", name, cliout.ShellQuote(value))
-			}
-			return nil
+			return cli.WriteExports(c.OutOrStdout(), environ)
 		},
 	}
 	c.Flags().StringVar(&region, "region", "", "region to use (default: the first)")

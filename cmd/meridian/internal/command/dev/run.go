@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -256,7 +257,10 @@ func (d *devRun) loop(ctx context.Context) error {
 	restarts := make(chan *devregion.Node)
 	commandEnded := make(chan error, 1)
 	if len(d.o.command) > 0 {
-		environ := append(commandEnviron(&d.written.Regions[0]), cli.DevFileVariable+"="+d.devFile)
+		if strings.EqualFold(cli.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
+			fmt.Fprintln(d.err, "Warning: AWS_IGNORE_CONFIGURED_ENDPOINT_URLS is set, so AWS clients call AWS itself")
+		}
+		environ := commandEnviron(&d.written.Regions[0], d.devFile, d.o.aws)
 		watchers.Go(func() { commandEnded <- runCommand(ctx, d.o.command, environ) })
 	}
 	for {
@@ -305,14 +309,14 @@ func sendAfter(ctx context.Context, wait time.Duration, to chan<- *devregion.Nod
 	}
 }
 
-// runCommand runs a program with extra environment variables and this process's standard streams, and returns its exit
+// runCommand runs a program with an environment and this process's standard streams, and returns its exit
 // code as an error. When ctx is done the program gets SIGTERM, and SIGKILL a second later.
 func runCommand(ctx context.Context, command, environ []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
-	cmd.Env = append(os.Environ(), environ...)
+	cmd.Env = environ
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = time.Second
 	err := cmd.Run()

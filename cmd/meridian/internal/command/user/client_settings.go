@@ -49,7 +49,7 @@ func newClientSettings(
 		name, value, _ := strings.Cut(pair, "=")
 		c.AWSEnviron[name] = value
 	}
-	c.environ = append(awsEnviron(r), cli.CAEnviron(r)...)
+	c.environ = awsEnviron(r)
 	return c
 }
 

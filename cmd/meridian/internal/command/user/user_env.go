@@ -35,7 +35,8 @@ func newUserEnvCommand(v *cli.APICommand) *cobra.Command {
 access key. Use it after pairing, or after the nodes, names or CAs have changed.
 It creates nothing. Append the output to the user's file: later lines win.
 
-For a user with a trust, the output also has the variables of a workload.`,
+For a user with a trust, the output also has the variables of a workload. They
+clear an access key of earlier settings, unless the user may have one.`,
 		Example: `  meridian user env payments-app >> payments.env
   meridian user env payments-app --aws`,
 	}
@@ -62,6 +63,11 @@ func (f *envFlags) run(ctx context.Context, s *cli.Session, name string) error {
 		result.clientSettings = newClientSettings(region, f.aws, cli.EnvironWithoutKey, cli.AWSEnvironWithoutKey)
 	} else {
 		workload := cli.Workload{User: name, Issuer: issuer, TokenFile: f.tokenFile}
+		keys, err := s.Probe().AccessKeys(ctx, name)
+		if err != nil && !cli.IsPermissionDenied(err) {
+			return err
+		}
+		workload.KeepsAccessKey = err != nil || len(keys) > 0 // the output may be appended to the file with that key
 		result.clientSettings = newClientSettings(region, f.aws, workload.Environ, workload.AWSEnviron)
 	}
 	return printResult(s, result, func(w io.Writer) {
