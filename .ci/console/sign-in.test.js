@@ -291,7 +291,7 @@ test('rejoining and removing an issuer stay with root', async () => {
 test('meridian logout removes the session', async () => {
   const { SecretAccessKey, SessionToken } = JSON.parse(await grace.run('meridian credentials --aws'));
   assert.ok(grace.read(LOGIN_FILE).includes(SessionToken), `${LOGIN_FILE} lacks the session before the logout`);
-  assert.equal(await grace.run('meridian logout'), 'you are logged out\n');
+  assert.match(await grace.run('meridian logout'), /^you are logged out of east@/);
   for (const secret of [SecretAccessKey, SessionToken]) {
     assert.ok(!grace.read(LOGIN_FILE).includes(secret), `${LOGIN_FILE} still has the session`);
   }

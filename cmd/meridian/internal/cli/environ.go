@@ -120,8 +120,8 @@ func (r *ReadyRegion) hasCompleteCAFile() bool {
 	return r.CAFile != "" && (r.Partner == nil || joinCAs(r.CA, r.Partner.CA) == r.CA)
 }
 
-// caEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA file.
-// It returns nil without a CA.
+// caEnviron returns the variable that carries a region's CA and that of its partner, or else names the region's CA
+// file. It returns nil without a CA.
 func caEnviron(r *ReadyRegion) []string {
 	ca := r.CA
 	if r.Partner != nil {

@@ -154,6 +154,7 @@ func (c *Client) RestrictUser(ctx context.Context, r Restriction) (User, Respons
 // Identity is the response of GetCallerIdentity.
 type Identity struct {
 	AccountID, ARN, IdentityType string
+	UserID                       string
 	Session                      WorkloadSession // empty unless the caller is a workload
 	Expiration                   string          // of the session or the access key; empty if that does not expire
 }

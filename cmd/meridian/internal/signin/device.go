@@ -3,13 +3,15 @@ package signin
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"golang.org/x/oauth2"
 )
 
 // DeviceToken gets an ID token with the device flow. It calls show with the URL that the person must visit on any
-// device, and the code to enter there. Then it polls the provider.
-func DeviceToken(ctx context.Context, s *Settings, show func(url, code string)) (string, error) {
+// device, and the code to enter there. Then it polls the provider until the code expires, and passes the first
+// temporary failure to warn.
+func DeviceToken(ctx context.Context, s *Settings, show func(url, code string), warn func(error)) (string, error) {
 	if s.Device.ID == "" {
 		return "", errors.New("the settings have no client for --device")
 	}
@@ -32,12 +34,33 @@ func DeviceToken(ctx context.Context, s *Settings, show func(url, code string)) 
 		return "", providerError(err)
 	}
 	show(pending.VerificationURI, pending.UserCode)
-	response, err := p.DeviceAccessToken(ctx, pending, oauth2.VerifierOption(verifier))
-	switch {
-	case err == context.DeadlineExceeded: // the code has expired; a request that times out has a wrapped error
-		return "", errTooLate
-	case err != nil:
-		return "", providerError(err)
+	for isFirst := true; ; isFirst = false {
+		response, err := p.DeviceAccessToken(ctx, pending, oauth2.VerifierOption(verifier)) // waits before each poll
+		switch {
+		case err == nil:
+			return p.idToken(response, "")
+		case err == context.DeadlineExceeded: // the code has expired; a request that times out has a wrapped error
+			return "", errTooLate
+		case ctx.Err() != nil:
+			return "", context.Cause(ctx)
+		case !isTemporary(err):
+			return "", providerError(err)
+		case isFirst:
+			warn(providerError(err))
+		}
 	}
-	return p.idToken(response, "")
+}
+
+// isTemporary reports whether a poll has failed without a decision of the provider.
+func isTemporary(err error) bool {
+	failure, isResponse := errors.AsType[*oauth2.RetrieveError](err)
+	if !isResponse {
+		return true
+	}
+	switch failure.ErrorCode {
+	case "", "server_error", "temporarily_unavailable":
+		return true
+	}
+	status := failure.Response.StatusCode
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }

@@ -53,7 +53,7 @@ func TestLoginIsPrivateAndLogoutKeepsOnlyTheSettings(t *testing.T) {
 		}
 	}
 	for _, want := range []bool{true, false} {
-		if got, err := d.LogOut(); got != want || err != nil {
+		if got, err := d.LogOut("east@east.test"); got != want || err != nil {
 			t.Errorf("LogOut returned %t and %v", got, err)
 		}
 	}
@@ -72,12 +72,12 @@ func TestDamagedLoginSaysToLogInAgain(t *testing.T) {
 	for _, text := range []string{
 		"", "null", "{}", string(whole[:len(whole)-2]), strings.Replace(string(whole), "security_token", "x", 1),
 		strings.Replace(string(whole), `"region":"east"`, `"region":"west"`, 1),
+		strings.Replace(string(whole), "{", `{"earlier":[null],`, 1),
 	} {
 		must(t, os.WriteFile(d.Path(loginFile), []byte(text), 0o600))
 		_, err := d.ReadLogin()
 		wantDenial(t, err, "it is damaged. Log in again")
-		_, err = d.LogOut()
-		must(t, err)
+		must(t, d.DeleteLogins())
 		if l, err := d.ReadLogin(); l != nil || err != nil {
 			t.Errorf("after the logout, the login is %v with %v", l, err)
 		}
@@ -116,10 +116,11 @@ func TestRunningCommandFollowsTheLogin(t *testing.T) {
 		_, err := later(time.Second)
 		wantDenial(t, err, "Log in again")
 		logIn(t, d, "second")
+		must(t, d.SaveLogin(settingsOf("2", region("east", "twin", "")), "east", newSession("twin", time.Hour)))
 		if id, err := later(time.Second); id != "second" {
 			t.Errorf("got %q and %v", id, err)
 		}
-		_, err = d.LogOut()
+		_, err = d.LogOut("east@east.test")
 		must(t, err)
 		_, err = later(time.Second)
 		wantDenial(t, err, "not logged in")

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"meridian/cluster/oidc/oidctest"
@@ -53,7 +54,7 @@ var flows = map[string]func(*testing.T, *Settings) (string, error){
 			if url != s.Issuer+"/enter" || code != "WXYZ" {
 				t.Errorf("the person is told to enter %s at %s", code, url)
 			}
-		})
+		}, func(err error) { t.Errorf("a poll failed: %v", err) })
 	},
 }
 
@@ -149,6 +150,43 @@ func TestFailuresOfTheProviderQuoteNoResponse(t *testing.T) {
 			t.Errorf("the error quotes the response: %v", err)
 		}
 	}
+}
+
+func TestDeviceFlowEndsOnlyWithADecision(t *testing.T) {
+	t.Parallel()
+	var logins sync.WaitGroup // each waits for two polls
+	for _, c := range []struct {
+		status  int // 0 drops the connection
+		code    string
+		isFinal bool
+	}{
+		{0, "", false}, {502, "", false}, {429, "limit", false}, {400, "server_error", false},
+		{400, "access_denied", true},
+	} {
+		p := newProvider(t, "")
+		usual := p.Config.Handler
+		var hasFailed atomic.Bool
+		intercept(p, "/token", func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case hasFailed.Swap(true):
+				usual.ServeHTTP(w, r)
+			case c.status == 0:
+				panic(http.ErrAbortHandler)
+			default:
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(c.status)
+				fmt.Fprintf(w, `{"error": %q}`, c.code)
+			}
+		})
+		logins.Go(func() {
+			var warning error
+			_, err := DeviceToken(t.Context(), newSettings(p.URL), func(_, _ string) {}, func(e error) { warning = e })
+			if (err != nil) != c.isFinal || (warning == nil) != c.isFinal {
+				t.Errorf("%+v: the error is %v, and the warning %v", c, err, warning)
+			}
+		})
+	}
+	logins.Wait()
 }
 
 func TestBrowserFlowReportsADenialAndAnInterrupt(t *testing.T) {

@@ -1,11 +1,15 @@
 package signin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"meridian/cluster/api/client"
@@ -13,15 +17,25 @@ import (
 )
 
 // LogInAgain is the advice for a session that has ended.
-const LogInAgain = "Log in again with meridian login, or run meridian logout to use other credentials"
+const LogInAgain = "Log in again with meridian login, or run meridian logout to use other credentials. " +
+	"With several logins, add --region"
 
 const loginFile = "login.json"
 
-// Login is what a person's last login has stored.
+// Login holds the settings and the session of a person's last login to one deployment.
 type Login struct {
 	Settings Settings       `json:"settings"`
 	Region   string         `json:"region"`            // the one that commands call by default
 	Stored   *storedSession `json:"session,omitempty"` // nil after a logout
+	Name     string         `json:"name"`              // unique in the directory; later logins keep it
+	// CADir is the subdirectory for the deployment's CA files. It is empty for the first deployment.
+	CADir string `json:"ca_dir,omitempty"`
+}
+
+// storedLogins is the content of loginFile. The latest login is at the top level, where release 0.4.0 has its only one.
+type storedLogins struct {
+	Login
+	Earlier []*Login `json:"earlier,omitempty"`
 }
 
 // IsActive reports whether commands use the login, although its session may have ended. l may be nil.
@@ -39,19 +53,35 @@ func (l *Login) Session() (client.Session, error) {
 	return l.Stored.session(), nil
 }
 
-// ReadLogin returns the stored login, or nil if there is none. The directory may be empty.
-func (d Dir) ReadLogin() (*Login, error) {
+func (l *Login) isDamaged() bool {
+	return l == nil || l.Settings.Check() != nil || !l.Settings.HasRegion(l.Region) ||
+		l.Stored != nil && !l.Stored.isComplete()
+}
+
+// FindLogin returns the login with a name, or nil.
+func FindLogin(logins []*Login, name string) *Login {
+	for _, l := range logins {
+		if l.Name == name {
+			return l
+		}
+	}
+	return nil
+}
+
+// ReadLogins returns all logins, the latest first, including those that are logged out. The directory may be empty.
+func (d Dir) ReadLogins() ([]*Login, error) {
 	if d == "" {
 		return nil, nil
 	}
-	l := new(Login)
-	err := d.read(loginFile, l)
-	isValid := l.Settings.Check() == nil && l.Settings.HasRegion(l.Region) && (l.Stored == nil || l.Stored.isComplete())
+	var stored storedLogins
+	err := d.read(loginFile, &stored)
+	all := append([]*Login{&stored.Login}, stored.Earlier...)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	case err == nil && isValid:
-		return l, nil
+	case err == nil && !slices.ContainsFunc(all, (*Login).isDamaged):
+		stored.Name = cmp.Or(stored.Name, stored.Settings.newLoginName(nil)) // release 0.4.0 stores no name
+		return all, nil
 	case err == nil:
 		err = errDamaged
 	}
@@ -59,22 +89,72 @@ func (d Dir) ReadLogin() (*Login, error) {
 		"meridian login SETTINGS, or run meridian logout", d.Path(loginFile), err))
 }
 
-// SaveLogin replaces the stored login.
-func (d Dir) SaveLogin(settings Settings, region string, s client.Session) error {
-	return d.write(loginFile, Login{settings, region, newStoredSession(s)})
+// ReadLogin returns the latest login, which is the default, or nil if there is none.
+func (d Dir) ReadLogin() (*Login, error) {
+	all, err := d.ReadLogins()
+	if len(all) == 0 {
+		return nil, err
+	}
+	return all[0], nil
 }
 
-// LogOut deletes the session, and reports whether there was one. It keeps the settings, unless they are unusable.
-func (d Dir) LogOut() (bool, error) {
-	l, err := d.ReadLogin()
-	switch {
-	case err != nil:
-		return true, os.Remove(d.Path(loginFile))
-	case !l.IsActive():
-		return false, nil
+// SaveLogin stores a login as the latest. It replaces the login to the same deployment, or both logins to regions that
+// have been paired since.
+func (d Dir) SaveLogin(settings Settings, region string, s client.Session) error {
+	lock, err := d.lockLogins()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	all, _ := d.ReadLogins() // a new login replaces an unusable file
+	l := Login{Settings: settings, Region: region, Stored: newStoredSession(s), Name: settings.newLoginName(all)}
+	isReplaced := func(old *Login) bool { return old.Settings.IsSameDeployment(&settings) }
+	for _, old := range all {
+		if isReplaced(old) && !settings.HasRegion(old.Region) { // a former pair: the old login keeps its own region
+			old.Settings.Regions = slices.DeleteFunc(old.Settings.Regions, func(r Region) bool {
+				return r.ID != old.Region
+			})
+		}
+	}
+	if i := slices.IndexFunc(all, isReplaced); i >= 0 {
+		l.Name = all[i].Name
+		l.CADir = all[i].CADir
+	} else if len(all) > 0 {
+		l.CADir = url.PathEscape(l.Name)
+	}
+	return d.write(loginFile, storedLogins{l, slices.DeleteFunc(all, isReplaced)})
+}
+
+// LogOut deletes the session of a login, and reports whether there was one. The login keeps its settings and its place
+// in the order, so that no other becomes the default.
+func (d Dir) LogOut(name string) (bool, error) {
+	lock, err := d.lockLogins()
+	if err != nil {
+		return false, err
+	}
+	defer lock.Close()
+	all, err := d.ReadLogins()
+	l := FindLogin(all, name)
+	if !l.IsActive() {
+		return false, err
 	}
 	l.Stored = nil
-	return true, d.write(loginFile, l)
+	return true, d.write(loginFile, storedLogins{*all[0], all[1:]})
+}
+
+// DeleteLogins deletes all logins with their settings.
+func (d Dir) DeleteLogins() error { return os.Remove(d.Path(loginFile)) }
+
+// lockLogins keeps other commands from changing the logins until the result is closed.
+func (d Dir) lockLogins() (*os.File, error) {
+	if err := d.Create(); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(string(d))
+	if err == nil {
+		_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // a home on a file system without locks must still work
+	}
+	return dir, err
 }
 
 // Follow returns a function for client.Config.Session. It reads the file again at most once a second, so that a command
@@ -89,10 +169,11 @@ func (d Dir) Follow(first *Login) func() (client.Session, error) {
 		if time.Since(readAt) < time.Second {
 			return current.Session()
 		}
-		l, err := d.ReadLogin()
+		all, err := d.ReadLogins()
 		if err != nil {
 			return client.Session{}, err
 		}
+		l := FindLogin(all, first.Name)
 		if l.IsActive() && (l.Settings.User != first.Settings.User || !l.Settings.HasRegion(first.Region)) {
 			return client.Session{}, clierr.Fail(clierr.ExitDenied,
 				errors.New("you have logged in with other settings: start the command again"))

@@ -36,6 +36,8 @@ type Settings struct {
 	Regions []Region `json:"regions"`
 	// HostName, unless empty, stands for all nodes. SDKs get it, because they take only one endpoint.
 	HostName string `json:"host_name,omitempty"`
+	// UserID is added by a login. It is random, and so helps to tell deployments apart.
+	UserID string `json:"user_id,omitempty"`
 }
 
 // Client is the registration of one flow at the provider.

@@ -3,9 +3,9 @@ package login
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
-	"strings"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,11 +18,16 @@ import (
 	"meridian/store/durable"
 )
 
-const caFile = "ca.pem"
+// caPath returns the path of the file with a login's CAs. A login to another deployment never changes that file.
+func caPath(l *signin.Login) string { return cli.LoginDir().Path(filepath.Join(l.CADir, "ca.pem")) }
 
 // writeCAFiles stores the regions' CAs for other tools, which read them only from files.
-func writeCAFiles(dir signin.Dir, ca string) error {
-	path := dir.Path(caFile)
+func writeCAFiles(l *signin.Login) error {
+	path := caPath(l)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	ca := cli.LoginRegion(&l.Settings, l.Region).CA
 	return cmp.Or(
 		durable.WriteFile(path, []byte(ca), 0o644),
 		durable.WriteFile(cli.TrustFile(path), cli.TrustBundle([]byte(ca)), 0o644),
@@ -39,36 +44,48 @@ func NewCredentialsCommand() *cobra.Command {
 		Long: `Prints the session of "meridian login", including its secret, as the variables
 that Alibaba Cloud's CLI, SDKs and Terraform read. Evaluate them again after each
 login. With --aws, it prints the JSON that AWS tools expect of the program in a
-profile's credential_process.`,
+profile's credential_process. Pass --region there, so that the profile keeps its
+deployment when you log in to another.`,
 		Example: `  eval "$(meridian credentials)"
-  aws configure set credential_process "meridian credentials --aws" --profile meridian`,
+  aws configure set credential_process "meridian credentials --aws --region prod" --profile prod`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			dir := cli.LoginDir()
-			l, err := dir.ReadLogin()
-			if err != nil {
-				return err
-			}
-			session, err := l.Session()
-			if err != nil {
-				return err
-			}
-			region, err := pickRegion(&l.Settings, cmp.Or(regionID, l.Region))
-			if err != nil {
-				return err
-			}
-			if aws {
-				return writeProcessCredentials(c.OutOrStdout(), session)
-			}
-			if region.CA != "" {
-				region.CAFile = dir.Path(caFile)
-			}
-			return writeExports(c.OutOrStdout(), region, session)
+			p := &cliout.Printer{Out: c.OutOrStdout(), Err: c.ErrOrStderr()}
+			return printCredentials(p, regionOrDefault(regionID), aws)
 		},
 	}
 	c.Flags().BoolVar(&aws, "aws", false, "print the JSON of a credential_process instead")
-	c.Flags().StringVar(&regionID, "region", "", "`ID` of the region of a pair that the variables name")
+	addRegionFlag(c, &regionID)
 	return c
+}
+
+func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
+	all, err := cli.LoginDir().ReadLogins()
+	if err != nil {
+		return err
+	}
+	l, err := pickLogin(all, regionID)
+	if err != nil {
+		return err
+	}
+	session, err := l.Session()
+	if err != nil {
+		return err
+	}
+	if cli.Getenv(cli.DevFileVariable) != "" {
+		p.WarnAlways("these credentials are for %s, not for the dev instance", l.Name)
+	}
+	if len(all) > 1 && regionID == "" && cli.Getenv(cli.LoginVariable) == "" {
+		p.WarnAlways("this is the session of your latest login, %s. To select one, pass --region", l.Name)
+	}
+	if aws {
+		return writeProcessCredentials(p.Out, session)
+	}
+	region := cli.LoginRegion(&l.Settings, cmp.Or(regionID, l.Region))
+	if region.CA != "" {
+		region.CAFile = caPath(l)
+	}
+	return writeExports(p.Out, region, session)
 }
 
 func writeProcessCredentials(w io.Writer, s client.Session) error {
@@ -82,11 +99,8 @@ func writeProcessCredentials(w io.Writer, s client.Session) error {
 func writeExports(w io.Writer, r *cli.ReadyRegion, s client.Session) error {
 	r.AccessKeyID = s.AccessKeyID
 	r.AccessKeySecret = string(s.Secret)
-	var text strings.Builder
-	for _, pair := range append(cli.Environ(r), protocol.EnvSecurityToken+"="+s.Token, "ALICLOUD_SECURITY_TOKEN="+s.Token) {
-		name, value, _ := strings.Cut(pair, "=")
-		fmt.Fprintf(&text, "export %s=%s\n", name, cliout.ShellQuote(value))
-	}
-	_, err := io.WriteString(w, text.String())
-	return err
+	return cli.WriteExports(w, append(cli.Environ(r),
+		protocol.EnvSecurityToken+"="+s.Token,
+		"ALICLOUD_SECURITY_TOKEN="+s.Token,
+	))
 }

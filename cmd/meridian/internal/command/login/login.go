@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +33,7 @@ type loginResult struct {
 	Region string `json:"region"`
 	kms.WorkloadSession
 	Expires string `json:"expires"`
+	Login   string `json:"login"` // the value of MERIDIAN_LOGIN that selects it
 }
 
 type loginFlags struct {
@@ -51,11 +53,15 @@ commands and the console then use, in both regions of a pair. An access key, a
 named profile or a workload's token takes precedence. SETTINGS is the file from
 "meridian user login-settings"; later logins remember it.
 
+Each deployment has its own login, and the latest is the default in all
+terminals. --region or MERIDIAN_REGION selects another. If two deployments have
+the same region id, set MERIDIAN_LOGIN to the name that this command prints.
+
 Only you can read the session, which is in your cache directory or in
 MERIDIAN_SESSION_DIR. No token of the provider is stored, so log in again when
 the session ends.`,
 		Example: `  meridian login acme.json
-  meridian login --device`,
+  meridian login --device --region staging`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.output.Check(c); err != nil {
@@ -74,22 +80,19 @@ the session ends.`,
 		},
 	}
 	c.Flags().BoolVar(&f.device, "device", false, "print a code to enter on any device, instead of opening a browser here")
-	c.Flags().StringVar(&f.region, "region", "", "`ID` of the region of a pair that commands call (default: the same as before)")
+	addRegionFlag(c, &f.region)
 	f.output.AddTo(c)
 	return c
 }
 
 func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) error {
 	dir := cli.LoginDir()
-	last, err := readSettings(dir, args)
+	region := regionOrDefault(f.region)
+	last, err := readSettings(dir, args, region)
 	if err != nil {
 		return err
 	}
 	settings := last.Settings
-	region, err := pickRegion(&settings, cmp.Or(f.region, last.Region))
-	if err != nil {
-		return err
-	}
 	if err := dir.Create(); err != nil { // before the person has signed in for nothing
 		return err
 	}
@@ -97,34 +100,75 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	if err != nil {
 		return err
 	}
-	in, err := cli.ExchangeLoginToken(ctx, p, &settings, region.ID, token)
+	in, err := cli.ExchangeLoginToken(ctx, p, &settings, cmp.Or(region, last.Region), token)
 	if err != nil {
 		return err
 	}
-	err = writeCAFiles(dir, region.CA)
-	if err == nil {
-		err = dir.SaveLogin(settings, in.Region, in.Session)
+	settings.UserID = in.Caller.UserID
+	r := refresher{printer: p, settings: &settings, session: in.Session}
+	if err := r.refresh(ctx, in.Region); ctx.Err() != nil {
+		return ctx.Err()
+	} else if err != nil {
+		p.WarnAlways("if the region's nodes or partner have changed, ask for a new file from meridian user "+
+			"login-settings. The login could not check them: %v", err)
 	}
+	l, err := store(p, settings, in)
 	if err != nil {
 		return fmt.Errorf("cannot store the session: %w", err)
 	}
 	if name := cli.CredentialsVariable(); name != "" {
 		p.WarnAlways("commands ignore this session while %s is set", name)
+	} else if cli.Getenv(cli.DevFileVariable) != "" {
+		p.WarnAlways("commands ignore this session while %s is set", cli.DevFileVariable)
+	} else if name := cli.Getenv(cli.LoginVariable); name != "" && name != l.Name {
+		p.WarnAlways("commands ignore this session while %s is %s", cli.LoginVariable, name)
 	}
-	result := loginResult{settings.User, in.Region, in.Caller.Session, in.Caller.Expiration}
+	result := loginResult{settings.User, in.Region, in.Caller.Session, in.Caller.Expiration, l.Name}
 	return p.Value(result, func(w io.Writer) {
 		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("%s (subject %s) is logged in to %s as user %s, until %s",
 			result.Name, result.Subject, result.Region, result.User, result.Expires)))
 	})
 }
 
-// readSettings returns the settings in the file that args names, with their first region, or else the last login.
-func readSettings(dir signin.Dir, args []string) (*signin.Login, error) {
+// store saves a login with its CA files, and says so if that changes where commands go by default.
+func store(p *cliout.Printer, settings signin.Settings, in *cli.SignedIn) (*signin.Login, error) {
+	dir := cli.LoginDir()
+	before, err := dir.ReadLogin()
+	if err != nil {
+		p.WarnAlways("your earlier logins are unusable, and this one replaces them")
+	}
+	if err := dir.SaveLogin(settings, in.Region, in.Session); err != nil {
+		return nil, err
+	}
+	all, err := dir.ReadLogins()
+	i := slices.IndexFunc(all, func(l *signin.Login) bool { return l.Settings.IsSameDeployment(&settings) })
+	if i < 0 {
+		return nil, cmp.Or(err, errors.New("another command has deleted it"))
+	}
+	l := all[i]
+	switch {
+	case before != nil && (before.Name != l.Name || before.Region != l.Region):
+		p.WarnAlways("the default in all terminals is now %s (login %s), and no longer %s (login %s). To keep a "+
+			"terminal on one deployment, set %s or %s",
+			l.Region, l.Name, before.Region, before.Name, cli.RegionVariable, cli.LoginVariable)
+	case !before.IsActive():
+		p.Warn("The default in all terminals is now %s (login %s).", l.Region, l.Name)
+	}
+	return l, writeCAFiles(l)
+}
+
+// readSettings returns the settings in the file that args names, with their first region, or else the selected login.
+// They have the region, unless that is empty.
+func readSettings(dir signin.Dir, args []string, region string) (*signin.Login, error) {
 	if dir == "" {
 		return nil, clierr.UsageError("there is no home directory for the session: set %s", signin.DirVariable)
 	}
 	if len(args) == 0 {
-		last, err := dir.ReadLogin()
+		all, err := dir.ReadLogins()
+		if err != nil {
+			return nil, err
+		}
+		last, err := pickLogin(all, region)
 		if last == nil && err == nil {
 			err = clierr.UsageError("the first login needs the settings file from your administrator: meridian login SETTINGS")
 		}
@@ -138,66 +182,18 @@ func readSettings(dir signin.Dir, args []string) (*signin.Login, error) {
 	if err != nil {
 		return nil, clierr.UsageError("%s: %w", args[0], err)
 	}
-	return &signin.Login{Settings: s, Region: s.Regions[0].ID}, nil
-}
-
-func pickRegion(s *signin.Settings, id string) (*cli.ReadyRegion, error) {
-	if !s.HasRegion(id) {
-		return nil, cli.ErrLoginLacksRegion(s, id)
-	}
-	return cli.LoginRegion(s, id), nil
+	return &signin.Login{Settings: s, Region: s.Regions[0].ID}, checkRegion(&s, region)
 }
 
 func (f *loginFlags) fetchToken(ctx context.Context, p *cliout.Printer, s *signin.Settings) (string, error) {
 	if f.device {
 		return signin.DeviceToken(ctx, s, func(url, code string) {
 			fmt.Fprintln(p.Err, cliout.Printable("To sign in, open "+url+" and enter the code "+code))
-		})
+		}, func(err error) { p.Warn("Warning: %v. Retrying until the code expires.", err) })
 	}
 	return signin.BrowserToken(ctx, s, func(url string) {
 		fmt.Fprintf(p.Err, "To sign in, open this URL in a browser on this machine, or use --device:\n%s\n",
 			cliout.Printable(url))
 		cli.OpenBrowser(url, p)
 	})
-}
-
-// logoutResult is the result of `meridian logout`.
-type logoutResult struct {
-	WasLoggedIn bool `json:"was_logged_in"`
-}
-
-// NewLogoutCommand returns `meridian logout`.
-func NewLogoutCommand() *cobra.Command {
-	var o cliout.PrinterFlags
-	c := &cobra.Command{
-		Use:   "logout",
-		Short: "Delete the session of your login",
-		Long: `Deletes your session from this machine, and sends no request. A copy, such as
-one from "meridian credentials", works until the session ends. To end a stolen
-session, see "meridian issuer lock-out".`,
-		Example: "  meridian logout",
-		Args:    cli.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := o.Check(c); err != nil {
-				return err
-			}
-			wasLoggedIn, err := cli.LoginDir().LogOut()
-			if err != nil {
-				return err
-			}
-			p := o.Printer(c)
-			if name := cli.CredentialsVariable(); name != "" {
-				p.WarnAlways("commands still have credentials while %s is set", name)
-			}
-			return p.Value(logoutResult{wasLoggedIn}, func(w io.Writer) {
-				if wasLoggedIn {
-					fmt.Fprintln(w, "you are logged out")
-				} else {
-					fmt.Fprintln(w, "you were not logged in")
-				}
-			})
-		},
-	}
-	o.AddTo(c)
-	return c
 }

@@ -1,0 +1,84 @@
+package login
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// logoutResult is the result of `meridian logout`.
+type logoutResult struct {
+	WasLoggedIn bool   `json:"was_logged_in"`
+	Login       string `json:"login,omitempty"`
+}
+
+// NewLogoutCommand returns `meridian logout`.
+func NewLogoutCommand() *cobra.Command {
+	var o cliout.PrinterFlags
+	var region string
+	c := &cobra.Command{
+		Use:   "logout",
+		Short: "Delete the session of your login",
+		Long: `Deletes your session from this machine, and sends no request. A copy, such as
+one from "meridian credentials", works until the session ends. To end a stolen
+session, see "meridian issuer lock-out".
+
+Logins to other deployments stay, but none of them becomes the default.`,
+		Example: "  meridian logout",
+		Args:    cli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := o.Check(c); err != nil {
+				return err
+			}
+			p := o.Printer(c)
+			result, err := logOut(p, regionOrDefault(region))
+			if err != nil {
+				return err
+			}
+			if name := cli.CredentialsVariable(); name != "" {
+				p.WarnAlways("commands still have credentials while %s is set", name)
+			}
+			return p.Value(result, func(w io.Writer) {
+				text := "you were not logged in to " + cmp.Or(result.Login, "any deployment")
+				if result.WasLoggedIn {
+					text = "you are logged out of " + cmp.Or(result.Login, "all deployments")
+				}
+				fmt.Fprintln(w, cliout.Printable(text))
+			})
+		},
+	}
+	addRegionFlag(c, &region)
+	o.AddTo(c)
+	return c
+}
+
+// logOut deletes the session of the selected login, or all logins if their file is unusable.
+func logOut(p *cliout.Printer, region string) (logoutResult, error) {
+	dir := cli.LoginDir()
+	all, err := dir.ReadLogins()
+	if err != nil {
+		return logoutResult{WasLoggedIn: true}, dir.DeleteLogins()
+	}
+	l, err := pickLogin(all, region)
+	if l == nil || err != nil {
+		return logoutResult{}, err
+	}
+	wasLoggedIn, err := dir.LogOut(l.Name)
+	if err != nil {
+		return logoutResult{}, err
+	}
+	others, err := cli.Logins()
+	if len(others) > 0 {
+		p.WarnAlways("you are still logged in to %s", cli.LoginNames(others))
+		if l == all[0] {
+			p.Warn("No login is the default now. Select one with --region, %s or %s.",
+				cli.RegionVariable, cli.LoginVariable)
+		}
+	}
+	return logoutResult{wasLoggedIn, l.Name}, err
+}

@@ -1,0 +1,76 @@
+package signin
+
+import (
+	"encoding/pem"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+func region(id, host, ca string) Region {
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte(ca)})
+	return Region{ID: id, Endpoints: []string{"https://" + host}, CA: string(text)}
+}
+
+func settingsOf(userID string, regions ...Region) Settings {
+	s := *newSettings("https://idp.test")
+	s.UserID = userID
+	s.Regions = regions
+	return s
+}
+
+func TestEachDeploymentHasOneLogin(t *testing.T) {
+	east := region("east", "e", "E")
+	west := region("west", "w", "W")
+	for name, c := range map[string]struct {
+		next    Settings
+		newName string // empty if the login replaces the first
+	}{
+		"other nodes":        {settingsOf("1", region("east", "x", "E")), ""},
+		"another CA":         {settingsOf("1", region("east", "e", "X")), ""},
+		"another partner":    {settingsOf("1", east, region("north", "n", "N")), ""},
+		"another user":       {settingsOf("2", east), ""},
+		"the partner's file": {settingsOf("1", west, east), ""},
+		"the former partner": {settingsOf("1", west), "west@w"},
+		"another id":         {settingsOf("1", region("north", "e", "E")), "north@e"},
+		"a company's CA":     {settingsOf("2", region("east", "x", "E")), "east@x"},
+		"the same tunnel":    {settingsOf("2", region("east", "e", "X")), "east@e-2"},
+		"a restored copy":    {settingsOf("1", region("east", "x", "X")), "east@x"},
+	} {
+		d := Dir(t.TempDir())
+		must(t, d.SaveLogin(settingsOf("1", east, west), "east", newSession("first", time.Hour)))
+		must(t, d.SaveLogin(c.next, c.next.Regions[0].ID, newSession("next", time.Hour)))
+		all, err := d.ReadLogins()
+		must(t, err)
+		var got []string
+		for _, l := range all {
+			got = append(got, l.Name+" "+l.Stored.AccessKeyID)
+		}
+		want := []string{"east@e next"}
+		if c.newName != "" {
+			want = []string{c.newName + " next", "east@e first"}
+		}
+		if !slices.Equal(got, want) || all[0].CADir != c.newName {
+			t.Errorf("%s: got %q with CAs in %q, want %q", name, got, all[0].CADir, want)
+		}
+	}
+}
+
+func TestConcurrentLoginsAreAllStored(t *testing.T) {
+	d := Dir(t.TempDir())
+	var commands sync.WaitGroup
+	for i := range 8 {
+		id := strconv.Itoa(i)
+		commands.Go(func() {
+			if err := d.SaveLogin(settingsOf(id, region(id, id, id)), id, newSession(id, time.Hour)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	commands.Wait()
+	if all, err := d.ReadLogins(); len(all) != 8 {
+		t.Errorf("got %d logins and %v, want 8", len(all), err)
+	}
+}
