@@ -8,21 +8,46 @@ import (
 	"meridian/store/policy"
 )
 
-// AdoptPolicy returns the text that the region stores for a new version of a policy, and says so if that differs. In a
-// paired policy, the region replaces its partner's region and account by its own. isLocal applies to a policy or key
-// that does not exist yet.
-func (s *Session) AdoptPolicy(ctx context.Context, d kms.PolicyDocument, isLocal bool) (string, error) {
+// ARNAdopter replaces the partner's region and account by a region's own, so that the ARNs of a pair can be compared.
+// The zero value changes nothing.
+type ARNAdopter struct{ partner, own policy.Naming }
+
+// ARNAdopter returns the adopter of the session's region.
+func (s *Session) ARNAdopter(ctx context.Context) (ARNAdopter, error) {
 	if s.Explain {
-		return d.Text, nil
+		return ARNAdopter{}, nil
 	}
 	names, err := s.RegionNames(ctx)
 	partner := policy.Naming{Region: names.Partner.RegionID, Account: names.Partner.AccountID}
 	if err != nil || partner.Region == "" {
-		return d.Text, err
+		return ARNAdopter{}, err
 	}
 	caller, info, err := s.CallerIdentity(ctx)
-	own := policy.Naming{Region: info.Region, Account: caller.AccountID}
-	adopted := policy.Adopt(d.Text, partner, own)
+	return ARNAdopter{partner, policy.Naming{Region: info.Region, Account: caller.AccountID}}, err
+}
+
+// Policy returns a policy document with the region's own ARNs.
+func (a ARNAdopter) Policy(document string) string {
+	if a.partner.Region == "" {
+		return document
+	}
+	return policy.Adopt(document, a.partner, a.own)
+}
+
+// KeyARN returns the region's own ARN of a key.
+func (a ARNAdopter) KeyARN(k kms.Key) string {
+	if a.partner.Region == "" {
+		return k.ARN
+	}
+	return awsARN{region: a.own.Region, account: a.own.Account, resource: "key/" + k.ID}.native()
+}
+
+// AdoptPolicy returns the text that the region stores for a new version of a policy, and says so if that differs. In a
+// paired policy, the region replaces its partner's region and account by its own. isLocal applies to a policy or key
+// that does not exist yet.
+func (s *Session) AdoptPolicy(ctx context.Context, d kms.PolicyDocument, isLocal bool) (string, error) {
+	adopter, err := s.ARNAdopter(ctx)
+	adopted := adopter.Policy(d.Text)
 	if err != nil || adopted == d.Text {
 		return d.Text, err
 	}
@@ -37,7 +62,7 @@ func (s *Session) AdoptPolicy(ctx context.Context, d kms.PolicyDocument, isLocal
 	case pairing.IsLocal(), pairing == nil && isLocal:
 		return d.Text, nil
 	}
-	s.WarnAlways(notice, partner.Region, own.Region)
+	s.WarnAlways(notice, adopter.partner.Region, adopter.own.Region)
 	return adopted, nil
 }
 

@@ -62,25 +62,6 @@ func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
 }
 
-// canonicalJSON reformats a document for comparison: one value per line, with object fields sorted by name. It returns
-// invalid JSON unchanged.
-func canonicalJSON(document string) string {
-	d := json.NewDecoder(strings.NewReader(document))
-	d.UseNumber()
-	var value any
-	if d.Decode(&value) != nil {
-		return document
-	}
-	var b strings.Builder
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	e.SetIndent("", "  ")
-	if e.Encode(value) != nil {
-		return document
-	}
-	return b.String()
-}
-
 // writeDocument writes a JSON document with indentation. Terminal control characters become JSON escapes, so the output
 // has the same meaning.
 func writeDocument(w io.Writer, document string) {

@@ -85,8 +85,8 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 		err = ignoreNotFound(err) // `policy put` would create the policy
 	}
 	oldName := name + " " + cmp.Or(before.Version, "(there is none)")
-	oldText := canonicalJSON(before.Document)
-	newText := canonicalJSON(after.Document)
+	oldText := cli.CanonicalJSON(before.Document)
+	newText := cli.CanonicalJSON(after.Document)
 	text := diff.Diff(oldName, []byte(oldText), after.Version, []byte(newText))
 	_, unified, _ := strings.Cut(string(text), "\n") // the first line only repeats the two names
 	return policyDiff{name, before.Version, after.Version, len(text) == 0, unified, after.Document}, err

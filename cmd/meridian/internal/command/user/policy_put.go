@@ -86,7 +86,7 @@ func putPolicy(
 		copied := stored
 		existing, stored, err = s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
 		isHomeDown := clierr.ExitCode(err) == clierr.ExitUnavailable
-		if isHomeDown && !lint.Strict && canonicalJSON(copied.Document) == canonicalJSON(document) {
+		if isHomeDown && !lint.Strict && cli.CanonicalJSON(copied.Document) == cli.CanonicalJSON(document) {
 			s.WarnAlways("the document was compared only with the copy in %s: %v", s.Target.Region, err)
 			return reportUnchanged(copied.Version)
 		}
@@ -111,7 +111,7 @@ func putPolicy(
 	case local && !existing.Pairing.IsLocal() && !s.Explain:
 		return fmt.Errorf("policy %s exists and is not local, so nothing was changed: omit --local, or choose another "+
 			"name", name)
-	case canonicalJSON(stored.Document) == canonicalJSON(document):
+	case cli.CanonicalJSON(stored.Document) == cli.CanonicalJSON(document):
 		return reportUnchanged(stored.Version)
 	}
 	if err := checkHome(ctx, &s.Client, "policy "+name, existing.Pairing); err != nil {
