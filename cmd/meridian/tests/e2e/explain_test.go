@@ -144,6 +144,10 @@ var explained = []struct{ line, actions string }{
 	{"mac generate alias/a --in JSON --out OUT", "GenerateMac"},
 	{"mac verify alias/a --in JSON --mac-file TOKEN", "VerifyMac"},
 	{"user create app --key alias/a --allow encrypt --policy p", "DescribeKey GetUser GetPolicy GetPolicy GetCallerIdentity CreateUser CreatePolicy AttachPolicyToUser AttachPolicyToUser CreateAccessKey"},
+	{"user allow app --key alias/a --allow encrypt", "DescribeKey DescribeKey GetUser GetPolicy GetPolicy " +
+		"ListPoliciesForUser CreatePolicy AttachPolicyToUser CreatePolicyVersion SetDefaultPolicyVersion"},
+	{"user allow app --key alias/a --remove", "DescribeKey GetUser GetPolicy GetPolicy " +
+		"ListPoliciesForUser CreatePolicyVersion SetDefaultPolicyVersion"},
 	{"user env app", "GetUser GetCallerIdentity ListUserTrusts"},
 	{"user export app --to other", "GetUser ListDeletedTransfers ListIssuers ExportUser"},
 	{"user import USERS", "ImportUser ImportUser"},
@@ -175,7 +179,7 @@ var explained = []struct{ line, actions string }{
 		"GetAccessKeyLastUsed DescribeRegions RestrictUser"},
 	{"user limit app --symmetric 1 --dry-run", "RestrictUser"},
 	{"user delete app", "GetUser ListPoliciesForUser ListAccessKeys ListUserTrusts " +
-		"GetAccessKeyLastUsed DescribeRegions GetPolicy DeleteAccessKey DetachPolicyFromUser DeleteUser"},
+		"GetAccessKeyLastUsed DescribeRegions GetPolicy GetPolicy DeleteAccessKey DetachPolicyFromUser DeleteUser"},
 	{"ak create app --for 1h", "GetCallerIdentity CreateAccessKey"},
 	{"ak list", "ListUsers ListAccessKeys GetAccessKeyLastUsed DescribeRegions"},
 	{"ak enable ID", "ListUsers ListAccessKeys UpdateAccessKey"},

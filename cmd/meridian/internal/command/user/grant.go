@@ -97,7 +97,7 @@ func allowFlagHelp() string {
 		strings.TrimSuffix(plain, ", ") + explained
 }
 
-// grantFlags are the flags of `user create` from which the user's own policy is built.
+// grantFlags are the flags of `user create` and `user allow` from which a policy is built.
 type grantFlags struct{ keys, allow, context []string }
 
 func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
@@ -137,6 +137,17 @@ func lookupPermission(name string) (traits permissionTraits, known bool) {
 		}
 	}
 	return traits, known
+}
+
+// keyPermissions returns the permissions that --allow can grant on a key.
+func keyPermissions() []string {
+	byResource := map[protocol.Resource][]string{}
+	for _, a := range protocol.Actions() {
+		for _, p := range a.Permissions {
+			byResource[p.Resource] = append(byResource[p.Resource], p.Action)
+		}
+	}
+	return union(difference(byResource[protocol.ResourceKey], byResource[protocol.ResourceAlias]), nil)
 }
 
 // awsPermissions maps permissions of AWS KMS to those that the same operations need in Meridian.
@@ -281,10 +292,20 @@ func composePolicy(allowed []actionGroup, keys []kms.Key, context []string) (str
 	}
 	statements := []allowStatement{withContext, symmetric, asymmetric, region}
 	statements = slices.DeleteFunc(statements, func(s allowStatement) bool { return s.Action == nil })
+	return encodeWithinLimit(statements)
+}
+
+func encodeStatements(statements []allowStatement) string {
 	text, _ := json.Marshal(struct { // cannot fail for strings
 		Version   string
 		Statement []allowStatement
 	}{"1", statements})
+	return string(text)
+}
+
+// encodeWithinLimit returns the policy document with the statements, or an error if it is too long.
+func encodeWithinLimit(statements []allowStatement) (string, error) {
+	text := encodeStatements(statements)
 	if len(text) > protocol.MaxPolicyBytes {
 		return "", clierr.UsageError(
 			"the policy would be %d bytes, but the limit is %d; tag the keys and refer to the tag in a custom policy "+
@@ -292,7 +313,7 @@ func composePolicy(allowed []actionGroup, keys []kms.Key, context []string) (str
 			len(text), protocol.MaxPolicyBytes,
 		)
 	}
-	return string(text), nil
+	return text, nil
 }
 
 // checkKeyMatchesGrant rejects a key to which none of the allowed groups applies. It also rejects an asymmetric or

@@ -60,6 +60,11 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
+// difference returns the strings of a that are not in b.
+func difference(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(item string) bool { return slices.Contains(b, item) })
+}
+
 // withOneArg sets up c to take exactly one argument and to run do with it. It returns c.
 func withOneArg(
 	v *cli.APICommand,

@@ -31,7 +31,7 @@ of workloads ("meridian user trust"). It gets permissions from its policies
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newUserCreateCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
+		newUserCreateCommand(v), newUserAllowCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
 		newUserEnableCommand(v), newUserDisableCommand(v), newUserLimitCommand(v), newUserDeleteCommand(v),
 		newUserExportCommand(v), newUserImportCommand(v), newTrustCommand(v), newUserEndSessionsCommand(v),
 		newUserEnvCommand(v), newUserLoginSettingsCommand(v), newGrantCommand(v),

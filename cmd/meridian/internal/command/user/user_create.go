@@ -2,6 +2,7 @@ package user
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -25,10 +26,14 @@ type userCreation struct {
 	accessKey      accessKeyFlags
 	workload       workloadFlags
 	local, dryRun  bool
+	ifMissing      bool
+	out            string
 	lint           cli.LintFlags
 
 	document string          // the user's own policy; empty if it gets none
 	attached []kms.PolicyRef // the resolved form of policies
+	file     *settingsFile   // nil if the settings are printed
+	existing existingUser    // zero unless --if-missing has found the user
 }
 
 // newUserCreateCommand returns `meridian user create`, which also creates the user's own policy, if the flags ask for
@@ -41,11 +46,11 @@ func newUserCreateCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Creates a user, an access key, and a policy of the same name that allows the
 --allow operations on each --key. If a step fails, the earlier steps are rolled
 back. An alias is resolved to its key when the policy is created, so the policy
-does not follow the alias if it is retargeted.
+does not follow the alias if it is retargeted: see "meridian user allow".
 
-` + envFileHelp + "\n\n" + workloadHelp + "\n\n" + allowFlagHelp(),
+` + ifMissingHelp + "\n\n" + envFileHelp + "\n\n" + workloadHelp + "\n\n" + allowFlagHelp(),
 		Example: `  umask 077
-  meridian user create payments-app --key alias/payments --allow encrypt,decrypt > app.env
+  meridian user create payments-app --key alias/payments --allow encrypt,decrypt --out app.env --if-missing
   meridian user create refunds --key alias/payments --allow decrypt --context app=refunds > refunds.env
   meridian user create sops --key alias/payments --allow encrypt,decrypt --aws > sops.env
   meridian user create auditor --policy AliyunKMSReadOnlyAccess > auditor.env
@@ -61,6 +66,8 @@ does not follow the alias if it is retargeted.
 	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as a contact person")
 	cli.AllowEmpty(c, "comments")
 	c.Flags().BoolVar(&uc.local, "local", false, "keep the user and its own policy out of a paired region")
+	c.Flags().BoolVar(&uc.ifMissing, "if-missing", false, "succeed if the user exists and does not differ")
+	c.Flags().StringVar(&uc.out, "out", "", "write the settings to this `FILE`, with mode 0600; it is never overwritten")
 	cli.AddDryRun(c, &uc.dryRun)
 	uc.lint.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
@@ -68,14 +75,37 @@ does not follow the alias if it is retargeted.
 			return err
 		}
 		uc.name = name
-		return uc.run(ctx, s)
+		if uc.out != "" && uc.out != "-" && !s.Explain {
+			file, err := openSettingsFile(ctx, uc.out)
+			if err != nil {
+				return clierr.UsageError("--out: %w", err)
+			}
+			defer file.lock.Close()
+			uc.file = file
+		}
+		if !uc.ifMissing {
+			return uc.run(ctx, s)
+		}
+		return retryConflicts(ctx, func() error {
+			attempt := uc
+			return attempt.run(ctx, s)
+		})
 	})
 }
 
 // run creates the user with its policies and credentials. If a step after CreateUser fails, it tries to delete the user
-// again. A dry run stops before the first write, and prints the user's own policy.
+// again, except under --if-missing. A dry run stops before the first write, and prints the user's own policy.
 func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err := uc.prepare(ctx, s); err != nil {
+		return err
+	}
+	if uc.existing.isComplete() {
+		if uc.file == nil {
+			s.WarnAlways("user %s exists, so its settings are not printed. In a script, use --out, not >.", uc.name)
+		}
+		return changeResult{Done: "unchanged", User: uc.name}.report(s, "user "+uc.name, uc.dryRun)
+	}
+	if err := uc.file.checkEmpty(); err != nil {
 		return err
 	}
 	if skipsWrite(s, uc.dryRun) {
@@ -91,7 +121,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	}
 	created, err := uc.createUser(ctx, s)
 	if err != nil {
-		if isOutcomeUnknown(err) {
+		if isOutcomeUnknown(err) && !uc.ifMissing {
 			return clierr.Wrap(err,
 				"user %s may have been created without an access key or policy (if so, run meridian user delete %s): ",
 				uc.name, uc.name,
@@ -99,22 +129,28 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 		}
 		return err
 	}
-	if err := uc.provision(ctx, s, created, region); err != nil && !s.Explain {
-		return uc.rollBack(context.WithoutCancel(ctx), s, err)
-	} else if err != nil {
+	switch err := uc.provision(ctx, s, created, region); {
+	case s.Explain:
 		return err
+	case err != nil && uc.ifMissing: // a concurrent run may be using the user already
+		return clierr.Wrap(err, "user %s is incomplete; run the same command again to resume: ", uc.name)
+	case err != nil:
+		return uc.rollBack(context.WithoutCancel(ctx), s, err)
 	}
 	if uc.document == "" && len(uc.policies) == 0 {
 		s.Hint("User %s has no permissions yet. To grant some: meridian policy attach POLICY %[1]s", uc.name)
 	}
-	return nil
+	if uc.file == nil {
+		return nil
+	}
+	return changeResult{Done: "created", User: uc.name, Policy: uc.ownPolicyName()}.report(s, "user "+uc.name, false)
 }
 
 // checkPermissions returns an error if createUser or one of the writes of provision would be denied.
 func (uc *userCreation) checkPermissions(ctx context.Context, s *cli.Session) error {
 	s = s.CheckOnlyIf(true)
 	_, err := uc.createUser(ctx, s)
-	if err == nil && uc.document != "" {
+	if err == nil && uc.needsOwnPolicy() {
 		_, err = s.CreatePolicy(ctx, uc.ownPolicyName(), uc.document, "")
 	}
 	if err == nil {
@@ -137,6 +173,9 @@ func (uc *userCreation) attachPolicies(ctx context.Context, s *cli.Session) erro
 		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)
 	}
 	for _, p := range policies {
+		if slices.Contains(uc.existing.generated.attached, p) {
+			continue
+		}
 		if _, err := s.AttachPolicy(ctx, p, uc.name); err != nil {
 			return err
 		}
@@ -144,8 +183,11 @@ func (uc *userCreation) attachPolicies(ctx context.Context, s *cli.Session) erro
 	return nil
 }
 
-// createUser creates the user, without policies or an access key.
+// createUser creates the user, without policies or an access key, unless --if-missing has found it.
 func (uc *userCreation) createUser(ctx context.Context, s *cli.Session) (kms.User, error) {
+	if uc.existing.Name != "" {
+		return uc.existing.User, nil
+	}
 	create := s.CreateUser
 	if uc.local {
 		create = s.CreateLocalUser
@@ -154,16 +196,9 @@ func (uc *userCreation) createUser(ctx context.Context, s *cli.Session) (kms.Use
 	return created, err
 }
 
-// createOwnPolicy creates the user's own policy, which is local if the user is.
-func (uc *userCreation) createOwnPolicy(ctx context.Context, s *cli.Session) error {
-	name := uc.ownPolicyName()
-	description := kms.OwnPolicyDescription(uc.name)
-	if !uc.local {
-		_, err := s.CreatePolicy(ctx, name, uc.document, description)
-		return err
-	}
-	_, err := createLocalPolicy(ctx, &s.Client, name, uc.document, description)
-	return err
+// needsOwnPolicy reports whether the user's own policy has yet to be created.
+func (uc *userCreation) needsOwnPolicy() bool {
+	return uc.document != "" && uc.existing.generated.own.version == ""
 }
 
 // ownPolicyName returns the name of the new user's own policy, or "" if it gets none.
@@ -191,7 +226,15 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	if err != nil {
 		return err
 	}
-	if _, err := s.Probe().GetUser(ctx, uc.name); err == nil && !s.Explain {
+	switch _, err := s.Probe().GetUser(ctx, uc.name); {
+	case ignoreNotFound(err) != nil:
+		return err
+	case err != nil || s.Explain:
+	case uc.ifMissing:
+		if err := uc.compareExisting(ctx, s); err != nil {
+			return err
+		}
+	default:
 		toAdd := "an access key: meridian ak create"
 		if uc.workload.isUsed {
 			toAdd = "a trust: meridian user trust add"
@@ -200,8 +243,6 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 			"user %s already exists; nothing was changed. To add %s %[1]s. To start over: meridian user delete %[1]s",
 			uc.name, toAdd,
 		)
-	} else if ignoreNotFound(err) != nil {
-		return err
 	}
 	return uc.checkPolicies(ctx, s)
 }
@@ -230,12 +271,17 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	if err := lintStored(ctx, s, &uc.lint, uc.attached...); err != nil {
 		return err
 	}
-	if uc.ownPolicyName() == "" {
+	if uc.ownPolicyName() == "" || uc.existing.Name != "" {
 		return nil
 	}
 	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
 	if err == nil {
 		_, _, err = s.Probe().GetPolicy(ctx, ownPolicy)
+	}
+	if err == nil && uc.ifMissing && !s.Explain {
+		if _, err := s.Probe().GetUser(ctx, uc.name); err == nil { // a concurrent run has just created both
+			return kms.ErrPolicyChanged
+		}
 	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf(
@@ -278,8 +324,8 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 	if err != nil {
 		return err
 	}
-	if uc.document != "" {
-		if err := uc.createOwnPolicy(ctx, s); err != nil {
+	if uc.needsOwnPolicy() {
+		if err := createGeneratedPolicy(ctx, &s.Client, uc.name, uc.ownPolicyName(), uc.document, uc.local); err != nil {
 			return err
 		}
 	}
@@ -287,13 +333,22 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 		return err
 	}
 	if uc.workload.isUsed {
-		return uc.workload.provision(ctx, s, uc.name, region, uc.accessKey.aws)
+		return uc.workload.provision(ctx, s, uc.name, region, uc.accessKey.aws, uc.file)
 	}
 	k, err := uc.accessKey.issue(ctx, s, uc.name, region)
 	if err != nil {
 		return err
 	}
-	return k.write(s)
+	if uc.file != nil {
+		err = uc.file.write(k.writeEnvFile)
+	} else {
+		err = k.write(s)
+	}
+	if err != nil && uc.ifMissing && !s.Explain { // the secret is lost, and no rollback follows
+		_, errDelete := s.DeleteAccessKey(context.WithoutCancel(ctx), &kms.AccessKey{ID: k.ID, User: uc.name})
+		return errors.Join(err, errDelete)
+	}
+	return err
 }
 
 // rollBack deletes the partly created user. The returned error wraps cause and says whether anything is left.
@@ -320,7 +375,7 @@ func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error
 	}
 	var ownPolicy string
 	if uc.ownPolicyName() != "" {
-		ownPolicy, err = findOwnPolicy(ctx, s, uc.name)
+		ownPolicy, err = findOwnPolicy(ctx, s, uc.name, uc.ownPolicyName())
 		if err != nil {
 			return err
 		}

@@ -74,10 +74,10 @@ type workloadSettings struct {
 	clientSettings
 }
 
-// provision adds the trust to a user and prints the workload's settings. It makes the whole process ignore SIGPIPE from
-// then on, so that the caller can roll back if the output is a closed pipe.
+// provision adds the trust to a user, and writes the workload's settings to file or, if that is nil, prints them. It
+// then makes the whole process ignore SIGPIPE, so that the caller can roll back if the output is a closed pipe.
 func (f *workloadFlags) provision(
-	ctx context.Context, s *cli.Session, user string, region *cli.ReadyRegion, aws bool,
+	ctx context.Context, s *cli.Session, user string, region *cli.ReadyRegion, aws bool, file *settingsFile,
 ) error {
 	added, err := f.add(ctx, s, region.Account, user)
 	if err != nil {
@@ -86,6 +86,9 @@ func (f *workloadFlags) provision(
 	workload := cli.Workload{User: user, Issuer: added.Issuer, TokenFile: f.tokenFile}
 	settings := newClientSettings(region, aws, workload.Environ, workload.AWSEnviron)
 	result := workloadSettings{added, f.tokenFile, settings}
+	if file != nil {
+		return file.write(result.writeEnvFile)
+	}
 	signal.Ignore(syscall.SIGPIPE)
 	return printResult(s, result, result.writeEnvFile)
 }

@@ -18,8 +18,8 @@ func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
 		Use:   "delete USER",
 		Short: "Delete a user with its access keys and trusts",
 		Long: `Deletes a user's access keys, detaches its policies, and deletes the user. The
-policy that "user create" created for the user is also deleted, unless it is
-attached to another user. If the command is interrupted, run it again to resume.
+policies that "user create" and "user allow" created are also deleted, unless
+another user has them. If the command is interrupted, run it again to resume.
 
 A later user with the same name does not inherit permissions that key policies
 granted to the deleted user.`,
@@ -40,7 +40,14 @@ granted to the deleted user.`,
 		}
 		result := changeResult{Done: "deleted", User: name, Reason: f.Reason}
 		result.OtherRegions = withoutPartner(ctx, s, name, d.otherRegions())
-		result.Policy, err = findOwnPolicy(ctx, s, name)
+		result.Policy, err = findOwnPolicy(ctx, s, name, kms.OwnPolicyName(name))
+		if err != nil {
+			return err
+		}
+		added, err := findOwnPolicy(ctx, s, name, addedPolicyName(name))
+		if cli.IsPermissionDenied(err) && !slices.Contains(d.Policies, kms.CustomPolicy(addedPolicyName(name))) {
+			err = nil // a user without that policy can be deleted without a permission on it
+		}
 		if err != nil {
 			return err
 		}
@@ -48,13 +55,14 @@ granted to the deleted user.`,
 			d.write(w,
 				"deleted", "the user with its access keys and trusts, permanently, "+takesEffect,
 				"policy also deleted", result.Policy,
+				"policy also deleted", added,
 			)
 		})
 		if err != nil {
 			return err
 		}
 		client := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason)
-		result.ResponseInfo, err = removeUser(ctx, client, name, d.AccessKeys, d.Policies, result.Policy)
+		result.ResponseInfo, err = removeUser(ctx, client, name, d.AccessKeys, d.Policies, result.Policy, added)
 		if err != nil && f.DryRun {
 			return err
 		} else if err != nil {
@@ -67,10 +75,9 @@ granted to the deleted user.`,
 	})
 }
 
-// findOwnPolicy returns the name of the policy that `user create` made for a user. It returns "" if there is no such
+// findOwnPolicy returns ownPolicy if that policy was generated for the user. It returns "" if there is no such
 // policy, or if another user has it attached.
-func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
-	ownPolicy := kms.OwnPolicyName(name)
+func findOwnPolicy(ctx context.Context, s *cli.Session, name, ownPolicy string) (string, error) {
 	p, _, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(ownPolicy))
 	if err != nil || p.Description != kms.OwnPolicyDescription(name) {
 		return "", ignoreNotFound(err)
@@ -82,10 +89,10 @@ func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, er
 	return ownPolicy, nil
 }
 
-// removeUser deletes the access keys, detaches the policies, deletes ownPolicy unless it is empty, and then deletes the
+// removeUser deletes the access keys, detaches the policies, deletes the policies named in own, and then deletes the
 // user. The user goes last so that the command can be run again after a failure.
 func removeUser(
-	ctx context.Context, c *kms.Client, name string, keys []kms.AccessKey, policies []kms.PolicyRef, ownPolicy string,
+	ctx context.Context, c *kms.Client, name string, keys []kms.AccessKey, policies []kms.PolicyRef, own ...string,
 ) (kms.ResponseInfo, error) {
 	for _, k := range keys {
 		if _, err := c.DeleteAccessKey(ctx, &k); ignoreNotFound(err) != nil {
@@ -97,7 +104,7 @@ func removeUser(
 			return kms.ResponseInfo{}, err
 		}
 	}
-	if ownPolicy != "" {
+	for _, ownPolicy := range difference(own, []string{""}) {
 		if _, err := c.DeletePolicy(ctx, ownPolicy); ignoreNotFound(err) != nil {
 			return kms.ResponseInfo{}, err
 		}

@@ -1,0 +1,193 @@
+package user
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// accessChange holds the flags and the state of one run of `meridian user allow`.
+type accessChange struct {
+	grant   grantFlags
+	remove  bool
+	confirm cli.ConfirmFlags
+
+	user    kms.User
+	keys    []kms.Key   // a deleted key has only its ID
+	named   permissions // those that --allow names on the keys
+	adopter cli.ARNAdopter
+	result  changeResult
+}
+
+func newUserAllowCommand(v *cli.APICommand) *cobra.Command {
+	var a accessChange
+	c := &cobra.Command{
+		Use:   "allow USER --key KEY --allow WORDS",
+		Short: "Let a user use another key, or take a key back",
+		Long: `Allows the --allow operations on each --key, in the policy USER--allow.
+Repeating the command changes nothing. An alias means its current key.
+
+--remove takes the operations back, or the whole key without --allow, also from
+the policy of "user create". It needs confirmation. Name the key by its id if it
+was deleted or its alias has moved. Key policies are not changed or checked.
+
+The command fails rather than lose an edit, or change a policy that another user
+has. It needs the permissions to create, list, delete and activate policy
+versions.
+
+` + allowFlagHelp(),
+		Example: `  meridian user allow payments-app --key alias/refunds --allow encrypt,decrypt
+  meridian user allow payments-app --key alias/refunds --remove --yes --reason "refunds have moved"`,
+	}
+	a.grant.addTo(c, v)
+	c.Flags().BoolVar(&a.remove, "remove", false, "take the permissions back")
+	a.confirm.AddTo(c)
+	return withOneArg(v, c, completeUsers(v), a.run)
+}
+
+func (a *accessChange) run(ctx context.Context, s *cli.Session, name string) error {
+	if len(a.grant.keys) == 0 {
+		return clierr.UsageError("pass --key KEY; to allow all keys, use meridian policy attach")
+	}
+	if a.remove || a.confirm.Yes {
+		if err := a.confirm.Check(s); err != nil {
+			return err
+		}
+	}
+	// Keys are resolved before the command turns to the user's home, where an alias may name another key.
+	err := a.resolveKeys(ctx, s)
+	if err != nil {
+		return err
+	}
+	a.user, err = s.GetUser(ctx, name)
+	if err != nil {
+		return err
+	}
+	a.user.Name = name // --explain-api has no response
+	if a.user.Pairing.IsPaired() {
+		s.TurnTo(a.user.Pairing.Home)
+	}
+	a.result = changeResult{Done: "unchanged", User: name, Reason: a.confirm.Reason}
+	err = retryConflicts(ctx, func() error {
+		current, err := readUserPolicies(ctx, s, name, a.adopter)
+		switch {
+		case err != nil:
+			return err
+		case a.remove:
+			return a.takeBack(ctx, s, current)
+		}
+		return a.add(ctx, s, current)
+	})
+	if err != nil {
+		return err
+	}
+	return a.result.report(s, "the access of user "+name, a.confirm.DryRun)
+}
+
+// resolveKeys sets a.keys, a.named and a.adopter.
+func (a *accessChange) resolveKeys(ctx context.Context, s *cli.Session) (err error) {
+	a.adopter, err = s.ARNAdopter(ctx)
+	if err != nil {
+		return err
+	}
+	existing := a.grant
+	existing.keys = nil
+	for _, text := range a.grant.keys {
+		ref, k, err := s.Probe().Find(ctx, text)
+		switch {
+		case a.remove && kms.HasErrorCode(err, protocol.CodeForbiddenKeyNotFound):
+			k = kms.Key{ID: protocol.WithoutRegion(ref)}
+		case err != nil:
+			return err
+		default:
+			existing.keys = append(existing.keys, ref)
+		}
+		if !a.remove && !s.Explain && k.State != "Enabled" {
+			s.WarnAlways("key %s is %s, so it cannot be used now", k.ID, k.State)
+		}
+		a.keys = append(a.keys, k)
+	}
+	if a.remove && (existing.keys == nil || len(existing.allow)+len(existing.context) == 0) {
+		return nil
+	}
+	document, err := existing.buildDocument(ctx, s)
+	a.named, _ = parsePermissions(a.adopter.Policy(document)) // it has just been generated
+	return err
+}
+
+// add gives the user the permissions that it lacks.
+func (a *accessChange) add(ctx context.Context, s *cli.Session, current userPolicies) error {
+	held := current.active()
+	if slices.ContainsFunc(a.named, func(p permission) bool {
+		return p.condition != noCondition && slices.Contains(held, permission{p.action, p.resource, noCondition})
+	}) {
+		s.WarnAlways("user %s can also use the key without this context. To prevent that, --remove the key first.",
+			a.user.Name)
+	}
+	missing := a.named.without(held)
+	if len(missing) == 0 && !s.Explain {
+		return nil
+	}
+	p := current.added
+	document, err := slices.Concat(p.permissions, missing).document()
+	if err := cmp.Or(p.checkWritable(), err); err != nil {
+		return err
+	}
+	if err := checkHome(ctx, &s.Client, "user "+a.user.Name, a.user.Pairing); err != nil {
+		return err
+	}
+	if !p.isAttached {
+		if err := a.attachEmptyPolicy(ctx, s, current); err != nil {
+			return err
+		}
+	}
+	a.result.Done = "extended"
+	return a.store(ctx, s, p, document)
+}
+
+// attachEmptyPolicy attaches the policy while it grants nothing. That distinguishes an interrupted run from a policy
+// that an administrator has detached, whose permissions must not come back.
+func (a *accessChange) attachEmptyPolicy(ctx context.Context, s *cli.Session, current userPolicies) error {
+	p := current.added
+	others := slices.DeleteFunc(slices.Clone(current.attached), func(ref kms.PolicyRef) bool {
+		return ref.Type != kms.PolicyTypeCustom || ref.Name == p.name
+	})
+	c := s.CheckOnlyIf(a.confirm.DryRun).WithReason(a.confirm.Reason)
+	switch {
+	case len(p.permissions) > 0:
+		return fmt.Errorf("policy %s was detached, so nothing was changed. First run meridian policy attach %[1]s %s, "+
+			"or meridian policy delete %[1]s", p.name, a.user.Name)
+	case len(others) >= protocol.MaxUserPolicies:
+		return fmt.Errorf("user %s needs the policy %s, but has the maximum of %d custom policies: detach one first",
+			a.user.Name, p.name, protocol.MaxUserPolicies)
+	case p.version == "":
+		isLocal := a.user.Pairing.IsLocal() && !a.confirm.DryRun // a local policy is read back
+		if err := createGeneratedPolicy(ctx, c, a.user.Name, p.name, emptyDocument, isLocal); err != nil {
+			return err
+		}
+	}
+	_, err := c.AttachPolicy(ctx, kms.CustomPolicy(p.name), a.user.Name)
+	return err
+}
+
+// store replaces the document of a policy, unless that has changed since p was read.
+func (a *accessChange) store(ctx context.Context, s *cli.Session, p generatedPolicy, document string) (err error) {
+	if s.Explain {
+		document = kms.Placeholder("PolicyDocument", protocol.ActionGetPolicy)
+	}
+	a.result.Policy = p.name
+	if a.confirm.DryRun && !a.remove {
+		a.result.Document = document
+	}
+	c := s.CheckOnlyIf(a.confirm.DryRun).WithReason(a.confirm.Reason)
+	a.result.ResponseInfo, err = c.SwapPolicy(ctx, p.name, cmp.Or(p.version, "v1"), document)
+	return err
+}

@@ -1,0 +1,142 @@
+package user
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"slices"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/policy"
+)
+
+// sharedLookups are the permissions that several keywords of --allow need besides their own.
+var sharedLookups = []string{
+	"kms:DescribeKey", "kms:GetPublicKey", "kms:GetTransportKey", "kms:ListAliasesByKeyId", "kms:ListKeyVersions",
+	"kms:ListTrustedRegions",
+}
+
+// takeBack removes the selected permissions from both generated policies.
+func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current userPolicies) error {
+	if s.Explain {
+		return a.store(ctx, s, current.added, "")
+	}
+	if err := a.checkOtherPolicies(ctx, s, current); err != nil {
+		return err
+	}
+	held := current.active()
+	removed := a.selectRemoved(held)
+	for _, k := range a.keys {
+		if len(removed.onKey(k.ID)) == 0 {
+			s.WarnAlways("there is nothing to take back on key %s. If an alias has moved, pass the id of its former "+
+				"key. User %s has %s", k.ID, a.user.Name, cmp.Or(held.String(), "no generated permissions"))
+		}
+	}
+	if len(removed) == 0 {
+		return nil
+	}
+	var changed []generatedPolicy
+	var documents []string
+	for _, p := range []generatedPolicy{current.own, current.added} {
+		if rest := p.active().without(removed); len(rest) < len(p.active()) {
+			document, err := rest.document()
+			if err := cmp.Or(p.checkWritable(), err); err != nil {
+				return err
+			}
+			changed = append(changed, p)
+			documents = append(documents, document)
+		}
+	}
+	if err := checkHome(ctx, &s.Client, "user "+a.user.Name, a.user.Pairing); err != nil {
+		return err
+	}
+	err := a.confirm.Prompt(s, a.user.Name, "take the permissions back", func(w io.Writer) {
+		cliout.Fields(w, "user", a.user.Name, "loses", removed.String(), "takes effect", takesEffect)
+	})
+	if err != nil {
+		return err
+	}
+	a.result.Done = "reduced"
+	for i, p := range changed {
+		if err := a.store(ctx, s, p, documents[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// selectRemoved returns the held permissions that the flags name, apart from the lookups that remaining operations
+// need. Without --context, it selects an operation under every context.
+func (a *accessChange) selectRemoved(held permissions) permissions {
+	removed := held.filter(func(p permission) bool {
+		isWholeKey := slices.ContainsFunc(a.keys, func(k kms.Key) bool {
+			return k.ID == p.keyID() && (a.named == nil || k.ARN == "")
+		})
+		return isWholeKey || slices.Contains(a.named, p) ||
+			slices.Contains(a.named, permission{p.action, p.resource, noCondition})
+	})
+	rest := held.without(removed)
+	hasKeys := len(rest.onKey("")) < len(rest)
+	return removed.filter(func(p permission) bool {
+		switch {
+		case !slices.Contains(sharedLookups, p.action):
+			return true
+		case p.keyID() == "":
+			return !hasKeys
+		}
+		return !slices.ContainsFunc(a.keys, func(k kms.Key) bool {
+			before := append(held.onKey(k.ID), held.onKey("")...)
+			return k.ID == p.keyID() && needsLookup(k, p.action, before.actions(), rest.onKey(k.ID).actions())
+		})
+	})
+}
+
+// needsLookup reports whether a keyword includes lookup, was granted before a removal, and keeps its own actions.
+func needsLookup(k kms.Key, lookup string, before, after []string) bool {
+	return slices.ContainsFunc(actionGroups, func(group actionGroup) bool {
+		all := mapSlice(group.actionsFor(k), permissionName)
+		own := difference(all, sharedLookups)
+		isGranted := len(difference(all, before)) == 0
+		return slices.Contains(all, lookup) && isGranted && len(own) > 0 && len(difference(own, after)) == 0
+	})
+}
+
+// checkOtherPolicies looks for attached policies that keep allowing the operations. It fails for a generated policy
+// that was edited, and warns of any other.
+func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, current userPolicies) error {
+	generated := map[string]generatedPolicy{current.own.name: current.own, current.added.name: current.added}
+	for _, ref := range current.attached {
+		g, isGenerated := generated[ref.Name]
+		if isGenerated && !g.isEdited {
+			continue
+		}
+		p, err := fetchPolicy(ctx, s.Probe(), ref, a.adopter)
+		switch {
+		case cli.IsPermissionDenied(err):
+			s.WarnAlways("policy %s was not checked, because you may not read it", ref.Name)
+		case err != nil:
+			return err
+		case !slices.ContainsFunc(p.Statements, a.isAllowedBy):
+		case isGenerated:
+			return g.checkWritable()
+		default:
+			s.WarnAlways("policy %s can still give user %s access to the key", ref.Name, a.user.Name)
+		}
+	}
+	return nil
+}
+
+// isAllowedBy reports whether a statement allows one of the operations to remove, under any condition.
+func (a *accessChange) isAllowedBy(s policy.Statement) bool {
+	actions := a.named.actions()
+	if a.named == nil {
+		actions = keyPermissions()
+	}
+	return !s.Deny && slices.ContainsFunc(a.keys, func(k kms.Key) bool {
+		return slices.ContainsFunc(actions, func(action string) bool {
+			return s.Covers(&policy.Request{Action: action, Resource: a.adopter.KeyARN(k)})
+		})
+	})
+}
