@@ -16,6 +16,7 @@ var commandSynonyms = map[string][]string{
 	"delete":        {"remove", "rm", "destroy"},
 	"describe":      {"show", "get", "info"},
 	"export-public": {"public-key", "public"},
+	"get":           {"describe", "show"},
 	"list":          {"ls"},
 	"protect":       {"unprotect"},
 	"put":           {"set", "update"},

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/command/user"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -92,19 +93,30 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *c
 			warnRegional(ctx, s, k, "Only the primary region's aliases are replicated")
 		}
 		set := s.CheckOnlyIf(dryRun).CreateAlias
+		var lockOuts []string
 		if subcommand == "retarget" {
+			if !s.Explain {
+				lockOuts = user.RetargetWarnings(ctx, s, name, id)
+			}
 			set = s.CheckOnlyIf(dryRun).UpdateAlias
 		}
 		result := changeResult{Done: outcome, Alias: name, Key: id}
 		result.ResponseInfo, err = set(ctx, name, id)
 		if err == nil && dryRun && !s.Explain {
-			return dryRunSetAlias(ctx, s, subcommand, name, id)
+			err = dryRunSetAlias(ctx, s, subcommand, name, id)
+		} else {
+			err = printOutcome(s, err, result, fmt.Sprintf("%s points to key %s", name, id))
 		}
-		err = printOutcome(s, err, result, fmt.Sprintf("%s points to key %s", name, id))
-		if err == nil && isPrimary {
+		if err != nil {
+			return err
+		}
+		for _, warning := range lockOuts {
+			s.WarnAlways("%s", warning)
+		}
+		if isPrimary && !dryRun {
 			warnAliasConflicts(ctx, s, k.ID, name)
 		}
-		return err
+		return nil
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c

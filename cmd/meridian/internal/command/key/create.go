@@ -2,13 +2,17 @@ package key
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/typo"
@@ -19,7 +23,7 @@ type keyCreateFlags struct {
 	description, alias, spec, usage, origin, rotation, policy string
 	tags                                                      []string
 	lint                                                      cli.LintFlags
-	protect, local, dryRun                                    bool
+	protect, local, ifMissing, dryRun                         bool
 }
 
 func newKeyCreateCommand(v *cli.APICommand) *cobra.Command {
@@ -30,42 +34,92 @@ func newKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Creates a key and, unless its material will be imported, its first version.
 
 A key with origin external has no material until you run "meridian key import".
-Each rotation adds a new key version; older versions can still decrypt.`,
-		Args: cli.NoArgs,
+Each rotation adds a new key version; older versions can still decrypt.
+
+With --if-missing, the command prints the key that --alias already names. It
+fails if that key is disabled or pending deletion, has another spec, usage,
+origin or --local, or differs from any other flag that you pass.`,
+		Args: suggestAliasFlag,
 		Example: `  meridian key create --description payments --alias alias/payments
   meridian key create --spec EC_P256 --alias alias/releases --tag team=build --protect
   meridian key create --spec HMAC_256 --alias alias/tokens
   meridian key create --alias alias/own --origin external`,
 		PreRunE: fileCheck{}.run,
 	}
-	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		request, err := f.request(s)
-		if err != nil {
-			return err
-		}
-		if err := checkAliasUnused(ctx, s, f.alias, f.dryRun); err != nil {
-			return err
-		}
-		if f.policy != "" {
-			request.Policy, err = f.lint.CheckNew(ctx, s, kms.PolicyDocument{Text: request.Policy}, f.local)
-			if err != nil {
-				return err
-			}
-		}
-		if f.dryRun && !s.Explain {
-			if err := f.checkPermissions(ctx, s, request); err != nil {
-				return err
-			}
-			return printDryRun(s, "create", "a key of spec "+request.KeySpec, f.alias)
-		}
-		k, err := f.create(ctx, s, request)
-		if err != nil {
-			return err
-		}
-		return printKey(s, k)
-	})
+	c.RunE = v.Run(f.run)
 	f.addTo(c)
 	return c
+}
+
+// suggestAliasFlag rejects an argument, which is probably meant as the key's name.
+func suggestAliasFlag(c *cobra.Command, args []string) error {
+	if err := cli.NoArgs(c, args); err != nil {
+		alias := "alias/" + strings.TrimPrefix(args[0], "alias/")
+		return fmt.Errorf("%w. To name the key, pass --alias %s", err, cliout.ShellQuote(alias))
+	}
+	return nil
+}
+
+func (f *keyCreateFlags) run(ctx context.Context, s *cli.Session, _ []string) error {
+	request, err := f.request(s)
+	if err != nil {
+		return err
+	}
+	if f.ifMissing && !s.Explain {
+		switch k, err := s.Probe().Describe(ctx, f.alias); {
+		case err == nil:
+			return f.printExisting(ctx, s, k, request)
+		case clierr.ExitCode(err) != clierr.ExitNotFound:
+			return err
+		}
+	} else if err := checkAliasUnused(ctx, s, f.alias, f.dryRun); err != nil {
+		return err
+	}
+	if f.policy != "" {
+		request.Policy, err = f.lint.CheckNew(ctx, s, kms.PolicyDocument{Text: request.Policy}, f.local)
+		if err != nil {
+			return err
+		}
+	}
+	if err := f.checkLocalKey(ctx, s, request); err != nil {
+		return err
+	}
+	if f.dryRun && !s.Explain {
+		if err := f.checkPermissions(ctx, s, request); err != nil {
+			return err
+		}
+		return printDryRun(s, "create", "a key of spec "+request.KeySpec, f.alias)
+	}
+	k, err := f.create(ctx, s, request)
+	if f.ifMissing && kms.HasErrorCode(err, protocol.CodeAliasAlreadyExists) {
+		s.WarnAlways("another client was faster: %v", err)
+		k, err = s.Describe(ctx, f.alias)
+		if err == nil {
+			return f.printExisting(ctx, s, k, request)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return printKey(s, k)
+}
+
+// checkLocalKey fails if the caller could create a local key, but not name or protect it. The wildcards of a user from
+// the partner reach no local key, so that user could not delete the key again either.
+func (f *keyCreateFlags) checkLocalKey(ctx context.Context, s *cli.Session, r kms.CreateKeyRequest) error {
+	if !f.local || f.alias == "" && !f.protect || s.Explain {
+		return nil
+	}
+	check := *s
+	check.OnUnchecked = nil // its warning is about dry runs
+	err := f.checkPermissions(ctx, &check, r)
+	switch {
+	case cli.IsUnknownAction(err): // a release before 0.4.0
+		return nil
+	case cli.IsPermissionDenied(err):
+		return clierr.Wrap(err, "nothing was created (in a pair, a local key needs root or a user of its own region): ")
+	}
+	return err
 }
 
 func (f *keyCreateFlags) addTo(c *cobra.Command) {
@@ -83,6 +137,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.policy, "policy", "", "read the key policy from this JSON `FILE` (- for stdin)")
 	fl.BoolVar(&f.protect, "protect", false, "enable deletion protection")
 	fl.BoolVar(&f.local, "local", false, "keep the key in this region, even if the region is or becomes paired")
+	fl.BoolVar(&f.ifMissing, "if-missing", false, "succeed if --alias exists and its key does not differ")
 	cli.CompleteFlag(c, "spec", crypto.KeySpecs())
 	cli.CompleteFlag(c, "usage", flagValues(usageChoices))
 	cli.CompleteFlag(c, "origin", flagValues(originChoices))
@@ -94,6 +149,9 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 // request validates the flags and returns the request that they describe. It also normalizes f.alias and reads the file
 // that --policy names.
 func (f *keyCreateFlags) request(s *cli.Session) (r kms.CreateKeyRequest, err error) {
+	if f.ifMissing && f.alias == "" {
+		return r, clierr.UsageError("--if-missing needs --alias alias/NAME, by which it finds the key")
+	}
 	if f.alias != "" {
 		if !kms.IsAliasRef(f.alias) {
 			return r, clierr.UsageError("--alias %q: expected alias/NAME", f.alias)

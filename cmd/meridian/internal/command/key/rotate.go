@@ -29,6 +29,14 @@ var suggestedRotationIntervals = []string{"30d", "90d", "180d", "365d"}
 // checkRotationInterval rejects an interval that the API would reject. A valid interval is within the bounds and is
 // written as a number without a leading zero, followed by d, h, m or s.
 func checkRotationInterval(flag, text string) error {
+	if parseRotationInterval(text) == 0 {
+		return clierr.UsageError("%s %q: expected a number of days from 7d to 730d, such as 90d", flag, text)
+	}
+	return nil
+}
+
+// parseRotationInterval returns 0 for an interval that is malformed or out of range.
+func parseRotationInterval(text string) time.Duration {
 	units := map[string]time.Duration{"d": 24 * time.Hour, "h": time.Hour, "m": time.Minute, "s": time.Second}
 	if len(text) > 1 {
 		unit := units[text[len(text)-1:]]
@@ -36,10 +44,10 @@ func checkRotationInterval(flag, text string) error {
 		wellFormed := err == nil && unit > 0 && text[0] != '0'
 		// Compare n with the maximum before multiplying, because the product could overflow.
 		if wellFormed && n <= uint64(maxRotationInterval/unit) && time.Duration(n)*unit >= minRotationInterval {
-			return nil
+			return time.Duration(n) * unit
 		}
 	}
-	return clierr.UsageError("%s %q: expected a number of days from 7d to 730d, such as 90d", flag, text)
+	return 0
 }
 
 // rotateFlags are the flags of `meridian key rotate`.
