@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // reportRegions ends the result of a change or a dry run with the regions that acted. It writes to stderr, because
@@ -17,6 +19,7 @@ func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
 		}
 	}
 	switch {
+	case !s.IsHuman() && !cliout.IsTerminal(s.Err): // a program may parse both streams together
 	case len(regions) == 1:
 		s.Warn("Region: %s", regions[0])
 	case len(regions) > 1:

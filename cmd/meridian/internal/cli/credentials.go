@@ -83,6 +83,7 @@ func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 	t.Workload = nil
 	t.Session = nil
 	t.Login = nil
+	t.LoginName = ""
 	t.KeySource = source
 	t.isKeyNamed = false
 }

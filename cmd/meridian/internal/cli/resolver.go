@@ -224,5 +224,6 @@ func (t *Target) signLike(other *Target) {
 	t.Workload = other.Workload
 	t.Session = other.Session
 	t.Login = other.Login
+	t.LoginName = other.LoginName
 	t.isKeyNamed = other.isKeyNamed
 }

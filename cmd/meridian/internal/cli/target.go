@@ -68,6 +68,7 @@ type Target struct {
 	EndpointSource string           // where the endpoints came from
 	KeySource      string           // where the access key or the token came from, for error messages
 	Login          *signin.Settings // set if the session comes from a login
+	LoginName      string           // of that login
 	Known          *ReadyRegion     // the region's description, or nil if only its endpoints are known
 	File           *ReadyFile       // the file that Known came from; nil for this host's node
 	Partner        *PartnerRegion   // the region that is paired with Config.Region, if the environment or File names it

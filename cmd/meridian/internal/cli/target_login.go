@@ -25,7 +25,16 @@ func findLogin(region string) (*signin.Login, error) {
 	case len(all) == 1:
 		return all[0], nil
 	}
-	return SelectLogin(region)
+	return selectLoginWith(region)
+}
+
+// selectLoginWith is SelectLogin, but fails if the named login lacks the region.
+func selectLoginWith(region string) (*signin.Login, error) {
+	l, err := SelectLogin(region)
+	if l != nil && region != "" && !l.Settings.HasRegion(region) {
+		return nil, clierr.Wrap(ErrLoginLacksRegion(&l.Settings, region), "%s: ", LoginVariable)
+	}
+	return l, err
 }
 
 // firstWithLogin returns the first of the regions for which findLogin has a login or an error, or "".
@@ -44,12 +53,12 @@ func (f *ClientFlags) useLoginRegion(t *Target, region string) (isUsed bool, _ e
 	if Getenv(DevFileVariable) != "" {
 		return false, nil
 	}
-	choose := SelectLogin
+	choose := selectLoginWith
 	if region != f.Region { // it is only one of the command's regions
 		choose = findLogin
 	}
 	l, err := choose(region)
-	isDamaged := clierr.ExitCode(err) == clierr.ExitDenied
+	isDamaged := clierr.ExitCode(err) == clierr.ExitDenied && Getenv(LoginVariable) == ""
 	switch {
 	case isDamaged && (f.hasKeyFlags() || CredentialsVariable() != ""):
 		return false, nil
@@ -167,6 +176,7 @@ func (t *Target) signWithLogin(l *signin.Login) {
 	t.useAccessKey("", nil, keySourceLogin)
 	t.Session = LoginDir().Follow(l)
 	t.Login = &l.Settings
+	t.LoginName = l.Name
 	t.CA = []byte(joinCAs(string(t.CA), LoginRegion(&l.Settings, l.Region).CA))
 }
 
@@ -176,7 +186,7 @@ func (f *ClientFlags) checkNamedLogin(t *Target) error {
 		return nil
 	}
 	l, err := SelectLogin("")
-	if err != nil || l != nil && t.Login != nil && listsEndpoint(t.Login, l.Settings.Regions[0].Endpoints) {
+	if err != nil || l.Name == t.LoginName {
 		return err
 	}
 	return clierr.UsageError("%s is set, but the endpoint comes from %s, and the credentials from %s; unset one of them",

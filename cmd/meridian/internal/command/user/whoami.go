@@ -22,6 +22,7 @@ type callerView struct {
 	Source         string `json:"credentials_from"`
 	Endpoint       string `json:"endpoint"`
 	EndpointSource string `json:"endpoint_from"`
+	Login          string `json:"login,omitempty"` // the value for MERIDIAN_LOGIN
 	kms.WorkloadSession
 	Expires string `json:"expires,omitempty"`
 	kms.ResponseInfo
@@ -63,6 +64,7 @@ func showCaller(ctx context.Context, s *cli.Session, _ []string) error {
 		Source:          s.Target.KeySource,
 		Endpoint:        s.Conn.Endpoint(),
 		EndpointSource:  s.Target.EndpointSource,
+		Login:           s.Target.LoginName,
 		WorkloadSession: caller.Session,
 		Expires:         caller.Expiration,
 		ResponseInfo:    info,
@@ -80,6 +82,7 @@ func showCaller(ctx context.Context, s *cli.Session, _ []string) error {
 			"endpoint from", view.EndpointSource,
 			"access key", view.AccessKeyID,
 			"credentials from", view.Source,
+			"login", view.Login,
 			"issuer", view.Issuer,
 			"subject", view.Subject,
 			"session", view.Name,
