@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
@@ -40,6 +41,7 @@ type Run struct {
 
 	rows, failed, throttled uint64
 	lastLine                int64 // of the last row that was written
+	isRegionChecked         bool
 }
 
 // Encrypt returns a run that encrypts rows. key and context apply to rows that have none.
@@ -220,6 +222,12 @@ func (b *Run) send(ctx context.Context, rows []*row) (wasThrottled bool, err err
 	results, err := b.call(ctx, b.session.Conn, rows)
 	if err != nil && !isThrottled(err) {
 		return false, b.session.ConvertError(explainMissingBatches(err), "")
+	}
+	if !b.isRegionChecked { // the check at the start of the session has let a slow region pass
+		b.isRegionChecked = true
+		if _, err := b.session.CheckRegion(ctx); errors.Is(err, kms.ErrWrongRegion) {
+			return false, err
+		}
 	}
 	accepted := 0
 	for i, result := range results {

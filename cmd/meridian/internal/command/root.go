@@ -110,7 +110,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 	)
 	addGroup(root, "Manage keys",
 		key.NewCommand(migrate.NewCensusCommand, migrate.NewRetireCommand),
-		key.NewAliasCommand(),
+		key.NewAliasCommand(user.RetargetWarnings),
 	)
 	addGroup(root, "Control and audit access",
 		login.NewCommand(),

@@ -13,7 +13,6 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/command/user"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -23,8 +22,11 @@ type aliasList struct {
 	Total   int         `json:"total"`
 }
 
+// LockOutCheck returns a warning for each user that would lose access if an alias pointed at the key with this id.
+type LockOutCheck func(ctx context.Context, s *cli.Session, alias, id string) []string
+
 // NewAliasCommand returns `meridian alias` with its subcommands.
-func NewAliasCommand() *cobra.Command {
+func NewAliasCommand(findLockOuts LockOutCheck) *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "alias",
@@ -34,8 +36,8 @@ func NewAliasCommand() *cobra.Command {
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newAliasSetCommand(v, "create", "Create an alias for a key", "created"),
-		newAliasSetCommand(v, "retarget", "Point an alias at another key", "moved"),
+		newAliasSetCommand(v, "create", "Create an alias for a key", "created", nil),
+		newAliasSetCommand(v, "retarget", "Point an alias at another key", "moved", findLockOuts),
 		newAliasListCommand(v), newAliasDeleteCommand(v),
 	)
 	return c
@@ -54,7 +56,7 @@ func parseAliasName(text string) (string, error) {
 
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command
 // reports outcome in its result.
-func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *cobra.Command {
+func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, findLockOuts LockOutCheck) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:     subcommand + " ALIAS KEY",
@@ -96,7 +98,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string) *c
 		var lockOuts []string
 		if subcommand == "retarget" {
 			if !s.Explain {
-				lockOuts = user.RetargetWarnings(ctx, s, name, id)
+				lockOuts = findLockOuts(ctx, s, name, id)
 			}
 			set = s.CheckOnlyIf(dryRun).UpdateAlias
 		}
