@@ -123,7 +123,7 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		return err
 	}
 	if t.Known != nil && t.Known.AccessKeyID != "" {
-		t.useAccessKey(t.Known.AccessKeyID, crypto.Secret(t.Known.AccessKeySecret), "the dev instance")
+		t.useAccessKey(t.Known.AccessKeyID, crypto.Secret(t.Known.AccessKeySecret), sourceDev)
 		return nil
 	}
 	return ErrNoAccessKey

@@ -124,7 +124,7 @@ func (r resolver) otherInFile(ctx context.Context, own *Target, id string, use r
 // otherByID returns the target for a region that a login describes, or that the command's home region trusts.
 func (r resolver) otherByID(ctx context.Context, own *Target, id string, use regionUse) (*Target, error) {
 	other := r.forOtherRegion()
-	if own.locatedBy != nil {
+	if own.hasLogin() {
 		t, err := other.baseTarget()
 		if err != nil {
 			return nil, err
@@ -200,6 +200,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		if err != nil {
 			return nil, err
 		}
+		targets[i].warnIfLeavingDev()
 	}
 	return targets, nil
 }

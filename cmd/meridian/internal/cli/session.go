@@ -105,6 +105,8 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 			return nil, err
 		}
 	}
+	t.warnIfLeavingDev()
+	t.warnOfDefault()
 	t.excludesPartner = needsRegionItself(c)
 	open := s.WithTarget
 	if failsOver(c) {

@@ -225,7 +225,7 @@ func (f *ClientFlags) useLocal(t *Target) error {
 	case err != nil:
 		return err
 	case h == nil:
-		return t.useRegionOfFile(dev, f.Region, "the dev instance")
+		return t.useRegionOfFile(dev, f.Region, sourceDev)
 	}
 	t.useHost(h)
 	return nil

@@ -90,10 +90,13 @@ func (r *ReadyRegion) preferredEndpoints() []string {
 	return r.Endpoints
 }
 
+// sourceDev names the dev instance as the source of endpoints or credentials.
+const sourceDev = "the dev instance"
+
 // name describes the file in messages.
 func (f *ReadyFile) name() string {
 	if f.isDev {
-		return "the dev instance"
+		return sourceDev
 	}
 	return "the regions file"
 }

@@ -17,10 +17,10 @@ import (
 // findLogin returns the login that has a region, or nil. Unlike SelectLogin, it reads LoginVariable only to choose among
 // several, because a command may call two deployments.
 func findLogin(region string) (*signin.Login, error) {
-	all, err := Logins()
-	all = slices.DeleteFunc(all, func(l *signin.Login) bool { return !l.Settings.HasRegion(region) })
+	all, err := LoginDir().ReadLogins()
+	all = withRegion(all, region)
 	switch {
-	case err != nil, len(all) == 0:
+	case err != nil, !hasActive(all):
 		return nil, err
 	case len(all) == 1:
 		return all[0], nil
@@ -82,16 +82,19 @@ func (t *Target) useLogin(l *signin.Login, region string) {
 	t.locatedBy = l
 }
 
-// checkOtherLogins returns an error for a region that no login has, if the logins are this host's only source.
+// checkOtherLogins returns an error for a region that no active login has, unless this host may still find it.
 func checkOtherLogins(region string) error {
-	if region == "" {
-		return nil
-	}
-	all, err := Logins()
-	if len(all) == 0 {
+	all, err := LoginDir().ReadLogins()
+	if region == "" || len(all) == 0 {
 		return err
 	}
-	if _, _, err := findLocal(); !errors.Is(err, ErrNoEndpoint) {
+	_, dev, err := findLocal()
+	if dev != nil && !dev.lists(region) && len(withRegion(all, region)) > 0 {
+		return clierr.Fail(clierr.ExitNotFound,
+			fmt.Errorf("you are logged out of %s: run meridian login --region %[1]s", region))
+	}
+	all = slices.DeleteFunc(all, isLoggedOut)
+	if len(all) == 0 || !errors.Is(err, ErrNoEndpoint) {
 		return nil
 	}
 	var known signin.Settings
@@ -118,22 +121,6 @@ func (f *ClientFlags) prefersNodeTo(l *signin.Login) bool {
 	return err != nil && f.Region == ""
 }
 
-// checkAgainstDev keeps a command that may be meant for the running dev instance from reaching a login unannounced.
-func checkAgainstDev(l *signin.Login, region string) error {
-	dev, err := ReadDevFile()
-	isLoggedIn := func(r ReadyRegion) bool { return listsEndpoint(&l.Settings, r.Endpoints) }
-	switch {
-	case err != nil, slices.ContainsFunc(dev.Regions, isLoggedIn): // no other instance is running
-	case dev.lists(region):
-		return clierr.UsageError("both a login and the dev instance have a region %s: set %s, or run: "+
-			`eval "$(meridian dev env)"`, region, LoginVariable)
-	case region == "":
-		warnOnStderr(fmt.Errorf("calling %s through your login, not the dev instance; choose with --region or %s",
-			l.Region, RegionVariable))
-	}
-	return nil
-}
-
 // useLoginSession signs with the session of the login to the target's deployment, if there is one. A session that has
 // ended still counts, because the command would otherwise run as root on a node's host.
 func (f *ClientFlags) useLoginSession(t *Target) (isUsed bool, _ error) {
@@ -157,8 +144,8 @@ func (t *Target) matchLogin(named string) (*signin.Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(all, func(l *signin.Login) bool { return listsEndpoint(&l.Settings, t.Endpoints) }); i >= 0 {
-		return all[i], nil
+	if l := loginAt(all, t.Endpoints); l != nil {
+		return l, nil
 	}
 	region := cmp.Or(t.ID(), named)
 	choose := findLogin
@@ -170,6 +157,13 @@ func (t *Target) matchLogin(named string) (*signin.Login, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// hasLogin reports whether the user is logged in to the target's deployment, even if other credentials sign. On a node's
+// host, a region id means a trusted region instead.
+func (t *Target) hasLogin() bool {
+	all, _ := Logins() // other credentials do not depend on that file
+	return !t.IsHostNode() && t.home == nil && Getenv(DevFileVariable) == "" && loginAt(all, t.Endpoints) != nil
 }
 
 func (t *Target) signWithLogin(l *signin.Login) {

@@ -142,6 +142,24 @@ func (d Dir) LogOut(name string) (bool, error) {
 	return true, d.write(loginFile, storedLogins{*all[0], all[1:]})
 }
 
+// Forget deletes a login with its settings. If it was the latest, the one before it becomes the default.
+func (d Dir) Forget(name string) error {
+	lock, err := d.lockLogins()
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	all, err := d.ReadLogins()
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(l *Login) bool { return l.Name == name })
+	if len(all) == 0 {
+		return d.DeleteLogins()
+	}
+	return d.write(loginFile, storedLogins{*all[0], all[1:]})
+}
+
 // DeleteLogins deletes all logins with their settings.
 func (d Dir) DeleteLogins() error { return os.Remove(d.Path(loginFile)) }
 

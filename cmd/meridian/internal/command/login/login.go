@@ -133,6 +133,7 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 // store saves a login with its CA files, and says so if that changes where commands go by default.
 func store(p *cliout.Printer, settings signin.Settings, in *cli.SignedIn) (*signin.Login, error) {
 	dir := cli.LoginDir()
+	earlier, _ := dir.ReadLogins() // ReadLogin has the same error
 	before, err := dir.ReadLogin()
 	if err != nil {
 		p.WarnAlways("your earlier logins are unusable, and this one replaces them")
@@ -146,6 +147,9 @@ func store(p *cliout.Printer, settings signin.Settings, in *cli.SignedIn) (*sign
 		return nil, cmp.Or(err, errors.New("another command has deleted it"))
 	}
 	l := all[i]
+	if old := signin.FindLogin(earlier, l.Name); old != nil && old.Settings.User != settings.User {
+		p.WarnAlways("all terminals now call %s as user %s, and no longer as %s", l.Region, settings.User, old.Settings.User)
+	}
 	switch {
 	case before != nil && (before.Name != l.Name || before.Region != l.Region):
 		p.WarnAlways("the default in all terminals is now %s (login %s), and no longer %s (login %s). To keep a "+

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
@@ -21,6 +22,7 @@ type logoutResult struct {
 func NewLogoutCommand() *cobra.Command {
 	var o cliout.PrinterFlags
 	var region string
+	var forget bool
 	c := &cobra.Command{
 		Use:   "logout",
 		Short: "Delete the session of your login",
@@ -36,7 +38,7 @@ Logins to other deployments stay, but none of them becomes the default.`,
 				return err
 			}
 			p := o.Printer(c)
-			result, err := logOut(p, regionOrDefault(region))
+			result, err := logOut(p, regionOrDefault(region), forget)
 			if err != nil {
 				return err
 			}
@@ -53,12 +55,13 @@ Logins to other deployments stay, but none of them becomes the default.`,
 		},
 	}
 	addRegionFlag(c, &region)
+	c.Flags().BoolVar(&forget, "forget", false, "also delete the settings, as for a deployment that no longer exists")
 	o.AddTo(c)
 	return c
 }
 
 // logOut deletes the session of the selected login, or all logins if their file is unusable.
-func logOut(p *cliout.Printer, region string) (logoutResult, error) {
+func logOut(p *cliout.Printer, region string, forget bool) (logoutResult, error) {
 	dir := cli.LoginDir()
 	all, err := dir.ReadLogins()
 	if err != nil {
@@ -68,7 +71,14 @@ func logOut(p *cliout.Printer, region string) (logoutResult, error) {
 	if l == nil || err != nil {
 		return logoutResult{}, err
 	}
+	if forget && l == all[0] && len(all) > 1 && all[1].IsActive() {
+		return logoutResult{}, clierr.UsageError("forgetting %s would make %s the default: log in there first, or log "+
+			"out of it", l.Name, all[1].Name)
+	}
 	wasLoggedIn, err := dir.LogOut(l.Name)
+	if err == nil && forget {
+		err = dir.Forget(l.Name)
+	}
 	if err != nil {
 		return logoutResult{}, err
 	}

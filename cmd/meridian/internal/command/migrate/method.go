@@ -167,6 +167,9 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 	if len(f.contexts) > 0 {
 		w.options["contexts"] = journal.RedactValues(f.contexts)
 	}
+	if login := cli.Getenv(cli.LoginVariable); login != "" { // it decides which deployment a region id means
+		w.options["login"] = login
+	}
 	if len(f.skip) > 0 {
 		w.options["skipped keys"] = strings.Join(f.skip, "; ")
 	}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/signin"
+)
+
+// This file rejects or announces a target for which the user may have meant another deployment.
+
+// devBesides returns the running dev instance, unless the login is to that instance. It returns nil if there is none.
+func devBesides(l *signin.Login) *ReadyFile {
+	dev, err := ReadDevFile()
+	isLoggedIn := func(r ReadyRegion) bool { return listsEndpoint(&l.Settings, r.Endpoints) }
+	if err != nil || slices.ContainsFunc(dev.Regions, isLoggedIn) {
+		return nil
+	}
+	return dev
+}
+
+// checkAgainstDev fails if a region id could mean both a login and the dev instance.
+func checkAgainstDev(l *signin.Login, region string) error {
+	if devBesides(l).lists(region) {
+		return clierr.UsageError("both a login and the dev instance have a region %s: set %s, or run: "+
+			`eval "$(meridian dev env)"`, region, LoginVariable)
+	}
+	return nil
+}
+
+// warnIfLeavingDev announces a call that leaves the dev instance under which the command runs.
+func (t *Target) warnIfLeavingDev() {
+	if Getenv(DevFileVariable) == "" {
+		return
+	}
+	var matched Target
+	matched.Endpoints = t.Endpoints[:min(len(t.Endpoints), 1)]
+	dev, err := ReadDevFile()
+	if err != nil { // no instance is running
+		return
+	}
+	matched.matchRegion(dev)
+	if matched.Known == nil {
+		warnOnStderr(fmt.Errorf("calling %s from %s, not the dev instance", t.Endpoints[0], t.EndpointSource))
+	}
+}
+
+// warnOfDefault announces a target that nothing has named, if a login or a logout in another terminal has decided it.
+func (t *Target) warnOfDefault() {
+	if t.Named != "" || firstEnv(LoginVariable, DevFileVariable) != "" {
+		return
+	}
+	const advice = "choose with --region or " + RegionVariable
+	all, _ := LoginDir().ReadLogins() // the search for the target has reported an error
+	switch l := t.locatedBy; {
+	case l != nil && len(withRegion(all, t.Region)) > 1:
+		warnOnStderr(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
+	case l != nil && devBesides(l) != nil:
+		warnOnStderr(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
+	case t.EndpointSource == sourceDev && len(all) > 0 && devBesides(all[0]) != nil:
+		warnOnStderr(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
+	}
+}
