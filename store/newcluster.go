@@ -49,7 +49,12 @@ func (s *Store) ForceNewCluster(c *NewClusterConfig) error {
 	err := cmp.Or(
 		s.rewriteState(c, func(a *applier) { a.suspendPair(c.Pair, c.ResetTime) }),
 		rewriteInBatches(s, c, c.Cancelled, (*applier).cancelDeletionAndDisable),
-		rewriteInBatches(s, c, c.Withdrawals, (*applier).applyKeyRevocation),
+		rewriteInBatches(s, c, c.Withdrawals, func(a *applier, r KeyRevocation) {
+			if c.Pair == nil {
+				r = a.withRevocationAfterUnpair(r)
+			}
+			a.applyKeyRevocation(r)
+		}),
 		rewriteInBatches(s, c, c.Lockouts, (*applier).applyUserRevocation),
 		rewriteInBatches(s, c, c.Trusts, (*applier).applyTrustNote),
 	)

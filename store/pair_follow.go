@@ -172,6 +172,8 @@ func (s *pairSync) applyChange(c *storepb.PairChange) {
 		s.revokeDeleted(c)
 	case c.Item.Kind == storepb.PairItem_POLICY && !isWhole:
 		// The partner no longer claims the name, so no conflict remains.
+	case s.mode == pair.ModeFollow && !isWhole && s.isPurgedKey(c.Item):
+		// Neither region has the key, because a restore has lost the partner's copy.
 	case s.mode == pair.ModeRevocations, !isWhole && c.Problem == storepb.PairProblem_NONE:
 		return
 	case !isWhole:

@@ -59,7 +59,7 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 		s.next.PartnerDefaultKey = nil
 	}
 	wasAbsent := !s.has(record.Keys, id[:])
-	isReplaced := s.undeleteCopy(id) || s.next.State == storepb.Pair_RETURNING
+	isReplaced := s.undeleteCopy(id) || s.next.State == storepb.Pair_RETURNING || s.wasDeletedHere(c.Item)
 	if k := s.findLiveKey(id); k != nil {
 		if k.Replication.GetPrimaryRegion() != s.partner() {
 			return newProblem(storepb.PairProblem_OTHER_HOME, "")
@@ -74,6 +74,7 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 	plan, problem := s.receiveShare(c, s.command.Replicas)
 	if !c.Key.PendingDeletion && s.findLiveKey(id) != nil {
 		s.changeKey(id, replica.CancelGlobalDeletion)
+		problem = cmp.Or(problem, s.hiddenDeletion(s.findLiveKey(id)))
 	}
 	// A copy that was soft-deleted, or that a restore had lost, may bring a revocation that its home lacks.
 	hasOwnRevocation := wasAbsent && addsRevocation(c.Revocations, plan.Key.GetPairing().GetRevocations())

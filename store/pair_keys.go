@@ -310,6 +310,9 @@ func (a *applier) trackKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
 		k.StateChangedBy = a.principal
 	}
 	a.setOwnProblem(item, ownProblem(k))
+	if p := a.hiddenDeletion(k); p != nil && old.GetState() != k.State {
+		a.setProblem(item, p)
+	}
 	isRevocation := addsRevocation(old.GetPairing().GetRevocations(), k.Pairing.Revocations)
 	if !a.pairing.isQuiet && (isRevocation || replica.IsPrimary(k.Replication, a.regionID())) {
 		a.enqueue(item, outboxChange{

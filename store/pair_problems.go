@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/replica"
 	"meridian/store/storepb"
@@ -48,6 +49,31 @@ func isOutOfUseHere(k *storepb.KeyRecord) bool {
 // isDeletedHere reports whether a key is pending a deletion that was scheduled in this region alone.
 func isDeletedHere(k *storepb.KeyRecord) bool {
 	return k.State == storepb.KeyState_PENDING_DELETION && !replica.IsPendingGlobalDeletion(k)
+}
+
+// hiddenDeletion returns a problem for a copy that is being deleted alone, although its last global change is a
+// deletion too. An undelete leaves that change in place, so only the home can say whether it keeps the key.
+func (a *applier) hiddenDeletion(k *storepb.KeyRecord) *storepb.PairProblem {
+	isHidden := isDeletedHere(k) && k.Replication.GetOrder().GetKind() == storepb.Order_DELETE
+	if isHidden && k.Replication.PrimaryRegion == a.pair().GetPartner() && a.featureLevel() >= SafeRejoinLevel {
+		return newProblem(storepb.PairProblem_DELETED_HERE, "")
+	}
+	return nil
+}
+
+// wasDeletedHere reports whether a key's problem is its deletion in this region alone. Undoing that deletion must not
+// undo one of the key's home.
+func (a *applier) wasDeletedHere(item *storepb.PairItem) bool {
+	return a.findProblem(item).GetKind() == storepb.PairProblem_DELETED_HERE && a.featureLevel() >= SafeRejoinLevel
+}
+
+// isPurgedKey reports whether a key for which wasDeletedHere holds has been purged since.
+func (a *applier) isPurgedKey(item *storepb.PairItem) bool {
+	if !a.wasDeletedHere(item) {
+		return false
+	}
+	id := crypto.KeyID(item.Name)
+	return a.findLiveKey(id) == nil && a.findDeletedKey(id) == nil
 }
 
 // ownPolicyProblem is ownProblem for a named policy.

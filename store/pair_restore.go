@@ -256,6 +256,19 @@ func (a *applier) restorePairRevocations(r KeyRevocation) {
 	}
 }
 
+// withRevocationAfterUnpair takes the entry of a key from a newer state without a partner. If the key is still paired in
+// the restored state, it makes a later disable or deletion count in both regions, as a rejoin would without the restore.
+func (a *applier) withRevocationAfterUnpair(r KeyRevocation) KeyRevocation {
+	k := a.findPairedKey(r.Key[:])
+	isAlone := r.Regions == a.regionID()
+	if k == nil || !isAlone || r.State == "" || r.Revoked != "" || r.Since.UnixMilli() <= k.StateChangedMs {
+		return r
+	}
+	env := a.replicaEnv()
+	env.Now = r.Since.UnixMilli()
+	return r.withPair(&storepb.Pairing{Revocations: pair.Revoke(nil, env)}, false)
+}
+
 // withPair adds the revocations of a paired key to its entry. isRegional says that the key is also out of use in this
 // region alone.
 func (r KeyRevocation) withPair(pairing *storepb.Pairing, isRegional bool) KeyRevocation {

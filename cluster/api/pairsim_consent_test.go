@@ -225,3 +225,14 @@ func TestSurvivorPostponesADeletionAtEachStepOfARejoin(t *testing.T) {
 		}
 	}
 }
+
+func TestDisableAfterAnUnpairOutlastsARestoreAndARejoin(t *testing.T) {
+	s := newPairScene(t, 0)
+	backup := s.b.backUp()
+	s.succeeds(s.b.changePair(protocol.ActionUnpairRegion))
+	s.settle()
+	s.succeeds(s.b.disableKey(s.key))
+	s.b.restore(backup, true)
+	s.rejoinSaying("")
+	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+}

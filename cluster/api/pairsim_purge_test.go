@@ -202,3 +202,41 @@ func TestNeitherHeldKeysNorPendingChangesDelayOtherPurges(t *testing.T) {
 		s.violate(isStuck, "the follower holds %v, want only %s", held, kept.id)
 	}
 }
+
+func TestStatusNamesACopyThatIsDeletedAloneAfterAnUndelete(t *testing.T) {
+	s := newDeletedScene(t)
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.requireReady()
+	s.succeeds(s.b.deleteCopy(s.key))
+	s.wantProblem(s.b, "alone")
+	s.b.followAdvice()
+	s.requireReady()
+}
+
+func TestUndeletingACopyCancelsNoDeletionOfItsHome(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.b.deleteCopy(s.key))
+	s.skip(5 * simDay)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.settle()
+	s.skip(3 * simDay)
+	s.wantProblem(s.b, "alone")
+	s.succeeds(s.b.undeleteKey(s.key))
+	s.requireReady()
+	s.wantCode(protocol.CodeRejectedPendingDeletion, s.a, s.b)
+}
+
+func TestPurgedKeyThatARestoredHomeNeverGotIsNoProblem(t *testing.T) {
+	s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+	backup := s.b.backUp()
+	s.key = s.a.createKey(false)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.requireReady()
+	s.b.restore(backup, true)
+	s.skipDays()
+	s.b.rejoin()
+	s.settle()
+	s.skipDays()
+	s.requirePurged()
+	s.requireReady()
+}
