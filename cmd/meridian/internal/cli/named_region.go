@@ -22,7 +22,7 @@ func (t *Target) namedRegion() *kms.NamedRegion {
 		ID:                t.Named,
 		Source:            t.EndpointSource,
 		IsExclusive:       t.excludesPartner,
-		MayBeOtherService: t.File != nil,
+		MayBeOtherService: t.File != nil || t.Partner != nil, // the settings name it, and a proxy may drop its header
 	}
 	if len(t.PartnerEndpoints) > 0 {
 		named.Failover = t.Partner.ID
@@ -37,6 +37,12 @@ var regionalCommands = []string{"audit", "backup", "bench", "cluster", "recover"
 func needsRegionItself(c *cobra.Command) bool {
 	path := strings.Fields(c.CommandPath())
 	return staysInRegion(c) || len(path) > 1 && slices.Contains(regionalCommands, path[1])
+}
+
+// checksResponsesOnly reports whether a command saves the request of checkNamedRegion, which would delay its failover.
+// The Kubernetes plugin needs that request, because its calls bypass the typed client.
+func checksResponsesOnly(c *cobra.Command, t *Target) bool {
+	return failsOver(c) && t.Partner != nil && c.Name() != "k8s-plugin"
 }
 
 // checkNamedRegion fails if another region responds. It lets an outage pass, so that the command can report it or fail

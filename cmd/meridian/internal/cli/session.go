@@ -117,6 +117,9 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 		return nil, err
 	}
 	s.Pair.FollowsHome = !staysInRegion(c)
+	if checksResponsesOnly(c, t) {
+		return s, nil
+	}
 	if err := s.checkNamedRegion(ctx); err != nil {
 		s.Client.Close()
 		return nil, err

@@ -83,7 +83,7 @@ func (c *Client) sendToNamed(
 		return send(p)
 	}
 	if kind != protocol.KindWrite && n.responder.Load() == nil {
-		info, err := send(p)
+		info, err := send(n.addTo(p))
 		if info.Region == "" || info.Region == n.ID || info.Region == n.Failover {
 			return info, err
 		}
@@ -100,8 +100,11 @@ func (c *Client) sendToNamed(
 			return ResponseInfo{}, cmp.Or(err, n.errPartner(responder))
 		}
 	}
-	return send(maps.Clone(p).with(protocol.ParamRegionID, n.ID)) // the partner then rejects its local keys
+	return send(n.addTo(p))
 }
+
+// addTo returns a copy of p that names the region, so that its partner rejects local keys.
+func (n *NamedRegion) addTo(p params) params { return maps.Clone(p).with(protocol.ParamRegionID, n.ID) }
 
 // changesLocalObject reports whether a write concerns a user, a policy or an alias that is not paired.
 func (c *Client) changesLocalObject(ctx context.Context, p params) (bool, error) {
