@@ -29,8 +29,8 @@ func RequireCaught(t *testing.T, overlay string, tests []string, violation strin
 	}
 }
 
-// RequireFailure requires that a test fails with an overlay, which also applies to any program that the test builds. dir
-// is the test's directory, relative to the module's root.
+// RequireFailure requires that a test fails with an overlay, which also applies to any program that the test builds.
+// dir is the test's directory, relative to the module's root.
 func RequireFailure(t *testing.T, overlay, dir, test string) {
 	t.Helper()
 	pattern := "^" + strings.ReplaceAll(test, "/", "$/^") + "$"

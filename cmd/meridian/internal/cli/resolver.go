@@ -24,8 +24,8 @@ type resolver struct {
 type regionUse int
 
 const (
-	// asDestination prefers the identity that the flags name. If the region does not know it, or if the flags name none,
-	// the region's own access key is used, from a regions file or this host.
+	// asDestination prefers the identity that the flags name. If the region does not know it, or if the flags name
+	// none, the region's own access key is used, from a regions file or this host.
 	asDestination regionUse = iota
 	// asCaller never replaces the identity that the flags name.
 	asCaller

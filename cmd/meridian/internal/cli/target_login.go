@@ -14,8 +14,8 @@ import (
 
 // This file takes a target's endpoints and credentials from a login.
 
-// findLogin returns the login that has a region, or nil. Unlike SelectLogin, it reads LoginVariable only to choose among
-// several, because a command may call two deployments.
+// findLogin returns the login that has a region, or nil. Unlike SelectLogin, it reads LoginVariable only to choose
+// among several, because a command may call two deployments.
 func findLogin(region string) (*signin.Login, error) {
 	all, err := LoginDir().ReadLogins()
 	all = withRegion(all, region)
@@ -159,8 +159,8 @@ func (t *Target) matchLogin(named string) (*signin.Login, error) {
 	return l, nil
 }
 
-// hasLogin reports whether the user is logged in to the target's deployment, even if other credentials sign. On a node's
-// host, a region id means a trusted region instead.
+// hasLogin reports whether the user is logged in to the target's deployment, even if other credentials sign. On a
+// node's host, a region id means a trusted region instead.
 func (t *Target) hasLogin() bool {
 	all, _ := Logins() // other credentials do not depend on that file
 	return !t.IsHostNode() && t.home == nil && Getenv(DevFileVariable) == "" && loginAt(all, t.Endpoints) != nil

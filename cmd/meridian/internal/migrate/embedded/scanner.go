@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// maxEncodings is the number of nested encodings that a Scanner removes. An armored age file has two, and the row or
-	// column that stores it may add a third.
+	// maxEncodings is the number of nested encodings that a Scanner removes. An armored age file has two, and the row
+	// or column that stores it may add a third.
 	maxEncodings = 3
 	// chunkBytes bounds the buffers of each layer.
 	chunkBytes = 16 << 10

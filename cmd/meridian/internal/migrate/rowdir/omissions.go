@@ -65,8 +65,8 @@ func (w *walker) selects(at string, info fs.FileInfo) bool {
 
 func (w *walker) passOver(p Place) { w.omitted.PassedOver = append(w.omitted.PassedOver, p) }
 
-// mayLinkToDirectory reports whether an entry is a link to anything but a file. A broken link counts, because its volume
-// may only be unmounted.
+// mayLinkToDirectory reports whether an entry is a link to anything but a file. A broken link counts, because its
+// volume may only be unmounted.
 func (w *walker) mayLinkToDirectory(at string, info fs.FileInfo) bool {
 	if info.Mode()&fs.ModeSymlink == 0 {
 		return false
