@@ -32,11 +32,12 @@ func (v *APICommand) OtherRegionAsCaller(ctx context.Context, s *Session, id str
 }
 
 // OpenTransfer returns the sessions that decrypt in one region and encrypt in another. The source is the region of
-// --region or --endpoint, or else sourceID, from a ciphertext's header. It fails over to its partner.
+// --region, --endpoint or a named login, or else sourceID, from a ciphertext's header. It fails over to its partner.
 func (v *APICommand) OpenTransfer(ctx context.Context, s *Session, sourceID, toID string) (from, to *Session, _ error) {
 	own := *s.Target
 	isUnlisted := own.File != nil && !slices.Contains(own.UnusedRegions(), sourceID) && !own.IsInPair(sourceID)
-	if v.Flags.Region != "" || len(v.Flags.Endpoints) > 0 || isUnlisted {
+	leavesNamedLogin := Getenv(LoginVariable) != "" && own.locatedBy != nil && !own.IsInPair(sourceID)
+	if v.Flags.Region != "" || len(v.Flags.Endpoints) > 0 || isUnlisted || leavesNamedLogin {
 		sourceID = ""
 	}
 	r := v.resolverOf(s)

@@ -107,6 +107,7 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	}
 	t.warnIfLeavingDev()
 	t.warnOfDefault()
+	t.warnOfOverridden()
 	t.excludesPartner = needsRegionItself(c)
 	open := s.WithTarget
 	if failsOver(c) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -58,7 +59,23 @@ func (t *Target) warnOfDefault() {
 		warnOnStderr(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
 	case l != nil && devBesides(l) != nil:
 		warnOnStderr(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
+	case l != nil && len(all) > 1:
+		warnOnStderr(fmt.Errorf("calling %s, which is your latest login; %s", t.Region, advice))
 	case t.EndpointSource == sourceDev && len(all) > 0 && devBesides(all[0]) != nil:
 		warnOnStderr(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
+	}
+}
+
+// warnOfOverridden announces that a variable names a profile or a login, but that an earlier source has replaced it.
+func (t *Target) warnOfOverridden() {
+	warn := func(ignored string) {
+		warnOnStderr(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
+			ignored, cmp.Or(t.ID(), t.Named, t.Endpoints[0]), t.KeySource))
+	}
+	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
+		warn("the profile " + profile + " of the environment")
+	}
+	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
+		warn(LoginVariable)
 	}
 }

@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/signin"
 	"meridian/store/durable"
@@ -67,6 +69,10 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	l, err := pickLogin(all, regionID)
 	if err != nil {
 		return err
+	}
+	if l != nil && !l.IsActive() {
+		return clierr.Fail(clierr.ExitDenied,
+			fmt.Errorf("you are not logged in to %s: run meridian login --region %s", l.Name, l.Region))
 	}
 	session, err := l.Session()
 	if err != nil {
