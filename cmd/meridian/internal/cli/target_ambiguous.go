@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -54,6 +55,7 @@ func (t *Target) warnOfDefault() {
 	}
 	const advice = "choose with --region or " + RegionVariable
 	all, _ := LoginDir().ReadLogins() // the search for the target has reported an error
+	_, isCleared := os.LookupEnv(RegionVariable) // printed settings do that, even if they are not exported
 	switch l := t.locatedBy; {
 	case l != nil && len(withRegion(all, t.Region)) > 1:
 		warnOnStderr(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
@@ -61,6 +63,8 @@ func (t *Target) warnOfDefault() {
 		warnOnStderr(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
 	case l != nil && len(all) > 1:
 		warnOnStderr(fmt.Errorf("calling %s, which is your latest login; %s", t.Region, advice))
+	case l != nil && isCleared:
+		warnOnStderr(fmt.Errorf("calling %s, because %s is empty; a file of settings needs set -a", t.ID(), RegionVariable))
 	case t.EndpointSource == sourceDev && len(all) > 0 && devBesides(all[0]) != nil:
 		warnOnStderr(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
 	}
@@ -78,4 +82,16 @@ func (t *Target) warnOfOverridden() {
 	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
 		warn(LoginVariable)
 	}
+}
+
+// VariableBesides returns the variable with which the terminal has selected another deployment than a login's, or "".
+func VariableBesides(l *signin.Login) string {
+	if Getenv("MERIDIAN_ENDPOINT") != "" && loginAtEndpointVariable([]*signin.Login{l}) == nil {
+		return "MERIDIAN_ENDPOINT"
+	}
+	h, _ := loadHostNode() // a person need not be able to read a node's files
+	if Getenv(DirVariable) != "" && h != nil && !l.Settings.HasRegion(h.Region.ID) {
+		return DirVariable
+	}
+	return ""
 }

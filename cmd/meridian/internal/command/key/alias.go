@@ -43,15 +43,36 @@ func NewAliasCommand(findLockOuts LockOutCheck) *cobra.Command {
 	return c
 }
 
-// parseAliasName returns the name "alias/NAME" from an argument that is either that name or the ARN of an alias.
-func parseAliasName(text string) (string, error) {
-	switch i := strings.Index(text, ":alias/"); {
-	case strings.HasPrefix(text, "acs:kms:") && i > 0:
-		return text[i+1:], nil
-	case strings.HasPrefix(text, "alias/"):
-		return text, nil
+// parseAliasName returns the name "alias/NAME" from an argument that is either that name or the ARN of an alias. The API
+// takes only the name, so the command itself rejects the ARN of another region or account.
+func parseAliasName(ctx context.Context, s *cli.Session, text string) (string, error) {
+	name := protocol.WithoutRegion(text)
+	if !strings.HasPrefix(name, "alias/") {
+		return "", clierr.UsageError("%q is not an alias: an alias begins with alias/", text)
 	}
-	return "", clierr.UsageError("%q is not an alias: an alias begins with alias/", text)
+	if name == text || s.Explain {
+		return name, nil
+	}
+	isIn := func(region, account string) bool { return text == "acs:kms:"+region+":"+account+":"+name }
+	caller, info, err := s.CallerIdentity(ctx)
+	if err != nil || isIn(info.Region, caller.AccountID) {
+		return name, err
+	}
+	names, err := s.RegionNames(ctx)
+	if err != nil {
+		return "", err
+	}
+	if p := names.Partner; p.RegionID != "" && isIn(p.RegionID, p.AccountID) && name != protocol.FirstAlias {
+		k, err := s.Probe().Describe(ctx, name)
+		if clierr.ExitCode(err) == clierr.ExitNotFound {
+			return name, nil
+		}
+		if !k.Pairing.IsLocal() {
+			return name, err
+		}
+	}
+	return "", clierr.UsageError("%s belongs to another region or account; this is %s with the account %s. To change "+
+		"the alias here, pass %s", text, info.Region, caller.AccountID, name)
 }
 
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command
@@ -76,7 +97,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 		},
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		name, err := parseAliasName(args[0])
+		name, err := parseAliasName(ctx, s, args[0])
 		if err != nil {
 			return err
 		}
@@ -206,7 +227,7 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 		ValidArgsFunction: v.CompleteAliases,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		name, err := parseAliasName(args[0])
+		name, err := parseAliasName(ctx, s, args[0])
 		if err != nil {
 			return err
 		}

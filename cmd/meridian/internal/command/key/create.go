@@ -61,7 +61,7 @@ func suggestAliasFlag(c *cobra.Command, args []string) error {
 }
 
 func (f *keyCreateFlags) run(ctx context.Context, s *cli.Session, _ []string) error {
-	request, err := f.request(s)
+	request, err := f.request(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 
 // request validates the flags and returns the request that they describe. It also normalizes f.alias and reads the file
 // that --policy names.
-func (f *keyCreateFlags) request(s *cli.Session) (r kms.CreateKeyRequest, err error) {
+func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.CreateKeyRequest, err error) {
 	if f.ifMissing && f.alias == "" {
 		return r, clierr.UsageError("--if-missing needs --alias alias/NAME, by which it finds the key")
 	}
@@ -156,7 +156,7 @@ func (f *keyCreateFlags) request(s *cli.Session) (r kms.CreateKeyRequest, err er
 		if !kms.IsAliasRef(f.alias) {
 			return r, clierr.UsageError("--alias %q: expected alias/NAME", f.alias)
 		}
-		f.alias, err = parseAliasName(f.alias)
+		f.alias, err = parseAliasName(ctx, s, f.alias)
 		if err != nil {
 			return r, err
 		}

@@ -80,6 +80,8 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	}
 	if cli.Getenv(cli.DevFileVariable) != "" {
 		p.WarnAlways("these credentials are for %s, not for the dev instance", l.Name)
+	} else if variable := cli.VariableBesides(l); variable != "" && regionID == "" {
+		p.WarnAlways("these credentials are for %s, not for the deployment in %s", l.Name, variable)
 	}
 	if len(all) > 1 && l == all[0] && regionID == "" && cli.Getenv(cli.LoginVariable) == "" {
 		p.WarnAlways("this is the session of your latest login, %s. To select one, pass --region", l.Name)
