@@ -169,6 +169,8 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return len(b.SyncPair.GetReplicas().GetVersions()) == 0
 	case *storepb.Command_ChangePair, *storepb.Command_ConvertPair, *storepb.Command_RecordPairContact:
 		return true // a takeover must work, so that access can be revoked
+	case *storepb.Command_ChangeHandover: // until it ends, no region can cancel a deletion
+		return true
 	case *storepb.Command_RecordPartner: // revocations need the partner's endpoints
 		return true
 	case *storepb.Command_SetLockOuts:

@@ -264,7 +264,7 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 	case *storepb.Command_RegisterNode:
 		return a.registerNode(b.RegisterNode)
 	}
-	if err := cmp.Or(a.requireRegion(), a.checkPairAllows(c)); err != nil {
+	if err := cmp.Or(a.requireRegion(), a.checkHandoverAllows(c), a.checkPairAllows(c)); err != nil {
 		return nil, err
 	}
 	switch b := c.Body.(type) {
@@ -362,6 +362,8 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.convertPair()
 	case *storepb.Command_RecordPairContact:
 		return a.recordPairContact(b.RecordPairContact)
+	case *storepb.Command_ChangeHandover:
+		return a.changeHandover(b.ChangeHandover)
 	case *storepb.Command_RecordPartner:
 		return a.recordPartner(b.RecordPartner)
 	case *storepb.Command_SyncPair:

@@ -22,7 +22,7 @@ func (a *applier) destroyKeys(c *storepb.DestroyKeys) (*storepb.Result, error) {
 		remove = a.softDeleteKey
 	}
 	var err error
-	r.Destroyed, err = a.forEachDueKey(r, c.KeyIds, a.findLiveKey, a.deletionDue, remove)
+	r.Destroyed, err = a.forEachDueKey(r, c.KeyIds, a.findLiveKey, a.unlessPostponed(a.deletionDue), remove)
 	return r, err
 }
 

@@ -33,7 +33,7 @@ import (
 //	9  a rejoin keeps cancelled deletions, deletion protection and a newer primary version; a survivor keeps its
 //	   partner's name; a region stores facts about its partner; the revocation list omits paired keys in use;
 //	   imported key pairs and HMAC keys; NotPrincipal in key policies; claims in trusts, grants and lock-outs
-//	10 no change to the state
+//	10 a rejoin erases no key without consent, and keeps replicas; a takeover outlasts an unpair; handovers
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -100,6 +100,8 @@ const (
 	FenceLevel = 10
 	// heldAccessKeyLevel is the first level at which an access key waits for the end of the transfer that brings it.
 	heldAccessKeyLevel = 10
+	// HandoverLevel is the first level at which an active pair can move its homes.
+	HandoverLevel = 10
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 10
 )

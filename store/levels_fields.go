@@ -340,6 +340,14 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.ChangePair.keep_keys":        10,
 	"meridian.store.Replication.removed_regions": 10,
 	"meridian.store.AccessKey.catch_up":          10,
+
+	"meridian.store.Command.change_handover": 10,
+	"meridian.store.ChangeHandover":          10,
+	"meridian.store.Handover":                10,
+	"meridian.store.Pair.handover":           10,
+	"meridian.store.Pair.taken_ms":           10,
+	"meridian.store.Pair.held_until_ms":      10,
+	"meridian.store.PairRequest.given":       10,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

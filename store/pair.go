@@ -26,8 +26,8 @@ type pairContext struct {
 	isQuiet   bool // the changes are the partner's, or a conversion, so they do not enter the outbox by themselves
 	mayRevoke bool // the command counts as a revocation of each object that it changes
 	keepsKey  bool // the command cancels or prevents the deletion of a key
-	// isTakeover is set if the command converts objects after a takeover. A user's write that was authorized before
-	// must then be checked again, because it may be a replay.
+	// isTakeover is set if the command makes this region the home of its partner's objects. A user's write that was
+	// authorized before must then be checked again, because it may be a replay.
 	isTakeover bool
 	changed    []*storepb.PairItem
 	revokes    bool
@@ -56,8 +56,8 @@ func (a *applier) putPair(p *storepb.Pair) {
 	defer a.logListScope(a.listScope())
 	old := a.pair()
 	isConverted := old.GetConvertFrom() != nil && p.ConvertFrom == nil
-	// These decide which users are served, and what the revocation list says.
-	if old.GetState() != p.State || old.CatchingUp != p.CatchingUp || isConverted {
+	// These decide which users and writes are served, and what the revocation list says.
+	if old.GetState() != p.State || old.CatchingUp != p.CatchingUp || old.TakenMs != p.TakenMs || isConverted {
 		a.state.AccessIndex = a.index
 	}
 	a.pairing.record = p
@@ -138,16 +138,19 @@ func (a *applier) findForLeaveOut(item *storepb.PairItem) (pairing **storepb.Pai
 	return nil, nil
 }
 
-// conversionSteps are the steps of a conversion, in the order of their kinds. The first removes the records of the
-// earlier state. Policies precede the users that need them. Soft-deleted keys precede the live ones, so that a key
-// which is undeleted meanwhile is not missed.
-var conversionSteps = []struct {
+// conversionStep converts the objects of one kind.
+type conversionStep struct {
 	kind    storepb.PairItem_Kind
 	bucket  record.Bucket
 	prefix  []byte
 	batch   int
 	convert func(a *applier, name []byte)
-}{
+}
+
+// conversionSteps are the steps of a conversion, in the order of their kinds. The first removes the records of the
+// earlier state. Policies precede the users that need them. Soft-deleted keys precede the live ones, so that a key
+// which is undeleted meanwhile is not missed.
+var conversionSteps = []conversionStep{
 	{storepb.PairItem_UNSPECIFIED, record.Region, record.PairProblemKey(nil), maxKeysPerBatch, (*applier).dropProblem},
 	{storepb.PairItem_POLICY, record.Region, record.NamedPolicyKey(""), 128, (*applier).convertPolicy},
 	{storepb.PairItem_USER, record.Region, record.UserKey(""), 256, (*applier).convertUser},
@@ -171,7 +174,10 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 	a.pairing.isQuiet = true
 	p := proto.CloneOf(a.pair())
 	a.pairing.isTakeover = p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= OneNameLevel
-	p.ConvertFrom = a.convertBatch(p.ConvertFrom)
+	p.ConvertFrom = a.visitBatch(conversionSteps, p.ConvertFrom, func(step conversionStep, name []byte) bool {
+		step.convert(a, name)
+		return true
+	})
 	if p.ConvertFrom == nil {
 		// CatchingUp marks an incomplete transfer from the partner. convertUser needs it to find the users whose
 		// permissions have arrived only in part (see isHeld), so it is cleared only after the last batch.
@@ -181,10 +187,12 @@ func (a *applier) convertPair() (*storepb.Result, error) {
 	return okResult(), nil
 }
 
-// convertBatch converts objects, starting at from. It continues with the next step until a batch is full. It returns
-// the next object to convert, or nil if none is left.
-func (a *applier) convertBatch(from *storepb.PairItem) *storepb.PairItem {
-	for _, step := range conversionSteps {
+// visitBatch visits objects, starting at from. It continues with the next step until a batch is full, or until an object
+// is not done. It returns the next object to visit, or nil if none is left.
+func (a *applier) visitBatch(
+	steps []conversionStep, from *storepb.PairItem, visit func(step conversionStep, name []byte) (isDone bool),
+) *storepb.PairItem {
+	for _, step := range steps {
 		if step.kind < from.Kind {
 			continue
 		}
@@ -194,11 +202,10 @@ func (a *applier) convertBatch(from *storepb.PairItem) *storepb.PairItem {
 		}
 		names, err := a.tables[step.bucket].names(start, step.prefix, step.batch+1)
 		a.fail(err)
-		for _, name := range names[:min(len(names), step.batch)] {
-			step.convert(a, name)
-		}
-		if len(names) > step.batch {
-			return &storepb.PairItem{Kind: step.kind, Name: names[step.batch]}
+		for i, name := range names {
+			if i == step.batch || !visit(step, name) {
+				return &storepb.PairItem{Kind: step.kind, Name: name}
+			}
 		}
 	}
 	return nil

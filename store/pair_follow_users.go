@@ -165,8 +165,9 @@ func (s *pairSync) takeAttachments(c *storepb.PairChange, u *storepb.User) (prob
 		attached := theirs.Attachment
 		if !attached.System {
 			pairing := s.findNamedPolicy(attached.Name).GetPairing()
-			// A returning region does not know the homes.
-			if !pairing.IsPaired() || pairing.Home != theirs.Home && s.mode != pair.ModeMerge {
+			// During a handover, each region attributes the policy to the other. A returning region does not know the homes.
+			isMoving := s.next.Handover != nil && pairing.GetHome() == s.partner() && theirs.Home == s.regionID()
+			if !pairing.IsPaired() || pairing.Home != theirs.Home && !isMoving && s.mode != pair.ModeMerge {
 				problem = cmp.Or(problem, newProblem(storepb.PairProblem_POLICY_MISSING, attached.Name))
 				continue
 			}

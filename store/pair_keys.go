@@ -22,8 +22,10 @@ func (a *applier) rejectByPair(rejection storepb.Rejection) error {
 
 // requireHome rejects a change of a paired object, unless this region is its home and may speak for the pair.
 func (a *applier) requireHome(pairing *storepb.Pairing, home string) error {
-	switch {
+	switch h := a.pair().GetHandover(); {
 	case !pairing.IsPaired():
+	case h.PausesChanges(), h.IsRunning() && home != a.regionID():
+		return a.rejectByPair(storepb.Rejection_HANDOVER)
 	case a.pair().IsSuspended():
 		return a.rejectByPair(storepb.Rejection_PAIR_SUSPENDED)
 	case home != a.regionID():
@@ -53,6 +55,14 @@ func (a *applier) requireAliasHome(name string, target []byte) error {
 	return a.requireKeyHome(alias.KeyId, target)
 }
 
+// requireCanCreate rejects a new object that would follow, while a rejoin or a handover could miss it.
+func (a *applier) requireCanCreate(isLocal bool) error {
+	if !isLocal && a.pair().GetHandover().PausesChanges() {
+		return a.rejectByPair(storepb.Rejection_HANDOVER)
+	}
+	return a.requireNotReturning(isLocal)
+}
+
 // requireNotReturning rejects a new object that would follow, while the region's state is being merged and replaced.
 func (a *applier) requireNotReturning(isLocal bool) error {
 	if !isLocal && a.pair().GetState() == storepb.Pair_RETURNING {
@@ -72,7 +82,7 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 	isPaired := func(id []byte) bool { return a.findKeyRecord(record.Keys, id).GetPairing().IsPaired() }
 	switch b := c.Body.(type) {
 	case *storepb.Command_CreateKey:
-		return a.requireNotReturning(b.CreateKey.Local)
+		return a.requireCanCreate(b.CreateKey.Local)
 	case *storepb.Command_CancelKeyDeletion:
 		return a.requireCanKeep(a.findKeyRecord(record.Keys, b.CancelKeyDeletion.KeyId))
 	case *storepb.Command_UndeleteKey:
@@ -99,7 +109,10 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 	case *storepb.Command_DeleteKeyMaterial:
 		return a.requireKeyHome(b.DeleteKeyMaterial.KeyId)
 	case *storepb.Command_GiveOrder:
-		return a.requireKeyHome(b.GiveOrder.KeyId)
+		onlyDisables := b.GiveOrder.Kind == storepb.Order_DISABLE && !b.GiveOrder.CancelDeletion
+		if !onlyDisables || !p.Handover.IsRunning() { // giveOrder still requires the primary region
+			return a.requireKeyHome(b.GiveOrder.KeyId)
+		}
 	case *storepb.Command_AddKeyVersion: // a lost region may add one: it stays pending
 		if k := a.findKeyRecord(record.Keys, b.AddKeyVersion.KeyId); k != nil && a.requirePrimary(k) != nil {
 			return a.requireKeyHome(b.AddKeyVersion.KeyId)

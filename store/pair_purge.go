@@ -9,7 +9,8 @@ import (
 )
 
 // SplitPurges divides soft-deleted keys into those that the region may purge alone at now, and those that need its
-// partner's confirmation. It skips the keys that are not soft-deleted. Package pair has the rules.
+// partner's confirmation. It skips the keys that are not soft-deleted, or whose purge a handover postpones. Package
+// pair has the rules.
 func (v *View) SplitPurges(ids []crypto.KeyID, now time.Time) (alone []crypto.KeyID, shared []*Key, _ error) {
 	p, err := v.Pair()
 	if err != nil {
@@ -22,7 +23,7 @@ func (v *View) SplitPurges(ids []crypto.KeyID, now time.Time) (alone []crypto.Ke
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case k == nil:
+		case k == nil, p.PostponesErasure(now.UnixMilli()) && !k.Pairing.GetLocal():
 		case isAlone || !p.MayShare(k.Pairing):
 			alone = append(alone, id)
 		default:
@@ -34,14 +35,15 @@ func (v *View) SplitPurges(ids []crypto.KeyID, now time.Time) (alone []crypto.Ke
 
 // AllowedDeletions is like [View.DueDeletions], but leaves out the paired keys of a survivor during a rejoin. Their
 // deletion would erase a copy that is not pending deletion yet. Once the keys are converted, each deletion waits for its
-// delivery, as in any pair.
+// delivery, as in any pair. AllowedDeletions also leaves out the keys whose deletion a handover postpones.
 func (v *View) AllowedDeletions(now time.Time, limit int) (allowed []crypto.KeyID, _ error) {
 	p, err := v.Pair()
 	if err != nil {
 		return nil, err
 	}
 	isConverting := p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom != nil
-	if p.GetState() != storepb.Pair_MERGING && !isConverting {
+	isPostponed := p.PostponesErasure(now.UnixMilli())
+	if !isPostponed && p.GetState() != storepb.Pair_MERGING && !isConverting {
 		return v.DueDeletions(now, limit)
 	}
 	due, err := v.DueDeletions(now, math.MaxInt)
@@ -50,7 +52,7 @@ func (v *View) AllowedDeletions(now time.Time, limit int) (allowed []crypto.KeyI
 		if err != nil {
 			return nil, err
 		}
-		if !p.MayShare(k.Pairing) && len(allowed) < limit {
+		if k.Pairing.GetLocal() && len(allowed) < limit {
 			allowed = append(allowed, id)
 		}
 	}

@@ -28,7 +28,7 @@ func (a *applier) prepareUser(c *storepb.SetUser, old *storepb.User) error {
 	u := c.User
 	if old == nil {
 		u.Pairing = newPairing(u.Pairing)
-		if err := a.requireNotReturning(u.Pairing.GetLocal()); err != nil {
+		if err := a.requireCanCreate(u.Pairing.GetLocal()); err != nil {
 			return err
 		}
 		pair.ConvertUser(u, false, a.pair(), a.replicaEnv())
@@ -212,7 +212,7 @@ func (a *applier) preparePolicy(old, p *storepb.NamedPolicy) error {
 	if old == nil {
 		p.Pairing = newPairing(p.Pairing)
 		pair.ConvertPolicy(p, a.pair(), a.replicaEnv())
-		return a.requireNotReturning(p.Pairing.GetLocal())
+		return a.requireCanCreate(p.Pairing.GetLocal())
 	}
 	if p.GetPairing() != nil && !haveSameDocument(old, p) {
 		p.Pairing.Unusable = false

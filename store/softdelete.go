@@ -121,7 +121,8 @@ func (a *applier) purgeKeys(c *storepb.PurgeKeys) (r *storepb.Result, err error)
 		a.reinstateKey(id, k)
 		a.destroyKey(id, k)
 	}
-	r.Destroyed, err = a.forEachDueKey(r, c.KeyIds, a.findDeletedKey, (*storepb.KeyRecord).GetDeleteAtMs, purge)
+	due := a.unlessPostponed((*storepb.KeyRecord).GetDeleteAtMs)
+	r.Destroyed, err = a.forEachDueKey(r, c.KeyIds, a.findDeletedKey, due, purge)
 	return r, err
 }
 

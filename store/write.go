@@ -173,6 +173,11 @@ func (a *applier) putKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
 			r.StateBeforeOrder = 0
 		}
 	}
+	a.putKeyRecord(id, old, k)
+}
+
+// putKeyRecord is putKey for a change that no other region has to learn.
+func (a *applier) putKeyRecord(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	a.caches.keys.invalidate(id, a.index)
 	a.put(record.Keys, id[:], k)
 	a.updateDueIndex(id, old, k)

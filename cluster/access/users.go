@@ -199,8 +199,8 @@ func principalOf(v *store.View, user *storepb.User, k *storepb.AccessKey) (Princ
 	unavailable, errHeld := whyUnavailable(v, pair, user, k)
 	policies, errPolicies := Policies(v, user)
 	var takeover time.Time
-	if pair.GetTakeoverMs() > 0 && !user.Pairing.GetLocal() {
-		takeover = time.UnixMilli(pair.TakeoverMs)
+	if pair.HomeSinceMs() > 0 && !user.Pairing.GetLocal() {
+		takeover = time.UnixMilli(pair.HomeSinceMs())
 	}
 	return Principal{
 		Kind:        KindUser,

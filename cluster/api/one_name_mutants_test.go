@@ -25,7 +25,7 @@ var oneNameMutants = []struct {
 	},
 	{
 		"a write that names no region can be replayed", "TestTakeoverEndsReplays",
-		mutant.Edit{Path: "cluster/api/actions", Old: "return c.checkNotReplayed()", New: "return nil"},
+		mutant.Edit{Path: "cluster/api/actions", Old: "return c.checkNotReplayed(v)", New: "return nil"},
 	},
 	{
 		"a policy keeps the partner's ARNs", "TestPolicyThatNamesThePartnerHoldsInBothRegions",

@@ -50,6 +50,8 @@ var (
 		[]string{"in", "reason"}, nil)
 	pairPendingAgeDesc = prometheus.NewDesc("meridian_pair_pending_age_seconds",
 		"Age of the oldest change that has not reached the other region of the pair. Only on the leader.", nil, nil)
+	pairHandoverIdleDesc = prometheus.NewDesc("meridian_pair_handover_idle_seconds",
+		"Time since a running handover last made progress, or 0 without one. Only on the leader.", nil, nil)
 )
 
 // pairStates are the values of the label state.
@@ -68,6 +70,7 @@ func (pairCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- pairStateDesc
 	out <- pairMissingDesc
 	out <- pairPendingAgeDesc
+	out <- pairHandoverIdleDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -99,4 +102,9 @@ func (c pairCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(pairMissingDesc, float64(missing.Problems), in, "problem")
 	}
 	gauge(pairPendingAgeDesc, max(status.MissingHere.PendingAge, status.MissingThere.PendingAge).Seconds())
+	idle := 0.0
+	if status.Handover.IsRunning() {
+		idle = status.Handover.Idle.Seconds()
+	}
+	gauge(pairHandoverIdleDesc, idle)
 }

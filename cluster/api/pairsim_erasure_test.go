@@ -23,6 +23,7 @@ func (w *pairWorld) skipDays() { w.skip(8 * simDay) }
 func (w *pairWorld) skip(d time.Duration) {
 	w.logf("%v pass", d)
 	w.advance(d)
+	w.undisturbedCalls = nil
 	regions := w.regions()
 	if w.rng.IntN(2) == 0 {
 		slices.Reverse(regions)
@@ -78,6 +79,8 @@ func (r *simRegion) deleteDueKeys() {
 	r.w.logf("%s deletes %x", r.id, ids)
 	for _, k := range r.w.keysAmong(ids) {
 		switch {
+		case r.handover().IsRunning():
+			r.w.violate(erasedTooEarly, "%s deletes %s", r.id, k.id)
 		case r.isHomeOfKey(k):
 			k.isDeleted = true
 		case !k.deletedIn[r]:
@@ -120,6 +123,8 @@ func (r *simRegion) checkPurge(ids [][]byte) {
 		w.logf("%s purges %s in the state %s", r.id, k.id, p.GetState())
 		switch sinceTakeover := r.now().Sub(time.UnixMilli(p.GetTakeoverMs())); {
 		case !p.Exists(), r.findKey(k) != nil: // the command skips a key that was undeleted meanwhile
+		case p.Handover.IsRunning():
+			w.violate(erasedTooEarly, "%s purges %s", r.id, k.id)
 		case p.State == storepb.Pair_SURVIVOR && sinceTakeover >= 3*simDay:
 		case p.State != storepb.Pair_ACTIVE:
 			w.violate(purgedAlone, "%s purges %s in the state %s", r.id, k.id, p.State)

@@ -32,6 +32,12 @@ const (
 	replacedEncrypts violation = "a replaced version encrypts again"
 	replicaForgotten violation = "a replica is forgotten"
 	removedReturns   violation = "a removed replica returns"
+	twoHomes violation = "an object has two homes"
+	noHome violation = "an object has no home"
+	callFails violation = "a handover fails a call"
+	writeLost violation = "an acknowledged write is lost"
+	writeReplayed violation = "a captured write is applied again"
+	erasedTooEarly violation = "a key is erased while that could not be prevented"
 	isStuck          violation = "no command leaves the state"
 )
 
@@ -54,6 +60,7 @@ type simKey struct {
 	deletedIn         map[*simRegion]bool // the regions whose operator has deleted their copy alone
 	isRegional        bool                // a region may have disabled its copy alone
 	hasReplica        bool                // a region of the pair has recorded a replica in the third region
+	description simWrite // the last one, unless the regions have been split since
 	ciphertexts       []simCiphertext
 	deletions         []*revocation         // those that a region has accepted, or is about to
 	keptBy            *simRegion            // the home that has cancelled the last deletion, and still has that state
@@ -103,6 +110,8 @@ type pairModel struct {
 	// allowedAtHome has the calls that a home of their user or key has allowed since the pair was last ready.
 	allowedAtHome   map[simCall]bool
 	acceptsLostKeys bool // the last rejoin had that flag
+	// undisturbedCalls has the error codes of the calls in a ready pair, until anything but a handover happens.
+	undisturbedCalls map[simCall]string
 }
 
 func newPairModel() pairModel {
@@ -200,8 +209,9 @@ func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
 	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
 }
 
-// observe checks the third invariant. It must see every state of both regions.
+// observe checks the third invariant, and those of a handover. It must see every state of both regions.
 func (w *pairWorld) observe() {
+	w.checkHandover()
 	for _, c := range w.calls() {
 		for _, r := range w.regions() {
 			// docs/guides/pairs.md: a change with --here acts on one region.
@@ -254,7 +264,9 @@ func (r *simRegion) status() *protocol.PairStatus {
 
 func (w *pairWorld) checkReady() {
 	clear(w.allowedAtHome)
+	w.undisturbedCalls = map[simCall]string{}
 	for _, c := range w.calls() {
+		w.undisturbedCalls[c] = w.a.decide(c)
 		if w.a.decide(c) != w.b.decide(c) {
 			w.violate(regionsDisagree, "%s gets %q and %q; the key is\n%+v\nand\n%+v",
 				c, w.a.decide(c), w.b.decide(c), w.a.findKey(c.key), w.b.findKey(c.key))
@@ -272,6 +284,7 @@ func (w *pairWorld) checkReady() {
 			w.checkHeld(k, c)
 		}
 		w.checkRotation(k)
+		w.checkDescription(k)
 	}
 	for v := range w.revocations {
 		if len(v.binds) > 0 {
@@ -308,9 +321,13 @@ func (r *simRegion) describe(k *simKey) string {
 	if key.code != "" {
 		return key.code
 	}
+	home := key.text("KeyMetadata.Pairing.HomeRegion")
+	if r.w.isHandingOver() { // checkHomes covers this time
+		home = ""
+	}
 	return fmt.Sprint(
 		[]string{key.text("KeyMetadata.KeyState"), key.text("KeyMetadata.Description")},
-		key.text("KeyMetadata.Pairing.HomeRegion"),
+		home,
 		r.ok(r.w.t, "ListAliasesByKeyId", p).list("Aliases", "Alias", "AliasName"),
 		r.ok(r.w.t, "ListResourceTags", p).list("Tags", "Tag", "TagValue"),
 	)
@@ -329,8 +346,10 @@ func (w *pairWorld) checkHeld(k *simKey, c simCiphertext) {
 // noteSplit notes that a region may use key versions from now on that the other lacks. See
 // docs/design/consistency.md: after a takeover, a new version does not wait for the partner.
 func (w *pairWorld) noteSplit() {
+	w.undisturbedCalls = nil
 	for _, k := range w.keys {
 		k.isProtected = false
+		k.description = simWrite{}
 	}
 }
 

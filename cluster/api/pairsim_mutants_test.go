@@ -160,7 +160,7 @@ var rarePairMutants = []pairMutant{
 // TestPairMutants shows, with -pair.mutants, that the simulation catches each bug. Without the flag it only checks that
 // each can still be planted.
 func TestPairMutants(t *testing.T) {
-	for i, m := range slices.Concat(pairMutants, rarePairMutants) {
+	for i, m := range slices.Concat(pairMutants, rarePairMutants, handoverMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
 			if *tryPairMutants {

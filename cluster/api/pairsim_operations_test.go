@@ -37,7 +37,12 @@ func (r *simRegion) writeWith(e effect, action string, p params) reply {
 	}
 	isActive := r.pairRecord().GetState() == storepb.Pair_ACTIVE
 	w.advance(time.Duration(w.rng.IntN(3)) * time.Millisecond)
+	if action != protocol.ActionHandOverRegion {
+		w.undisturbedCalls = nil
+	}
+	checkRejection := r.watchHandover(action, p)
 	reply := node.call(w.t, action, p)
+	checkRejection(reply)
 	pending := reply.header.Get(protocol.HeaderPending)
 	w.events[event] += fmt.Sprintf(" => [%d] %s %.150s %s", event, reply.code, reply.message(), pending)
 	if reply.code == protocol.CodeInternalFailure {

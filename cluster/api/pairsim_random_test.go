@@ -22,6 +22,7 @@ type pairMix struct {
 	takeovers, restores, unpairs bool
 	erasures                     bool // deletions, undeletes and expiries are frequent
 	third                        bool // a third region has replicas
+	handovers bool
 }
 
 var pairMixes = []pairMix{
@@ -32,6 +33,10 @@ var pairMixes = []pairMix{
 	{name: "erasures", takeovers: true, erasures: true},
 	{name: "third", takeovers: true, third: true},
 	{name: "all", takeovers: true, restores: true, unpairs: true, erasures: true},
+	{name: "handovers", handovers: true},
+	{name: "handovers-erasures", handovers: true, erasures: true},
+	{name: "handovers-third", handovers: true, takeovers: true, third: true},
+	{name: "handovers-all", handovers: true, takeovers: true, restores: true, unpairs: true, erasures: true},
 }
 
 // TestRandomPairSchedules checks the invariants during random writes and faults. It then does what an operator would,
@@ -61,6 +66,8 @@ type pairRun struct {
 	mix     pairMix
 	backups map[*simRegion][]simBackup
 	command []func() bool // the remaining steps of a rejoin
+	// handovers has the remaining steps of the command handover, by giver.
+	handovers map[*simRegion][]func() bool
 }
 
 func pickFrom[T any](w *pairWorld, from ...T) T { return from[w.rng.IntN(len(from))] }
@@ -99,6 +106,7 @@ func (w *pairWorld) doOneOf(choices []choice) {
 func (run *pairRun) start() {
 	w := run.pairWorld
 	w.b.clock.advance(pickFrom(w, 0, 10*time.Second, -10*time.Second))
+	run.handovers = map[*simRegion][]func() bool{}
 	run.backups = map[*simRegion][]simBackup{}
 	for _, r := range w.regions() {
 		r.encrypt(r.createKey(false))
@@ -151,6 +159,10 @@ func (run *pairRun) step() {
 		{weightIf(run.mix.takeovers && isPaired, 3), func() { r.changePair(protocol.ActionTakeOverRegion) }},
 		{weightIf(run.mix.takeovers && run.command == nil, 8), run.startRejoin},
 		{weightIf(run.command != nil, 80), run.continueRejoin},
+		{weightIf(run.mix.handovers && !w.isHandingOver(), 50), func() { run.continueHandover(r) }},
+		{weightIf(len(run.handovers[r]) > 0, 200), func() { run.continueHandover(r) }},
+		{weightIf(w.isHandingOver(), 8), func() { run.continueHandover(r) }},
+		{weightIf(w.isHandingOver(), 6), func() { r.cancelHandover() }},
 		{weightIf(run.mix.unpairs && isPaired, 2), func() { r.changePair(protocol.ActionUnpairRegion) }},
 		{weightIf(run.mix.restores, 10), func() { run.backups[r] = append(run.backups[r], r.backUp()) }},
 		{weightIf(run.mix.restores, 3), func() { r.restore(pickFrom(w, run.backups[r]...), w.rng.IntN(4) > 0) }},
@@ -261,7 +273,8 @@ func (run *pairRun) operate() {
 		{1, func() { r.disableCopy(k) }},
 		{4, func() { r.enableCopy(k) }},
 		{6, func() { keyHome.setKeyPolicy(k, subsetOf(w, w.users, 0.3)...) }},
-		{2, func() { keyHome.write("UpdateKeyDescription", with(key, "Description", text)) }},
+		{2 + weightIf(run.mix.handovers, 12), func() { keyHome.setDescription(k, text) }},
+		{weightIf(run.mix.handovers, 4), func() { userHome.borrowPolicy(u, pickFrom(w, w.users...)) }},
 		{2, func() { keyHome.write("TagResource", with(key, "Tags", `[{"TagKey":"k","TagValue":"`+text+`"}]`)) }},
 		{2, func() { keyHome.write("CreateAlias", alias) }},
 		{2, func() { keyHome.write("UpdateAlias", alias) }},
@@ -290,6 +303,7 @@ func (run *pairRun) heal() {
 	w.loss = 0
 	w.meanwhile = nil
 	w.settle()
+	w.endHandover()
 	switch survivors := w.survivors(); {
 	case w.areConnected():
 	case len(survivors) > 0:

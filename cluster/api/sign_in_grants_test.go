@@ -102,7 +102,7 @@ func TestGrantsReachNoOtherActionOfRoot(t *testing.T) {
 			granted = append(granted, a.Name)
 		}
 	}
-	if !slices.Equal(granted, []string{"TakeOverRegion", "ListDeletedKeys"}) {
+	if !slices.Equal(granted, []string{"TakeOverRegion", "HandOverRegion", "ListDeletedKeys"}) {
 		t.Errorf("the grant operate covers %v", granted)
 	}
 }

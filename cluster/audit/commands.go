@@ -108,6 +108,11 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 	if partner := c.GetRecordPartner(); partner != nil {
 		record.AddParam("Endpoints", strings.Join(partner.Facts.GetEndpoints(), ","))
 	}
+	if handover := c.GetChangeHandover(); handover != nil {
+		record.AddParam("Step", strings.ToLower(handover.Step.String()))
+		record.AddParam("HandoverId", strconv.FormatInt(handover.Id, 10))
+		record.AddParam("To", handover.To)
+	}
 	start := time.Now()
 	if err := r.BeginCommand(record, c); err != nil {
 		return nil, err

@@ -38,6 +38,10 @@ func (s *Service) others(k *snapshot) []string { return replica.Others(k.Replica
 
 // primarySnapshot reads a key, and rejects it unless this is its primary region.
 func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapshot, error) {
+	p, err := s.readPair(ctx)
+	if err != nil {
+		return nil, err
+	}
 	k, err := s.snapshotOf(ctx, id)
 	if err != nil {
 		return nil, err
@@ -45,6 +49,12 @@ func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapsh
 	rejection := replica.CheckPrimary(k.Replication, s.cfg.RegionID)
 	if rejection == storepb.Rejection_OTHER_PRIMARY && k.Pairing.IsPaired() { // a paired key cannot be promoted
 		rejection = storepb.Rejection_OTHER_HOME
+	}
+	if rejection == storepb.Rejection_OTHER_HOME && p.GetHandover().IsRunning() {
+		return nil, NewHandoverError(p)
+	}
+	if rejection == storepb.Rejection_OTHER_HOME && p.GetState() == storepb.Pair_ACTIVE {
+		return nil, &RejectedError{Text: Explain(rejection, s.cfg.RegionID, p.Partner), HomeRegion: p.Partner}
 	}
 	if rejection != storepb.Rejection_NOT_REJECTED {
 		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion))

@@ -35,7 +35,7 @@ func (i *PairInspector) Step(ctx context.Context) (pause time.Duration, _ error)
 		defer cancel()
 		err = i.service.compareProfiles(asking, p.Partner)
 	}
-	return CheckInterval, errors.Join(err, i.scanPolicies(ctx, p))
+	return CheckInterval, errors.Join(err, i.scanPolicies(ctx, p), i.service.cfg.Region.Read(ctx, i.service.countHomes))
 }
 
 // scanPolicies finds the policies with a void Deny, unless nothing has changed or the last scan is too recent.

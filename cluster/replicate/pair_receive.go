@@ -209,6 +209,7 @@ func (s *Service) reportOnPair(ctx context.Context, r *storepb.PairRequest) (rep
 			return err
 		}
 		report.Converting = p.ConvertFrom != nil
+		report.Handover = p.Handover
 		report.Received = p.Received
 		report.Acknowledged = p.Acknowledged
 		report.AppliedIndex = v.Index()

@@ -38,6 +38,9 @@ type partnerMemory struct {
 	hungAt     time.Time              // when a request last ran out of time, unless one has succeeded since
 	comparison comparison             // of the last profiles
 	voidDenies []*storepb.PairItem
+	homes      homeCount
+
+	handoverAdvancedAt time.Time // when a report last showed progress of a handover
 }
 
 // partnerLink holds a node's memory of the partner, and lets its writes share requests.
@@ -76,6 +79,9 @@ func (m *partnerMemory) remember(p *storepb.Pair, x *pairExchange, err error, no
 	}
 	if x.report == nil {
 		return
+	}
+	if x.report.Handover.GetAdvancedMs() != m.report.GetHandover().GetAdvancedMs() {
+		m.handoverAdvancedAt = now
 	}
 	m.report = x.report
 	m.reportedAt = now
@@ -149,6 +155,9 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 			Confirm:      call.confirm,
 			Ask:          call.ask,
 			ProblemsFrom: call.problemsFrom,
+		}
+		if p.Handover.GetPhase() == storepb.Handover_GIVEN {
+			r.Given = p.Handover.Id
 		}
 		request = &storepb.SyncRequest{Pair: r}
 		memory := s.partner.recall(p)

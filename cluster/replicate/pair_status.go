@@ -41,7 +41,7 @@ func (s *Service) CheckPartner(ctx context.Context) error {
 	}
 	comparing, cancel := context.WithTimeout(ctx, pairTimeout)
 	defer cancel()
-	return s.compareProfiles(comparing, p.Partner)
+	return cmp.Or(s.compareProfiles(comparing, p.Partner), s.cfg.Region.Read(ctx, s.countHomes))
 }
 
 // PairStatus reports on the pair as of a view, and as of this node's last contact with the partner.
@@ -67,6 +67,7 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 	if p.State == storepb.Pair_ACTIVE {
 		status.Unready = memory.comparison.unready
 		status.Differences = memory.comparison.differences
+		s.describeHandover(status, p, memory)
 	}
 	for _, item := range memory.voidDenies {
 		status.VoidDenies = append(status.VoidDenies, objectOf(item, ""))
@@ -75,6 +76,7 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 		s.describeMissingHere(status, v, p, memory),
 		s.describeMissingThere(status, v, p, memory),
 		describeLocal(status, v),
+		s.describeHomes(status, v, p),
 		s.describeHeldKeys(status, v),
 	)
 }

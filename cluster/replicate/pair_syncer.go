@@ -88,6 +88,9 @@ func (y *PairSyncer) Step(ctx context.Context) (pause time.Duration, _ error) {
 		return y.propose(ctx, &storepb.Command{Body: &storepb.Command_ConvertPair{ConvertPair: new(storepb.ConvertPair)}})
 	case !p.Exists() || p.State == storepb.Pair_RESTORED:
 		return pairPollInterval, nil
+	case p.Handover.GetPhase() == storepb.Handover_TAKING && p.Handover.Next != nil && view.memory.err != nil &&
+		now.Sub(y.lastCheck) < CheckInterval: // no batch should wait for a partner that hangs
+		return y.stepHandover(ctx, view)
 	}
 	isSettled := view.memory.err == nil && !isChanging(p, view.memory.report)
 	// A write on another node may have delivered the pending entries, so the leader asks before it sends them.
@@ -98,21 +101,32 @@ func (y *PairSyncer) Step(ctx context.Context) (pause time.Duration, _ error) {
 		}
 	}
 	y.isStreaming = view.memory.err == nil && y.send(ctx, view)
+	pause = pairPollInterval
+	if view.pair.Handover.IsRunning() {
+		pause, err = y.stepHandover(ctx, view)
+	}
 	switch {
-	case y.isStreaming:
+	case err != nil:
+		return pairPollInterval, err
+	case y.isStreaming, pause == 0:
 		return 0, nil
-	case view.memory.err == nil && isChanging(view.pair, view.memory.report):
+	case view.memory.err != nil:
+		return pairPollInterval, nil
+	case isChanging(view.pair, view.memory.report):
 		return PollInterval, nil
 	}
-	return pairPollInterval, nil
+	return pause, nil
 }
 
-// isChanging reports whether a pairing or a rejoin is under way, so that the next step should follow soon.
+// isChanging reports whether the region waits for its partner in a pairing, a rejoin or a handover, so that the next
+// step should follow soon.
 func isChanging(p *storepb.Pair, report *storepb.PairReport) bool {
 	isRejoining := func(state storepb.Pair_State) bool {
 		return state == storepb.Pair_MERGING || state == storepb.Pair_RETURNING
 	}
-	return report.GetGeneration() == p.Generation && (report.Converting || isRejoining(p.State) || isRejoining(report.State))
+	isGiver := p.Handover.IsRunning() && p.Handover.To == p.Partner
+	return report.GetGeneration() == p.Generation &&
+		(report.Converting || isRejoining(p.State) || isRejoining(report.State) || isGiver)
 }
 
 func (y *PairSyncer) propose(ctx context.Context, c *storepb.Command) (pause time.Duration, _ error) {

@@ -154,8 +154,10 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 			"with meridian region rejoin --dry-run in %[2]s or, if that is lost, run meridian region takeover --lost %[2]s "+
 			"here. See %s", region, primary, protocol.LostRegionPage)
 	case storepb.Rejection_KEY_IS_PAIRED:
-		return "the key is paired, so it stays in both regions and keeps its home: use meridian region takeover or " +
-			"meridian region unpair"
+		return "the key is paired, so it stays in both regions and keeps its home: use meridian region handover, " +
+			"meridian region takeover or meridian region unpair"
+	case storepb.Rejection_HANDOVER:
+		return new(HandoverError).Error()
 	case storepb.Rejection_PAIR_STATE:
 		return "the state of the pair of " + region + " does not allow that: see meridian status, and meridian region " +
 			"rejoin or meridian region unpair"

@@ -19,6 +19,9 @@
 //  8. No paired region but a survivor purges a key that the other has kept, unless its copy was deleted with --here.
 //  9. Without consent, a rejoin deletes no copy that is not pending deletion, and shortens the life of no material.
 //  10. After a rejoin, a global change reaches the replicas that either region had recorded.
+//  11. In an active pair, no object has two homes, and each has one unless a handover is running.
+//  12. A handover changes the outcome of no cryptographic call, rejects no disable, and loses no acknowledged write.
+//  13. No key is deleted or purged during a handover.
 //
 // # Homes and revocations
 //
@@ -77,8 +80,27 @@
 // # Names
 //
 // Both regions serve reads, cryptographic calls and disables of paired objects under either region's name. Only a
-// survivor applies other changes under its partner's name: see [CarryNames]. Package actions has the rules for
-// requests.
+// survivor, or the taker of a handover, applies other changes under its partner's name: see [CarryNames]. Package
+// actions has the rules for requests.
+//
+// # Handover
+//
+// A handover moves the homes of an active pair from one region, the giver, to the other, the taker. No object is
+// transferred: each region rewrites its own records, the giver first. The link keeps delivering revocations.
+//
+//	phase      region  entered by                             accepts other changes
+//	expecting  taker   the operator                           of its own objects
+//	giving     giver   the operator, once the taker expects   no
+//	given      giver   its last batch                         no
+//	taking     taker   a complete request of a given region   no
+//	done       both    the taker's last batch, or its report  yes
+//
+// The giver gives up an object only if the taker has accepted its last change. Only the giver cancels a handover, and
+// only before its first batch. The taker learns that from its report: see [HasLeft]. Any change of the pair's state ends
+// a handover, because the conversion then decides the homes.
+//
+// Two kinds of keys keep their home. A key with a third region does, because that region must be asked. A soft-deleted
+// key does, because the taker may have no copy to undelete, or an old one: such keys are never transferred.
 //
 // # Rejoining
 //

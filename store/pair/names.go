@@ -18,6 +18,7 @@ func CarryNames(p, next *storepb.Pair, c *storepb.ChangePair) {
 	}
 	next.KeepsName = next.HasTakenOver() || p.KeepsPartnerName() && !next.IsSuspended()
 	next.TakeoverMs = max(next.TakeoverMs, p.GetTakeoverMs())
+	next.TakenMs = p.GetTakenMs()
 	if p.GetPartnerFacts() != nil && next.Generation != p.Generation {
 		next.PartnerFacts = &storepb.PartnerFacts{SharedName: p.PartnerFacts.SharedName}
 	}

@@ -98,7 +98,7 @@ func Change(p *storepb.Pair, c *storepb.ChangePair, now int64, position []byte) 
 	}
 	next := proto.CloneOf(p)
 	if !isPartner || c.State == storepb.Pair_ACTIVE {
-		next = &storepb.Pair{Partner: c.Partner, CatchUp: p.GetCatchUp()}
+		next = &storepb.Pair{Partner: c.Partner, CatchUp: p.GetCatchUp(), HeldUntilMs: p.GetHeldUntilMs()}
 	}
 	Enter(next, c.State, now)
 	switch c.State {
@@ -127,6 +127,10 @@ func Enter(p *storepb.Pair, state storepb.Pair_State, now int64) {
 	if p.State == storepb.Pair_ACTIVE {
 		p.Split = p.Received
 	}
+	if p.Handover.IsRunning() {
+		endHandover(p, storepb.Handover_CANCELLED, now)
+	}
+	p.Handover = nil
 	p.State = state
 	p.SinceMs = now
 	p.ConvertFrom = nil

@@ -144,6 +144,61 @@ func (Code) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_command_proto_rawDescGZIP(), []int{0}
 }
 
+type ChangeHandover_Step int32
+
+const (
+	ChangeHandover_UNSPECIFIED ChangeHandover_Step = 0
+	ChangeHandover_START       ChangeHandover_Step = 1
+	ChangeHandover_CANCEL      ChangeHandover_Step = 2
+	ChangeHandover_MOVE        ChangeHandover_Step = 3 // changes the homes of the next batch of objects
+	ChangeHandover_FINISH      ChangeHandover_Step = 4
+)
+
+// Enum value maps for ChangeHandover_Step.
+var (
+	ChangeHandover_Step_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "START",
+		2: "CANCEL",
+		3: "MOVE",
+		4: "FINISH",
+	}
+	ChangeHandover_Step_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"START":       1,
+		"CANCEL":      2,
+		"MOVE":        3,
+		"FINISH":      4,
+	}
+)
+
+func (x ChangeHandover_Step) Enum() *ChangeHandover_Step {
+	p := new(ChangeHandover_Step)
+	*p = x
+	return p
+}
+
+func (x ChangeHandover_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ChangeHandover_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_store_storepb_command_proto_enumTypes[1].Descriptor()
+}
+
+func (ChangeHandover_Step) Type() protoreflect.EnumType {
+	return &file_store_storepb_command_proto_enumTypes[1]
+}
+
+func (x ChangeHandover_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ChangeHandover_Step.Descriptor instead.
+func (ChangeHandover_Step) EnumDescriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{55, 0}
+}
+
 type Command struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Version     uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                              // 1
@@ -205,6 +260,7 @@ type Command struct {
 	//	*Command_SetIssuer
 	//	*Command_RecordPartner
 	//	*Command_SetLockOuts
+	//	*Command_ChangeHandover
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -748,6 +804,15 @@ func (x *Command) GetSetLockOuts() *SetLockOuts {
 	return nil
 }
 
+func (x *Command) GetChangeHandover() *ChangeHandover {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ChangeHandover); ok {
+			return x.ChangeHandover
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -956,6 +1021,10 @@ type Command_SetLockOuts struct {
 	SetLockOuts *SetLockOuts `protobuf:"bytes,68,opt,name=set_lock_outs,json=setLockOuts,proto3,oneof"`
 }
 
+type Command_ChangeHandover struct {
+	ChangeHandover *ChangeHandover `protobuf:"bytes,69,opt,name=change_handover,json=changeHandover,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -1057,6 +1126,8 @@ func (*Command_SetIssuer) isCommand_Body() {}
 func (*Command_RecordPartner) isCommand_Body() {}
 
 func (*Command_SetLockOuts) isCommand_Body() {}
+
+func (*Command_ChangeHandover) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -4642,6 +4713,91 @@ func (*ConvertPair) Descriptor() ([]byte, []int) {
 	return file_store_storepb_command_proto_rawDescGZIP(), []int{54}
 }
 
+// ChangeHandover takes one step of a handover in this region.
+type ChangeHandover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          ChangeHandover_Step    `protobuf:"varint,1,opt,name=step,proto3,enum=meridian.store.ChangeHandover_Step" json:"step,omitempty"`
+	Generation    int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Id            int64                  `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	Delivered     *PairCursor            `protobuf:"bytes,5,opt,name=delivered,proto3" json:"delivered,omitempty"` // for the giver's MOVE: the taker has accepted the outbox up to here
+	Batch         uint32                 `protobuf:"varint,6,opt,name=batch,proto3" json:"batch,omitempty"`        // for MOVE: unless 0, a lower limit on the objects of each kind
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeHandover) Reset() {
+	*x = ChangeHandover{}
+	mi := &file_store_storepb_command_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeHandover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeHandover) ProtoMessage() {}
+
+func (x *ChangeHandover) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeHandover.ProtoReflect.Descriptor instead.
+func (*ChangeHandover) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *ChangeHandover) GetStep() ChangeHandover_Step {
+	if x != nil {
+		return x.Step
+	}
+	return ChangeHandover_UNSPECIFIED
+}
+
+func (x *ChangeHandover) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ChangeHandover) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ChangeHandover) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *ChangeHandover) GetDelivered() *PairCursor {
+	if x != nil {
+		return x.Delivered
+	}
+	return nil
+}
+
+func (x *ChangeHandover) GetBatch() uint32 {
+	if x != nil {
+		return x.Batch
+	}
+	return 0
+}
+
 // RecordPairContact stores what the leader has learned about the partner. It does nothing in another generation.
 type RecordPairContact struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -4655,7 +4811,7 @@ type RecordPairContact struct {
 
 func (x *RecordPairContact) Reset() {
 	*x = RecordPairContact{}
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4823,7 @@ func (x *RecordPairContact) String() string {
 func (*RecordPairContact) ProtoMessage() {}
 
 func (x *RecordPairContact) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[55]
+	mi := &file_store_storepb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4836,7 @@ func (x *RecordPairContact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPairContact.ProtoReflect.Descriptor instead.
 func (*RecordPairContact) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{55}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RecordPairContact) GetGeneration() int64 {
@@ -4723,7 +4879,7 @@ type RecordPartner struct {
 
 func (x *RecordPartner) Reset() {
 	*x = RecordPartner{}
-	mi := &file_store_storepb_command_proto_msgTypes[56]
+	mi := &file_store_storepb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4891,7 @@ func (x *RecordPartner) String() string {
 func (*RecordPartner) ProtoMessage() {}
 
 func (x *RecordPartner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[56]
+	mi := &file_store_storepb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4904,7 @@ func (x *RecordPartner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPartner.ProtoReflect.Descriptor instead.
 func (*RecordPartner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{56}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RecordPartner) GetGeneration() int64 {
@@ -4778,7 +4934,7 @@ type SyncPair struct {
 
 func (x *SyncPair) Reset() {
 	*x = SyncPair{}
-	mi := &file_store_storepb_command_proto_msgTypes[57]
+	mi := &file_store_storepb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4946,7 @@ func (x *SyncPair) String() string {
 func (*SyncPair) ProtoMessage() {}
 
 func (x *SyncPair) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[57]
+	mi := &file_store_storepb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4959,7 @@ func (x *SyncPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncPair.ProtoReflect.Descriptor instead.
 func (*SyncPair) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{57}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SyncPair) GetRequest() *PairRequest {
@@ -4838,7 +4994,7 @@ var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\x94\x1e\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x18store/storepb/pair.proto\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xdf\x1e\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -4910,7 +5066,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"set_issuer\x18B \x01(\v2\x19.meridian.store.SetIssuerH\x00R\tsetIssuer\x12F\n" +
 	"\x0erecord_partner\x18C \x01(\v2\x1d.meridian.store.RecordPartnerH\x00R\rrecordPartner\x12A\n" +
-	"\rset_lock_outs\x18D \x01(\v2\x1b.meridian.store.SetLockOutsH\x00R\vsetLockOutsB\x06\n" +
+	"\rset_lock_outs\x18D \x01(\v2\x1b.meridian.store.SetLockOutsH\x00R\vsetLockOuts\x12I\n" +
+	"\x0fchange_handover\x18E \x01(\v2\x1e.meridian.store.ChangeHandoverH\x00R\x0echangeHandoverB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -5202,7 +5359,24 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\vdefault_key\x18\x06 \x01(\fR\n" +
 	"defaultKey\x12\x1b\n" +
 	"\tkeep_keys\x18\a \x01(\bR\bkeepKeys\"\r\n" +
-	"\vConvertPair\"\xb5\x01\n" +
+	"\vConvertPair\"\x9f\x02\n" +
+	"\x0eChangeHandover\x127\n" +
+	"\x04step\x18\x01 \x01(\x0e2#.meridian.store.ChangeHandover.StepR\x04step\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x03R\x02id\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x128\n" +
+	"\tdelivered\x18\x05 \x01(\v2\x1a.meridian.store.PairCursorR\tdelivered\x12\x14\n" +
+	"\x05batch\x18\x06 \x01(\rR\x05batch\"D\n" +
+	"\x04Step\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\t\n" +
+	"\x05START\x10\x01\x12\n" +
+	"\n" +
+	"\x06CANCEL\x10\x02\x12\b\n" +
+	"\x04MOVE\x10\x03\x12\n" +
+	"\n" +
+	"\x06FINISH\x10\x04\"\xb5\x01\n" +
 	"\x11RecordPairContact\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +
@@ -5264,182 +5438,187 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 	return file_store_storepb_command_proto_rawDescData
 }
 
-var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
-	(*Command)(nil),               // 1: meridian.store.Command
-	(*Origin)(nil),                // 2: meridian.store.Origin
-	(*Nonce)(nil),                 // 3: meridian.store.Nonce
-	(*InitRegion)(nil),            // 4: meridian.store.InitRegion
-	(*RegisterNode)(nil),          // 5: meridian.store.RegisterNode
-	(*UseNonce)(nil),              // 6: meridian.store.UseNonce
-	(*CreateKey)(nil),             // 7: meridian.store.CreateKey
-	(*EnableKey)(nil),             // 8: meridian.store.EnableKey
-	(*DisableKey)(nil),            // 9: meridian.store.DisableKey
-	(*ScheduleKeyDeletion)(nil),   // 10: meridian.store.ScheduleKeyDeletion
-	(*CancelKeyDeletion)(nil),     // 11: meridian.store.CancelKeyDeletion
-	(*UpdateKeyDescription)(nil),  // 12: meridian.store.UpdateKeyDescription
-	(*CreateAlias)(nil),           // 13: meridian.store.CreateAlias
-	(*UpdateAlias)(nil),           // 14: meridian.store.UpdateAlias
-	(*DeleteAlias)(nil),           // 15: meridian.store.DeleteAlias
-	(*AddKeyVersion)(nil),         // 16: meridian.store.AddKeyVersion
-	(*SwitchPrimary)(nil),         // 17: meridian.store.SwitchPrimary
-	(*SetDeletionProtection)(nil), // 18: meridian.store.SetDeletionProtection
-	(*UpdateRotationPolicy)(nil),  // 19: meridian.store.UpdateRotationPolicy
-	(*SetKeyPolicy)(nil),          // 20: meridian.store.SetKeyPolicy
-	(*TagKeys)(nil),               // 21: meridian.store.TagKeys
-	(*UntagKeys)(nil),             // 22: meridian.store.UntagKeys
-	(*CreateImportToken)(nil),     // 23: meridian.store.CreateImportToken
-	(*ImportKeyMaterial)(nil),     // 24: meridian.store.ImportKeyMaterial
-	(*UseImportToken)(nil),        // 25: meridian.store.UseImportToken
-	(*DeleteKeyMaterial)(nil),     // 26: meridian.store.DeleteKeyMaterial
-	(*ExpireKeyMaterial)(nil),     // 27: meridian.store.ExpireKeyMaterial
-	(*AddTransportKey)(nil),       // 28: meridian.store.AddTransportKey
-	(*DestroyKeys)(nil),           // 29: meridian.store.DestroyKeys
-	(*RaiseFeatureLevel)(nil),     // 30: meridian.store.RaiseFeatureLevel
-	(*SetRoster)(nil),             // 31: meridian.store.SetRoster
-	(*Result)(nil),                // 32: meridian.store.Result
-	(*TrustRegion)(nil),           // 33: meridian.store.TrustRegion
-	(*UntrustRegion)(nil),         // 34: meridian.store.UntrustRegion
-	(*PurgeKeys)(nil),             // 35: meridian.store.PurgeKeys
-	(*UndeleteKey)(nil),           // 36: meridian.store.UndeleteKey
-	(*RevokeNode)(nil),            // 37: meridian.store.RevokeNode
-	(*Grounds)(nil),               // 38: meridian.store.Grounds
-	(*SetUser)(nil),               // 39: meridian.store.SetUser
-	(*SetNamedPolicy)(nil),        // 40: meridian.store.SetNamedPolicy
-	(*SetIssuer)(nil),             // 41: meridian.store.SetIssuer
-	(*SetLockOuts)(nil),           // 42: meridian.store.SetLockOuts
-	(*LinkRegion)(nil),            // 43: meridian.store.LinkRegion
-	(*AddReplica)(nil),            // 44: meridian.store.AddReplica
-	(*RemoveReplica)(nil),         // 45: meridian.store.RemoveReplica
-	(*SetPrimaryRegion)(nil),      // 46: meridian.store.SetPrimaryRegion
-	(*GiveOrder)(nil),             // 47: meridian.store.GiveOrder
-	(*ConfirmDeletion)(nil),       // 48: meridian.store.ConfirmDeletion
-	(*SyncReplicas)(nil),          // 49: meridian.store.SyncReplicas
-	(*SyncResult)(nil),            // 50: meridian.store.SyncResult
-	(*SetKeyring)(nil),            // 51: meridian.store.SetKeyring
-	(*RewrapSecrets)(nil),         // 52: meridian.store.RewrapSecrets
-	(*Rewrap)(nil),                // 53: meridian.store.Rewrap
-	(*ChangePair)(nil),            // 54: meridian.store.ChangePair
-	(*ConvertPair)(nil),           // 55: meridian.store.ConvertPair
-	(*RecordPairContact)(nil),     // 56: meridian.store.RecordPairContact
-	(*RecordPartner)(nil),         // 57: meridian.store.RecordPartner
-	(*SyncPair)(nil),              // 58: meridian.store.SyncPair
-	(*WrappedKeyring)(nil),        // 59: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 60: meridian.store.Tag
-	(*Principals)(nil),            // 61: meridian.store.Principals
-	(RotationType)(0),             // 62: meridian.store.RotationType
-	(*Roster)(nil),                // 63: meridian.store.Roster
-	(*KeyRecord)(nil),             // 64: meridian.store.KeyRecord
-	(KeyState)(0),                 // 65: meridian.store.KeyState
-	(Rejection)(0),                // 66: meridian.store.Rejection
-	(*PairItem)(nil),              // 67: meridian.store.PairItem
-	(*TrustedRegion)(nil),         // 68: meridian.store.TrustedRegion
-	(*User)(nil),                  // 69: meridian.store.User
-	(*NamedPolicy)(nil),           // 70: meridian.store.NamedPolicy
-	(*Issuer)(nil),                // 71: meridian.store.Issuer
-	(*Link)(nil),                  // 72: meridian.store.Link
-	(Order_Kind)(0),               // 73: meridian.store.Order.Kind
-	(*KeyShare)(nil),              // 74: meridian.store.KeyShare
-	(*VersionMaterial)(nil),       // 75: meridian.store.VersionMaterial
-	(*KeyringRecord)(nil),         // 76: meridian.store.KeyringRecord
-	(Pair_State)(0),               // 77: meridian.store.Pair.State
-	(*PairCursor)(nil),            // 78: meridian.store.PairCursor
-	(*PartnerFacts)(nil),          // 79: meridian.store.PartnerFacts
-	(*PairRequest)(nil),           // 80: meridian.store.PairRequest
+	(ChangeHandover_Step)(0),      // 1: meridian.store.ChangeHandover.Step
+	(*Command)(nil),               // 2: meridian.store.Command
+	(*Origin)(nil),                // 3: meridian.store.Origin
+	(*Nonce)(nil),                 // 4: meridian.store.Nonce
+	(*InitRegion)(nil),            // 5: meridian.store.InitRegion
+	(*RegisterNode)(nil),          // 6: meridian.store.RegisterNode
+	(*UseNonce)(nil),              // 7: meridian.store.UseNonce
+	(*CreateKey)(nil),             // 8: meridian.store.CreateKey
+	(*EnableKey)(nil),             // 9: meridian.store.EnableKey
+	(*DisableKey)(nil),            // 10: meridian.store.DisableKey
+	(*ScheduleKeyDeletion)(nil),   // 11: meridian.store.ScheduleKeyDeletion
+	(*CancelKeyDeletion)(nil),     // 12: meridian.store.CancelKeyDeletion
+	(*UpdateKeyDescription)(nil),  // 13: meridian.store.UpdateKeyDescription
+	(*CreateAlias)(nil),           // 14: meridian.store.CreateAlias
+	(*UpdateAlias)(nil),           // 15: meridian.store.UpdateAlias
+	(*DeleteAlias)(nil),           // 16: meridian.store.DeleteAlias
+	(*AddKeyVersion)(nil),         // 17: meridian.store.AddKeyVersion
+	(*SwitchPrimary)(nil),         // 18: meridian.store.SwitchPrimary
+	(*SetDeletionProtection)(nil), // 19: meridian.store.SetDeletionProtection
+	(*UpdateRotationPolicy)(nil),  // 20: meridian.store.UpdateRotationPolicy
+	(*SetKeyPolicy)(nil),          // 21: meridian.store.SetKeyPolicy
+	(*TagKeys)(nil),               // 22: meridian.store.TagKeys
+	(*UntagKeys)(nil),             // 23: meridian.store.UntagKeys
+	(*CreateImportToken)(nil),     // 24: meridian.store.CreateImportToken
+	(*ImportKeyMaterial)(nil),     // 25: meridian.store.ImportKeyMaterial
+	(*UseImportToken)(nil),        // 26: meridian.store.UseImportToken
+	(*DeleteKeyMaterial)(nil),     // 27: meridian.store.DeleteKeyMaterial
+	(*ExpireKeyMaterial)(nil),     // 28: meridian.store.ExpireKeyMaterial
+	(*AddTransportKey)(nil),       // 29: meridian.store.AddTransportKey
+	(*DestroyKeys)(nil),           // 30: meridian.store.DestroyKeys
+	(*RaiseFeatureLevel)(nil),     // 31: meridian.store.RaiseFeatureLevel
+	(*SetRoster)(nil),             // 32: meridian.store.SetRoster
+	(*Result)(nil),                // 33: meridian.store.Result
+	(*TrustRegion)(nil),           // 34: meridian.store.TrustRegion
+	(*UntrustRegion)(nil),         // 35: meridian.store.UntrustRegion
+	(*PurgeKeys)(nil),             // 36: meridian.store.PurgeKeys
+	(*UndeleteKey)(nil),           // 37: meridian.store.UndeleteKey
+	(*RevokeNode)(nil),            // 38: meridian.store.RevokeNode
+	(*Grounds)(nil),               // 39: meridian.store.Grounds
+	(*SetUser)(nil),               // 40: meridian.store.SetUser
+	(*SetNamedPolicy)(nil),        // 41: meridian.store.SetNamedPolicy
+	(*SetIssuer)(nil),             // 42: meridian.store.SetIssuer
+	(*SetLockOuts)(nil),           // 43: meridian.store.SetLockOuts
+	(*LinkRegion)(nil),            // 44: meridian.store.LinkRegion
+	(*AddReplica)(nil),            // 45: meridian.store.AddReplica
+	(*RemoveReplica)(nil),         // 46: meridian.store.RemoveReplica
+	(*SetPrimaryRegion)(nil),      // 47: meridian.store.SetPrimaryRegion
+	(*GiveOrder)(nil),             // 48: meridian.store.GiveOrder
+	(*ConfirmDeletion)(nil),       // 49: meridian.store.ConfirmDeletion
+	(*SyncReplicas)(nil),          // 50: meridian.store.SyncReplicas
+	(*SyncResult)(nil),            // 51: meridian.store.SyncResult
+	(*SetKeyring)(nil),            // 52: meridian.store.SetKeyring
+	(*RewrapSecrets)(nil),         // 53: meridian.store.RewrapSecrets
+	(*Rewrap)(nil),                // 54: meridian.store.Rewrap
+	(*ChangePair)(nil),            // 55: meridian.store.ChangePair
+	(*ConvertPair)(nil),           // 56: meridian.store.ConvertPair
+	(*ChangeHandover)(nil),        // 57: meridian.store.ChangeHandover
+	(*RecordPairContact)(nil),     // 58: meridian.store.RecordPairContact
+	(*RecordPartner)(nil),         // 59: meridian.store.RecordPartner
+	(*SyncPair)(nil),              // 60: meridian.store.SyncPair
+	(*WrappedKeyring)(nil),        // 61: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 62: meridian.store.Tag
+	(*Principals)(nil),            // 63: meridian.store.Principals
+	(RotationType)(0),             // 64: meridian.store.RotationType
+	(*Roster)(nil),                // 65: meridian.store.Roster
+	(*KeyRecord)(nil),             // 66: meridian.store.KeyRecord
+	(KeyState)(0),                 // 67: meridian.store.KeyState
+	(Rejection)(0),                // 68: meridian.store.Rejection
+	(*PairItem)(nil),              // 69: meridian.store.PairItem
+	(*TrustedRegion)(nil),         // 70: meridian.store.TrustedRegion
+	(*User)(nil),                  // 71: meridian.store.User
+	(*NamedPolicy)(nil),           // 72: meridian.store.NamedPolicy
+	(*Issuer)(nil),                // 73: meridian.store.Issuer
+	(*Link)(nil),                  // 74: meridian.store.Link
+	(Order_Kind)(0),               // 75: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 76: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 77: meridian.store.VersionMaterial
+	(*KeyringRecord)(nil),         // 78: meridian.store.KeyringRecord
+	(Pair_State)(0),               // 79: meridian.store.Pair.State
+	(*PairCursor)(nil),            // 80: meridian.store.PairCursor
+	(*PartnerFacts)(nil),          // 81: meridian.store.PartnerFacts
+	(*PairRequest)(nil),           // 82: meridian.store.PairRequest
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
-	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
-	3,  // 1: meridian.store.Command.nonce:type_name -> meridian.store.Nonce
-	38, // 2: meridian.store.Command.grounds:type_name -> meridian.store.Grounds
-	4,  // 3: meridian.store.Command.init_region:type_name -> meridian.store.InitRegion
-	5,  // 4: meridian.store.Command.register_node:type_name -> meridian.store.RegisterNode
-	6,  // 5: meridian.store.Command.use_nonce:type_name -> meridian.store.UseNonce
-	7,  // 6: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
-	8,  // 7: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
-	9,  // 8: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
-	10, // 9: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
-	11, // 10: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
-	12, // 11: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
-	13, // 12: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
-	14, // 13: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
-	15, // 14: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
-	29, // 15: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
-	17, // 16: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
-	18, // 17: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
-	19, // 18: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
-	20, // 19: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
-	21, // 20: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
-	22, // 21: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
-	23, // 22: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
-	24, // 23: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
-	26, // 24: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
-	27, // 25: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
-	25, // 26: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
-	16, // 27: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
-	28, // 28: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
-	30, // 29: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
-	31, // 30: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
-	33, // 31: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
-	34, // 32: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
-	35, // 33: meridian.store.Command.purge_keys:type_name -> meridian.store.PurgeKeys
-	36, // 34: meridian.store.Command.undelete_key:type_name -> meridian.store.UndeleteKey
-	37, // 35: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
-	39, // 36: meridian.store.Command.set_user:type_name -> meridian.store.SetUser
-	40, // 37: meridian.store.Command.set_named_policy:type_name -> meridian.store.SetNamedPolicy
-	43, // 38: meridian.store.Command.link_region:type_name -> meridian.store.LinkRegion
-	44, // 39: meridian.store.Command.add_replica:type_name -> meridian.store.AddReplica
-	45, // 40: meridian.store.Command.remove_replica:type_name -> meridian.store.RemoveReplica
-	46, // 41: meridian.store.Command.set_primary_region:type_name -> meridian.store.SetPrimaryRegion
-	47, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
-	48, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
-	49, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
-	51, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
-	52, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
-	54, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
-	55, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
-	56, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
-	58, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
-	41, // 51: meridian.store.Command.set_issuer:type_name -> meridian.store.SetIssuer
-	57, // 52: meridian.store.Command.record_partner:type_name -> meridian.store.RecordPartner
-	42, // 53: meridian.store.Command.set_lock_outs:type_name -> meridian.store.SetLockOuts
-	59, // 54: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	60, // 55: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	61, // 56: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	62, // 57: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
-	61, // 58: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	60, // 59: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	63, // 60: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 61: meridian.store.Result.code:type_name -> meridian.store.Code
-	64, // 62: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	65, // 63: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	66, // 64: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
-	50, // 65: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
-	67, // 66: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
-	68, // 67: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	69, // 68: meridian.store.SetUser.user:type_name -> meridian.store.User
-	70, // 69: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	71, // 70: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
-	72, // 71: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
-	73, // 72: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
-	74, // 73: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
-	75, // 74: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	66, // 75: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
-	76, // 76: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
-	59, // 77: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
-	53, // 78: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
-	77, // 79: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
-	67, // 80: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
-	78, // 81: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
-	79, // 82: meridian.store.RecordPartner.facts:type_name -> meridian.store.PartnerFacts
-	80, // 83: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
-	49, // 84: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	3,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
+	4,  // 1: meridian.store.Command.nonce:type_name -> meridian.store.Nonce
+	39, // 2: meridian.store.Command.grounds:type_name -> meridian.store.Grounds
+	5,  // 3: meridian.store.Command.init_region:type_name -> meridian.store.InitRegion
+	6,  // 4: meridian.store.Command.register_node:type_name -> meridian.store.RegisterNode
+	7,  // 5: meridian.store.Command.use_nonce:type_name -> meridian.store.UseNonce
+	8,  // 6: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
+	9,  // 7: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
+	10, // 8: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
+	11, // 9: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
+	12, // 10: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
+	13, // 11: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
+	14, // 12: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
+	15, // 13: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
+	16, // 14: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
+	30, // 15: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
+	18, // 16: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
+	19, // 17: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
+	20, // 18: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
+	21, // 19: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
+	22, // 20: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
+	23, // 21: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
+	24, // 22: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
+	25, // 23: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
+	27, // 24: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
+	28, // 25: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
+	26, // 26: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
+	17, // 27: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
+	29, // 28: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
+	31, // 29: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
+	32, // 30: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
+	34, // 31: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
+	35, // 32: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
+	36, // 33: meridian.store.Command.purge_keys:type_name -> meridian.store.PurgeKeys
+	37, // 34: meridian.store.Command.undelete_key:type_name -> meridian.store.UndeleteKey
+	38, // 35: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
+	40, // 36: meridian.store.Command.set_user:type_name -> meridian.store.SetUser
+	41, // 37: meridian.store.Command.set_named_policy:type_name -> meridian.store.SetNamedPolicy
+	44, // 38: meridian.store.Command.link_region:type_name -> meridian.store.LinkRegion
+	45, // 39: meridian.store.Command.add_replica:type_name -> meridian.store.AddReplica
+	46, // 40: meridian.store.Command.remove_replica:type_name -> meridian.store.RemoveReplica
+	47, // 41: meridian.store.Command.set_primary_region:type_name -> meridian.store.SetPrimaryRegion
+	48, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
+	49, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
+	50, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
+	52, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
+	53, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
+	55, // 47: meridian.store.Command.change_pair:type_name -> meridian.store.ChangePair
+	56, // 48: meridian.store.Command.convert_pair:type_name -> meridian.store.ConvertPair
+	58, // 49: meridian.store.Command.record_pair_contact:type_name -> meridian.store.RecordPairContact
+	60, // 50: meridian.store.Command.sync_pair:type_name -> meridian.store.SyncPair
+	42, // 51: meridian.store.Command.set_issuer:type_name -> meridian.store.SetIssuer
+	59, // 52: meridian.store.Command.record_partner:type_name -> meridian.store.RecordPartner
+	43, // 53: meridian.store.Command.set_lock_outs:type_name -> meridian.store.SetLockOuts
+	57, // 54: meridian.store.Command.change_handover:type_name -> meridian.store.ChangeHandover
+	61, // 55: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	62, // 56: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	63, // 57: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	64, // 58: meridian.store.AddKeyVersion.rotation_type:type_name -> meridian.store.RotationType
+	63, // 59: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	62, // 60: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	65, // 61: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 62: meridian.store.Result.code:type_name -> meridian.store.Code
+	66, // 63: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	67, // 64: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	68, // 65: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
+	51, // 66: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	69, // 67: meridian.store.Result.for_partner:type_name -> meridian.store.PairItem
+	70, // 68: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	71, // 69: meridian.store.SetUser.user:type_name -> meridian.store.User
+	72, // 70: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	73, // 71: meridian.store.SetIssuer.issuer:type_name -> meridian.store.Issuer
+	74, // 72: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	75, // 73: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	76, // 74: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	77, // 75: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	68, // 76: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
+	78, // 77: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
+	61, // 78: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
+	54, // 79: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
+	79, // 80: meridian.store.ChangePair.state:type_name -> meridian.store.Pair.State
+	69, // 81: meridian.store.ChangePair.leave_out:type_name -> meridian.store.PairItem
+	1,  // 82: meridian.store.ChangeHandover.step:type_name -> meridian.store.ChangeHandover.Step
+	80, // 83: meridian.store.ChangeHandover.delivered:type_name -> meridian.store.PairCursor
+	80, // 84: meridian.store.RecordPairContact.acknowledged:type_name -> meridian.store.PairCursor
+	81, // 85: meridian.store.RecordPartner.facts:type_name -> meridian.store.PartnerFacts
+	82, // 86: meridian.store.SyncPair.request:type_name -> meridian.store.PairRequest
+	50, // 87: meridian.store.SyncPair.replicas:type_name -> meridian.store.SyncReplicas
+	88, // [88:88] is the sub-list for method output_type
+	88, // [88:88] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -5502,14 +5681,15 @@ func file_store_storepb_command_proto_init() {
 		(*Command_SetIssuer)(nil),
 		(*Command_RecordPartner)(nil),
 		(*Command_SetLockOuts)(nil),
+		(*Command_ChangeHandover)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   58,
+			NumEnums:      2,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

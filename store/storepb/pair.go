@@ -60,3 +60,26 @@ func (p *Pair) MayShare(object *Pairing) bool {
 // HoldsAccessKey reports whether an access key must wait for the rest of a transfer from the partner. Keys arrive after
 // users, so the access key could otherwise use a key that its home had disabled earlier. p may be nil.
 func (p *Pair) HoldsAccessKey(k *AccessKey) bool { return p.GetCatchingUp() && k.CatchUp == p.CatchUp }
+
+// HomeSinceMs returns when a takeover or a handover last made the region the home of its partner's objects, or 0. p may
+// be nil.
+func (p *Pair) HomeSinceMs() int64 { return max(p.GetTakeoverMs(), p.GetTakenMs()) }
+
+// PostponesErasure reports whether a handover keeps the region from deleting or purging the keys that are not local. p
+// may be nil.
+func (p *Pair) PostponesErasure(nowMs int64) bool {
+	return p.GetHandover().IsRunning() || nowMs < p.GetHeldUntilMs()
+}
+
+// IsRunning reports whether the handover has neither finished nor been cancelled. h may be nil.
+func (h *Handover) IsRunning() bool {
+	return h.GetPhase() != Handover_CANCELLED && h.Phase != Handover_DONE
+}
+
+// PausesChanges reports whether the region accepts no change of a paired object except a revocation. h may be nil.
+func (h *Handover) PausesChanges() bool { return h.IsRunning() && h.Phase != Handover_EXPECTING }
+
+// CanCancel reports whether the handover is running, and the region still has all its former homes. h may be nil.
+func (h *Handover) CanCancel() bool {
+	return h.GetPhase() == Handover_EXPECTING || h.GetPhase() == Handover_GIVING && h.Next == nil
+}

@@ -90,6 +90,64 @@ func (Pair_State) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_pair_proto_rawDescGZIP(), []int{0, 0}
 }
 
+type Handover_Phase int32
+
+const (
+	Handover_CANCELLED Handover_Phase = 0
+	Handover_EXPECTING Handover_Phase = 1
+	Handover_GIVING    Handover_Phase = 2
+	Handover_GIVEN     Handover_Phase = 3
+	Handover_TAKING    Handover_Phase = 4
+	Handover_DONE      Handover_Phase = 5
+)
+
+// Enum value maps for Handover_Phase.
+var (
+	Handover_Phase_name = map[int32]string{
+		0: "CANCELLED",
+		1: "EXPECTING",
+		2: "GIVING",
+		3: "GIVEN",
+		4: "TAKING",
+		5: "DONE",
+	}
+	Handover_Phase_value = map[string]int32{
+		"CANCELLED": 0,
+		"EXPECTING": 1,
+		"GIVING":    2,
+		"GIVEN":     3,
+		"TAKING":    4,
+		"DONE":      5,
+	}
+)
+
+func (x Handover_Phase) Enum() *Handover_Phase {
+	p := new(Handover_Phase)
+	*p = x
+	return p
+}
+
+func (x Handover_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Handover_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_store_storepb_pair_proto_enumTypes[1].Descriptor()
+}
+
+func (Handover_Phase) Type() protoreflect.EnumType {
+	return &file_store_storepb_pair_proto_enumTypes[1]
+}
+
+func (x Handover_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Handover_Phase.Descriptor instead.
+func (Handover_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1, 0}
+}
+
 type PairItem_Kind int32
 
 const (
@@ -138,11 +196,11 @@ func (x PairItem_Kind) String() string {
 }
 
 func (PairItem_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_pair_proto_enumTypes[1].Descriptor()
+	return file_store_storepb_pair_proto_enumTypes[2].Descriptor()
 }
 
 func (PairItem_Kind) Type() protoreflect.EnumType {
-	return &file_store_storepb_pair_proto_enumTypes[1]
+	return &file_store_storepb_pair_proto_enumTypes[2]
 }
 
 func (x PairItem_Kind) Number() protoreflect.EnumNumber {
@@ -151,7 +209,7 @@ func (x PairItem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairItem_Kind.Descriptor instead.
 func (PairItem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type PairProblem_Kind int32
@@ -229,11 +287,11 @@ func (x PairProblem_Kind) String() string {
 }
 
 func (PairProblem_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_pair_proto_enumTypes[2].Descriptor()
+	return file_store_storepb_pair_proto_enumTypes[3].Descriptor()
 }
 
 func (PairProblem_Kind) Type() protoreflect.EnumType {
-	return &file_store_storepb_pair_proto_enumTypes[2]
+	return &file_store_storepb_pair_proto_enumTypes[3]
 }
 
 func (x PairProblem_Kind) Number() protoreflect.EnumNumber {
@@ -242,7 +300,7 @@ func (x PairProblem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairProblem_Kind.Descriptor instead.
 func (PairProblem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // Comparison relates the sender's permissions to the receiver's.
@@ -282,11 +340,11 @@ func (x PairChange_Comparison) String() string {
 }
 
 func (PairChange_Comparison) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_pair_proto_enumTypes[3].Descriptor()
+	return file_store_storepb_pair_proto_enumTypes[4].Descriptor()
 }
 
 func (PairChange_Comparison) Type() protoreflect.EnumType {
-	return &file_store_storepb_pair_proto_enumTypes[3]
+	return &file_store_storepb_pair_proto_enumTypes[4]
 }
 
 func (x PairChange_Comparison) Number() protoreflect.EnumNumber {
@@ -295,7 +353,7 @@ func (x PairChange_Comparison) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairChange_Comparison.Descriptor instead.
 func (PairChange_Comparison) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9, 0}
 }
 
 // Pair is a region's record of its pair.
@@ -326,6 +384,9 @@ type Pair struct {
 	PartnerLacksKeys bool          `protobuf:"varint,20,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"` // the partner may lack material of a key that it has acknowledged
 	KeepsKeys        bool          `protobuf:"varint,21,opt,name=keeps_keys,json=keepsKeys,proto3" json:"keeps_keys,omitempty"`                        // while merging: a key that the rejoin would erase blocks the merge
 	EndedAsSurvivor  bool          `protobuf:"varint,22,opt,name=ended_as_survivor,json=endedAsSurvivor,proto3" json:"ended_as_survivor,omitempty"`    // the region goes on telling its former partner of the takeover
+	Handover         *Handover     `protobuf:"bytes,23,opt,name=handover,proto3" json:"handover,omitempty"`                                            // the running or last one since the state last changed
+	TakenMs          int64         `protobuf:"varint,24,opt,name=taken_ms,json=takenMs,proto3" json:"taken_ms,omitempty"`                              // when a handover last made this region the home
+	HeldUntilMs      int64         `protobuf:"varint,25,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`                // a handover has postponed deletions and purges until then
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -514,6 +575,120 @@ func (x *Pair) GetEndedAsSurvivor() bool {
 	return false
 }
 
+func (x *Pair) GetHandover() *Handover {
+	if x != nil {
+		return x.Handover
+	}
+	return nil
+}
+
+func (x *Pair) GetTakenMs() int64 {
+	if x != nil {
+		return x.TakenMs
+	}
+	return 0
+}
+
+func (x *Pair) GetHeldUntilMs() int64 {
+	if x != nil {
+		return x.HeldUntilMs
+	}
+	return 0
+}
+
+// Handover is a region's part in moving the homes of an active pair.
+type Handover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // equal in both regions, and higher for each handover
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Phase         Handover_Phase         `protobuf:"varint,3,opt,name=phase,proto3,enum=meridian.store.Handover_Phase" json:"phase,omitempty"`
+	Next          *PairItem              `protobuf:"bytes,4,opt,name=next,proto3" json:"next,omitempty"`    // the object at which the next batch starts; unset before the giver's first, and after the last
+	Moved         uint64                 `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"` // counts objects
+	StartedMs     int64                  `protobuf:"varint,6,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
+	AdvancedMs    int64                  `protobuf:"varint,7,opt,name=advanced_ms,json=advancedMs,proto3" json:"advanced_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Handover) Reset() {
+	*x = Handover{}
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Handover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Handover) ProtoMessage() {}
+
+func (x *Handover) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Handover.ProtoReflect.Descriptor instead.
+func (*Handover) Descriptor() ([]byte, []int) {
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Handover) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Handover) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Handover) GetPhase() Handover_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return Handover_CANCELLED
+}
+
+func (x *Handover) GetNext() *PairItem {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *Handover) GetMoved() uint64 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *Handover) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
+func (x *Handover) GetAdvancedMs() int64 {
+	if x != nil {
+		return x.AdvancedMs
+	}
+	return 0
+}
+
 // PartnerFacts is what a region has learned about its partner, and must still know when that is unreachable.
 type PartnerFacts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -526,7 +701,7 @@ type PartnerFacts struct {
 
 func (x *PartnerFacts) Reset() {
 	*x = PartnerFacts{}
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +713,7 @@ func (x *PartnerFacts) String() string {
 func (*PartnerFacts) ProtoMessage() {}
 
 func (x *PartnerFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +726,7 @@ func (x *PartnerFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartnerFacts.ProtoReflect.Descriptor instead.
 func (*PartnerFacts) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PartnerFacts) GetFeatureLevel() uint32 {
@@ -586,7 +761,7 @@ type PairCursor struct {
 
 func (x *PairCursor) Reset() {
 	*x = PairCursor{}
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +773,7 @@ func (x *PairCursor) String() string {
 func (*PairCursor) ProtoMessage() {}
 
 func (x *PairCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +786,7 @@ func (x *PairCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairCursor.ProtoReflect.Descriptor instead.
 func (*PairCursor) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PairCursor) GetAccess() []byte {
@@ -639,7 +814,7 @@ type PairItem struct {
 
 func (x *PairItem) Reset() {
 	*x = PairItem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +826,7 @@ func (x *PairItem) String() string {
 func (*PairItem) ProtoMessage() {}
 
 func (x *PairItem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +839,7 @@ func (x *PairItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairItem.ProtoReflect.Descriptor instead.
 func (*PairItem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PairItem) GetKind() PairItem_Kind {
@@ -694,7 +869,7 @@ type OutboxEntry struct {
 
 func (x *OutboxEntry) Reset() {
 	*x = OutboxEntry{}
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +881,7 @@ func (x *OutboxEntry) String() string {
 func (*OutboxEntry) ProtoMessage() {}
 
 func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +894,7 @@ func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxEntry.ProtoReflect.Descriptor instead.
 func (*OutboxEntry) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *OutboxEntry) GetPosition() []byte {
@@ -764,7 +939,7 @@ type PairProblem struct {
 
 func (x *PairProblem) Reset() {
 	*x = PairProblem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +951,7 @@ func (x *PairProblem) String() string {
 func (*PairProblem) ProtoMessage() {}
 
 func (x *PairProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +964,7 @@ func (x *PairProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairProblem.ProtoReflect.Descriptor instead.
 func (*PairProblem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PairProblem) GetItem() *PairItem {
@@ -843,13 +1018,14 @@ type PairRequest struct {
 	Confirm       bool          `protobuf:"varint,10,opt,name=confirm,proto3" json:"confirm,omitempty"`                              // respond only when all nodes have what the report says
 	Ask           []*PairItem   `protobuf:"bytes,11,rep,name=ask,proto3" json:"ask,omitempty"`                                       // the objects whose problems the report must include
 	ProblemsFrom  *PairItem     `protobuf:"bytes,12,opt,name=problems_from,json=problemsFrom,proto3" json:"problems_from,omitempty"` // the object at which the report's list of problems starts
+	Given         int64         `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"`                                  // the id of the handover in which the sender has given up all its homes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PairRequest) Reset() {
 	*x = PairRequest{}
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +1037,7 @@ func (x *PairRequest) String() string {
 func (*PairRequest) ProtoMessage() {}
 
 func (x *PairRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +1050,7 @@ func (x *PairRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairRequest.ProtoReflect.Descriptor instead.
 func (*PairRequest) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PairRequest) GetState() Pair_State {
@@ -961,6 +1137,13 @@ func (x *PairRequest) GetProblemsFrom() *PairItem {
 	return nil
 }
 
+func (x *PairRequest) GetGiven() int64 {
+	if x != nil {
+		return x.Given
+	}
+	return 0
+}
+
 // PairPending counts the objects with changes that have not been delivered.
 type PairPending struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -977,7 +1160,7 @@ type PairPending struct {
 
 func (x *PairPending) Reset() {
 	*x = PairPending{}
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1172,7 @@ func (x *PairPending) String() string {
 func (*PairPending) ProtoMessage() {}
 
 func (x *PairPending) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1185,7 @@ func (x *PairPending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairPending.ProtoReflect.Descriptor instead.
 func (*PairPending) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PairPending) GetKeys() uint64 {
@@ -1079,7 +1262,7 @@ type PairChange struct {
 
 func (x *PairChange) Reset() {
 	*x = PairChange{}
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1274,7 @@ func (x *PairChange) String() string {
 func (*PairChange) ProtoMessage() {}
 
 func (x *PairChange) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1287,7 @@ func (x *PairChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairChange.ProtoReflect.Descriptor instead.
 func (*PairChange) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PairChange) GetItem() *PairItem {
@@ -1219,7 +1402,7 @@ type PairedKey struct {
 
 func (x *PairedKey) Reset() {
 	*x = PairedKey{}
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1414,7 @@ func (x *PairedKey) String() string {
 func (*PairedKey) ProtoMessage() {}
 
 func (x *PairedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1427,7 @@ func (x *PairedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedKey.ProtoReflect.Descriptor instead.
 func (*PairedKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PairedKey) GetPolicy() *PolicyRecord {
@@ -1281,7 +1464,7 @@ type PairedAttachment struct {
 
 func (x *PairedAttachment) Reset() {
 	*x = PairedAttachment{}
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1476,7 @@ func (x *PairedAttachment) String() string {
 func (*PairedAttachment) ProtoMessage() {}
 
 func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1489,7 @@ func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedAttachment.ProtoReflect.Descriptor instead.
 func (*PairedAttachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PairedAttachment) GetAttachment() *Attachment {
@@ -1355,13 +1538,14 @@ type PairReport struct {
 	ProblemCount    uint64             `protobuf:"varint,9,opt,name=problem_count,json=problemCount,proto3" json:"problem_count,omitempty"`
 	Problems        []*PairProblem     `protobuf:"bytes,10,rep,name=problems,proto3" json:"problems,omitempty"` // from PairRequest.problems_from on
 	Asked           []*PairProblem     `protobuf:"bytes,11,rep,name=asked,proto3" json:"asked,omitempty"`       // of PairRequest.ask
+	Handover        *Handover          `protobuf:"bytes,15,opt,name=handover,proto3" json:"handover,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PairReport) Reset() {
 	*x = PairReport{}
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1557,7 @@ func (x *PairReport) String() string {
 func (*PairReport) ProtoMessage() {}
 
 func (x *PairReport) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1570,7 @@ func (x *PairReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairReport.ProtoReflect.Descriptor instead.
 func (*PairReport) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PairReport) GetState() Pair_State {
@@ -1487,6 +1671,13 @@ func (x *PairReport) GetAsked() []*PairProblem {
 	return nil
 }
 
+func (x *PairReport) GetHandover() *Handover {
+	if x != nil {
+		return x.Handover
+	}
+	return nil
+}
+
 // MissingVersions names the versions of a key whose material a region needs.
 type MissingVersions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1498,7 +1689,7 @@ type MissingVersions struct {
 
 func (x *MissingVersions) Reset() {
 	*x = MissingVersions{}
-	mi := &file_store_storepb_pair_proto_msgTypes[12]
+	mi := &file_store_storepb_pair_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1701,7 @@ func (x *MissingVersions) String() string {
 func (*MissingVersions) ProtoMessage() {}
 
 func (x *MissingVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[12]
+	mi := &file_store_storepb_pair_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1714,7 @@ func (x *MissingVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingVersions.ProtoReflect.Descriptor instead.
 func (*MissingVersions) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{12}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MissingVersions) GetKeyId() []byte {
@@ -1544,7 +1735,7 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9f\b\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x94\t\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1574,7 +1765,10 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x12partner_lacks_keys\x18\x14 \x01(\bR\x10partnerLacksKeys\x12\x1d\n" +
 	"\n" +
 	"keeps_keys\x18\x15 \x01(\bR\tkeepsKeys\x12*\n" +
-	"\x11ended_as_survivor\x18\x16 \x01(\bR\x0fendedAsSurvivor\"j\n" +
+	"\x11ended_as_survivor\x18\x16 \x01(\bR\x0fendedAsSurvivor\x124\n" +
+	"\bhandover\x18\x17 \x01(\v2\x18.meridian.store.HandoverR\bhandover\x12\x19\n" +
+	"\btaken_ms\x18\x18 \x01(\x03R\atakenMs\x12\"\n" +
+	"\rheld_until_ms\x18\x19 \x01(\x03R\vheldUntilMs\"j\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +
@@ -1584,7 +1778,26 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x04LOST\x10\x04\x12\f\n" +
 	"\bRESTORED\x10\x05\x12\r\n" +
 	"\tRETURNING\x10\x06\x12\t\n" +
-	"\x05ENDED\x10\a\"r\n" +
+	"\x05ENDED\x10\a\"\xb8\x02\n" +
+	"\bHandover\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x124\n" +
+	"\x05phase\x18\x03 \x01(\x0e2\x1e.meridian.store.Handover.PhaseR\x05phase\x12,\n" +
+	"\x04next\x18\x04 \x01(\v2\x18.meridian.store.PairItemR\x04next\x12\x14\n" +
+	"\x05moved\x18\x05 \x01(\x04R\x05moved\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x06 \x01(\x03R\tstartedMs\x12\x1f\n" +
+	"\vadvanced_ms\x18\a \x01(\x03R\n" +
+	"advancedMs\"R\n" +
+	"\x05Phase\x12\r\n" +
+	"\tCANCELLED\x10\x00\x12\r\n" +
+	"\tEXPECTING\x10\x01\x12\n" +
+	"\n" +
+	"\x06GIVING\x10\x02\x12\t\n" +
+	"\x05GIVEN\x10\x03\x12\n" +
+	"\n" +
+	"\x06TAKING\x10\x04\x12\b\n" +
+	"\x04DONE\x10\x05\"r\n" +
 	"\fPartnerFacts\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12\x1c\n" +
 	"\tendpoints\x18\x02 \x03(\tR\tendpoints\x12\x1f\n" +
@@ -1642,7 +1855,7 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\vCLOCK_AHEAD\x10\r\x12\x12\n" +
 	"\x0eDESTROYED_HERE\x10\x0e\x12\x13\n" +
 	"\x0fWOULD_BE_ERASED\x10\x0f\x12\x12\n" +
-	"\x0eEXTRA_VERSIONS\x10\x10\"\xff\x03\n" +
+	"\x0eEXTRA_VERSIONS\x10\x10\"\x95\x04\n" +
 	"\vPairRequest\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
 	"\n" +
@@ -1658,7 +1871,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\aconfirm\x18\n" +
 	" \x01(\bR\aconfirm\x12*\n" +
 	"\x03ask\x18\v \x03(\v2\x18.meridian.store.PairItemR\x03ask\x12=\n" +
-	"\rproblems_from\x18\f \x01(\v2\x18.meridian.store.PairItemR\fproblemsFrom\"\xc3\x01\n" +
+	"\rproblems_from\x18\f \x01(\v2\x18.meridian.store.PairItemR\fproblemsFrom\x12\x14\n" +
+	"\x05given\x18\r \x01(\x03R\x05given\"\xc3\x01\n" +
 	"\vPairPending\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x14\n" +
 	"\x05users\x18\x02 \x01(\x04R\x05users\x12\x1a\n" +
@@ -1705,7 +1919,7 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"attachment\x12\x12\n" +
 	"\x04home\x18\x02 \x01(\tR\x04home\x12\x16\n" +
 	"\x06allows\x18\x03 \x01(\bR\x06allows\x12\x16\n" +
-	"\x06denies\x18\x04 \x01(\bR\x06denies\"\xa0\x05\n" +
+	"\x06denies\x18\x04 \x01(\bR\x06denies\"\xd6\x05\n" +
 	"\n" +
 	"PairReport\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
@@ -1727,7 +1941,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\rproblem_count\x18\t \x01(\x04R\fproblemCount\x127\n" +
 	"\bproblems\x18\n" +
 	" \x03(\v2\x1b.meridian.store.PairProblemR\bproblems\x121\n" +
-	"\x05asked\x18\v \x03(\v2\x1b.meridian.store.PairProblemR\x05asked\"I\n" +
+	"\x05asked\x18\v \x03(\v2\x1b.meridian.store.PairProblemR\x05asked\x124\n" +
+	"\bhandover\x18\x0f \x01(\v2\x18.meridian.store.HandoverR\bhandover\"I\n" +
 	"\x0fMissingVersions\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1f\n" +
 	"\vversion_ids\x18\x02 \x03(\fR\n" +
@@ -1745,78 +1960,84 @@ func file_store_storepb_pair_proto_rawDescGZIP() []byte {
 	return file_store_storepb_pair_proto_rawDescData
 }
 
-var file_store_storepb_pair_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_store_storepb_pair_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_store_storepb_pair_proto_goTypes = []any{
 	(Pair_State)(0),            // 0: meridian.store.Pair.State
-	(PairItem_Kind)(0),         // 1: meridian.store.PairItem.Kind
-	(PairProblem_Kind)(0),      // 2: meridian.store.PairProblem.Kind
-	(PairChange_Comparison)(0), // 3: meridian.store.PairChange.Comparison
-	(*Pair)(nil),               // 4: meridian.store.Pair
-	(*PartnerFacts)(nil),       // 5: meridian.store.PartnerFacts
-	(*PairCursor)(nil),         // 6: meridian.store.PairCursor
-	(*PairItem)(nil),           // 7: meridian.store.PairItem
-	(*OutboxEntry)(nil),        // 8: meridian.store.OutboxEntry
-	(*PairProblem)(nil),        // 9: meridian.store.PairProblem
-	(*PairRequest)(nil),        // 10: meridian.store.PairRequest
-	(*PairPending)(nil),        // 11: meridian.store.PairPending
-	(*PairChange)(nil),         // 12: meridian.store.PairChange
-	(*PairedKey)(nil),          // 13: meridian.store.PairedKey
-	(*PairedAttachment)(nil),   // 14: meridian.store.PairedAttachment
-	(*PairReport)(nil),         // 15: meridian.store.PairReport
-	(*MissingVersions)(nil),    // 16: meridian.store.MissingVersions
-	(*Revocation)(nil),         // 17: meridian.store.Revocation
-	(*AccessKey)(nil),          // 18: meridian.store.AccessKey
-	(*User)(nil),               // 19: meridian.store.User
-	(*NamedPolicy)(nil),        // 20: meridian.store.NamedPolicy
-	(*Issuer)(nil),             // 21: meridian.store.Issuer
-	(*LockOut)(nil),            // 22: meridian.store.LockOut
-	(*PolicyRecord)(nil),       // 23: meridian.store.PolicyRecord
-	(*Attachment)(nil),         // 24: meridian.store.Attachment
+	(Handover_Phase)(0),        // 1: meridian.store.Handover.Phase
+	(PairItem_Kind)(0),         // 2: meridian.store.PairItem.Kind
+	(PairProblem_Kind)(0),      // 3: meridian.store.PairProblem.Kind
+	(PairChange_Comparison)(0), // 4: meridian.store.PairChange.Comparison
+	(*Pair)(nil),               // 5: meridian.store.Pair
+	(*Handover)(nil),           // 6: meridian.store.Handover
+	(*PartnerFacts)(nil),       // 7: meridian.store.PartnerFacts
+	(*PairCursor)(nil),         // 8: meridian.store.PairCursor
+	(*PairItem)(nil),           // 9: meridian.store.PairItem
+	(*OutboxEntry)(nil),        // 10: meridian.store.OutboxEntry
+	(*PairProblem)(nil),        // 11: meridian.store.PairProblem
+	(*PairRequest)(nil),        // 12: meridian.store.PairRequest
+	(*PairPending)(nil),        // 13: meridian.store.PairPending
+	(*PairChange)(nil),         // 14: meridian.store.PairChange
+	(*PairedKey)(nil),          // 15: meridian.store.PairedKey
+	(*PairedAttachment)(nil),   // 16: meridian.store.PairedAttachment
+	(*PairReport)(nil),         // 17: meridian.store.PairReport
+	(*MissingVersions)(nil),    // 18: meridian.store.MissingVersions
+	(*Revocation)(nil),         // 19: meridian.store.Revocation
+	(*AccessKey)(nil),          // 20: meridian.store.AccessKey
+	(*User)(nil),               // 21: meridian.store.User
+	(*NamedPolicy)(nil),        // 22: meridian.store.NamedPolicy
+	(*Issuer)(nil),             // 23: meridian.store.Issuer
+	(*LockOut)(nil),            // 24: meridian.store.LockOut
+	(*PolicyRecord)(nil),       // 25: meridian.store.PolicyRecord
+	(*Attachment)(nil),         // 26: meridian.store.Attachment
 }
 var file_store_storepb_pair_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.Pair.state:type_name -> meridian.store.Pair.State
-	7,  // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
-	6,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
-	6,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
-	6,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
-	6,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
-	5,  // 6: meridian.store.Pair.partner_facts:type_name -> meridian.store.PartnerFacts
-	1,  // 7: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
-	7,  // 8: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
-	2,  // 9: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
-	0,  // 10: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
-	6,  // 11: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
-	6,  // 12: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
-	6,  // 13: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
-	12, // 14: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
-	7,  // 15: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
-	7,  // 16: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
-	7,  // 17: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
-	17, // 18: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
-	18, // 19: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
-	13, // 20: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
-	19, // 21: meridian.store.PairChange.user:type_name -> meridian.store.User
-	14, // 22: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
-	20, // 23: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
-	2,  // 24: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
-	3,  // 25: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
-	21, // 26: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
-	22, // 27: meridian.store.PairChange.lock_out:type_name -> meridian.store.LockOut
-	23, // 28: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
-	24, // 29: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
-	0,  // 30: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
-	6,  // 31: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	6,  // 32: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
-	11, // 33: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	16, // 34: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	9,  // 35: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	9,  // 36: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	9,  // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
+	8,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
+	8,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
+	8,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
+	8,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
+	7,  // 6: meridian.store.Pair.partner_facts:type_name -> meridian.store.PartnerFacts
+	6,  // 7: meridian.store.Pair.handover:type_name -> meridian.store.Handover
+	1,  // 8: meridian.store.Handover.phase:type_name -> meridian.store.Handover.Phase
+	9,  // 9: meridian.store.Handover.next:type_name -> meridian.store.PairItem
+	2,  // 10: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
+	9,  // 11: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
+	3,  // 12: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
+	0,  // 13: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
+	8,  // 14: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
+	8,  // 15: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
+	8,  // 16: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
+	14, // 17: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
+	9,  // 18: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
+	9,  // 19: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
+	9,  // 20: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
+	19, // 21: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
+	20, // 22: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
+	15, // 23: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
+	21, // 24: meridian.store.PairChange.user:type_name -> meridian.store.User
+	16, // 25: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
+	22, // 26: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
+	3,  // 27: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
+	4,  // 28: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
+	23, // 29: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
+	24, // 30: meridian.store.PairChange.lock_out:type_name -> meridian.store.LockOut
+	25, // 31: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
+	26, // 32: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
+	0,  // 33: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
+	8,  // 34: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
+	8,  // 35: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
+	13, // 36: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	18, // 37: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	11, // 38: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	11, // 39: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	6,  // 40: meridian.store.PairReport.handover:type_name -> meridian.store.Handover
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }
@@ -1830,8 +2051,8 @@ func file_store_storepb_pair_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_pair_proto_rawDesc), len(file_store_storepb_pair_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   13,
+			NumEnums:      5,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

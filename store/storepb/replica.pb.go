@@ -50,6 +50,7 @@ const (
 	Rejection_POLICY_IS_LOCAL  Rejection = 20 // a user that follows cannot have a local policy
 	Rejection_PAIR_REVOKED     Rejection = 21 // the key is disabled in both regions of the pair
 	Rejection_ALREADY_PAIRED   Rejection = 22 // an object that should be left out already follows, or does not exist
+	Rejection_HANDOVER         Rejection = 23 // a handover has paused the change
 )
 
 // Enum value maps for Rejection.
@@ -78,6 +79,7 @@ var (
 		20: "POLICY_IS_LOCAL",
 		21: "PAIR_REVOKED",
 		22: "ALREADY_PAIRED",
+		23: "HANDOVER",
 	}
 	Rejection_value = map[string]int32{
 		"NOT_REJECTED":     0,
@@ -103,6 +105,7 @@ var (
 		"POLICY_IS_LOCAL":  20,
 		"PAIR_REVOKED":     21,
 		"ALREADY_PAIRED":   22,
+		"HANDOVER":         23,
 	}
 )
 
@@ -1243,7 +1246,7 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\bversions\x18\x02 \x01(\x04R\bversions\x12\x18\n" +
 	"\aaliases\x18\x03 \x01(\x04R\aaliases\x12\x14\n" +
 	"\x05users\x18\x04 \x01(\x04R\x05users\x12\x1a\n" +
-	"\bpolicies\x18\x05 \x01(\x04R\bpolicies*\xa9\x03\n" +
+	"\bpolicies\x18\x05 \x01(\x04R\bpolicies*\xb7\x03\n" +
 	"\tRejection\x12\x10\n" +
 	"\fNOT_REJECTED\x10\x00\x12\x11\n" +
 	"\rOTHER_PRIMARY\x10\x01\x12\x0e\n" +
@@ -1273,7 +1276,8 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"PAIR_STATE\x10\x13\x12\x13\n" +
 	"\x0fPOLICY_IS_LOCAL\x10\x14\x12\x10\n" +
 	"\fPAIR_REVOKED\x10\x15\x12\x12\n" +
-	"\x0eALREADY_PAIRED\x10\x16B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\x0eALREADY_PAIRED\x10\x16\x12\f\n" +
+	"\bHANDOVER\x10\x17B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_replica_proto_rawDescOnce sync.Once

@@ -24,7 +24,7 @@ var auditedParamNames = []string{
 	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged", "Force", "Local", "Generation",
 	"LeaveOutKeys", "LeaveOutUsers", "LeaveOutPolicies", protocol.ParamCheckedAction,
 	ParamIssuer, "IssuerUrl", "Audiences", "KeysUrl", "Discover", ParamSubject, "MaxSessionDuration", "NewSecrets",
-	"Claims", "SkipOwnerCheck", "NameClaim", "Grant", "Granted",
+	"Claims", "SkipOwnerCheck", "NameClaim", "Grant", "Granted", "HandoverId", "Cancel",
 }
 
 // paramPairSpec is audited although its actions are crypto actions, because they are slow anyway.

@@ -54,7 +54,7 @@ func (c *Call) RefreshCaller(v *store.View) error {
 	if c.Action.Kind == protocol.KindWrite && c.preconditions == nil { // only the first view counts
 		c.preconditions = &storepb.Grounds{AccessKeyId: id.StoredKeyID(), User: id.UserName, Index: v.Index()}
 	}
-	return c.checkNotReplayed()
+	return c.checkNotReplayed(v)
 }
 
 // AuthorizeReserved checks a permission that no policy can grant. Root has it, and a session may have it through the

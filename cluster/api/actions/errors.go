@@ -81,7 +81,10 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	var unavailable *nodeerr.UnavailableError
 	var level *cluster.LevelError
 	var rejected *replicate.RejectedError
+	var paused *replicate.HandoverError
 	switch {
+	case errors.As(err, &paused):
+		return errHandover(paused)
 	case errors.As(err, &rejected):
 		e := wire.NewError(protocol.CodeRejectedReplication, err.Error())
 		return e.With(protocol.ErrorDetails{HomeRegion: rejected.HomeRegion})
@@ -133,6 +136,14 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return wire.Unavailable("it is shutting down", time.Second)
 	}
 	return wire.Internal(c.RequestID)
+}
+
+// errHandover has the status 503, because that is the one which the official SDKs of both APIs retry.
+func errHandover(paused *replicate.HandoverError) *wire.Error {
+	e := wire.Unavailable("", time.Second)
+	e.Message = "A handover between the paired regions has paused this change. Disables and cryptographic calls still work."
+	e.Recommend = "Retry after the time given in Retry-After. meridian status shows the handover."
+	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonHandover, HomeRegion: paused.HomeRegion})
 }
 
 // errNoSpaceToRevoke is the response to a write once a full disk accepts none at all.

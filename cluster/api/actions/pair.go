@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -25,6 +26,7 @@ func PairingFields(prefix string) []ResponseField {
 			Note: "only if the object is local or paired; Pairing is Meridian's own",
 		},
 		{Path: prefix + "Pairing.HomeRegion", Type: "string", Note: "only then: the region that changes a paired object"},
+		{Path: prefix + "Pairing.Moving", Type: "boolean", Note: "only if a description is from the time of a handover"},
 	}
 }
 
@@ -39,7 +41,17 @@ func (c *Call) WritePairing(p *storepb.Pairing, home string) {
 	c.Response.Object("Pairing")
 	c.Response.Bool("Local", p.Local)
 	c.Response.Text("HomeRegion", home)
+	if c.seesHandover && p.IsPaired() {
+		c.Response.Bool("Moving", true)
+	}
 	c.Response.End()
+}
+
+// NoteHandover lets WritePairing say that the homes in a view may be about to change.
+func (c *Call) NoteHandover(v *store.View) error {
+	pair, err := v.Pair()
+	c.seesHandover = pair.GetHandover().IsRunning()
+	return err
 }
 
 // deliver sends the changes of a successful write to the partner. If they do not arrive, it notes that in the response

@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -22,8 +23,9 @@ const (
 
 func (c *Call) onlyDisables() bool { return c.Action.OnlyDisables != nil && c.Action.OnlyDisables(c) }
 
-// checkWriteForPartner accepts a disable that reaches both regions. It accepts another write for the partner only in a
-// survivor, and only if it is dated after the takeover. A write for the copy in a live partner is never this region's.
+// checkWriteForPartner accepts a disable that reaches both regions. It accepts another write for the partner only
+// after a takeover or a handover, and only if it is dated later. A write for the copy in a live partner is never this
+// region's.
 func (c *Call) checkWriteForPartner(v *store.View, pair *storepb.Pair) error {
 	isForOneCopy := c.Params.Value(ParamScope) == ScopeRegion
 	switch {
@@ -32,26 +34,36 @@ func (c *Call) checkWriteForPartner(v *store.View, pair *storepb.Pair) error {
 			"Send the write to "+pair.Partner+".")
 	case c.onlyDisables() && !isForOneCopy:
 		return nil
+	case !pair.KeepsPartnerName() && pair.Handover.IsRunning():
+		return errHandover(new(replicate.HandoverError))
 	case !pair.KeepsPartnerName():
 		return c.errNotSurvivor(v, pair)
 	}
-	return c.checkDatedAfter(time.UnixMilli(pair.TakeoverMs), protocol.ReasonWriteForPartner)
+	return c.checkDatedAfter(v, time.UnixMilli(pair.HomeSinceMs()), protocol.ReasonWriteForPartner)
 }
 
-// checkNotReplayed rejects a paired user's write that is dated before the region's last takeover, whichever region it
-// names. The takeover has made this region the home of the partner's objects, so the write would be applied again.
-func (c *Call) checkNotReplayed() error {
+// checkNotReplayed rejects a paired user's write that is dated before the region's last takeover or handover, whichever
+// region it names. This region has become the home of the partner's objects, so the write would be applied again.
+func (c *Call) checkNotReplayed(v *store.View) error {
 	if c.Action.Kind != protocol.KindWrite || c.onlyDisables() {
 		return nil
 	}
-	return c.checkDatedAfter(c.Identity.Takeover, protocol.ReasonDatedBeforeTakeover)
+	return c.checkDatedAfter(v, c.Identity.Takeover, protocol.ReasonDatedBeforeTakeover)
 }
 
-func (c *Call) checkDatedAfter(takeover time.Time, reason protocol.Reason) error {
+func (c *Call) checkDatedAfter(v *store.View, takeover time.Time, reason protocol.Reason) error {
 	if c.Time.After(takeover) {
 		return nil
 	}
+	pair, err := v.Pair()
+	if err != nil {
+		return err
+	}
 	e := wire.NewError(protocol.CodeInvalidParameter, "", "")
+	if pair.GetTakenMs() > pair.GetTakeoverMs() { // an SDK dates its retry later
+		e = wire.Unavailable("", time.Second)
+		reason = protocol.ReasonHandover
+	}
 	e.Message = "The write may be a replay, because it is not dated after " + takeover.UTC().Format(wire.TimeLayout) +
 		", when " + c.Config().RegionID + " took over."
 	e.Recommend = "Check the client's clock, and sign the request again."

@@ -212,6 +212,9 @@ func shouldFailOver(ctx context.Context, call *apiCall, err error) bool {
 	}
 	isIdempotent := call.isIdempotent()
 	if apiErr, ok := errors.AsType[*Error](err); ok {
+		if apiErr.Details.Reason == ReasonHandover { // the other nodes would say the same
+			return false
+		}
 		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && isIdempotent
 	}
 	canRepeat := isIdempotent && !errors.Is(err, errMalformedResponse)

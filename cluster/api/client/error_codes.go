@@ -114,6 +114,7 @@ const (
 	ReasonNoTransportKey              = protocol.ReasonNoTransportKey
 	ReasonWriteForPartner             = protocol.ReasonWriteForPartner
 	ReasonDatedBeforeTakeover         = protocol.ReasonDatedBeforeTakeover
+	ReasonHandover                    = protocol.ReasonHandover
 	ReasonUnknownIssuerKey            = protocol.ReasonUnknownIssuerKey
 	ReasonOpsListener                 = protocol.ReasonOpsListener
 	ReasonTLSRequired                 = protocol.ReasonTLSRequired

@@ -95,6 +95,7 @@ const (
 	ActionGetTransportKey      = "GetTransportKey"
 	ActionDescribePair         = "DescribePair"
 	ActionPairRegion           = "PairRegion"
+	ActionHandOverRegion       = "HandOverRegion"
 	ActionTakeOverRegion       = "TakeOverRegion"
 	ActionRejoinRegion         = "RejoinRegion"
 	ActionUnpairRegion         = "UnpairRegion"

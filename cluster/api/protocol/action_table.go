@@ -207,6 +207,7 @@ var meridianActions = []Action{
 	{Name: ActionDescribePair, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeStatus", ResourceAll}}},
 	{Name: ActionPairRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:PairRegion", ResourceRegion}}},
 	{Name: ActionTakeOverRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:TakeOverRegion", ResourceRegion}}},
+	{Name: ActionHandOverRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:HandOverRegion", ResourceRegion}}},
 	{Name: ActionRejoinRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:RejoinRegion", ResourceRegion}}},
 	{Name: ActionUnpairRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:UnpairRegion", ResourceRegion}}},
 	{Name: ActionListPairContents, Kind: KindRead, Permissions: []Permission{{"meridian:ListPairContents", ResourceRegion}}},

@@ -42,6 +42,8 @@ const (
 	ReasonWriteForPartner Reason = "WriteForPartner"
 	// ReasonDatedBeforeTakeover means that a paired user's write may be a replay of one that the partner has applied.
 	ReasonDatedBeforeTakeover Reason = "DatedBeforeTakeover"
+	// ReasonHandover means that a handover between the regions of a pair has paused the change, which can be retried.
+	ReasonHandover Reason = "Handover"
 	// ReasonUnknownIssuerKey means that a token names a key which the region has yet to fetch from the issuer.
 	ReasonUnknownIssuerKey Reason = "UnknownIssuerKey"
 )

@@ -94,6 +94,13 @@ type PairStatus struct {
 	// takeover disables them.
 	HeldUsers []string `json:"held_users,omitempty"`
 	HeldKeys  HeldKeys `json:"held_keys,omitzero"`
+
+	// Homes is missing while the homes are changing, or until the node has counted them.
+	Homes *PairHomes `json:"homes,omitempty"`
+	// Handover is this region's part in the running or last handover, and PartnerHandover is the partner's, as of its
+	// last response. Any change of State clears them.
+	Handover        Handover `json:"handover,omitzero"`
+	PartnerHandover Handover `json:"partner_handover,omitzero"`
 }
 
 // HeldKeys are the deleted keys that a region does not purge yet, because its partner may have undeleted them.

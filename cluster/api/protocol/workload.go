@@ -40,7 +40,11 @@ const PermissionForceRotation = "meridian:ForceRotation"
 // IsOperatorPermission reports whether GrantOperate gives a permission that only root has otherwise. A takeover lists
 // the deleted keys, in order to warn of them.
 func IsOperatorPermission(name string) bool {
-	return name == PermissionForceRotation || name == "meridian:TakeOverRegion" || name == "meridian:ListDeletedKeys"
+	switch name {
+	case PermissionForceRotation, "meridian:TakeOverRegion", "meridian:HandOverRegion", "meridian:ListDeletedKeys":
+		return true
+	}
+	return false
 }
 
 // RoleARN returns the ARN by which a workload names a user.

@@ -108,6 +108,10 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 
 // selectRotations returns the first BatchSize keys of ids that can be rotated.
 func (j *Jobs) selectRotations(v *store.View, ids []crypto.KeyID) (due dueKeys, err error) {
+	pair, err := v.Pair()
+	if err != nil {
+		return due, err
+	}
 	capacity := BatchSize
 	if j.KeyVersions > 0 {
 		capacity = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
@@ -117,7 +121,7 @@ func (j *Jobs) selectRotations(v *store.View, ids []crypto.KeyID) (due dueKeys, 
 		switch {
 		case err != nil:
 			return due, err
-		case !k.NextVersion.IsZero():
+		case !k.NextVersion.IsZero(), k.Pairing.IsPaired() && pair.GetHandover().PausesChanges():
 		case k.Algorithm().Available() != nil:
 			due.unsupported++
 		case len(due.keys) == capacity:
@@ -161,6 +165,8 @@ func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
 	case storepb.Code_OK:
 		return j.makePrimary(binding, wrapped)
 	case storepb.Code_PRIMARY_CHANGED, storepb.Code_KEY_STATE, storepb.Code_KEY_NOT_FOUND:
+		return errKeyChanged
+	case storepb.Code_REJECTED: // a handover has begun, or another region has become primary
 		return errKeyChanged
 	case storepb.Code_LIMIT:
 		return errVersionLimit

@@ -21,7 +21,10 @@ var describeKeyAction = actions.Action{
 }
 
 func handleDescribeKey(ctx context.Context, c *actions.Call) error {
-	return c.ReadKey(ctx, func(_ *store.View, k *store.Key) error {
+	return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+		if err := c.NoteHandover(v); err != nil {
+			return err
+		}
 		writeKeyMetadata(c, k)
 		return nil
 	})

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,18 +96,60 @@ func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) e
 			reason = fmt.Sprintf("the key was deleted in %s alone: run meridian key undelete %s --disabled --here "+
 				"--region %[1]s", region, id)
 		}
-		c.Response.Item()
-		c.Response.Text("RegionId", region)
-		c.Response.Text("Result", string(result))
-		c.Response.Text("KeyState", state)
-		c.Response.Text("Reason", reason)
-		c.Response.EndItem()
+		writeOrderResult(c, region, result, state, reason)
 	}
 	c.Response.List("Regions", "Region")
 	write(c.Config().RegionID, protocol.OrderDone, c.KeyState(k).String(), "")
 	for _, o := range outcomes {
 		result, reason := o.OrderResult()
 		write(o.Region, result, actions.ReportedState(o.Report), reason)
+	}
+	c.Response.EndList()
+	return nil
+}
+
+func writeOrderResult(c *actions.Call, region string, result protocol.OrderResult, state, reason string) {
+	c.Response.Item()
+	c.Response.Text("RegionId", region)
+	c.Response.Text("Result", string(result))
+	c.Response.Text("KeyState", state)
+	c.Response.Text("Reason", reason)
+	c.Response.EndItem()
+}
+
+// disableEverywhere disables a key in all its regions. A key that a handover is moving may have no home that could make
+// a global change. It has no third region either, so a revocation in the pair has the same effect.
+func disableEverywhere(ctx context.Context, c *actions.Call) error {
+	id, err := authorizeStateChange(ctx, c)
+	if err != nil {
+		return err
+	}
+	var pair *storepb.Pair
+	var isOnlyPaired bool
+	err = c.Read(ctx, func(v *store.View) (err error) {
+		var errKey error
+		pair, err = v.Pair()
+		isOnlyPaired, errKey = v.IsOnlyPaired(id)
+		return cmp.Or(err, errKey)
+	})
+	switch {
+	case err != nil && !errors.Is(err, store.ErrKeyNotFound):
+		return err
+	case !isOnlyPaired || !pair.GetHandover().IsRunning():
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE})
+	}
+	command := &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: id[:]}}}
+	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: id})
+	if err != nil {
+		return err
+	}
+	pendingIn, err := c.Config().Replicas.Deliver(ctx, result.ForPartner)
+	c.Response.List("Regions", "Region")
+	writeOrderResult(c, c.Config().RegionID, protocol.OrderDone, store.Disabled.String(), "")
+	if err == nil && pendingIn == "" {
+		writeOrderResult(c, pair.Partner, protocol.OrderDone, store.Disabled.String(), "")
+	} else { // the write has succeeded, so an error must not fail the call
+		writeOrderResult(c, pair.Partner, protocol.OrderUnknown, "", "it has not confirmed the change yet")
 	}
 	c.Response.EndList()
 	return nil

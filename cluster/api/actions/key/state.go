@@ -56,7 +56,7 @@ var disableKeyAction = actions.Action{
 // node has applied the command or its lease has expired. From then on no node can use the key.
 func handleDisableKey(ctx context.Context, c *actions.Call) error {
 	if isOrder(c) {
-		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE})
+		return disableEverywhere(ctx, c)
 	}
 	return changeState(ctx, c, func(id []byte, here bool) *storepb.Command {
 		body := &storepb.DisableKey{KeyId: id, Here: here}

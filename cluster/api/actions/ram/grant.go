@@ -22,8 +22,8 @@ var setUserGrantAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSetUserGrant,
 	Summary: "Gives or withdraws a permission of a user's sessions that no policy can give. With operate, they can force " +
-		"a rotation and take over. With administer, they can create the access keys and trusts that the user's policies " +
-		"allow, which is full administration. The user's access keys get neither.",
+		"a rotation, take over and hand over. With administer, they can create the access keys and trusts that the " +
+		"user's policies allow, which is full administration. The user's access keys get neither.",
 	Params: []actions.ParamSpec{
 		userParam,
 		{Name: "Grant", Required: true, Enum: []string{protocol.GrantOperate, protocol.GrantAdminister}},

@@ -349,6 +349,9 @@ var getPolicyAction = actions.Action{
 }
 
 func getPolicy(c *actions.Call, v *store.View, p *storepb.NamedPolicy) error {
+	if err := c.NoteHandover(v); err != nil {
+		return err
+	}
 	users, err := usersByPolicy(v)
 	c.Response.Object("Policy")
 	writePolicyFields(c, p)

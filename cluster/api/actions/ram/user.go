@@ -259,9 +259,10 @@ var getUserAction = actions.Action{
 	Handle:         userReadHandler(getUser),
 }
 
-func getUser(c *actions.Call, _ *store.View, u *storepb.User) error {
+func getUser(c *actions.Call, v *store.View, u *storepb.User) error {
+	err := c.NoteHandover(v)
 	writeUser(c, u)
-	return nil
+	return err
 }
 
 var listGroupsForUserAction = actions.Action{

@@ -19,6 +19,7 @@ func Actions() []actions.Action {
 		describePairAction,
 		pairRegionAction,
 		takeOverRegionAction,
+		handOverRegionAction,
 		rejoinRegionAction,
 		unpairRegionAction,
 		listPairContentsAction,

@@ -207,6 +207,9 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 	case protocol.CodeInvalidParameterWrongRegion:
 		return PlainMessage(e) + migrationHint(e)
 	case protocol.CodeServiceUnavailableTemporary:
+		if e.Details.Reason == protocol.ReasonHandover {
+			return PlainMessage(e) + ". meridian status shows the handover"
+		}
 		return PlainMessage(e) +
 			". Try another node, or retry in a moment; meridian status shows what is wrong"
 	case protocol.CodeInvalidActionNotFound:

@@ -56,6 +56,12 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
 // PairMenu has the commands that change a region's part in its pair.
 func (s shell) PairMenu(pair *regionstatus.Pair) menu {
 	var calls []call
+	if pair.RunningHandover().IsRunning() {
+		calls = append(calls, newCall("Cancel the handover", "region handover", "FILE").with("--cancel"))
+	} else if pair.Ready {
+		handOver := newCall("Hand over to "+pair.Partner+", which FILE describes", "region handover", "FILE")
+		calls = append(calls, handOver.with("--to", pair.Partner))
+	}
 	if pair.State != protocol.PairSurvivor {
 		takeOver := newCall("Take over because "+pair.Partner+" is lost", "region takeover")
 		calls = append(calls, takeOver.with("--lost", pair.Partner))

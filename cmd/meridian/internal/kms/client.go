@@ -22,12 +22,14 @@ type Client struct {
 	// empty result and no error, unless its comment says otherwise.
 	Explain  bool
 	Requests *RequestPrinter
-	// Retry makes the client repeat a call that the region throttles.
+	// Retry makes the client repeat a call that the region throttles, or that a handover pauses.
 	Retry bool
 	// ConvertError, unless nil, converts the error of each call. node names the node that responded.
 	ConvertError func(err error, node string) error
 	// OnPending, unless nil, is told of each write that has not reached the region's partner.
 	OnPending func(client.Pending)
+	// OnPaused, unless nil, gets the first error of each call that waits for a handover.
+	OnPaused func(error)
 	// OnUnchecked is told of each write of a dry run whose permissions the node cannot check. If it is nil, such a
 	// check fails.
 	OnUnchecked func()
@@ -89,7 +91,7 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 	if c.Explain {
 		return ResponseInfo{}, c.Requests.print(c.Conn.ExplainVersion(declared.Version, action, all))
 	}
-	return c.sendToHome(all, func(c *Client, p params) (ResponseInfo, error) {
+	send := func(c *Client, p params) (ResponseInfo, error) {
 		return c.sendAndRecord(ctx, declared.Kind, p, func(p params) (ResponseInfo, error) {
 			if c.checksOnly && declared.Kind == protocol.KindWrite {
 				return ResponseInfo{}, c.checkPermissions(ctx, action, p)
@@ -98,7 +100,8 @@ func (c *Client) CallRaw(ctx context.Context, action string, p map[string]string
 				return c.Conn.CallVersion(ctx, declared.Version, action, p, out)
 			})
 		})
-	})
+	}
+	return c.awaitHandover(ctx, func() (ResponseInfo, error) { return c.sendToHome(all, send) })
 }
 
 // sendAndRecord is sendToNamed that also records the region of a write.

@@ -14,9 +14,14 @@ import (
 // Pairing says how a key, a user or a policy takes part in a pair of regions. It is nil unless the object is local or
 // paired.
 type Pairing struct {
-	Local bool   `json:"local"`                                  // the object stays in its region
-	Home  string `json:"home_region,omitempty" api:"HomeRegion"` // the region that changes the object
+	Local  bool   `json:"local"`                                  // the object stays in its region
+	Home   string `json:"home_region,omitempty" api:"HomeRegion"` // the region that changes the object
+	Moving bool   `json:"moving,omitempty"`                       // a handover is running
 }
+
+// IsMoving reports whether Home may be about to change. Only the response to a change then says where that belongs. p
+// may be nil.
+func (p *Pairing) IsMoving() bool { return p != nil && p.Moving }
 
 // IsLocal reports whether the object stays in its region. p may be nil.
 func (p *Pairing) IsLocal() bool { return p != nil && p.Local }

@@ -149,7 +149,7 @@ func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.Multi
 // that has never been replicated. operation names the thing that needs the primary region.
 func (k Key) CheckPrimary(operation string) error {
 	switch r := k.MultiRegion; {
-	case r == nil || r.Primary == k.Region:
+	case r == nil || r.Primary == k.Region || k.Pairing.IsMoving():
 		return nil
 	case k.Pairing.IsPaired() && r.Primary == "":
 		return fmt.Errorf("%s needs the home region of key %s, which has had none since %s was restored: run meridian "+

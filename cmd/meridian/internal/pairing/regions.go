@@ -15,7 +15,7 @@ import (
 // Region is one of two regions that are paired, or will be.
 type Region struct {
 	ID     string
-	Client *kms.Client // signs as root
+	Client *kms.Client // signs as root, or in a handover with the grant operate
 
 	account string
 	level   uint32              // the region's feature level

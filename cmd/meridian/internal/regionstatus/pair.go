@@ -104,7 +104,8 @@ func (p *Pair) condition() string {
 	return "waiting for its response"
 }
 
-// Details returns what each region would lack if the other were lost now, what is local, and which settings differ.
+// Details returns what each region would lack if the other were lost now, where the homes are, what is local, and which
+// settings differ.
 func (p *Pair) Details() []string {
 	var lines []string
 	switch {
@@ -117,6 +118,7 @@ func (p *Pair) Details() []string {
 	case p.Compared && !p.Ready && (len(p.Unready) == 0 || !p.IsConnected() || !p.LacksNothing()):
 		lines = append(lines, p.lossOfPartner(), p.lossOfRegion())
 	}
+	lines = append(lines, p.describeHomes()...)
 	if p.Local.Total() > 0 {
 		lines = append(lines, "local, so only in "+p.region+": "+countsText(p.Local))
 	}

@@ -23,6 +23,9 @@ func (p *Pair) faults() []Problem {
 	if problem := p.linkFault(); problem.Text != "" {
 		faults = append(faults, problem)
 	}
+	if p.Handover.IsStuck() && p.RunningHandover().PausesChanges() {
+		faults = append(faults, p.stuckHandover())
+	}
 	if len(p.ExportOffNodes) > 0 {
 		text := fmt.Sprintf("export.keys is off on %s, which cannot send key material or access keys to %s. Remove "+
 			"the setting, and reload", strings.Join(p.ExportOffNodes, ", "), p.Partner)
@@ -139,6 +142,9 @@ func backlogFaults(receiver, sender string, b protocol.PairBacklog, reportPendin
 // warnings returns the problems that usually end by themselves, or that a fault accounts for.
 func (p *Pair) warnings() []Problem {
 	var warnings []Problem
+	if p.Handover.IsStuck() && !p.RunningHandover().PausesChanges() {
+		warnings = append(warnings, p.stuckHandover())
+	}
 	if held := p.HeldUsers; len(held) > 0 {
 		names := nameExamples(held, len(held))
 		text := fmt.Sprintf("%s does not serve %s (%s) until %s has sent the rest of a change of permissions. If that "+

@@ -43,6 +43,7 @@ const (
 	runbookNotAdmitted    Runbook = "node-not-let-in"
 	runbookNotReady       Runbook = "node-not-ready"
 	runbookOldDisk        Runbook = "old-disk"
+	runbookHandoverStuck  Runbook = "handover-stuck"
 	runbookOtherPrimary   Runbook = "primary-region-differs"
 	runbookOverdueKeys    Runbook = "keys-overdue"
 	runbookPairIncomplete Runbook = "pair-incomplete"

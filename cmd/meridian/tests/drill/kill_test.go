@@ -125,6 +125,7 @@ func isChange(m harness.Message) bool {
 	changes := []string{
 		protocol.ActionTrustRegion, protocol.ActionLinkRegion,
 		protocol.ActionPairRegion, protocol.ActionTakeOverRegion, protocol.ActionRejoinRegion,
+		protocol.ActionHandOverRegion,
 	}
 	return slices.Contains(changes, action(m))
 }

@@ -93,6 +93,7 @@ var explained = []struct{ line, actions string }{
 		pairChecks + "ListUsers ListPairContents CheckPairContents ListReplicatedKeys " + pairLink + takeover +
 			" RejoinRegion RejoinRegion DescribePair DescribePair",
 	},
+	{"region handover --to other", "DescribePair HandOverRegion HandOverRegion"},
 	{"region takeover --lost other", "DescribePair ListReplicatedKeys ListDeletedKeys " + takeover},
 	{"region unpair", "DescribePair UnpairRegion DescribePair"},
 	{"region list", "ListTrustedRegions"},

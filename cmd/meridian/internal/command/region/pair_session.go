@@ -46,6 +46,16 @@ func (f *pairingFlags) addTo(c *cobra.Command) {
 		"accept a new partner, although the applications that name a former one stop working")
 }
 
+// checkConfirmation is [cli.ConfirmFlags.Check] for a command that reads the other region's description from source.
+func checkConfirmation(f *cli.ConfirmFlags, s *cli.Session, source string) error {
+	err := f.Check(s)
+	if err != nil && source == "-" && !f.Yes {
+		return clierr.UsageError("this change needs confirmation, but stdin holds the description: pass that as a " +
+			"file, such as <(ssh HOST meridian region describe --with-access-key), or pass --yes --reason TEXT")
+	}
+	return err
+}
+
 // openPair finds the other region in source, and checks that both regions can be trusted, linked and paired. It changes
 // nothing. reason goes into the audit logs. The caller closes the result.
 func openPair(

@@ -23,6 +23,7 @@ trusts or that its configuration allows (peers, export.allow).`,
 	c.AddCommand(
 		newRegionDescribeCommand(v),
 		newRegionPairCommand(v),
+		newRegionHandoverCommand(v),
 		newRegionTakeoverCommand(v),
 		newRegionRejoinCommand(v),
 		newRegionUnpairCommand(v),

@@ -85,11 +85,7 @@ one that was restored from a backup older than the pair.`,
 }
 
 func (f *rejoinFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, source string) error {
-	if err := f.Check(s); err != nil {
-		if source == "-" && !f.Yes {
-			return clierr.UsageError("this change needs confirmation, but stdin holds the description: pass that as a " +
-				"file, such as <(ssh HOST meridian region describe --with-access-key), or pass --yes --reason TEXT")
-		}
+	if err := checkConfirmation(&f.ConfirmFlags, s, source); err != nil {
 		return err
 	}
 	p, err := openPair(ctx, s, &f.pairingFlags, source, f.Reason)

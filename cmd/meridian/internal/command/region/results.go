@@ -16,6 +16,7 @@ func Results() map[string]any {
 		"region describe":                                  descriptionView{},
 		"region trust":                                     trustView{},
 		"region pair":                                      pairView{},
+		"region handover":                                  handoverView{},
 		"region takeover":                                  takeoverView{},
 		"region rejoin":                                    rejoinView{},
 		"region unpair":                                    unpairView{},

@@ -105,7 +105,8 @@ func (f *takeoverFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Sessi
 	}
 	if view.LostResponds {
 		s.WarnAlways("%s still responds, and is in the state %s. After a takeover, it serves none of the pair's users "+
-			"until you run meridian region rejoin.", f.lost, status.PartnerState)
+			"until you run meridian region rejoin. For a planned move, run meridian region handover instead.",
+			f.lost, status.PartnerState)
 	}
 	t := takeover{command: v, session: s, lost: f.lost, reason: f.Reason, keepDifferences: f.keepDifferences}
 	view.InheritedDeletions = t.findInheritedDeletions(ctx)

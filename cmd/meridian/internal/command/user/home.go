@@ -18,7 +18,7 @@ func checkHome(ctx context.Context, c *kms.Client, subject string, pairing *kms.
 	}
 	c.TurnTo(pairing.Home)
 	_, info, err := c.CallerIdentity(ctx)
-	if err != nil || pairing.Home == info.Region {
+	if err != nil || pairing.Home == info.Region || pairing.IsMoving() {
 		return err
 	}
 	return fmt.Errorf("this change needs the home region of %s: run it in %s or, if that region is lost, first run "+

@@ -1,0 +1,189 @@
+package api
+
+// This file adds handovers to the simulation of paired regions, with their invariants.
+
+import (
+	"fmt"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func (r *simRegion) handover() *storepb.Handover { return r.pairRecord().GetHandover() }
+
+func (w *pairWorld) isHandingOver() bool { return w.a.handover().IsRunning() || w.b.handover().IsRunning() }
+
+// areActive reports whether both regions are active in one generation, and fully converted.
+func (w *pairWorld) areActive() bool {
+	a := w.a.pairRecord()
+	b := w.b.pairRecord()
+	isActive := func(p *storepb.Pair) bool { return p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom == nil }
+	return isActive(a) && isActive(b) && a.Generation == b.Generation
+}
+
+func (r *simRegion) callHandover(to *simRegion, id int64, more ...string) reply {
+	p := params{"Region": r.other().id, "To": to.id, "HandoverId": fmt.Sprint(id)}
+	return r.write(protocol.ActionHandOverRegion, with(p, more...))
+}
+
+// handoverSteps returns the steps of the command handover, with r as the giver. Each reports whether the command goes on.
+func (r *simRegion) handoverSteps() []func() bool {
+	taker := r.other()
+	id := max(r.handover().GetId(), taker.handover().GetId()) + 1
+	if taker.handover().IsRunning() {
+		id = taker.handover().Id
+	}
+	return []func() bool{
+		func() bool { return taker.callHandover(taker, id).code == "" },
+		func() bool {
+			isStarted := r.callHandover(taker, id).code == ""
+			if !isStarted {
+				r.callHandover(taker, id, "Cancel", "true")
+			}
+			return isStarted
+		},
+	}
+}
+
+// startHandover is the command handover, up to its wait.
+func (r *simRegion) startHandover() {
+	for _, step := range r.handoverSteps() {
+		if !step() {
+			r.w.violate(isStuck, "%s cannot hand over", r.id)
+		}
+	}
+}
+
+// cancelHandover asks the region to cancel the handover in which its partner takes part.
+func (r *simRegion) cancelHandover() reply {
+	return r.callHandover(r.other(), max(1, r.other().handover().GetId()), "Cancel", "true")
+}
+
+// continueHandover runs the next step of the command, which is then sometimes killed.
+func (run *pairRun) continueHandover(giver *simRegion) {
+	steps := run.handovers[giver]
+	if len(steps) == 0 {
+		steps = giver.handoverSteps()
+	}
+	run.handovers[giver] = steps[1:]
+	if !steps[0]() || run.rng.IntN(15) == 0 {
+		run.handovers[giver] = nil
+	}
+}
+
+// endHandover cancels a handover that has not begun. In a connected pair, any other must have ended by itself.
+func (w *pairWorld) endHandover() {
+	if !w.isHandingOver() || !w.areActive() {
+		return
+	}
+	for _, r := range w.regions() {
+		r.cancelHandover()
+	}
+	w.requireHandoverEnds()
+}
+
+func (w *pairWorld) requireHandoverEnds() {
+	w.t.Helper()
+	w.settle()
+	if w.isHandingOver() {
+		w.violate(isStuck, "the handover does not end: %v and %v; %+v and %+v",
+			w.a.handover(), w.b.handover(), w.a.status().MissingHere, w.b.status().MissingHere)
+	}
+}
+
+// borrowPolicy attaches a policy that may have another home than the user.
+func (r *simRegion) borrowPolicy(u, from *simUser) reply {
+	return r.write("AttachPolicyToUser",
+		params{"UserName": u.name, "PolicyName": from.name + "-deny", "PolicyType": "Custom"})
+}
+
+// simWrite is an acknowledged value, with the event that wrote it.
+type simWrite struct {
+	event int
+	value string
+}
+
+func (r *simRegion) setDescription(k *simKey, text string) reply {
+	write := simWrite{len(r.w.events), text}
+	if !r.w.areActive() { // docs/operations/rejoin.md: the survivor's description wins
+		write.value = ""
+	}
+	reply := r.write("UpdateKeyDescription", params{"KeyId": k.id, "Description": text})
+	if reply.code == "" && write.event > k.description.event {
+		k.description = write
+	}
+	return reply
+}
+
+// checkDescription checks that a ready pair has the last acknowledged description of a key.
+func (w *pairWorld) checkDescription(k *simKey) {
+	want := k.description.value
+	if found := w.a.findKey(k); found != nil && want != "" && found.Description != want {
+		w.violate(writeLost, "%s has the description %q, and not %q", k.id, found.Description, want)
+	}
+}
+
+// watchHandover returns a function that checks how the region has rejected a write, if it has.
+func (r *simRegion) watchHandover(action string, p params) func(reply) {
+	isRunning := r.handover().IsRunning()
+	onlyDisables := action == "DisableKey" && p["Scope"] != "all" || p["Status"] == "Inactive"
+	return func(got reply) {
+		if onlyDisables && isPaused(got) || isRunning && strings.Contains(got.message(), "its home region is") {
+			r.w.violate(callFails, "%s responds to %s with %s", r.id, action, got.raw)
+		}
+	}
+}
+
+func isPaused(r reply) bool {
+	return r.code == protocol.CodeServiceUnavailableTemporary && r.text("Details.Reason") == string(protocol.ReasonHandover)
+}
+
+// checkHandover checks the invariants 11 and 12, from the first handover of an active pair on.
+func (w *pairWorld) checkHandover() {
+	if w.a.handover() == nil && w.b.handover() == nil || !w.areActive() {
+		return
+	}
+	w.checkHomes()
+	for _, r := range w.regions() {
+		if err := r.server.CheckServesPair(w.t.Context()); err != nil {
+			w.violate(callFails, "%s: %v", r.id, err)
+		}
+		for _, c := range w.calls() {
+			if want, isKnown := w.undisturbedCalls[c]; isKnown && r.decide(c) != want {
+				w.violate(callFails, "%s responds %q to %s, and not %q", r.id, r.decide(c), c, want)
+			}
+		}
+	}
+}
+
+func (w *pairWorld) checkHomes() {
+	inB := w.b.homes()
+	for object, home := range w.a.homes() {
+		switch {
+		case home == w.a.id && inB[object] == w.b.id:
+			w.violate(twoHomes, "%s", object)
+		case home == w.b.id && inB[object] == w.a.id && !w.isHandingOver():
+			w.violate(noHome, "%s", object)
+		}
+	}
+}
+
+// homes returns the home of each live paired object, according to this region.
+func (r *simRegion) homes() map[string]string {
+	homes := map[string]string{}
+	for _, k := range r.w.keys {
+		if found := r.findKey(k); found != nil && found.Pairing.IsPaired() {
+			homes["key "+k.id] = found.Replication.PrimaryRegion
+		}
+	}
+	const all = 1000
+	for _, u := range read(r, func(v *store.View) ([]*storepb.User, error) { return v.Users("", all) }) {
+		homes["user "+u.Name] = u.Pairing.GetHome()
+	}
+	for _, p := range read(r, func(v *store.View) ([]*storepb.NamedPolicy, error) { return v.NamedPolicies("", all) }) {
+		homes["policy "+p.Name] = p.Pairing.GetHome()
+	}
+	return homes
+}

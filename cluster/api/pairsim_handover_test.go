@@ -1,0 +1,386 @@
+package api
+
+// These schedules check the rules of a handover. Unless they say otherwise, the region a gives and b takes.
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storepb"
+)
+
+// stepUntil lets the leaders take turns until the region is in a phase.
+func (r *simRegion) stepUntil(phase storepb.Handover_Phase) {
+	r.w.t.Helper()
+	next := r
+	for steps := 0; r.handover().GetPhase() != phase; steps++ {
+		if steps == 200 {
+			r.w.violate(isStuck, "%s does not reach the phase %s: %v", r.id, phase, r.handover())
+		}
+		r.w.advance(200 * time.Millisecond)
+		next.stepPair()
+		next = next.other()
+	}
+}
+
+// requireHomeOfAll requires that the handover ends, and that both regions then regard r as the home of everything.
+func (r *simRegion) requireHomeOfAll() {
+	r.w.t.Helper()
+	r.w.requireHandoverEnds()
+	r.w.requireReady()
+	for _, in := range r.w.regions() {
+		for object, home := range in.homes() {
+			if home != r.id {
+				r.w.violate(noHome, "according to %s, the home of %s is %s", in.id, object, home)
+			}
+		}
+	}
+}
+
+func (w *pairWorld) wantPaused(v violation, replies ...reply) {
+	w.t.Helper()
+	for i, r := range replies {
+		if !isPaused(r) {
+			w.violate(v, "write %d is not paused: %s", i, r.raw)
+		}
+	}
+}
+
+func TestBothRegionsServeAtEveryStepOfAHandover(t *testing.T) {
+	s := newPairScene(t, 1)
+	spareKey := s.a.createKey(false)
+	theirUser := s.b.createUser(s.key)
+	theirCall := simCall{s.accessKeys[1], s.key}
+	s.succeeds(s.b.borrowPolicy(theirUser, s.user))
+	s.b.createAccessKey(theirUser)
+	s.a.createAccessKey(s.user)
+	for _, giver := range s.regions() {
+		s.requireReady()
+		giver.startHandover()
+		for steps := 0; s.isHandingOver() && steps < 50; steps++ {
+			for _, r := range s.regions() {
+				wantPending(t, r.disableKey(spareKey), "")
+				wantPending(t, r.disableAccessKey(s.accessKeys[2]), "")
+				wantPending(t, r.disableAccessKey(s.accessKeys[3]), "")
+				if !r.other().serves(theirCall) || !r.other().serves(simCall{s.accessKey, s.key}) {
+					s.violate(callFails, "%s rejects a user", r.other().id)
+				}
+				s.advance(time.Second)
+				r.restart(Limits{})
+				r.stepPair()
+			}
+		}
+		taker := giver.other()
+		if s.isHandingOver() {
+			s.violate(isStuck, "restarts and disables hold up the handover")
+		}
+		taker.requireHomeOfAll()
+		s.succeeds(taker.rotate(s.key))
+		s.succeeds(taker.enableKey(spareKey))
+		s.succeeds(taker.setAllowed(s.user, s.key, spareKey))
+		want := protocol.PairHomes{Here: protocol.PairCounts{Keys: 2, Users: 2, Policies: 4}}
+		if got := taker.status().Homes; got == nil || *got != want {
+			t.Errorf("status reports the homes %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestEitherRegionCanBeLostInEachPhaseOfAHandover(t *testing.T) {
+	steps := []func(*pairScene){
+		func(s *pairScene) { s.succeeds(s.b.callHandover(s.b, 1)) },
+		func(s *pairScene) { s.succeeds(s.a.callHandover(s.b, 1)) },
+		func(s *pairScene) { s.a.stepPair() },
+		func(s *pairScene) { s.a.stepUntil(storepb.Handover_GIVEN) },
+		func(s *pairScene) { s.b.stepUntil(storepb.Handover_TAKING) },
+		func(s *pairScene) { s.b.stepPair() },
+		func(s *pairScene) { s.b.stepUntil(storepb.Handover_DONE) },
+	}
+	for last := range steps {
+		for i, name := range []string{"giver", "taker"} {
+			t.Run(fmt.Sprint(name, " survives step ", last), func(t *testing.T) {
+				s := newPairScene(t, 1)
+				for _, step := range steps[:last+1] {
+					step(s)
+				}
+				survivor := s.regions()[i]
+				s.setCut(true)
+				survivor.takeOver()
+				if got := survivor.rotate(s.key); got.code != "" {
+					s.violate(isStuck, "the survivor responds %s", got.raw)
+				}
+				s.wantCode("", survivor)
+				s.setCut(false)
+				survivor.rejoin()
+				survivor.requireHomeOfAll()
+				s.wantCode("", s.a, s.b)
+			})
+		}
+	}
+}
+
+func TestHandoverPausesOtherChanges(t *testing.T) {
+	s := newPairScene(t, 1)
+	check := func(r *simRegion) {
+		t.Helper()
+		s.wantPaused(writeLost,
+			r.setDescription(s.key, "text"), r.rotate(s.key), r.deleteKey(s.key), r.setAllowed(s.user),
+			r.attachDeny(s.user, false), r.write("CreateKey", nil), r.write("CreateUser", params{"UserName": "new"}),
+			r.write("CreatePolicy", params{"PolicyName": "new", "PolicyDocument": r.policyOn(allow, nil)}),
+			r.write("CreateAlias", params{"KeyId": s.key.id, "AliasName": "alias/one"}),
+			r.write("EnableKey", params{"KeyId": s.key.id, "Scope": "all"}))
+		s.succeeds(r.write("CreateKey", params{"Local": "true"}))
+	}
+	s.a.startHandover()
+	s.wantPaused(writeLost, s.b.setDescription(s.key, "text"), s.b.rotate(s.key), s.b.deleteCopy(s.key))
+	check(s.a)
+	s.b.stepUntil(storepb.Handover_TAKING)
+	check(s.a)
+	check(s.b)
+	for _, r := range s.regions() {
+		got := r.revokeKey(s.key, "DisableKey", "Scope", "all")
+		if got.code != "" || fmt.Sprint(got.list("Regions", "Region", "Result")) != "[done done]" {
+			s.violate(callFails, "%s", got.raw)
+		}
+	}
+	s.b.requireHomeOfAll()
+}
+
+func TestHandoverDeliversTheLastChangesFirst(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.setCut(true)
+	for range 3 {
+		s.a.createUser(s.key)
+	}
+	s.succeeds(s.a.setAllowed(s.user))
+	s.succeeds(s.a.setDescription(s.key, "last"))
+	s.a.rotate(s.key) // the new version stays pending
+	pending := s.a.findKey(s.key).NextVersion
+	s.setCut(false)
+	s.a.startHandover()
+	s.b.stepUntil(storepb.Handover_TAKING)
+	s.b.stepKeys()
+	s.b.requireHomeOfAll()
+	if s.a.findKey(s.key).PrimaryVersion != pending {
+		s.violate(isStuck, "the taker has not finished the rotation")
+	}
+}
+
+func TestBatchWaitsForAChangeThatWasMadeAfterTheDelivery(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.startHandover()
+	delivered := s.b.pairRecord().Received
+	s.setCut(true)
+	s.a.disableKey(s.key)
+	s.a.mustPropose(t, &storepb.Command{Body: &storepb.Command_ChangeHandover{ChangeHandover: &storepb.ChangeHandover{
+		Step: storepb.ChangeHandover_MOVE, Generation: s.a.pairRecord().Generation, Id: 1, To: s.b.id, Delivered: delivered,
+	}}})
+	if !s.a.isHomeOfKey(s.key) {
+		s.violate(writeLost, "the giver has given up a key with an undelivered change")
+	}
+	s.setCut(false)
+	s.b.requireHomeOfAll()
+}
+
+func TestTakerWaitsForTheEndOfATransfer(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.a.startHandover()
+	s.a.stepUntil(storepb.Handover_GIVEN)
+	theirs := s.b.pairRecord()
+	for _, r := range []*storepb.PairRequest{{Given: 1}, {Given: 2, Complete: true}} {
+		r.State = storepb.Pair_ACTIVE
+		r.Generation = theirs.Generation
+		r.AsOf = theirs.ReceivedAsOf
+		s.must(s.a.forge(r))
+		if s.b.handover().Phase != storepb.Handover_EXPECTING {
+			s.violate(twoHomes, "the taker starts after the request %v", r)
+		}
+	}
+	s.b.requireHomeOfAll()
+}
+
+func TestHandoverNeedsAReadyPairAndBothRegions(t *testing.T) {
+	s := newPairScene(t, 0)
+	wantRefused := func(r reply, text string) {
+		t.Helper()
+		if !strings.Contains(r.message(), text) || s.isHandingOver() {
+			s.violate(isStuck, "got %s, want a refusal with %q", r.raw, text)
+		}
+	}
+	wantRefused(s.a.callHandover(s.b, 1), "does not expect")
+	wantRefused(s.b.callHandover(s.b, s.b.now().Add(time.Hour).UnixMilli()), "HandoverId")
+	wantRefused(s.b.callHandover(s.b, 1, "To", regionC), "this region or its partner")
+	s.b.disableCopy(s.key)
+	wantRefused(s.b.callHandover(s.b, 1), "has a problem")
+	s.b.enableCopy(s.key)
+	s.setCut(true)
+	wantRefused(s.b.callHandover(s.b, 1), "do not exchange changes")
+}
+
+func TestProblemStopsAHandoverOnlyWhileItCanBeCancelled(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.a.startHandover()
+	s.b.disableCopy(s.key)
+	s.settle()
+	if !s.a.status().Handover.IsStuck() || s.a.cancelHandover().code != "" {
+		s.violate(writeLost, "the giver has begun despite the taker's problem")
+	}
+	s.b.enableCopy(s.key)
+	s.a.requireHomeOfAll()
+
+	s.a.startHandover()
+	s.a.stepPair()
+	s.b.disableCopy(s.key)
+	s.requireHandoverEnds()
+	s.wantCode(protocol.CodeRejectedDisabled, s.b)
+}
+
+func TestOnlyTheGiverCancelsAndOnlyUntilItsFirstBatch(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.succeeds(s.b.callHandover(s.b, 1))
+	s.succeeds(s.a.cancelHandover())
+	s.a.callHandover(s.b, 1) // the command that was cancelled goes on
+	s.a.requireHomeOfAll()
+
+	s.a.startHandover()
+	s.a.stepPair()
+	s.a.cancelHandover()
+	s.b.callHandover(s.b, 2, "Cancel", "true")
+	s.b.requireHomeOfAll()
+}
+
+func TestOppositeHandoversEndEachOther(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.createKey(false)
+	s.meanwhile = func() { // a has asked its partner, and has not started yet
+		if len(s.sent) > 1 && s.b.handover() == nil {
+			s.succeeds(s.b.callHandover(s.b, 1))
+		}
+	}
+	s.sent = nil
+	s.succeeds(s.a.callHandover(s.a, 1))
+	s.meanwhile = nil
+	for _, r := range s.regions() {
+		if !r.handover().IsRunning() || r.callHandover(r.other(), 1).code == "" {
+			t.Fatalf("%s should expect a handover, and refuse to give: %v", r.id, r.handover())
+		}
+	}
+	s.requireHandoverEnds()
+	s.a.startHandover()
+	s.b.requireHomeOfAll()
+}
+
+func TestKeyWithAThirdRegionKeepsItsHome(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.requireReady()
+	s.a.startHandover()
+	s.a.stepUntil(storepb.Handover_GIVEN)
+	disabled := s.a.revokeKey(s.key, "DisableKey", "Scope", "all")
+	s.requireHandoverEnds()
+	if disabled.code != "" || !s.a.isHomeOfKey(s.key) {
+		s.violate(replicaForgotten, "the key has left its home, or could not be disabled: %s", disabled.raw)
+	}
+	s.succeeds(s.a.enableKey(s.key))
+	s.requireReplicaCovered(s.key)
+}
+
+func TestNoKeyIsPurgedWhileItCannotBeUndeleted(t *testing.T) {
+	for _, test := range []struct{ paused, delay time.Duration }{{2 * simDay, 2 * simDay}, {8 * simDay, 3 * simDay}} {
+		s := newDeletedScene(t)
+		wantKept := func() {
+			t.Helper()
+			s.a.purgeDueKeys()
+			purge := &storepb.PurgeKeys{KeyIds: [][]byte{s.key.item().Name}} // as from a job that has checked earlier
+			_, err := s.a.Propose(t.Context(), &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: purge}})
+			s.must(err)
+			if !s.a.isSoftDeleted(s.key) {
+				s.violate(erasedTooEarly, "after a pause of %v", test.paused)
+			}
+		}
+		s.skip(2 * simDay)
+		s.a.startHandover()
+		s.wantPaused(erasedTooEarly, s.a.undeleteKey(s.key))
+		s.skip(test.paused)
+		wantKept()
+		s.requireHandoverEnds()
+		s.advance(test.delay - 2*time.Minute)
+		wantKept()
+		s.advance(4 * time.Minute)
+		s.requirePurged()
+	}
+}
+
+func TestTakerFinishesADeletionThatFellDueDuringTheHandover(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.succeeds(s.a.deleteKey(s.key))
+	s.requireReady()
+	s.a.startHandover()
+	s.skipDays()
+	s.b.requireHomeOfAll()
+	s.skipDays()
+	s.requireReady()
+	if !s.a.isSoftDeleted(s.key) || !s.b.isSoftDeleted(s.key) {
+		s.violate(isStuck, "the key is not deleted")
+	}
+}
+
+func TestDeletedKeyThatTheTakerLacksCanBeUndeleted(t *testing.T) {
+	s := newDeletedScene(t)
+	s.b.reinstall()
+	s.a.rejoin()
+	s.requireReady()
+	s.a.startHandover()
+	s.b.requireHomeOfAll()
+	s.succeeds(s.a.undeleteKey(s.key))
+	s.requireReady()
+	s.requireDecrypts(s.key)
+}
+
+func TestHandoverMovesTheNameAndEndsReplays(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.succeeds(s.a.setPolicy(effect{}, s.user.name+"-allow", document(allow("kms:*", "*"))))
+	s.a.clock.advance(10 * time.Second)
+	write := func(in, named *simRegion, dated time.Time) reply {
+		user := in.root()
+		user.accessKey = s.accessKey.id
+		user.secret = s.accessKey.secret
+		return user.call(t, "UpdateKeyDescription", params{
+			"KeyId": s.key.id, "Description": "text", protocol.ParamRegionID: named.id,
+			"Timestamp": dated.UTC().Format(time.RFC3339),
+		})
+	}
+	for _, giver := range s.regions() {
+		taker := giver.other()
+		captured := giver.now()
+		s.succeeds(write(giver, giver, captured))
+		giver.startHandover()
+		s.wantPaused(callFails, write(taker, giver, captured), write(giver, taker, captured))
+		taker.stepUntil(storepb.Handover_DONE)
+		s.wantPaused(writeReplayed, write(taker, giver, captured), write(taker, taker, captured))
+		if got := write(taker, giver, taker.now()); got.code != "" {
+			s.violate(callFails, "the taker responds %s", got.raw)
+		}
+		taker.requireHomeOfAll()
+		if giver.status().KeepsName {
+			s.violate(writeReplayed, "both regions apply the writes for %s", taker.id)
+		}
+	}
+}
+
+func TestWriteThatWasAuthorizedBeforeAHandoverIsCheckedAgain(t *testing.T) {
+	s := newPairScene(t, 0)
+	theirUser := s.b.createUser(s.key)
+	grounds := &storepb.Grounds{User: theirUser.name, AccessKeyId: s.accessKeys[1].id, Index: s.b.index}
+	s.a.startHandover()
+	s.b.requireHomeOfAll()
+	enable := &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: s.key.item().Name}}
+	result, err := s.b.Propose(t.Context(), &storepb.Command{Grounds: grounds, Body: enable})
+	s.must(err)
+	if result.Code != storepb.Code_OVERTAKEN {
+		s.violate(writeReplayed, "the result is %s", result.Code)
+	}
+}

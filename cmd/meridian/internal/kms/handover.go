@@ -1,0 +1,58 @@
+package kms
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+)
+
+// StartHandover starts the part of the client's region in the handover with h's ID and To.
+func (c *Client) StartHandover(ctx context.Context, partner string, h protocol.Handover) error {
+	_, err := c.send(ctx, protocol.ActionHandOverRegion, handoverParams(partner, h))
+	return err
+}
+
+// CancelHandover cancels a handover from the client's region to its partner.
+func (c *Client) CancelHandover(ctx context.Context, h protocol.Handover) error {
+	_, err := c.send(ctx, protocol.ActionHandOverRegion, handoverParams(h.To, h).set("Cancel", "true"))
+	return err
+}
+
+func handoverParams(partner string, h protocol.Handover) params {
+	return params{"Region": partner, "To": h.To, "HandoverId": strconv.FormatInt(h.ID, 10)}
+}
+
+const (
+	// MaxHandoverWait is how long a change waits for a handover.
+	MaxHandoverWait       = 10 * time.Minute
+	handoverRetryInterval = 500 * time.Millisecond
+)
+
+// awaitHandover repeats a call while a handover pauses it. That is safe, because a paused write has no effect.
+func (c *Client) awaitHandover(ctx context.Context, call func() (ResponseInfo, error)) (ResponseInfo, error) {
+	info, err := call()
+	if !c.Retry || !isPaused(err) {
+		return info, err
+	}
+	if c.OnPaused != nil {
+		c.OnPaused(err)
+	}
+	return backoff.Retry(ctx, func() (ResponseInfo, error) {
+		info, err := call()
+		if !isPaused(err) {
+			err = backoff.Permanent(err)
+		}
+		return info, err
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(handoverRetryInterval)), backoff.WithMaxElapsedTime(MaxHandoverWait))
+}
+
+func isPaused(err error) bool {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && apiErr.Details.Reason == protocol.ReasonHandover
+}

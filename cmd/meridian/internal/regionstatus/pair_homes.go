@@ -1,0 +1,43 @@
+package regionstatus
+
+import (
+	"fmt"
+
+	"meridian/cluster/api/protocol"
+)
+
+// describeHomes says where the paired objects are changed, and whether a handover is moving them.
+func (p *Pair) describeHomes() (lines []string) {
+	switch h := p.RunningHandover(); {
+	case h.PausesChanges():
+		return []string{fmt.Sprintf("a handover to %s is running (%s, %s moved), so changes except disables are paused",
+			h.To, h.Phase, count(h.Moved, "object", "objects"))}
+	case h.IsRunning():
+		lines = append(lines, fmt.Sprintf("%s is expecting a handover, which its partner has not reported as started", h.To))
+	case p.Handover.Phase == protocol.HandoverDone:
+		lines = append(lines, fmt.Sprintf("the last handover, to %s, ended %s", p.Handover.To, ago(p.Handover.Idle)))
+	}
+	add := func(region string, counts protocol.PairCounts) {
+		if counts.Total() > 0 {
+			lines = append(lines, region+" is the home of "+countsText(counts))
+		}
+	}
+	if p.Homes != nil {
+		add(p.region, p.Homes.Here)
+		add(p.Partner, p.Homes.Partner)
+	}
+	return lines
+}
+
+// stuckHandover says what a handover without progress holds up, and how to end it.
+func (p *Pair) stuckHandover() Problem {
+	h := p.RunningHandover()
+	advice := "Deletions and purges of keys wait. Repeat meridian region handover --to " + h.To + ", or add --cancel"
+	if h.PausesChanges() {
+		advice = "Changes except disables are paused. It continues once the other problems of both regions are solved. " +
+			"If a region is lost, take over"
+	}
+	text := fmt.Sprintf("the handover to %s has been stuck in the phase %s for %s. %s",
+		h.To, h.Phase, duration(p.Handover.Idle), advice)
+	return Problem{text, runbookHandoverStuck}
+}
