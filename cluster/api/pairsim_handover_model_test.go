@@ -13,7 +13,9 @@ import (
 
 func (r *simRegion) handover() *storepb.Handover { return r.pairRecord().GetHandover() }
 
-func (w *pairWorld) isHandingOver() bool { return w.a.handover().IsRunning() || w.b.handover().IsRunning() }
+func (w *pairWorld) isHandingOver() bool {
+	return w.a.handover().IsRunning() || w.b.handover().IsRunning()
+}
 
 // areActive reports whether both regions are active in one generation, and fully converted.
 func (w *pairWorld) areActive() bool {

@@ -348,10 +348,11 @@ func TestHandoverMovesTheNameAndEndsReplays(t *testing.T) {
 		user := in.root()
 		user.accessKey = s.accessKey.id
 		user.secret = s.accessKey.secret
-		return user.call(t, "UpdateKeyDescription", params{
-			"KeyId": s.key.id, "Description": "text", protocol.ParamRegionID: named.id,
-			"Timestamp": dated.UTC().Format(time.RFC3339),
-		})
+		user.clock = new(testClock)
+		user.clock.at.Store(in.clock.at.Load())
+		user.clock.advance(dated.Sub(in.now()))
+		return user.call(t, "UpdateKeyDescription",
+			params{"KeyId": s.key.id, "Description": "text", protocol.ParamRegionID: named.id})
 	}
 	for _, giver := range s.regions() {
 		taker := giver.other()

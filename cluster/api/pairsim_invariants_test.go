@@ -32,12 +32,12 @@ const (
 	replacedEncrypts violation = "a replaced version encrypts again"
 	replicaForgotten violation = "a replica is forgotten"
 	removedReturns   violation = "a removed replica returns"
-	twoHomes violation = "an object has two homes"
-	noHome violation = "an object has no home"
-	callFails violation = "a handover fails a call"
-	writeLost violation = "an acknowledged write is lost"
-	writeReplayed violation = "a captured write is applied again"
-	erasedTooEarly violation = "a key is erased while that could not be prevented"
+	twoHomes         violation = "an object has two homes"
+	noHome           violation = "an object has no home"
+	callFails        violation = "a handover fails a call"
+	writeLost        violation = "an acknowledged write is lost"
+	writeReplayed    violation = "a captured write is applied again"
+	erasedTooEarly   violation = "a key is erased while that could not be prevented"
 	isStuck          violation = "no command leaves the state"
 )
 
@@ -60,7 +60,7 @@ type simKey struct {
 	deletedIn         map[*simRegion]bool // the regions whose operator has deleted their copy alone
 	isRegional        bool                // a region may have disabled its copy alone
 	hasReplica        bool                // a region of the pair has recorded a replica in the third region
-	description simWrite // the last one, unless the regions have been split since
+	description       simWrite            // the last one, unless the regions have been split since
 	ciphertexts       []simCiphertext
 	deletions         []*revocation         // those that a region has accepted, or is about to
 	keptBy            *simRegion            // the home that has cancelled the last deletion, and still has that state

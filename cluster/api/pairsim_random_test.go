@@ -22,7 +22,7 @@ type pairMix struct {
 	takeovers, restores, unpairs bool
 	erasures                     bool // deletions, undeletes and expiries are frequent
 	third                        bool // a third region has replicas
-	handovers bool
+	handovers                    bool
 }
 
 var pairMixes = []pairMix{

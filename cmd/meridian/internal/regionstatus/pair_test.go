@@ -40,6 +40,9 @@ func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
 		page        = protocol.LostRegionPage
 	)
 	type report = protocol.PairStatus
+	handover := func(phase protocol.HandoverPhase, idle time.Duration) func(*report) {
+		return func(r *report) { r.Handover = protocol.Handover{ID: 1, To: "hz", Phase: phase, Idle: idle} }
+	}
 	conflict := protocol.PairProblem{
 		PairObject: protocol.PairObject{Kind: protocol.PairUser, Name: "app"},
 		Text:       "the name is taken",
@@ -54,6 +57,15 @@ func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
 	}{
 		{"ready", func(r *report) { r.Local = protocol.PairCounts{Keys: 1, Policies: 2} }, StateOK, 0,
 			[]string{"paired with sh: ready, either region can be lost", "only in hz: 1 key, 2 policies"}},
+		{"homes", func(r *report) {
+			r.Homes = &protocol.PairHomes{Here: protocol.PairCounts{Keys: 2}, Partner: protocol.PairCounts{Users: 1}}
+		}, StateOK, 0, []string{"hz is the home of 2 keys", "sh is the home of 1 user"}},
+		{"a handover", handover(protocol.HandoverTaking, protocol.HandoverStuckAfter-1), StateOK, 0,
+			[]string{"a handover to hz is running (taking"}},
+		{"a stuck handover", handover(protocol.HandoverTaking, protocol.HandoverStuckAfter), StateDegraded, 1,
+			[]string{"stuck in the phase taking for 30s", "handover-stuck"}},
+		{"an abandoned handover", handover(protocol.HandoverExpecting, time.Hour), StateOK, 1,
+			[]string{"meridian region handover --to hz, or add --cancel"}},
 		{"a new leader", func(r *report) { r.PartnerState = "" }, StateOK, 0,
 			[]string{"waiting for its response", "hz lacks any change that sh has not reported"}},
 		{"a recent change", func(r *report) { r.MissingThere = pending(pairGracePeriod - 1) }, StateOK, 0,

@@ -18,7 +18,7 @@ import (
 )
 
 // pairStep matches the requests with which the commands for pairs change a region.
-var pairStep = regexp.MustCompile(`(?i)x-acs-action: (TrustRegion|LinkRegion|PairRegion|TakeOverRegion|RejoinRegion)\r`)
+var pairStep = regexp.MustCompile(`(?i)x-acs-action: (Trust|Link|Pair|HandOver|TakeOver|Rejoin)Region\r`)
 
 // Each command is cut off before its first step, then repeated and cut off before its second, and so on.
 func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
@@ -31,22 +31,7 @@ func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
 	cutOff := func(_ context.Context, m harness.Message) bool {
 		return m.IsResponse || !pairStep.Match(m.Text) || stepsLeft.Add(-1) >= 0
 	}
-	var routes cli.ReadyFile
-	for _, region := range regions.Layout.Regions {
-		route := regions.ProxyRoute(region, cutOff)
-		routes.Regions = append(routes.Regions, cli.ReadyRegion{
-			ID:              region.ID,
-			Endpoints:       route.Endpoints,
-			CA:              string(route.CA),
-			AccessKeyID:     devregion.AccessKeyID,
-			AccessKeySecret: devregion.AccessKeySecret,
-		})
-	}
-	dir := t.TempDir()
-	file := filepath.Join(dir, "regions.json")
-	if err := routes.Write(file); err != nil {
-		t.Fatal(err)
-	}
+	file := writeProxiedRegions(t, regions, cutOff)
 
 	// repeat fails unless the command succeeds as soon as all its steps pass, and no earlier.
 	repeat := func(steps int64, args ...string) {
@@ -54,7 +39,7 @@ func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
 		for allowed := range steps + 1 {
 			stepsLeft.Store(allowed)
 			c := exec.CommandContext(t.Context(), harness.Binary, append(args, "--regions", file)...)
-			c.Env = append(os.Environ(), cli.DirVariable+"="+dir)
+			c.Env = append(os.Environ(), cli.DirVariable+"="+filepath.Dir(file))
 			out, err := c.CombinedOutput()
 			if wasCutOff := stepsLeft.Load() < 0; wasCutOff != (allowed < steps) || wasCutOff != (err != nil) {
 				t.Fatalf("%s with %d of %d steps: cut off: %t, error: %v\n%s", args[1], allowed, steps, wasCutOff, err, out)
@@ -67,8 +52,29 @@ func TestPairCommandsCanBeRepeatedAfterEachStep(t *testing.T) {
 	repeat(linkSteps+2, "region", "pair", file)
 	harness.Must[harness.KeyResponse](t, first, protocol.ActionDescribeKey, key)
 
+	repeat(2, "region", "handover", "--to", regions.Layout.Regions[1].ID, "--yes", "--reason", "test")
 	repeat(1, "region", "takeover", "--lost", regions.Layout.Regions[1].ID, "--yes", "--reason", "test")
 	key["KeyId"] = harness.CreateKey(t, first)
 	repeat(linkSteps+3, "region", "rejoin", file, "--yes", "--reason", "test")
 	harness.Must[harness.KeyResponse](t, second, protocol.ActionDescribeKey, key)
+}
+
+// writeProxiedRegions returns a regions file whose endpoints lead through a filter.
+func writeProxiedRegions(t *testing.T, regions *harness.Regions, filter harness.Filter) string {
+	var routes cli.ReadyFile
+	for _, region := range regions.Layout.Regions {
+		route := regions.ProxyRoute(region, filter)
+		routes.Regions = append(routes.Regions, cli.ReadyRegion{
+			ID:              region.ID,
+			Endpoints:       route.Endpoints,
+			CA:              string(route.CA),
+			AccessKeyID:     devregion.AccessKeyID,
+			AccessKeySecret: devregion.AccessKeySecret,
+		})
+	}
+	file := filepath.Join(t.TempDir(), "regions.json")
+	if err := routes.Write(file); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }

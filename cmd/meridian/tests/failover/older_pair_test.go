@@ -27,11 +27,22 @@ func TestPairWithAnOlderRelease(t *testing.T) {
 		o.revokeInPartner(user+"-older", "alias/older", older, newer)
 		o.revokeInPartner(user+"-newer", "alias/newer", newer, older)
 	}
+	handOver := func(to *devregion.Region) []string {
+		return []string{"region", "handover", "--to", to.ID, "--yes", "--reason", "test"}
+	}
+	for _, to := range []*devregion.Region{older, newer} {
+		out, err := o.command(newer, handOver(to)...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "needs feature level 10") {
+			t.Errorf("a handover to %s returns %v: %s\nwant a refusal that names the level", to.ID, err, out)
+		}
+	}
 	exchange("mixed")
 
 	restartWithThisBuild(r, older, "alias/older")
 	o.run(older, "cluster", "upgrade")
 	exchange("upgraded")
+	o.run(newer, handOver(newer)...)
+	o.change("alias/older", newer, older)
 }
 
 // A release at feature level 8 would reject every message with a key that needs level 9, or could not use the key.

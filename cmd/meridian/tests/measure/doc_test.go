@@ -32,6 +32,8 @@
 //	                   policy put ÷ a scan of all keys                          3
 //	                   memory of key list, and of a node                        60 MB, 500 MB
 //	                   pair, takeover and rejoin ÷ with a tenth of the keys     15
+//	                   handover ÷ with a tenth of the keys                      12
+//	                   handover ÷ (takeover + rejoin)                           0.25
 //	                   time for 100,000 rotations that are due                            15 min
 //	RegionMigrate      native rows per CPU second                               60,000    120,000
 //	                   standard rows ÷ bare RSA decryptions                     0.85      0.95

@@ -40,6 +40,7 @@ func BenchmarkTenants(b *testing.B) {
 		{"Commands", measureTenantCommands},
 		{"Rotations", measureRotations},
 		{"Rejoin", measureRejoin},
+		{"Handover", measureHandover},
 		{"Users", measureManyUsers},
 	} {
 		b.Run(row.name, func(b *testing.B) {
@@ -71,23 +72,47 @@ func measurePairing(b *testing.B, states tenantStates, keys int) {
 	reportGrowth(b, "pair", pair(keys), tenth)
 }
 
+// loseHome kills the home region, takes over, lets the home rejoin, and stops both regions.
+func (t *tenants) loseHome() (takeover, rejoin commandCost) {
+	lost := t.home.Nodes[0]
+	t.Kill(lost)
+	delete(t.Running, lost)
+	takeover = t.command(t.partner, "", "region", "takeover", "--lost", t.home.ID, "--yes", "--reason", "benchmark")
+	t.start(lost)
+	rejoin = t.command(t.partner, "", "region", "rejoin", t.RegionsFile(), "--yes", "--reason", "benchmark")
+	t.requireKeys(t.home)
+	t.Stop(t.Layout.Nodes()...)
+	return takeover, rejoin
+}
+
 func measureRejoin(b *testing.B, states tenantStates, keys int) {
-	loseHome := func(keys int) (takeover, rejoin commandCost) {
-		t := states.paired(b, keys).run()
-		lost := t.home.Nodes[0]
-		t.Kill(lost)
-		delete(t.Running, lost)
-		takeover = t.command(t.partner, "", "region", "takeover", "--lost", t.home.ID, "--yes", "--reason", "benchmark")
-		t.start(lost)
-		rejoin = t.command(t.partner, "", "region", "rejoin", t.RegionsFile(), "--yes", "--reason", "benchmark")
-		t.requireKeys(t.home)
-		t.Stop(t.Layout.Nodes()...)
-		return takeover, rejoin
-	}
-	takeoverTenth, rejoinTenth := loseHome(keys / 10)
-	takeover, rejoin := loseHome(keys)
+	takeoverTenth, rejoinTenth := states.paired(b, keys/10).run().loseHome()
+	takeover, rejoin := states.paired(b, keys).run().loseHome()
 	reportGrowth(b, "takeover", takeover, takeoverTenth)
 	reportGrowth(b, "rejoin", rejoin, rejoinTenth)
+}
+
+// measureHandover hands over and back, and compares the mean CPU with that of a takeover and a rejoin on the same nodes.
+func measureHandover(b *testing.B, states tenantStates, keys int) {
+	var costs []float64
+	for _, keys := range []int{keys / 10, keys} {
+		t := states.paired(b, keys).run()
+		var cost, pause time.Duration
+		for _, to := range []string{t.partner.ID, t.home.ID} {
+			cost += t.command(t.home, "", "region", "handover", "--to", to, "--yes", "--reason", "benchmark").cpu / 2
+			h := t.nodeStatus(t.home).Pair.Handover
+			if h.Moved < keys {
+				b.Fatalf("the handover has moved %d objects, want all %d keys", h.Moved, keys)
+			}
+			pause = max(pause, h.Duration)
+		}
+		takeover, rejoin := t.loseHome()
+		b.ReportMetric(cost.Seconds()/(takeover.cpu+rejoin.cpu).Seconds(), fmt.Sprint("cpu/takeover+rejoin-", keys))
+		b.ReportMetric(cost.Seconds(), fmt.Sprint("cpu-s-", keys))
+		b.ReportMetric(pause.Seconds(), fmt.Sprint("pause-s-", keys))
+		costs = append(costs, cost.Seconds())
+	}
+	b.ReportMetric(costs[1]/costs[0], "cpu/tenth")
 }
 
 // measureSignUps creates one key a second. It reports the share of a core of the busier node, from the end of one of
