@@ -83,7 +83,12 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	} else if variable := cli.VariableBesides(l); variable != "" && regionID == "" {
 		p.WarnAlways("these credentials are for %s, not for the deployment in %s", l.Name, variable)
 	}
-	if len(all) > 1 && l == all[0] && regionID == "" && cli.Getenv(cli.LoginVariable) == "" {
+	switch {
+	case len(all) == 1 || regionID != "" || cli.Getenv(cli.LoginVariable) != "":
+	case l != all[0]:
+		p.WarnAlways("this terminal stays with %s, whose settings it has loaded. For your latest login, pass --region %s",
+			l.Name, all[0].Region)
+	default:
 		p.WarnAlways("this is the session of your latest login, %s. To select one, pass --region", l.Name)
 	}
 	if aws {

@@ -13,7 +13,8 @@ import (
 
 func addRegionFlag(c *cobra.Command, region *string) {
 	c.Flags().StringVar(region, "region", "",
-		"`ID` of the region, which selects its login (MERIDIAN_REGION; default: MERIDIAN_LOGIN, or the latest login)")
+		"`ID` of the region, which selects its login (MERIDIAN_REGION; default: MERIDIAN_LOGIN, the login for "+
+			"MERIDIAN_ENDPOINT, or the latest)")
 }
 
 func regionOrDefault(flag string) string { return cmp.Or(flag, cli.Getenv(cli.RegionVariable)) }
