@@ -244,6 +244,7 @@ func (a *applier) applyNewCommand(id [CommandIDBytes]byte, c *storepb.Command) (
 		return &storepb.Result{Code: storepb.Code_NONCE_USED}, nil
 	}
 	a.pairing = pairContext{record: a.pairing.record, isLoaded: a.pairing.isLoaded}
+	a.notePostdated(c)
 	r, err := a.dispatch(c)
 	if err == nil {
 		r.ForPartner = a.pairing.changed

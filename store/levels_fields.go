@@ -347,6 +347,10 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Pair.handover":           10,
 	"meridian.store.Pair.taken_ms":           10,
 	"meridian.store.Pair.held_until_ms":      10,
+	"meridian.store.Pair.postdated":          10,
+	"meridian.store.Pair.partner_postdated":  10,
+	"meridian.store.PairRequest.postdated":   10,
+	"meridian.store.PostdatedWrite":          10,
 	"meridian.store.PairRequest.given":       10,
 }
 

@@ -120,7 +120,7 @@ func (s *pairSync) finish() {
 	case !r.Complete:
 	case s.mode == pair.ModeFollow:
 		p.CatchingUp = false
-		pair.StartTaking(p, r.Given, PositionTime(r.AsOf), s.timestamp)
+		pair.StartTaking(p, r, PositionTime(r.AsOf), s.timestamp)
 		if p.State == storepb.Pair_RETURNING {
 			p.State = storepb.Pair_ACTIVE
 			p.SinceMs = s.timestamp

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -47,7 +48,6 @@ func (a *applier) moveHomes(p *storepb.Pair, c *storepb.ChangeHandover) {
 	isGiver := h.Phase == storepb.Handover_GIVING
 	if isGiver {
 		m.from = a.regionID()
-		p.KeepsName = false
 	}
 	a.pairing.isQuiet = true
 	a.pairing.isTakeover = !isGiver
@@ -70,6 +70,9 @@ func (a *applier) moveHomes(p *storepb.Pair, c *storepb.ChangeHandover) {
 	}
 	if isGiver && h.Next == nil {
 		h.Phase = storepb.Handover_GIVEN
+	}
+	if isGiver && !h.CanCancel() {
+		p.KeepsName = false
 	}
 }
 
@@ -159,6 +162,22 @@ func (a *applier) unlessPostponed(due func(*storepb.KeyRecord) int64) func(*stor
 			return 0
 		}
 		return due(k)
+	}
+}
+
+// NonceWindow is how long after its date a request expires.
+const NonceWindow = 15 * time.Minute
+
+// notePostdated remembers the date of a user's write if that is in the future. See [pair.AddPostdated].
+func (a *applier) notePostdated(c *storepb.Command) {
+	datedMs := c.Nonce.GetExpiresUnixMs() - NonceWindow.Milliseconds()
+	if c.Grounds == nil || datedMs <= a.timestamp || !a.pair().Exists() || a.featureLevel() < HandoverLevel {
+		return
+	}
+	if id := c.Grounds.AccessKeyId; datedMs > pair.LatestDate(a.pair().Postdated, id) {
+		p := proto.CloneOf(a.pair())
+		p.Postdated = pair.AddPostdated(p.Postdated, id, datedMs, a.timestamp)
+		a.putPair(p)
 	}
 }
 

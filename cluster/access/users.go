@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/oidc"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/pair"
 	"meridian/store/policy"
 	"meridian/store/storepb"
 )
@@ -200,7 +201,7 @@ func principalOf(v *store.View, user *storepb.User, k *storepb.AccessKey) (Princ
 	policies, errPolicies := Policies(v, user)
 	var takeover time.Time
 	if pair.HomeSinceMs() > 0 && !user.Pairing.GetLocal() {
-		takeover = time.UnixMilli(pair.HomeSinceMs())
+		takeover = lastReplayableDate(pair, k)
 	}
 	return Principal{
 		Kind:        KindUser,
@@ -217,6 +218,11 @@ func principalOf(v *store.View, user *storepb.User, k *storepb.AccessKey) (Princ
 		Unavailable: unavailable,
 		accessIndex: v.AccessIndex(),
 	}, cmp.Or(errPair, errHeld, errPolicies)
+}
+
+// lastReplayableDate returns the date up to which the partner may have applied an access key's writes as their home.
+func lastReplayableDate(p *storepb.Pair, k *storepb.AccessKey) time.Time {
+	return time.UnixMilli(max(p.HomeSinceMs(), pair.LatestDate(p.PartnerPostdated, k.GetId())))
 }
 
 // IsForeign reports whether a user was created in a region's partner.

@@ -203,7 +203,13 @@ func (w *pairWorld) requirePurged() {
 	}
 	for _, r := range w.regions() {
 		if due := r.findDue((*store.View).DuePurges); len(due) > 0 {
-			w.violate(isStuck, "%s does not purge %x", r.id, due)
+			w.violate(isStuck, "%s does not purge %x; the regions have\n%+v\nand\n%+v",
+				r.id, due, w.a.findDeleted(due[0]), w.b.findDeleted(due[0]))
 		}
 	}
+}
+
+// findDeleted returns the region's soft-deleted copy of a key, or nil.
+func (r *simRegion) findDeleted(id []byte) *store.Key {
+	return read(r, func(v *store.View) (*store.Key, error) { return v.DeletedKey(crypto.KeyID(id)) })
 }

@@ -58,7 +58,7 @@ var handoverMutants = []pairMutant{
 	},
 	{
 		"the taker starts early", "TestTakerWaitsForTheEndOfATransfer", twoHomes,
-		mutant.Edit{Path: "store/pair", Old: " || h.Id != given", New: ""},
+		mutant.Edit{Path: "store/pair", Old: " || h.Id != r.Given", New: ""},
 	},
 	{
 		"the taker lacks the name", "TestHandoverMovesTheNameAndEndsReplays", callFails,
@@ -67,6 +67,10 @@ var handoverMutants = []pairMutant{
 	{
 		"the taker ignores the giver's clock", "TestHandoverMovesTheNameAndEndsReplays", writeReplayed,
 		mutant.Edit{Path: "store/pair", Old: "max(now, sentMs)", New: "now"},
+	},
+	{
+		"the taker ignores a client's clock", "TestHandoverMovesTheNameAndEndsReplays", writeReplayed,
+		mutant.Edit{Path: "cluster/replicate", Old: "r.Postdated = p.Postdated", New: ""},
 	},
 	{
 		"the taker applies an authorized replay", "TestWriteThatWasAuthorizedBeforeAHandoverIsCheckedAgain", writeReplayed,
@@ -90,7 +94,7 @@ var handoverMutants = []pairMutant{
 	},
 	{
 		"a cancellation comes too late", "TestOnlyTheGiverCancelsAndOnlyUntilItsFirstBatch", noHome,
-		mutant.Edit{Path: "store/storepb", Old: " && h.Next == nil", New: ""},
+		mutant.Edit{Path: "store/storepb", Old: " && h.Moved == 0", New: ""},
 	},
 	{
 		"a key with a third region moves", "TestKeyWithAThirdRegionKeepsItsHome", replicaForgotten,

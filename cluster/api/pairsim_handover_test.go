@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -69,13 +70,13 @@ func TestBothRegionsServeAtEveryStepOfAHandover(t *testing.T) {
 					s.violate(callFails, "%s rejects a user", r.other().id)
 				}
 				s.advance(time.Second)
-				r.restart(Limits{})
+				r.elect()
 				r.stepPair()
 			}
 		}
 		taker := giver.other()
 		if s.isHandingOver() {
-			s.violate(isStuck, "restarts and disables hold up the handover")
+			s.violate(isStuck, "elections and disables hold up the handover")
 		}
 		taker.requireHomeOfAll()
 		s.succeeds(taker.rotate(s.key))
@@ -354,15 +355,16 @@ func TestHandoverMovesTheNameAndEndsReplays(t *testing.T) {
 		return user.call(t, "UpdateKeyDescription",
 			params{"KeyId": s.key.id, "Description": "text", protocol.ParamRegionID: named.id})
 	}
-	for _, giver := range s.regions() {
+	for i, clientLead := range []time.Duration{0, 0, 2 * time.Second, store.NonceWindow - time.Minute} {
+		giver := s.regions()[i%2]
 		taker := giver.other()
-		captured := giver.now()
+		captured := giver.now().Add(clientLead)
 		s.succeeds(write(giver, giver, captured))
 		giver.startHandover()
 		s.wantPaused(callFails, write(taker, giver, captured), write(giver, taker, captured))
 		taker.stepUntil(storepb.Handover_DONE)
 		s.wantPaused(writeReplayed, write(taker, giver, captured), write(taker, taker, captured))
-		if got := write(taker, giver, taker.now()); got.code != "" {
+		if got := write(taker, giver, taker.now().Add(clientLead)); got.code != "" {
 			s.violate(callFails, "the taker responds %s", got.raw)
 		}
 		taker.requireHomeOfAll()

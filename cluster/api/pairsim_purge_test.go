@@ -9,7 +9,6 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/jobs"
-	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -24,7 +23,7 @@ func newDeletedScene(t *testing.T) *pairScene {
 }
 
 func (r *simRegion) isSoftDeleted(k *simKey) bool {
-	return read(r, func(v *store.View) (*store.Key, error) { return v.DeletedKey(crypto.KeyID(k.item().Name)) }) != nil
+	return r.findDeleted(k.item().Name) != nil
 }
 
 // wantHeld requires that the regions keep the key deleted, and that their status names it.

@@ -329,6 +329,9 @@ func (run *pairRun) heal() {
 		w.requireReplicaCovered(k)
 	}
 	w.advance(store.UndeleteWindow)
+	if run.mix.restores { // a restored home keeps its deleted keys for seven days, and the follower waits for it
+		w.advance(4 * simDay)
+	}
 	w.requirePurged()
 }
 

@@ -42,8 +42,8 @@ func CheckHandover(status *protocol.PairStatus, to string) error {
 	case !status.IsConnected():
 		return reject(notReady, "the regions do not exchange changes")
 	case status.PartnerLevel < store.HandoverLevel:
-		return reject("a handover needs feature level %d in both regions: update all nodes, then run meridian cluster "+
-			"upgrade in each region", store.HandoverLevel)
+		return reject("a handover needs feature level %d in both regions, but %s is not known to have it: update all "+
+			"nodes, then run meridian cluster upgrade in each region", store.HandoverLevel, status.Partner)
 	case isOpposite(status.Handover), isOpposite(status.PartnerHandover):
 		return reject("a handover in the opposite direction is running: wait for it, or run meridian region handover --cancel")
 	case status.MissingHere.Problems+status.MissingThere.Problems > 0:

@@ -158,6 +158,7 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 		}
 		if p.Handover.GetPhase() == storepb.Handover_GIVEN {
 			r.Given = p.Handover.Id
+			r.Postdated = p.Postdated
 		}
 		request = &storepb.SyncRequest{Pair: r}
 		memory := s.partner.recall(p)

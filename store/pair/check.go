@@ -43,6 +43,8 @@ func CheckRequest(r *storepb.PairRequest) error {
 		return errors.New("a position is too long")
 	case r.Generation < 0 || r.Generation > maxTimeMs:
 		return errors.New("its generation is out of range")
+	case len(r.Postdated) > maxPostdated+1:
+		return errors.New("it has too many dates")
 	case len(r.AsOf) == 0 && len(r.Changes) > 0:
 		return errors.New("it has changes but no position")
 	}

@@ -96,7 +96,7 @@
 //	done       both    the taker's last batch, or its report  yes
 //
 // The giver gives up an object only if the taker has accepted its last change. Only the giver cancels a handover, and
-// only before its first batch. The taker learns that from its report: see [HasLeft]. Any change of the pair's state ends
+// only until an object has moved. The taker learns that from its report: see [HasLeft]. Any change of the pair's state ends
 // a handover, because the conversion then decides the homes.
 //
 // Two kinds of keys keep their home. A key with a third region does, because that region must be asked. A soft-deleted

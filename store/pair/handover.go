@@ -79,16 +79,20 @@ func HasLeft(theirs, ours *storepb.Handover) bool {
 
 // StartTaking lets a region take the homes, if it expects the handover that a complete request has announced. sentMs is
 // the giver's time, which dates the writes that it has accepted better than this region's does.
-func StartTaking(p *storepb.Pair, given, sentMs, now int64) {
+func StartTaking(p *storepb.Pair, r *storepb.PairRequest, sentMs, now int64) {
 	h := p.Handover
-	if h.GetPhase() != storepb.Handover_EXPECTING || h.Id != given {
+	if h.GetPhase() != storepb.Handover_EXPECTING || h.Id != r.Given {
 		return
 	}
 	h.Phase = storepb.Handover_TAKING
 	h.Next = new(storepb.PairItem)
 	h.AdvancedMs = now
 	p.KeepsName = true
-	p.TakenMs = min(max(now, sentMs), now+replica.MaxRevisionLead.Milliseconds())
+	maxLead := replica.MaxRevisionLead.Milliseconds() // of the giver's clock, and again of a client's
+	p.TakenMs = min(max(now, sentMs), now+maxLead)
+	for _, w := range r.Postdated {
+		p.PartnerPostdated = AddPostdated(p.PartnerPostdated, w.AccessKeyId, min(w.DatedMs, p.TakenMs+maxLead), now)
+	}
 }
 
 // MoveKey changes the home of a key. Both regions do that alike, so the revision stays.

@@ -81,5 +81,5 @@ func (h *Handover) PausesChanges() bool { return h.IsRunning() && h.Phase != Han
 
 // CanCancel reports whether the handover is running, and the region still has all its former homes. h may be nil.
 func (h *Handover) CanCancel() bool {
-	return h.GetPhase() == Handover_EXPECTING || h.GetPhase() == Handover_GIVING && h.Next == nil
+	return h.GetPhase() == Handover_EXPECTING || h.GetPhase() == Handover_GIVING && h.Moved == 0
 }

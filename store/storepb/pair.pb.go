@@ -145,7 +145,7 @@ func (x Handover_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Handover_Phase.Descriptor instead.
 func (Handover_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2, 0}
 }
 
 type PairItem_Kind int32
@@ -209,7 +209,7 @@ func (x PairItem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairItem_Kind.Descriptor instead.
 func (PairItem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type PairProblem_Kind int32
@@ -300,7 +300,7 @@ func (x PairProblem_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairProblem_Kind.Descriptor instead.
 func (PairProblem_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Comparison relates the sender's permissions to the receiver's.
@@ -353,7 +353,7 @@ func (x PairChange_Comparison) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PairChange_Comparison.Descriptor instead.
 func (PairChange_Comparison) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9, 0}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Pair is a region's record of its pair.
@@ -378,15 +378,17 @@ type Pair struct {
 	AwaySinceMs       int64  `protobuf:"varint,14,opt,name=away_since_ms,json=awaySinceMs,proto3" json:"away_since_ms,omitempty"`                  // when the leader found the partner unreachable; 0: it responds
 	PartnerDefaultKey []byte `protobuf:"bytes,15,opt,name=partner_default_key,json=partnerDefaultKey,proto3" json:"partner_default_key,omitempty"` // the id of the key that alias/default names in the partner
 	// The region has taken over since its partner last did, so it applies changes that name the partner.
-	KeepsName        bool          `protobuf:"varint,17,opt,name=keeps_name,json=keepsName,proto3" json:"keeps_name,omitempty"`
-	FormerDefaultKey []byte        `protobuf:"bytes,18,opt,name=former_default_key,json=formerDefaultKey,proto3" json:"former_default_key,omitempty"` // the id of the key that alias/default is going to name when this region has rejoined
-	PartnerFacts     *PartnerFacts `protobuf:"bytes,19,opt,name=partner_facts,json=partnerFacts,proto3" json:"partner_facts,omitempty"`
-	PartnerLacksKeys bool          `protobuf:"varint,20,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"` // the partner may lack material of a key that it has acknowledged
-	KeepsKeys        bool          `protobuf:"varint,21,opt,name=keeps_keys,json=keepsKeys,proto3" json:"keeps_keys,omitempty"`                        // while merging: a key that the rejoin would erase blocks the merge
-	EndedAsSurvivor  bool          `protobuf:"varint,22,opt,name=ended_as_survivor,json=endedAsSurvivor,proto3" json:"ended_as_survivor,omitempty"`    // the region goes on telling its former partner of the takeover
-	Handover         *Handover     `protobuf:"bytes,23,opt,name=handover,proto3" json:"handover,omitempty"`                                            // the running or last one since the state last changed
-	TakenMs          int64         `protobuf:"varint,24,opt,name=taken_ms,json=takenMs,proto3" json:"taken_ms,omitempty"`                              // when a handover last made this region the home
-	HeldUntilMs      int64         `protobuf:"varint,25,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`                // a handover has postponed deletions and purges until then
+	KeepsName        bool              `protobuf:"varint,17,opt,name=keeps_name,json=keepsName,proto3" json:"keeps_name,omitempty"`
+	FormerDefaultKey []byte            `protobuf:"bytes,18,opt,name=former_default_key,json=formerDefaultKey,proto3" json:"former_default_key,omitempty"` // the id of the key that alias/default is going to name when this region has rejoined
+	PartnerFacts     *PartnerFacts     `protobuf:"bytes,19,opt,name=partner_facts,json=partnerFacts,proto3" json:"partner_facts,omitempty"`
+	PartnerLacksKeys bool              `protobuf:"varint,20,opt,name=partner_lacks_keys,json=partnerLacksKeys,proto3" json:"partner_lacks_keys,omitempty"` // the partner may lack material of a key that it has acknowledged
+	KeepsKeys        bool              `protobuf:"varint,21,opt,name=keeps_keys,json=keepsKeys,proto3" json:"keeps_keys,omitempty"`                        // while merging: a key that the rejoin would erase blocks the merge
+	EndedAsSurvivor  bool              `protobuf:"varint,22,opt,name=ended_as_survivor,json=endedAsSurvivor,proto3" json:"ended_as_survivor,omitempty"`    // the region goes on telling its former partner of the takeover
+	Handover         *Handover         `protobuf:"bytes,23,opt,name=handover,proto3" json:"handover,omitempty"`                                            // the running or last one since the state last changed
+	TakenMs          int64             `protobuf:"varint,24,opt,name=taken_ms,json=takenMs,proto3" json:"taken_ms,omitempty"`                              // when a handover last made this region the home
+	HeldUntilMs      int64             `protobuf:"varint,25,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`                // a handover has postponed deletions and purges until then
+	Postdated        []*PostdatedWrite `protobuf:"bytes,26,rep,name=postdated,proto3" json:"postdated,omitempty"`                                          // those that this region has accepted, until their date has passed
+	PartnerPostdated []*PostdatedWrite `protobuf:"bytes,27,rep,name=partner_postdated,json=partnerPostdated,proto3" json:"partner_postdated,omitempty"`    // those that the giver of a handover had accepted
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -596,6 +598,73 @@ func (x *Pair) GetHeldUntilMs() int64 {
 	return 0
 }
 
+func (x *Pair) GetPostdated() []*PostdatedWrite {
+	if x != nil {
+		return x.Postdated
+	}
+	return nil
+}
+
+func (x *Pair) GetPartnerPostdated() []*PostdatedWrite {
+	if x != nil {
+		return x.PartnerPostdated
+	}
+	return nil
+}
+
+// PostdatedWrite is the latest date of an access key's writes, from a client whose clock is ahead.
+type PostdatedWrite struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AccessKeyId   string                 `protobuf:"bytes,1,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"` // empty: any
+	DatedMs       int64                  `protobuf:"varint,2,opt,name=dated_ms,json=datedMs,proto3" json:"dated_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostdatedWrite) Reset() {
+	*x = PostdatedWrite{}
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostdatedWrite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostdatedWrite) ProtoMessage() {}
+
+func (x *PostdatedWrite) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostdatedWrite.ProtoReflect.Descriptor instead.
+func (*PostdatedWrite) Descriptor() ([]byte, []int) {
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PostdatedWrite) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
+func (x *PostdatedWrite) GetDatedMs() int64 {
+	if x != nil {
+		return x.DatedMs
+	}
+	return 0
+}
+
 // Handover is a region's part in moving the homes of an active pair.
 type Handover struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -612,7 +681,7 @@ type Handover struct {
 
 func (x *Handover) Reset() {
 	*x = Handover{}
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +693,7 @@ func (x *Handover) String() string {
 func (*Handover) ProtoMessage() {}
 
 func (x *Handover) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[1]
+	mi := &file_store_storepb_pair_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +706,7 @@ func (x *Handover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handover.ProtoReflect.Descriptor instead.
 func (*Handover) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Handover) GetId() int64 {
@@ -701,7 +770,7 @@ type PartnerFacts struct {
 
 func (x *PartnerFacts) Reset() {
 	*x = PartnerFacts{}
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +782,7 @@ func (x *PartnerFacts) String() string {
 func (*PartnerFacts) ProtoMessage() {}
 
 func (x *PartnerFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[2]
+	mi := &file_store_storepb_pair_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +795,7 @@ func (x *PartnerFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartnerFacts.ProtoReflect.Descriptor instead.
 func (*PartnerFacts) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{2}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PartnerFacts) GetFeatureLevel() uint32 {
@@ -761,7 +830,7 @@ type PairCursor struct {
 
 func (x *PairCursor) Reset() {
 	*x = PairCursor{}
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +842,7 @@ func (x *PairCursor) String() string {
 func (*PairCursor) ProtoMessage() {}
 
 func (x *PairCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[3]
+	mi := &file_store_storepb_pair_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +855,7 @@ func (x *PairCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairCursor.ProtoReflect.Descriptor instead.
 func (*PairCursor) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{3}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PairCursor) GetAccess() []byte {
@@ -814,7 +883,7 @@ type PairItem struct {
 
 func (x *PairItem) Reset() {
 	*x = PairItem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +895,7 @@ func (x *PairItem) String() string {
 func (*PairItem) ProtoMessage() {}
 
 func (x *PairItem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[4]
+	mi := &file_store_storepb_pair_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +908,7 @@ func (x *PairItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairItem.ProtoReflect.Descriptor instead.
 func (*PairItem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{4}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PairItem) GetKind() PairItem_Kind {
@@ -869,7 +938,7 @@ type OutboxEntry struct {
 
 func (x *OutboxEntry) Reset() {
 	*x = OutboxEntry{}
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +950,7 @@ func (x *OutboxEntry) String() string {
 func (*OutboxEntry) ProtoMessage() {}
 
 func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[5]
+	mi := &file_store_storepb_pair_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +963,7 @@ func (x *OutboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxEntry.ProtoReflect.Descriptor instead.
 func (*OutboxEntry) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OutboxEntry) GetPosition() []byte {
@@ -939,7 +1008,7 @@ type PairProblem struct {
 
 func (x *PairProblem) Reset() {
 	*x = PairProblem{}
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1020,7 @@ func (x *PairProblem) String() string {
 func (*PairProblem) ProtoMessage() {}
 
 func (x *PairProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[6]
+	mi := &file_store_storepb_pair_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1033,7 @@ func (x *PairProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairProblem.ProtoReflect.Descriptor instead.
 func (*PairProblem) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PairProblem) GetItem() *PairItem {
@@ -1009,23 +1078,24 @@ type PairRequest struct {
 	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Received   *PairCursor            `protobuf:"bytes,3,opt,name=received,proto3" json:"received,omitempty"` // as in the sender's Pair
 	// The changes are those after from, up to and including through, in the state that the sender had at as_of.
-	AsOf          []byte        `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"` // empty: the request has no changes
-	From          *PairCursor   `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
-	Through       *PairCursor   `protobuf:"bytes,6,opt,name=through,proto3" json:"through,omitempty"`
-	Complete      bool          `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"` // the sender had no further change
-	Changes       []*PairChange `protobuf:"bytes,8,rep,name=changes,proto3" json:"changes,omitempty"`
-	Final         bool          `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`                                   // apply the changes even if secrets are missing, instead of asking for those
-	Confirm       bool          `protobuf:"varint,10,opt,name=confirm,proto3" json:"confirm,omitempty"`                              // respond only when all nodes have what the report says
-	Ask           []*PairItem   `protobuf:"bytes,11,rep,name=ask,proto3" json:"ask,omitempty"`                                       // the objects whose problems the report must include
-	ProblemsFrom  *PairItem     `protobuf:"bytes,12,opt,name=problems_from,json=problemsFrom,proto3" json:"problems_from,omitempty"` // the object at which the report's list of problems starts
-	Given         int64         `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"`                                  // the id of the handover in which the sender has given up all its homes
+	AsOf          []byte            `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"` // empty: the request has no changes
+	From          *PairCursor       `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
+	Through       *PairCursor       `protobuf:"bytes,6,opt,name=through,proto3" json:"through,omitempty"`
+	Complete      bool              `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"` // the sender had no further change
+	Changes       []*PairChange     `protobuf:"bytes,8,rep,name=changes,proto3" json:"changes,omitempty"`
+	Final         bool              `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`                                   // apply the changes even if secrets are missing, instead of asking for those
+	Confirm       bool              `protobuf:"varint,10,opt,name=confirm,proto3" json:"confirm,omitempty"`                              // respond only when all nodes have what the report says
+	Ask           []*PairItem       `protobuf:"bytes,11,rep,name=ask,proto3" json:"ask,omitempty"`                                       // the objects whose problems the report must include
+	ProblemsFrom  *PairItem         `protobuf:"bytes,12,opt,name=problems_from,json=problemsFrom,proto3" json:"problems_from,omitempty"` // the object at which the report's list of problems starts
+	Given         int64             `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"`                                  // the id of the handover in which the sender has given up all its homes
+	Postdated     []*PostdatedWrite `protobuf:"bytes,14,rep,name=postdated,proto3" json:"postdated,omitempty"`                           // only with given
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PairRequest) Reset() {
 	*x = PairRequest{}
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1107,7 @@ func (x *PairRequest) String() string {
 func (*PairRequest) ProtoMessage() {}
 
 func (x *PairRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[7]
+	mi := &file_store_storepb_pair_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1120,7 @@ func (x *PairRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairRequest.ProtoReflect.Descriptor instead.
 func (*PairRequest) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PairRequest) GetState() Pair_State {
@@ -1144,6 +1214,13 @@ func (x *PairRequest) GetGiven() int64 {
 	return 0
 }
 
+func (x *PairRequest) GetPostdated() []*PostdatedWrite {
+	if x != nil {
+		return x.Postdated
+	}
+	return nil
+}
+
 // PairPending counts the objects with changes that have not been delivered.
 type PairPending struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1160,7 +1237,7 @@ type PairPending struct {
 
 func (x *PairPending) Reset() {
 	*x = PairPending{}
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1249,7 @@ func (x *PairPending) String() string {
 func (*PairPending) ProtoMessage() {}
 
 func (x *PairPending) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[8]
+	mi := &file_store_storepb_pair_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1262,7 @@ func (x *PairPending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairPending.ProtoReflect.Descriptor instead.
 func (*PairPending) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PairPending) GetKeys() uint64 {
@@ -1262,7 +1339,7 @@ type PairChange struct {
 
 func (x *PairChange) Reset() {
 	*x = PairChange{}
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1351,7 @@ func (x *PairChange) String() string {
 func (*PairChange) ProtoMessage() {}
 
 func (x *PairChange) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[9]
+	mi := &file_store_storepb_pair_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1364,7 @@ func (x *PairChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairChange.ProtoReflect.Descriptor instead.
 func (*PairChange) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PairChange) GetItem() *PairItem {
@@ -1402,7 +1479,7 @@ type PairedKey struct {
 
 func (x *PairedKey) Reset() {
 	*x = PairedKey{}
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1491,7 @@ func (x *PairedKey) String() string {
 func (*PairedKey) ProtoMessage() {}
 
 func (x *PairedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[10]
+	mi := &file_store_storepb_pair_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1504,7 @@ func (x *PairedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedKey.ProtoReflect.Descriptor instead.
 func (*PairedKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PairedKey) GetPolicy() *PolicyRecord {
@@ -1464,7 +1541,7 @@ type PairedAttachment struct {
 
 func (x *PairedAttachment) Reset() {
 	*x = PairedAttachment{}
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1553,7 @@ func (x *PairedAttachment) String() string {
 func (*PairedAttachment) ProtoMessage() {}
 
 func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[11]
+	mi := &file_store_storepb_pair_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1566,7 @@ func (x *PairedAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairedAttachment.ProtoReflect.Descriptor instead.
 func (*PairedAttachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PairedAttachment) GetAttachment() *Attachment {
@@ -1545,7 +1622,7 @@ type PairReport struct {
 
 func (x *PairReport) Reset() {
 	*x = PairReport{}
-	mi := &file_store_storepb_pair_proto_msgTypes[12]
+	mi := &file_store_storepb_pair_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1634,7 @@ func (x *PairReport) String() string {
 func (*PairReport) ProtoMessage() {}
 
 func (x *PairReport) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[12]
+	mi := &file_store_storepb_pair_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1647,7 @@ func (x *PairReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairReport.ProtoReflect.Descriptor instead.
 func (*PairReport) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{12}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PairReport) GetState() Pair_State {
@@ -1689,7 +1766,7 @@ type MissingVersions struct {
 
 func (x *MissingVersions) Reset() {
 	*x = MissingVersions{}
-	mi := &file_store_storepb_pair_proto_msgTypes[13]
+	mi := &file_store_storepb_pair_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1778,7 @@ func (x *MissingVersions) String() string {
 func (*MissingVersions) ProtoMessage() {}
 
 func (x *MissingVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_pair_proto_msgTypes[13]
+	mi := &file_store_storepb_pair_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1791,7 @@ func (x *MissingVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingVersions.ProtoReflect.Descriptor instead.
 func (*MissingVersions) Descriptor() ([]byte, []int) {
-	return file_store_storepb_pair_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_pair_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MissingVersions) GetKeyId() []byte {
@@ -1735,7 +1812,8 @@ var File_store_storepb_pair_proto protoreflect.FileDescriptor
 
 const file_store_storepb_pair_proto_rawDesc = "" +
 	"\n" +
-	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x94\t\n" +
+	"\x18store/storepb/pair.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9f\n" +
+	"\n" +
 	"\x04Pair\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12\x18\n" +
@@ -1768,7 +1846,9 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x11ended_as_survivor\x18\x16 \x01(\bR\x0fendedAsSurvivor\x124\n" +
 	"\bhandover\x18\x17 \x01(\v2\x18.meridian.store.HandoverR\bhandover\x12\x19\n" +
 	"\btaken_ms\x18\x18 \x01(\x03R\atakenMs\x12\"\n" +
-	"\rheld_until_ms\x18\x19 \x01(\x03R\vheldUntilMs\"j\n" +
+	"\rheld_until_ms\x18\x19 \x01(\x03R\vheldUntilMs\x12<\n" +
+	"\tpostdated\x18\x1a \x03(\v2\x1e.meridian.store.PostdatedWriteR\tpostdated\x12K\n" +
+	"\x11partner_postdated\x18\x1b \x03(\v2\x1e.meridian.store.PostdatedWriteR\x10partnerPostdated\"j\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +
@@ -1778,7 +1858,10 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\x04LOST\x10\x04\x12\f\n" +
 	"\bRESTORED\x10\x05\x12\r\n" +
 	"\tRETURNING\x10\x06\x12\t\n" +
-	"\x05ENDED\x10\a\"\xb8\x02\n" +
+	"\x05ENDED\x10\a\"O\n" +
+	"\x0ePostdatedWrite\x12\"\n" +
+	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12\x19\n" +
+	"\bdated_ms\x18\x02 \x01(\x03R\adatedMs\"\xb8\x02\n" +
 	"\bHandover\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x124\n" +
@@ -1855,7 +1938,7 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	"\vCLOCK_AHEAD\x10\r\x12\x12\n" +
 	"\x0eDESTROYED_HERE\x10\x0e\x12\x13\n" +
 	"\x0fWOULD_BE_ERASED\x10\x0f\x12\x12\n" +
-	"\x0eEXTRA_VERSIONS\x10\x10\"\x95\x04\n" +
+	"\x0eEXTRA_VERSIONS\x10\x10\"\xd3\x04\n" +
 	"\vPairRequest\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1a.meridian.store.Pair.StateR\x05state\x12\x1e\n" +
 	"\n" +
@@ -1872,7 +1955,8 @@ const file_store_storepb_pair_proto_rawDesc = "" +
 	" \x01(\bR\aconfirm\x12*\n" +
 	"\x03ask\x18\v \x03(\v2\x18.meridian.store.PairItemR\x03ask\x12=\n" +
 	"\rproblems_from\x18\f \x01(\v2\x18.meridian.store.PairItemR\fproblemsFrom\x12\x14\n" +
-	"\x05given\x18\r \x01(\x03R\x05given\"\xc3\x01\n" +
+	"\x05given\x18\r \x01(\x03R\x05given\x12<\n" +
+	"\tpostdated\x18\x0e \x03(\v2\x1e.meridian.store.PostdatedWriteR\tpostdated\"\xc3\x01\n" +
 	"\vPairPending\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x14\n" +
 	"\x05users\x18\x02 \x01(\x04R\x05users\x12\x1a\n" +
@@ -1961,7 +2045,7 @@ func file_store_storepb_pair_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_pair_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_store_storepb_pair_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_store_storepb_pair_proto_goTypes = []any{
 	(Pair_State)(0),            // 0: meridian.store.Pair.State
 	(Handover_Phase)(0),        // 1: meridian.store.Handover.Phase
@@ -1969,75 +2053,79 @@ var file_store_storepb_pair_proto_goTypes = []any{
 	(PairProblem_Kind)(0),      // 3: meridian.store.PairProblem.Kind
 	(PairChange_Comparison)(0), // 4: meridian.store.PairChange.Comparison
 	(*Pair)(nil),               // 5: meridian.store.Pair
-	(*Handover)(nil),           // 6: meridian.store.Handover
-	(*PartnerFacts)(nil),       // 7: meridian.store.PartnerFacts
-	(*PairCursor)(nil),         // 8: meridian.store.PairCursor
-	(*PairItem)(nil),           // 9: meridian.store.PairItem
-	(*OutboxEntry)(nil),        // 10: meridian.store.OutboxEntry
-	(*PairProblem)(nil),        // 11: meridian.store.PairProblem
-	(*PairRequest)(nil),        // 12: meridian.store.PairRequest
-	(*PairPending)(nil),        // 13: meridian.store.PairPending
-	(*PairChange)(nil),         // 14: meridian.store.PairChange
-	(*PairedKey)(nil),          // 15: meridian.store.PairedKey
-	(*PairedAttachment)(nil),   // 16: meridian.store.PairedAttachment
-	(*PairReport)(nil),         // 17: meridian.store.PairReport
-	(*MissingVersions)(nil),    // 18: meridian.store.MissingVersions
-	(*Revocation)(nil),         // 19: meridian.store.Revocation
-	(*AccessKey)(nil),          // 20: meridian.store.AccessKey
-	(*User)(nil),               // 21: meridian.store.User
-	(*NamedPolicy)(nil),        // 22: meridian.store.NamedPolicy
-	(*Issuer)(nil),             // 23: meridian.store.Issuer
-	(*LockOut)(nil),            // 24: meridian.store.LockOut
-	(*PolicyRecord)(nil),       // 25: meridian.store.PolicyRecord
-	(*Attachment)(nil),         // 26: meridian.store.Attachment
+	(*PostdatedWrite)(nil),     // 6: meridian.store.PostdatedWrite
+	(*Handover)(nil),           // 7: meridian.store.Handover
+	(*PartnerFacts)(nil),       // 8: meridian.store.PartnerFacts
+	(*PairCursor)(nil),         // 9: meridian.store.PairCursor
+	(*PairItem)(nil),           // 10: meridian.store.PairItem
+	(*OutboxEntry)(nil),        // 11: meridian.store.OutboxEntry
+	(*PairProblem)(nil),        // 12: meridian.store.PairProblem
+	(*PairRequest)(nil),        // 13: meridian.store.PairRequest
+	(*PairPending)(nil),        // 14: meridian.store.PairPending
+	(*PairChange)(nil),         // 15: meridian.store.PairChange
+	(*PairedKey)(nil),          // 16: meridian.store.PairedKey
+	(*PairedAttachment)(nil),   // 17: meridian.store.PairedAttachment
+	(*PairReport)(nil),         // 18: meridian.store.PairReport
+	(*MissingVersions)(nil),    // 19: meridian.store.MissingVersions
+	(*Revocation)(nil),         // 20: meridian.store.Revocation
+	(*AccessKey)(nil),          // 21: meridian.store.AccessKey
+	(*User)(nil),               // 22: meridian.store.User
+	(*NamedPolicy)(nil),        // 23: meridian.store.NamedPolicy
+	(*Issuer)(nil),             // 24: meridian.store.Issuer
+	(*LockOut)(nil),            // 25: meridian.store.LockOut
+	(*PolicyRecord)(nil),       // 26: meridian.store.PolicyRecord
+	(*Attachment)(nil),         // 27: meridian.store.Attachment
 }
 var file_store_storepb_pair_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.Pair.state:type_name -> meridian.store.Pair.State
-	9,  // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
-	8,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
-	8,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
-	8,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
-	8,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
-	7,  // 6: meridian.store.Pair.partner_facts:type_name -> meridian.store.PartnerFacts
-	6,  // 7: meridian.store.Pair.handover:type_name -> meridian.store.Handover
-	1,  // 8: meridian.store.Handover.phase:type_name -> meridian.store.Handover.Phase
-	9,  // 9: meridian.store.Handover.next:type_name -> meridian.store.PairItem
-	2,  // 10: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
-	9,  // 11: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
-	3,  // 12: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
-	0,  // 13: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
-	8,  // 14: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
-	8,  // 15: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
-	8,  // 16: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
-	14, // 17: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
-	9,  // 18: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
-	9,  // 19: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
-	9,  // 20: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
-	19, // 21: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
-	20, // 22: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
-	15, // 23: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
-	21, // 24: meridian.store.PairChange.user:type_name -> meridian.store.User
-	16, // 25: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
-	22, // 26: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
-	3,  // 27: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
-	4,  // 28: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
-	23, // 29: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
-	24, // 30: meridian.store.PairChange.lock_out:type_name -> meridian.store.LockOut
-	25, // 31: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
-	26, // 32: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
-	0,  // 33: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
-	8,  // 34: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
-	8,  // 35: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
-	13, // 36: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
-	18, // 37: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
-	11, // 38: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
-	11, // 39: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
-	6,  // 40: meridian.store.PairReport.handover:type_name -> meridian.store.Handover
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	10, // 1: meridian.store.Pair.convert_from:type_name -> meridian.store.PairItem
+	9,  // 2: meridian.store.Pair.received:type_name -> meridian.store.PairCursor
+	9,  // 3: meridian.store.Pair.acknowledged:type_name -> meridian.store.PairCursor
+	9,  // 4: meridian.store.Pair.split:type_name -> meridian.store.PairCursor
+	9,  // 5: meridian.store.Pair.settled:type_name -> meridian.store.PairCursor
+	8,  // 6: meridian.store.Pair.partner_facts:type_name -> meridian.store.PartnerFacts
+	7,  // 7: meridian.store.Pair.handover:type_name -> meridian.store.Handover
+	6,  // 8: meridian.store.Pair.postdated:type_name -> meridian.store.PostdatedWrite
+	6,  // 9: meridian.store.Pair.partner_postdated:type_name -> meridian.store.PostdatedWrite
+	1,  // 10: meridian.store.Handover.phase:type_name -> meridian.store.Handover.Phase
+	10, // 11: meridian.store.Handover.next:type_name -> meridian.store.PairItem
+	2,  // 12: meridian.store.PairItem.kind:type_name -> meridian.store.PairItem.Kind
+	10, // 13: meridian.store.PairProblem.item:type_name -> meridian.store.PairItem
+	3,  // 14: meridian.store.PairProblem.kind:type_name -> meridian.store.PairProblem.Kind
+	0,  // 15: meridian.store.PairRequest.state:type_name -> meridian.store.Pair.State
+	9,  // 16: meridian.store.PairRequest.received:type_name -> meridian.store.PairCursor
+	9,  // 17: meridian.store.PairRequest.from:type_name -> meridian.store.PairCursor
+	9,  // 18: meridian.store.PairRequest.through:type_name -> meridian.store.PairCursor
+	15, // 19: meridian.store.PairRequest.changes:type_name -> meridian.store.PairChange
+	10, // 20: meridian.store.PairRequest.ask:type_name -> meridian.store.PairItem
+	10, // 21: meridian.store.PairRequest.problems_from:type_name -> meridian.store.PairItem
+	6,  // 22: meridian.store.PairRequest.postdated:type_name -> meridian.store.PostdatedWrite
+	10, // 23: meridian.store.PairChange.item:type_name -> meridian.store.PairItem
+	20, // 24: meridian.store.PairChange.revocations:type_name -> meridian.store.Revocation
+	21, // 25: meridian.store.PairChange.access_keys:type_name -> meridian.store.AccessKey
+	16, // 26: meridian.store.PairChange.key:type_name -> meridian.store.PairedKey
+	22, // 27: meridian.store.PairChange.user:type_name -> meridian.store.User
+	17, // 28: meridian.store.PairChange.attachments:type_name -> meridian.store.PairedAttachment
+	23, // 29: meridian.store.PairChange.policy:type_name -> meridian.store.NamedPolicy
+	3,  // 30: meridian.store.PairChange.problem:type_name -> meridian.store.PairProblem.Kind
+	4,  // 31: meridian.store.PairChange.comparison:type_name -> meridian.store.PairChange.Comparison
+	24, // 32: meridian.store.PairChange.issuer:type_name -> meridian.store.Issuer
+	25, // 33: meridian.store.PairChange.lock_out:type_name -> meridian.store.LockOut
+	26, // 34: meridian.store.PairedKey.policy:type_name -> meridian.store.PolicyRecord
+	27, // 35: meridian.store.PairedAttachment.attachment:type_name -> meridian.store.Attachment
+	0,  // 36: meridian.store.PairReport.state:type_name -> meridian.store.Pair.State
+	9,  // 37: meridian.store.PairReport.received:type_name -> meridian.store.PairCursor
+	9,  // 38: meridian.store.PairReport.acknowledged:type_name -> meridian.store.PairCursor
+	14, // 39: meridian.store.PairReport.pending:type_name -> meridian.store.PairPending
+	19, // 40: meridian.store.PairReport.missing_versions:type_name -> meridian.store.MissingVersions
+	12, // 41: meridian.store.PairReport.problems:type_name -> meridian.store.PairProblem
+	12, // 42: meridian.store.PairReport.asked:type_name -> meridian.store.PairProblem
+	7,  // 43: meridian.store.PairReport.handover:type_name -> meridian.store.Handover
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_pair_proto_init() }
@@ -2052,7 +2140,7 @@ func file_store_storepb_pair_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_pair_proto_rawDesc), len(file_store_storepb_pair_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -51,7 +51,7 @@ type Call struct {
 	namedPartner  *storepb.Pair       // set if the request names the partner, by its key's ARN or else by its signature
 	forPartner    []*storepb.PairItem // what the call's commands have changed of paired objects
 	revokes       bool                // one of those changes may revoke access
-	seesHandover  bool                // see NoteHandover
+	handover      *storepb.Handover   // see NoteHandover
 	hasProposed   bool                // Proposer has used the request's nonce
 	newKey        *assumedKey         // see AssumeNewKey
 	service       *Service

@@ -26,7 +26,7 @@ func PairingFields(prefix string) []ResponseField {
 			Note: "only if the object is local or paired; Pairing is Meridian's own",
 		},
 		{Path: prefix + "Pairing.HomeRegion", Type: "string", Note: "only then: the region that changes a paired object"},
-		{Path: prefix + "Pairing.Moving", Type: "boolean", Note: "only if a description is from the time of a handover"},
+		{Path: prefix + "Pairing.Moving", Type: "boolean", Note: "only in a description, while a handover pauses changes"},
 	}
 }
 
@@ -41,7 +41,7 @@ func (c *Call) WritePairing(p *storepb.Pairing, home string) {
 	c.Response.Object("Pairing")
 	c.Response.Bool("Local", p.Local)
 	c.Response.Text("HomeRegion", home)
-	if c.seesHandover && p.IsPaired() {
+	if p.IsPaired() && (c.handover.PausesChanges() || c.handover.IsRunning() && home != c.Config().RegionID) {
 		c.Response.Bool("Moving", true)
 	}
 	c.Response.End()
@@ -50,7 +50,7 @@ func (c *Call) WritePairing(p *storepb.Pairing, home string) {
 // NoteHandover lets WritePairing say that the homes in a view may be about to change.
 func (c *Call) NoteHandover(v *store.View) error {
 	pair, err := v.Pair()
-	c.seesHandover = pair.GetHandover().IsRunning()
+	c.handover = pair.GetHandover()
 	return err
 }
 

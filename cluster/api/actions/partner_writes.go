@@ -60,12 +60,14 @@ func (c *Call) checkDatedAfter(v *store.View, takeover time.Time, reason protoco
 		return err
 	}
 	e := wire.NewError(protocol.CodeInvalidParameter, "", "")
+	event := "when " + c.Config().RegionID + " took over"
 	if pair.GetTakenMs() > pair.GetTakeoverMs() { // an SDK dates its retry later
 		e = wire.Unavailable("", time.Second)
 		reason = protocol.ReasonHandover
+		event = "the last date that " + pair.Partner + " may have accepted before the handover"
 	}
 	e.Message = "The write may be a replay, because it is not dated after " + takeover.UTC().Format(wire.TimeLayout) +
-		", when " + c.Config().RegionID + " took over."
+		", " + event + "."
 	e.Recommend = "Check the client's clock, and sign the request again."
 	return e.With(protocol.ErrorDetails{Reason: reason})
 }

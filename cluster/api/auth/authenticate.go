@@ -9,11 +9,12 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/store"
 )
 
 // NonceWindow is the maximum skew, in either direction, between a request's timestamp and the node's clock. A nonce is
 // remembered for this long after its request's timestamp.
-const NonceWindow = 15 * time.Minute
+const NonceWindow = store.NonceWindow
 
 // Verifier authenticates requests.
 type Verifier struct {

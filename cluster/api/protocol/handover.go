@@ -42,6 +42,11 @@ func (h Handover) IsRunning() bool {
 // PausesChanges reports whether the region accepts no change of a paired object except a revocation.
 func (h Handover) PausesChanges() bool { return h.IsRunning() && h.Phase != HandoverExpecting }
 
+// CanCancel reports whether the handover is running, and no object has moved.
+func (h Handover) CanCancel() bool {
+	return h.Phase == HandoverExpecting || h.Phase == HandoverGiving && h.Moved == 0
+}
+
 // IsStuck reports whether a running handover has stopped making progress.
 func (h Handover) IsStuck() bool { return h.IsRunning() && h.Idle >= HandoverStuckAfter }
 
@@ -50,6 +55,7 @@ func (s *PairStatus) RunningHandover() Handover {
 	switch {
 	case s.Handover.PausesChanges():
 		return s.Handover
+	case !s.Handover.IsRunning() && s.PartnerHandover.ID <= s.Handover.ID: // the partner only has to learn of the end
 	case s.PartnerHandover.IsRunning():
 		return s.PartnerHandover
 	case s.Handover.IsRunning():

@@ -56,9 +56,9 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
 // PairMenu has the commands that change a region's part in its pair.
 func (s shell) PairMenu(pair *regionstatus.Pair) menu {
 	var calls []call
-	if pair.RunningHandover().IsRunning() {
+	if h := pair.RunningHandover(); h.CanCancel() {
 		calls = append(calls, newCall("Cancel the handover", "region handover", "FILE").with("--cancel"))
-	} else if pair.Ready {
+	} else if pair.Ready && !h.IsRunning() {
 		handOver := newCall("Hand over to "+pair.Partner+", which FILE describes", "region handover", "FILE")
 		calls = append(calls, handOver.with("--to", pair.Partner))
 	}

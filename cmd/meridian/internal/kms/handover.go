@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // StartHandover starts the part of the client's region in the handover with h's ID and To.
@@ -52,7 +53,26 @@ func (c *Client) awaitHandover(ctx context.Context, call func() (ResponseInfo, e
 	}, backoff.WithBackOff(backoff.NewConstantBackOff(handoverRetryInterval)), backoff.WithMaxElapsedTime(MaxHandoverWait))
 }
 
+// errMoving stands for the error that a change would get during a handover.
+var errMoving = clierr.Fail(clierr.ExitUnavailable, errors.New("a handover between the paired regions has paused changes"))
+
+// TurnToHomeOfUser reads a user, and turns to its home if the client can. It first waits for a running handover, which
+// would otherwise give a new policy of the user another home.
+func (c *Client) TurnToHomeOfUser(ctx context.Context, name string) (u User, err error) {
+	_, err = c.awaitHandover(ctx, func() (_ ResponseInfo, err error) {
+		u, err = c.GetUser(ctx, name)
+		if err == nil && u.Pairing.IsPaired() && c.TurnTo(u.Pairing.Home) {
+			u, err = c.GetUser(ctx, name)
+		}
+		if err == nil && u.Pairing.IsMoving() {
+			err = errMoving
+		}
+		return ResponseInfo{}, err
+	})
+	return u, err
+}
+
 func isPaused(err error) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
-	return ok && apiErr.Details.Reason == protocol.ReasonHandover
+	return ok && apiErr.Details.Reason == protocol.ReasonHandover || errors.Is(err, errMoving)
 }

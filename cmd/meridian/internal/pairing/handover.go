@@ -97,7 +97,8 @@ func AwaitHandover(
 			return finished, errors.New("another handover has followed this one: meridian status shows the homes")
 		case ours.ID == h.ID && !ours.IsRunning() && (theirs.ID > h.ID || theirs.ID == h.ID && !theirs.IsRunning()):
 			return finished, nil
-		case ours.Phase == protocol.HandoverCancelled && status.Error != "": // the taker finds that out when it is back
+		case ours.ID == h.ID && !ours.IsRunning() && (status.Error != "" || status.Unreachable):
+			// The outcome is final, and the partner learns it when it is back.
 			return finished, nil
 		case hasAdvanced:
 			return advancing, nil

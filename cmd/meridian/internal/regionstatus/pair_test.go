@@ -62,6 +62,10 @@ func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
 		}, StateOK, 0, []string{"hz is the home of 2 keys", "sh is the home of 1 user"}},
 		{"a handover", handover(protocol.HandoverTaking, protocol.HandoverStuckAfter-1), StateOK, 0,
 			[]string{"a handover to hz is running (taking"}},
+		{"an old report of the giver", func(r *report) {
+			r.Handover = protocol.Handover{ID: 1, To: "hz", Phase: protocol.HandoverDone, Idle: time.Minute}
+			r.PartnerHandover = protocol.Handover{ID: 1, To: "hz", Phase: protocol.HandoverGiving}
+		}, StateOK, 0, []string{"the last handover, to hz, ended 1m0s ago"}},
 		{"a stuck handover", handover(protocol.HandoverTaking, protocol.HandoverStuckAfter), StateDegraded, 1,
 			[]string{"stuck in the phase taking for 30s", "handover-stuck"}},
 		{"an abandoned handover", handover(protocol.HandoverExpecting, time.Hour), StateOK, 1,

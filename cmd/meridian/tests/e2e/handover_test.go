@@ -74,6 +74,7 @@ func TestInterruptedHandoverIsCancelledOrGoesOn(t *testing.T) {
 	}
 	key := harness.CreateKey(t, regions.Client(giver))
 	run("region pair "+file, "either can be lost")
+	run("user create app --allow encrypt --key "+key, "ACCESS_KEY_ID")
 	handOver := "region handover --yes --reason test --to " + taker.ID
 
 	run(handOver, "or with --cancel")
@@ -89,10 +90,15 @@ func TestInterruptedHandoverIsCancelledOrGoesOn(t *testing.T) {
 	regions.WaitReady(regions.Layout.Nodes()...)
 	run("status", "a handover to "+taker.ID+" is running")
 	change, messages := start("key create", "waiting for up to")
+	allow, _ := start("user allow app --allow decrypt --key "+key, "waiting for up to")
 	isRepaired.Store(true)
 	out, err := io.ReadAll(messages)
 	if err != nil || change.Wait() != nil {
 		t.Fatalf("the change has failed: %v: %s", err, out)
 	}
+	if allow.Wait() == nil {
+		t.Error("root of the giver has changed a user that has moved")
+	}
+	run("user allow app --allow decrypt --key "+key+" --region "+taker.ID, "Region: "+taker.ID)
 	run("key describe "+key+" --region "+taker.ID, "home in "+taker.ID)
 }

@@ -40,8 +40,8 @@ argument.
 
 Once both regions have started, they finish even if the command is interrupted.
 Repeat it to resume. --cancel works until the first object has moved.`,
-		Example: `  meridian region handover --to cn-local-2 --dry-run
-  meridian region handover --to cn-local-2 <(ssh HOST meridian region describe --with-access-key)
+		Example: `  meridian region handover --to cn-local-2 <(ssh HOST meridian region describe --with-access-key)
+  meridian region handover --to cn-local-2 --dry-run    # with the grant operate
   meridian region handover --cancel`,
 		Args: cobra.MaximumNArgs(1),
 	}
@@ -160,11 +160,10 @@ func (r *handoverRun) start(ctx context.Context) (none protocol.Handover, _ erro
 }
 
 func (r *handoverRun) cancelRunning(ctx context.Context, h protocol.Handover) error {
-	hasMoved := h.Moved > 0 || h.Phase == protocol.HandoverGiven || h.Phase == protocol.HandoverTaking
 	switch {
 	case h.To != r.view.To && !r.session.Explain:
 		return fmt.Errorf("the running handover is to %s, and not to %s", h.To, r.view.To)
-	case hasMoved:
+	case !h.CanCancel() && !r.session.Explain:
 		return errors.New(protocol.HandoverHasBegun)
 	}
 	giver, err := r.open(ctx, r.view.From)

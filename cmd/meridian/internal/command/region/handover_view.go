@@ -75,12 +75,13 @@ func (view handoverView) writePlan(w io.Writer) {
 
 func (view handoverView) writeStaying(w io.Writer) {
 	for _, k := range view.StayingKeys {
-		fmt.Fprintf(w, "! key %s keeps its home in %s, because it has a replica in a third region. To move it:\n",
-			k.ID, view.From)
+		fmt.Fprintf(w, "! key %s keeps its home in %s, because it has a replica in a third region. To move it, first "+
+			"link %s with that region (meridian region trust --both --replicas --create-user), then:\n",
+			k.ID, view.From, view.To)
 		for _, third := range k.ThirdRegions {
 			fmt.Fprintf(w, "    meridian key replica remove %s %s --region %s\n", k.ID, third, view.From)
 		}
-		fmt.Fprintf(w, "    meridian region handover --to %s\n", view.To)
+		fmt.Fprintf(w, "    meridian region handover --to %s    # root adds the other region's FILE\n", view.To)
 		for _, third := range k.ThirdRegions {
 			fmt.Fprintf(w, "    meridian key replica add %s --to %s --take-over --region %s\n", k.ID, third, view.To)
 		}
@@ -102,11 +103,14 @@ func (view handoverView) write(w io.Writer) {
 	case view.DryRun:
 		view.writePlan(w)
 		fmt.Fprintf(w, "%s would hand over to %s; nothing was changed\n", view.From, view.To)
+	case view.Moved == 0:
+		view.writeStaying(w)
+		fmt.Fprintf(w, "%s has handed over to %s, which was already the home of all that can move\n", view.From, view.To)
 	default:
 		view.writeStaying(w)
 		fmt.Fprintf(w, "%s has handed over to %s: %s moved, and changes paused for %v\n", view.From, view.To,
 			cliout.FormatCount(uint64(view.Moved), "object", "objects"), view.Paused.Round(100*time.Millisecond))
-		fmt.Fprintf(w, "a shared name must point at %s, because %s now rejects changes of those objects\n",
-			view.To, view.From)
+		fmt.Fprintf(w, "point the shared name and administrators at %s: a new key, user or policy that is created in %s "+
+			"has its home there\n", view.To, view.From)
 	}
 }

@@ -67,14 +67,11 @@ func (a *accessChange) run(ctx context.Context, s *cli.Session, name string) err
 	if err != nil {
 		return err
 	}
-	a.user, err = s.GetUser(ctx, name)
+	a.user, err = s.TurnToHomeOfUser(ctx, name)
 	if err != nil {
 		return err
 	}
 	a.user.Name = name // --explain-api has no response
-	if a.user.Pairing.IsPaired() {
-		s.TurnTo(a.user.Pairing.Home)
-	}
 	a.result = changeResult{Done: "unchanged", User: name, Reason: a.confirm.Reason}
 	err = retryConflicts(ctx, func() error {
 		current, err := readUserPolicies(ctx, s, name, a.adopter)

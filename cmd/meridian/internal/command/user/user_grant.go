@@ -15,14 +15,14 @@ import (
 
 // grantEffects says what the sessions of a user can do with each grant.
 var grantEffects = map[string]string{
-	protocol.GrantOperate: "force a rotation, and take over from the partner",
+	protocol.GrantOperate: "force a rotation, hand over, and take over from the partner",
 	protocol.GrantAdminister: "create access keys and trusts as far as the user's policies allow. THIS IS FULL " +
 		"ADMINISTRATION: those credentials can have any policy, and outlast the session and a lock-out",
 }
 
 const grantHelp = `A grant gives a user's sessions, but not its access keys, what no policy can:
 
-  operate     force a rotation, and take over from the partner
+  operate     force a rotation, hand over, and take over from the partner
   administer  create access keys and trusts, as far as the user's policies allow.
               This is full administration: those credentials can have any policy,
               and outlast the session and a lock-out.
