@@ -20,11 +20,10 @@ func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
 			regions = []string{latest}
 		}
 	}
-	isDefaultLogin := s.Target.locatedBy != nil && s.Target.Named == "" && Getenv(LoginVariable) == ""
 	hasActed := len(regions) == 1 || len(regions) == 0 && failsOver(c) && s.LatestRegion() != ""
 	switch {
-	// Nothing in this terminal has chosen the login, and its user may think that other settings are loaded.
-	case isDefaultLogin && hasActed && cliout.IsTerminal(s.Err):
+	// Unless a region is named, a person can be wrong about which settings or which login the terminal uses.
+	case s.Target.Named == "" && hasActed && cliout.IsTerminal(s.Err):
 		fmt.Fprintln(s.Err, "Region:", cliout.Printable(cmp.Or(strings.Join(regions, ""), s.LatestRegion())))
 	case !s.IsHuman() && !cliout.IsTerminal(s.Err): // a program may parse both streams together
 	case len(regions) == 1:

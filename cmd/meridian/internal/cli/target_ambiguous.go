@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"meridian/cluster/access"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/signin"
 )
@@ -70,7 +71,7 @@ func (t *Target) warnOfDefault() {
 	}
 }
 
-// warnOfOverridden announces that a variable names a profile or a login, but that an earlier source has replaced it.
+// warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
 func (t *Target) warnOfOverridden() {
 	warn := func(ignored string) {
 		warnOnStderr(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
@@ -78,6 +79,9 @@ func (t *Target) warnOfOverridden() {
 	}
 	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
 		warn("the profile " + profile + " of the environment")
+	}
+	if id := Getenv("AWS_ACCESS_KEY_ID"); access.IsUserKeyID(id) && id != t.AccessKeyID && t.Login != nil {
+		warn("AWS_ACCESS_KEY_ID")
 	}
 	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
 		warn(LoginVariable)

@@ -123,6 +123,10 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	} else if name := cli.Getenv(cli.LoginVariable); name != "" && name != l.Name {
 		p.WarnAlways("commands ignore this session while %s is %s", cli.LoginVariable, name)
 	}
+	if name := cli.VariableBesides(l); name != "" {
+		p.WarnAlways(`this terminal stays with the deployment in %s. To switch, run: `+
+			`eval "$(meridian credentials --region %s)"`, name, l.Region)
+	}
 	result := loginResult{settings.User, in.Region, in.Caller.Session, in.Caller.Expiration, l.Name}
 	return p.Value(result, func(w io.Writer) {
 		fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("%s (subject %s) is logged in to %s as user %s, until %s",
