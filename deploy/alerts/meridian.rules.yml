@@ -442,6 +442,12 @@ groups:
         annotations:
           summary: "The pair of {{ $labels.job }} does not protect {{ $value }} of its keys, users and policies (missing: {{ $labels.in }})"
           runbook_url: docs/runbooks/pair-incomplete.md
+      - alert: MeridianHandoverStuck
+        expr: max by (job) (max_over_time(meridian_pair_handover_idle_seconds[1m])) > 60
+        labels: { severity: page }
+        annotations:
+          summary: "A handover of {{ $labels.job }} has made no progress for {{ $value | humanizeDuration }}: changes may be paused"
+          runbook_url: docs/runbooks/handover-stuck.md
       # This rule covers the causes that the others do not, such as a partner that was restored or has left the pair.
       - alert: MeridianPairNotReady
         expr: >-

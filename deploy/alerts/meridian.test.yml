@@ -885,6 +885,29 @@ tests:
               summary: "The loss of meridian-a or its paired region would lose changes from the last 1m 30s"
               runbook_url: docs/runbooks/pair-incomplete.md
 
+  # A long handover makes progress, and then gets stuck. The alert outlasts an election, and ends with the handover.
+  - interval: 30s
+    input_series:
+      - { series: 'meridian_pair_handover_idle_seconds{job="meridian-a", instance="n1"}', values: "0 2x8 30 60 90 stale" }
+      - { series: 'meridian_pair_handover_idle_seconds{job="meridian-a", instance="n2"}', values: "_x14 150 0x5" }
+    alert_rule_test:
+      - { alertname: MeridianHandoverStuck, eval_time: 5m30s, exp_alerts: [] }
+      - alertname: MeridianHandoverStuck
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "A handover of meridian-a has made no progress for 1m 30s: changes may be paused"
+              runbook_url: docs/runbooks/handover-stuck.md
+      - alertname: MeridianHandoverStuck
+        eval_time: 6m45s
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a }
+            exp_annotations:
+              summary: "A handover of meridian-a has made no progress for 1m 30s: changes may be paused"
+              runbook_url: docs/runbooks/handover-stuck.md
+      - { alertname: MeridianHandoverStuck, eval_time: 8m30s, exp_alerts: [] }
+
   # The partner rejects two objects. Later, the pair is not ready although nothing is missing.
   - interval: 30s
     input_series:
