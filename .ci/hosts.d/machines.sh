@@ -104,6 +104,14 @@ move_host() {
   address[$1]=$2
 }
 
+# reconnect HOST... removes the packet filters of hosts.
+reconnect() {
+  local name
+  for name; do
+    ip netns exec "$name" nft flush ruleset
+  done
+}
+
 # on HOST COMMAND runs a command on a host, as the user $login or else as root.
 on() { timeout --foreground 3m ssh -n "${login:-root}@${address[$1]}" "$2"; }
 

@@ -1,10 +1,11 @@
 //go:build ignore
 
-// This file completes the Go example of docs/operations/one-name.md. The program encrypts and decrypts twice a second,
+// This file completes the Go example of docs/operations/one-name.md. The program encrypts and decrypts in a loop,
 // and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
 package main
 
 import (
+	"flag"
 	"fmt"
 	"log"
 	"time"
@@ -15,6 +16,18 @@ import (
 
 const plaintext = "aGVsbG8="
 
+var (
+	shouldRetry = flag.Bool("retry", true, "use the example's retry loop; the SDK's own retries are always off")
+	pause       = flag.Duration("pause", 500*time.Millisecond, "the time between the starts of two round trips")
+)
+
+func call[Request, Response any](action func(Request) (Response, error), request Request) (Response, error) {
+	if *shouldRetry {
+		return retry(action, request)
+	}
+	return action(request)
+}
+
 // application keeps the ciphertext and the key ARN that it got first, as a real one stores them.
 type application struct {
 	client    *kms.Client
@@ -24,7 +37,7 @@ type application struct {
 
 func (a *application) roundTrip() error {
 	for _, key := range []*string{tea.String("alias/payments"), a.keyARN} {
-		encrypted, err := retry(a.client.Encrypt, &kms.EncryptRequest{KeyId: key, Plaintext: tea.String(plaintext)})
+		encrypted, err := call(a.client.Encrypt, &kms.EncryptRequest{KeyId: key, Plaintext: tea.String(plaintext)})
 		if err != nil {
 			return err
 		}
@@ -32,7 +45,7 @@ func (a *application) roundTrip() error {
 			a.firstBlob = encrypted.Body.CiphertextBlob
 		}
 	}
-	decrypted, err := retry(a.client.Decrypt, &kms.DecryptRequest{CiphertextBlob: a.firstBlob})
+	decrypted, err := call(a.client.Decrypt, &kms.DecryptRequest{CiphertextBlob: a.firstBlob})
 	if err != nil {
 		return err
 	}
@@ -43,16 +56,17 @@ func (a *application) roundTrip() error {
 }
 
 func main() {
+	flag.Parse()
 	client, err := newClient()
 	if err != nil {
 		log.Fatal(err)
 	}
-	key, err := retry(client.DescribeKey, &kms.DescribeKeyRequest{KeyId: tea.String("alias/payments")})
+	key, err := call(client.DescribeKey, &kms.DescribeKeyRequest{KeyId: tea.String("alias/payments")})
 	if err != nil {
 		log.Fatal(err)
 	}
 	app := application{client: client, keyARN: key.Body.KeyMetadata.Arn}
-	for range time.Tick(500 * time.Millisecond) {
+	for range time.Tick(*pause) {
 		started := time.Now()
 		if err := app.roundTrip(); err != nil {
 			fmt.Printf("failed %d %q\n", time.Since(started).Milliseconds(), err)

@@ -1,6 +1,11 @@
 # This file continues the boto3 example of docs/operations/one-name.md, which defines the client kms. The program encrypts
-# and decrypts twice a second, and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
+# and decrypts in a loop, and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
+import argparse
 import time
+
+parser = argparse.ArgumentParser()
+parser.add_argument("--pause", type=float, default=0.5, help="the seconds between two round trips")
+pause = parser.parse_args().pause
 
 first = kms.encrypt(KeyId="alias/payments", Plaintext=b"hello")
 
@@ -26,4 +31,4 @@ while True:
     except Exception as error:
         outcome, detail = "failed", repr(error)
     print(outcome, round((time.monotonic() - started) * 1000), detail, flush=True)
-    time.sleep(0.5)
+    time.sleep(pause)
