@@ -3,6 +3,8 @@
 // It is stricter than encoding/json, which would keep only the last of two equal names, turn null into an empty string,
 // and replace every lone surrogate with U+FFFD. Each of these would map different contexts to the same value. It also
 // copies a string only if the string has escapes, and then into memory that the caller can wipe.
+//
+// Clients read responses with a [Reader], which shares the scanner but is as lenient as encoding/json.
 package strictjson
 
 import (
@@ -39,6 +41,7 @@ type scanner struct {
 	// unescaped holds the decoded form of every string that had escapes, back to back. Decoding never lengthens a
 	// string, so the buffer is allocated once and earlier strings never move.
 	unescaped []byte
+	lenient   bool // set only by Read
 }
 
 func (s *scanner) fail(reason string) *Error { return &Error{reason, s.pos} }
@@ -168,6 +171,9 @@ func (s *scanner) scanCodePoint() (rune, *Error) {
 			s.pos += 6
 			return r, nil
 		}
+	}
+	if s.lenient {
+		return utf8.RuneError, nil
 	}
 	return 0, &Error{ReasonLoneSurrogate, start}
 }

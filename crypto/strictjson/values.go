@@ -144,7 +144,7 @@ func (s *scanner) scanValue(depth int) (kind Kind, value []byte, err *Error) {
 
 // skipEntries checks the rest of a nested object or array.
 func (s *scanner) skipEntries(opening byte, depth int) *Error {
-	if depth > MaxDepth {
+	if depth > MaxDepth && !s.lenient || depth > maxLenientDepth {
 		return s.fail(ReasonTooDeep)
 	}
 	for first := true; ; first = false {

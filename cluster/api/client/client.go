@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -61,6 +62,12 @@ type Response struct {
 	Pending   Pending       // from X-Meridian-Pending: set if a write has not reached the region's partner
 	Body      []byte        // the whole body; the caller should wipe it if it contains a plaintext
 	Stream    io.ReadCloser // set by Download instead of Body; the caller must close it
+}
+
+// A ResponseDecoder decodes a successful response itself, in place of encoding/json, if it is passed to [Client.Call]
+// as out. Unlike a json.Unmarshaler, it gets a body whose syntax has not been checked.
+type ResponseDecoder interface {
+	DecodeResponse(Response) error
 }
 
 // Endpoint returns the endpoint that the next call tries first. That is the first configured endpoint until a call
@@ -342,18 +349,26 @@ func decodeResponse(resp *Response, httpResp *http.Response, signed *signedReque
 	if httpResp.StatusCode != http.StatusOK {
 		return parseErrorResponse(resp, httpResp, signed)
 	}
-	var envelope struct{ RequestId string }
-	if err := json.Unmarshal(resp.Body, &envelope); err != nil {
-		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errMalformedResponse, err)
-	}
-	if resp.RequestID == "" {
-		resp.RequestID = envelope.RequestId
-	}
-	if out == nil {
-		return nil
-	}
-	if err := json.Unmarshal(resp.Body, out); err != nil {
+	if err := decodeBody(resp, out); err != nil {
 		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errMalformedResponse, err)
 	}
 	return nil
+}
+
+// decodeBody parses the body once, or twice if no header had the request id.
+func decodeBody(resp *Response, out any) error {
+	if resp.RequestID == "" || out == nil {
+		var envelope struct{ RequestId string }
+		if err := json.Unmarshal(resp.Body, &envelope); err != nil {
+			return err
+		}
+		resp.RequestID = cmp.Or(resp.RequestID, envelope.RequestId)
+	}
+	switch out := out.(type) {
+	case nil:
+		return nil
+	case ResponseDecoder:
+		return out.DecodeResponse(*resp)
+	}
+	return json.Unmarshal(resp.Body, out)
 }

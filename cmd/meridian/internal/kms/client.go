@@ -164,22 +164,11 @@ func (c *Client) sendRows(ctx context.Context, action string, p params, rows []b
 func (c *Client) exchange(
 	ctx context.Context, out any, attempt func(out any) (client.Response, error),
 ) (ResponseInfo, error) {
-	d := &decoder{result: out}
 	if out != nil {
-		out = d
+		out = &decoder{result: out}
 	}
 	resp, err := c.retryThrottled(ctx, func() (client.Response, error) { return attempt(out) })
 	clear(resp.Body) // it may contain a plaintext or an access key secret
-	info := ResponseInfo{
-		RequestID: resp.RequestID,
-		Region:    resp.Region,
-		Node:      resp.Node,
-		Index:     resp.Index,
-		Pending:   resp.Pending,
-	}
-	for _, inResult := range d.infos {
-		*inResult = info
-	}
 	c.RegionLog.addResponse(c.Conn, resp.Region)
 	if c.OnPending != nil && resp.Pending.Region != "" {
 		c.OnPending(resp.Pending)
@@ -187,7 +176,7 @@ func (c *Client) exchange(
 	if c.ConvertError != nil {
 		err = c.ConvertError(err, resp.Node)
 	}
-	return info, err
+	return infoOf(resp), err
 }
 
 // orExplained returns err or, if the request was only printed, ErrExplained.
@@ -260,6 +249,16 @@ type ResponseInfo struct {
 	Index     uint64 `json:"index,omitempty"` // for --min-index
 	// Pending is set if the response is to a write that has not reached the region's partner.
 	Pending client.Pending `json:"-"`
+}
+
+func infoOf(resp client.Response) ResponseInfo {
+	return ResponseInfo{
+		RequestID: resp.RequestID,
+		Region:    resp.Region,
+		Node:      resp.Node,
+		Index:     resp.Index,
+		Pending:   resp.Pending,
+	}
 }
 
 // Info returns i, for code that takes any result that embeds it.

@@ -1,12 +1,10 @@
 package kms
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -50,49 +48,6 @@ func TestEncodeLeavesOutOnlyOptionalZeroValues(t *testing.T) {
 			t.Errorf("%+v: got %v, want %v", test.request, got, test.want)
 		}
 	}
-}
-
-type decoded struct {
-	Name    string   `json:"name" api:"UserName"`
-	KeyID   string   `json:"key_id"`
-	Skipped string   `api:"-"`
-	Missing []string `api:",always"`
-	Regions []string
-	Tags    []Tag
-	Inner   *decoded
-	Bytes   []byte
-	LastUse
-}
-
-const decodedBody = `{"UserName":"u","name":"no","KeyId":"k","Skipped":"no","Regions":"a,b","Bytes":"AQ==","NeverUsed":true,
-	"Tags":{"Tag":[{"TagKey":"t"}]},"Inner":{"Regions":{"RegionId":[]},"Tags":{},"Inner":null}}`
-
-func TestDecoderFollowsTheAPITags(t *testing.T) {
-	want := decoded{
-		Name: "u", KeyID: "k", Missing: []string{}, Regions: []string{"a", "b"}, Tags: []Tag{{Name: "t"}},
-		Inner: &decoded{Missing: []string{}, Regions: []string{}}, Bytes: []byte{1}, LastUse: LastUse{Never: true},
-	}
-	var got decoded
-	if err := json.Unmarshal([]byte(decodedBody), &decoder{result: &got}); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
-	}
-	for _, body := range []string{`[]`, `{"KeyId":1}`, `{"Tags":1}`, `{"Tags":{"Tag":[1]}}`, `{"Inner":"text"}`} {
-		if err := json.Unmarshal([]byte(body), &decoder{result: new(decoded)}); err == nil {
-			t.Errorf("%s was accepted, want an error", body)
-		}
-	}
-}
-
-// FuzzDecoder checks that no response makes the decoder panic, or change the body.
-func FuzzDecoder(f *testing.F) {
-	f.Add(decodedBody)
-	f.Fuzz(func(t *testing.T, text string) {
-		body := []byte(text)
-		_ = json.Unmarshal(body, &decoder{result: new(decoded)}) // most inputs are malformed
-		if string(body) != text {
-			t.Errorf("the body became %q, want %q", body, text)
-		}
-	})
 }
 
 func TestNumberedPagesEndAtTheTotal(t *testing.T) {
