@@ -192,7 +192,7 @@ func computeHMAC(newHash func() hash.Hash, key []byte, text []byte) []byte {
 func encodeParams(params map[string]string) []byte {
 	capacity := 0
 	for name, value := range params {
-		capacity += 3*(len(name)+len(value)) + len("&=")
+		capacity += escapedLength(name) + escapedLength(value) + len("&=")
 	}
 	form := make([]byte, 0, capacity)
 	for i, name := range slices.Sorted(maps.Keys(params)) {
@@ -206,14 +206,30 @@ func encodeParams(params map[string]string) []byte {
 	return form
 }
 
+// escapedWidth is the length of each byte after percent-encoding. Comparisons would be slower than this table, because
+// the processor cannot predict their results on Base64.
+var escapedWidth = func() [256]byte {
+	widths := bytes.Repeat([]byte{3}, 256)
+	for _, c := range "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~" {
+		widths[c] = 1
+	}
+	return [256]byte(widths)
+}()
+
+func escapedLength(text string) (length int) {
+	for i := range len(text) {
+		length += int(escapedWidth[text[i]])
+	}
+	return length
+}
+
 // appendEscaped appends text, percent-encoding every byte except A-Z a-z 0-9 - _ . ~.
 func appendEscaped[T string | []byte](b []byte, text T) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := range len(text) {
-		switch c := text[i]; {
-		case 'A' <= c && c <= 'Z', 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '_', c == '.', c == '~':
+		if c := text[i]; escapedWidth[c] == 1 {
 			b = append(b, c)
-		default:
+		} else {
 			b = append(b, '%', digits[c>>4], digits[c&15])
 		}
 	}

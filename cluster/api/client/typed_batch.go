@@ -2,7 +2,7 @@ package client
 
 import (
 	"context"
-	"encoding/base64"
+	"strconv"
 
 	"meridian/cluster/api/protocol"
 )
@@ -22,15 +22,13 @@ type BatchEncryptRequest struct {
 // Like the other batch methods, it sends exactly one request. The server rejects a request without items, with more
 // than [MaxBatchItems], or with a body of more than [MaxBatchBytes].
 func (c *Client) BatchEncrypt(ctx context.Context, req BatchEncryptRequest) (*BatchResponse[EncryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchEncrypt)
+	call := newBatchCall(protocol.ActionBatchEncrypt, len(req.Items))
 	call.defaults.setOptional("KeyId", req.KeyID)
 	call.setContext("EncryptionContext", req.EncryptionContext)
 	for _, item := range req.Items {
-		encoded := PlaintextOf(item.Plaintext)
-		defer encoded.Wipe()
-		params := call.addItem()
-		params["Plaintext"] = encoded.Param()
-		params.setOptional("KeyId", item.KeyID)
+		call.addItem()
+		call.setBytes("Plaintext", item.Plaintext)
+		call.setOptional("KeyId", item.KeyID)
 		call.setContext("EncryptionContext", item.EncryptionContext)
 	}
 	return callBatch(ctx, c, call, func(_ int, body *itemBody, metadata ResponseMetadata) (*EncryptResponse, error) {
@@ -57,11 +55,11 @@ type BatchDecryptRequest struct {
 // With [Config.Failover], a second region may serve the whole call. Items whose key has no replica there then fail as
 // if the key did not exist, so check the response's Region before you conclude that from an item's error.
 func (c *Client) BatchDecrypt(ctx context.Context, req BatchDecryptRequest) (*BatchResponse[DecryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchDecrypt)
+	call := newBatchCall(protocol.ActionBatchDecrypt, len(req.Items))
 	call.setContext("EncryptionContext", req.EncryptionContext)
 	for _, item := range req.Items {
-		params := call.addItem()
-		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(item.CiphertextBlob)
+		call.addItem()
+		call.setBytes("CiphertextBlob", item.CiphertextBlob)
 		call.setContext("EncryptionContext", item.EncryptionContext)
 	}
 	return callBatch(ctx, c, call, func(i int, body *itemBody, metadata ResponseMetadata) (*DecryptResponse, error) {
@@ -93,14 +91,17 @@ type BatchGenerateDataKeyRequest struct {
 func (c *Client) BatchGenerateDataKey(
 	ctx context.Context, req BatchGenerateDataKeyRequest,
 ) (*BatchResponse[GenerateDataKeyResponse], error) {
-	call := newBatchCall(protocol.ActionBatchGenerateDataKey)
+	call := newBatchCall(protocol.ActionBatchGenerateDataKey, len(req.Items))
 	call.defaults.setOptional("KeyId", req.KeyID)
 	call.defaults.setDataKeySize(req.KeySpec, req.NumberOfBytes)
 	call.setContext("EncryptionContext", req.EncryptionContext)
 	for _, item := range req.Items {
-		params := call.addItem()
-		params.setOptional("KeyId", item.KeyID)
-		params.setDataKeySize(item.KeySpec, item.NumberOfBytes)
+		call.addItem()
+		call.setOptional("KeyId", item.KeyID)
+		call.setOptional("KeySpec", item.KeySpec)
+		if item.NumberOfBytes != 0 {
+			call.setOptional("NumberOfBytes", strconv.Itoa(item.NumberOfBytes))
+		}
 		call.setContext("EncryptionContext", item.EncryptionContext)
 	}
 	convert := func(_ int, body *itemBody, metadata ResponseMetadata) (*GenerateDataKeyResponse, error) {
@@ -135,17 +136,17 @@ type BatchReEncryptRequest struct {
 func (c *Client) BatchReEncrypt(
 	ctx context.Context, req BatchReEncryptRequest,
 ) (*BatchResponse[ReEncryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchReEncrypt)
+	call := newBatchCall(protocol.ActionBatchReEncrypt, len(req.Items))
 	call.defaults.setOptional("DestinationKeyId", req.DestinationKeyID)
 	call.setContext("SourceEncryptionContext", req.SourceEncryptionContext)
 	call.setContext("DestinationEncryptionContext", req.DestinationEncryptionContext)
 	for _, item := range req.Items {
-		params := call.addItem()
-		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(item.CiphertextBlob)
-		params.setOptional("DestinationKeyId", item.DestinationKeyID)
-		params.setOptional("SourceKeyId", item.SourceKeyID)
-		params.setOptional("SourceKeyVersionId", item.SourceKeyVersionID)
-		params.setOptional("SourceEncryptionAlgorithm", item.SourceEncryptionAlgorithm)
+		call.addItem()
+		call.setBytes("CiphertextBlob", item.CiphertextBlob)
+		call.setOptional("DestinationKeyId", item.DestinationKeyID)
+		call.setOptional("SourceKeyId", item.SourceKeyID)
+		call.setOptional("SourceKeyVersionId", item.SourceKeyVersionID)
+		call.setOptional("SourceEncryptionAlgorithm", item.SourceEncryptionAlgorithm)
 		call.setContext("SourceEncryptionContext", item.SourceEncryptionContext)
 		call.setContext("DestinationEncryptionContext", item.DestinationEncryptionContext)
 	}

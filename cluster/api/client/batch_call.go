@@ -1,0 +1,106 @@
+package client
+
+import (
+	"encoding/base64"
+	"fmt"
+)
+
+// batchCall collects the parameters of a batch action. It writes the items straight into a JSON array. Unlike
+// encoding/json, it leaves no other copies, so wiping that array wipes every copy of a plaintext.
+type batchCall struct {
+	action       string
+	defaults     parameters
+	items        []byte // the array, without the closing brackets of the last item and of itself
+	added, total int    // numbers of items
+	err          error  // the first parameter that could not be encoded
+}
+
+func newBatchCall(action string, total int) *batchCall {
+	return &batchCall{action: action, defaults: parameters{}, total: total}
+}
+
+// reserve makes space for n more bytes. If it moves the array, it expects the remaining items to be of similar size.
+func (b *batchCall) reserve(n int) {
+	old := b.items
+	if needed := len(old) + n; needed > cap(old) {
+		perItem := min(needed/max(b.added-1, 1), MaxBatchBytes/max(b.total, 1))
+		b.items = append(make([]byte, 0, max(2*needed, perItem*b.total)), old...)
+		clear(old)
+	}
+}
+
+func (b *batchCall) write(text string) {
+	b.reserve(len(text))
+	b.items = append(b.items, text...)
+}
+
+// addItem starts an item, whose parameters the caller then sets.
+func (b *batchCall) addItem() {
+	b.added++
+	if b.added == 1 {
+		b.write("[{")
+	} else {
+		b.write("},{")
+	}
+}
+
+// finish returns the complete array, which the caller must wipe.
+func (b *batchCall) finish() []byte {
+	if b.added == 0 {
+		return []byte("[]")
+	}
+	b.write("}]")
+	return b.items
+}
+
+func (b *batchCall) writeName(name string) {
+	if b.items[len(b.items)-1] != '{' {
+		b.write(",")
+	}
+	b.write(`"` + name + `":`)
+}
+
+// setBytes sets a parameter of the last item to the Base64 encoding of data.
+func (b *batchCall) setBytes(name string, data []byte) {
+	b.writeName(name)
+	b.write(`"`)
+	b.reserve(base64.StdEncoding.EncodedLen(len(data)))
+	b.items = base64.StdEncoding.AppendEncode(b.items, data)
+	b.write(`"`)
+}
+
+// setOptional sets a parameter of the last item unless its value is empty.
+func (b *batchCall) setOptional(name, value string) {
+	if value == "" {
+		return
+	}
+	b.writeName(name)
+	b.write(`"`)
+	start := 0
+	for i, c := range []byte(value) {
+		if c < ' ' || c == '"' || c == '\\' {
+			b.write(fmt.Sprintf(`%s\u%04x`, value[start:i], c))
+			start = i + 1
+		}
+	}
+	b.write(value[start:])
+	b.write(`"`)
+}
+
+// setContext sets an encryption context of the last item, or the default if there is no item yet. An item's context
+// that is empty but not nil is sent, because it overrides the default.
+func (b *batchCall) setContext(name string, pairs map[string]string) {
+	if pairs == nil || b.err != nil {
+		return
+	}
+	if b.added == 0 {
+		b.err = b.defaults.setContext(name, pairs)
+		return
+	}
+	encoded := parameters{name: "{}"}
+	if err := encoded.setContext(name, pairs); err != nil {
+		b.err = fmt.Errorf("%w (item %d)", err, b.added-1)
+	}
+	b.writeName(name)
+	b.write(encoded[name])
+}

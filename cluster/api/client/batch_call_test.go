@@ -1,0 +1,49 @@
+package client
+
+import (
+	"bytes"
+	"testing"
+)
+
+func TestBatchCallWritesAJSONArray(t *testing.T) {
+	if got := newBatchCall("", 0).finish(); string(got) != "[]" {
+		t.Errorf("without items: got %s, want []", got)
+	}
+	call := newBatchCall("", 2)
+	call.addItem()
+	call.setOptional("Empty", "")
+	call.addItem()
+	call.setOptional("Text", "a\"\\\nü{")
+	call.setContext("Context", map[string]string{})
+	call.setBytes("Bytes", []byte{1})
+	const want = `[{},{"Text":"a\u0022\u005c\u000aü{","Context":{},"Bytes":"AQ=="}]`
+	if got := call.finish(); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestBatchCallWipesTheBuffersThatItOutgrows(t *testing.T) {
+	const items = 100
+	call := newBatchCall("", items)
+	var buffers [][]byte
+	for i := range items {
+		call.addItem()
+		call.setBytes("Plaintext", make([]byte, i*i))
+		buffers = append(buffers, call.items)
+	}
+	clear(call.finish())
+	for i, buffer := range buffers {
+		if left := bytes.Trim(buffer, "\x00"); len(left) > 0 {
+			t.Fatalf("the buffer of item %d still holds %.40q, want zeros", i, left)
+		}
+	}
+}
+
+// A form that outgrew its buffer would leave a copy that is never wiped.
+func TestEncodeParamsAllocatesTheExactSize(t *testing.T) {
+	form := encodeParams(map[string]string{"a b": "AZaz09-_.~+/=\xff", "c": "12"})
+	const want = "a%20b=AZaz09-_.~%2B%2F%3D%FF&c=12"
+	if string(form) != want || cap(form) != len(want+"&") {
+		t.Errorf("got %s with capacity %d, want %s with %d", form, cap(form), want, len(want+"&"))
+	}
+}
