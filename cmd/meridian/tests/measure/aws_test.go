@@ -28,7 +28,8 @@ func BenchmarkAWS(b *testing.B) {
 	reportRatio(b, "aws/v1", cpuMicroseconds, results[1], results[2])
 }
 
-// BenchmarkOtherBuild compares the CPU of a native Encrypt with that in the build that -other.binary names.
+// BenchmarkOtherBuild compares the CPU of a native Encrypt, and of a BatchEncrypt, with that in the build that
+// -other.binary names.
 func BenchmarkOtherBuild(b *testing.B) {
 	if *otherBinary == "" {
 		b.Skip("needs -other.binary")
@@ -42,6 +43,16 @@ func BenchmarkOtherBuild(b *testing.B) {
 	settle(r)
 	results := alternate(current.encryptOverTLS(client.V3), other.encryptOverTLS(client.V3))
 	reportRatio(b, "this/other", cpuMicroseconds, results[0], results[1])
+	results = alternate(current.encryptBatches, other.encryptBatches)
+	reportRatio(b, "batch-this/other", cpuMicroseconds, results[0], results[1])
+}
+
+// encryptBatches runs a round of BatchEncrypt calls with small items, over plain HTTP.
+func (u *user) encryptBatches() measured {
+	node := u.region.Nodes[0]
+	cfg := loadgen.Config{Connections: 4, Count: 200, Endpoints: []loadgen.Endpoint{{Address: node.HTTP}}}
+	batches := workload{items: vaultBatchSize}.meridianCase(u, node.HTTP)
+	return runRound(u.regions.T, cfg, batches, func() time.Duration { return cpu(u.regions, node) })
 }
 
 // encryptOverTLS returns a round of small native Encrypt calls.
