@@ -3,28 +3,38 @@ package client
 import (
 	"encoding/base64"
 	"fmt"
+	"sync"
 )
 
 // batchCall collects the parameters of a batch action. It writes the items straight into a JSON array. Unlike
 // encoding/json, it leaves no other copies, so wiping that array wipes every copy of a plaintext.
 type batchCall struct {
-	action       string
-	defaults     parameters
-	items        []byte // the array, without the closing brackets of the last item and of itself
-	added, total int    // numbers of items
-	err          error  // the first parameter that could not be encoded
+	action   string
+	defaults parameters
+	items    []byte // the array, without the closing brackets of the last item and of itself
+	added    int    // the number of items
+	err      error  // the first parameter that could not be encoded
 }
 
-func newBatchCall(action string, total int) *batchCall {
-	return &batchCall{action: action, defaults: parameters{}, total: total}
+// itemBuffers holds wiped buffers for batchCall.items, because garbage collection is a large part of a batch's cost.
+var itemBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func newBatchCall(action string) *batchCall {
+	return &batchCall{action: action, defaults: parameters{}, items: *itemBuffers.Get().(*[]byte)}
 }
 
-// reserve makes space for n more bytes. If it moves the array, it expects the remaining items to be of similar size.
+// release wipes the array, and leaves its buffer to another call.
+func (b *batchCall) release() {
+	clear(b.items)
+	itemBuffers.Put(new(b.items[:0]))
+	b.items = nil
+}
+
+// reserve makes space for n more bytes.
 func (b *batchCall) reserve(n int) {
 	old := b.items
 	if needed := len(old) + n; needed > cap(old) {
-		perItem := min(needed/max(b.added-1, 1), MaxBatchBytes/max(b.total, 1))
-		b.items = append(make([]byte, 0, max(2*needed, perItem*b.total)), old...)
+		b.items = append(make([]byte, 0, 2*needed), old...)
 		clear(old)
 	}
 }
@@ -44,7 +54,7 @@ func (b *batchCall) addItem() {
 	}
 }
 
-// finish returns the complete array, which the caller must wipe.
+// finish returns the complete array, which is valid until release.
 func (b *batchCall) finish() []byte {
 	if b.added == 0 {
 		return []byte("[]")

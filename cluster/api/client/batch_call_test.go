@@ -6,10 +6,10 @@ import (
 )
 
 func TestBatchCallWritesAJSONArray(t *testing.T) {
-	if got := newBatchCall("", 0).finish(); string(got) != "[]" {
+	if got := newBatchCall("").finish(); string(got) != "[]" {
 		t.Errorf("without items: got %s, want []", got)
 	}
-	call := newBatchCall("", 2)
+	call := newBatchCall("")
 	call.addItem()
 	call.setOptional("Empty", "")
 	call.addItem()
@@ -24,14 +24,14 @@ func TestBatchCallWritesAJSONArray(t *testing.T) {
 
 func TestBatchCallWipesTheBuffersThatItOutgrows(t *testing.T) {
 	const items = 100
-	call := newBatchCall("", items)
+	call := newBatchCall("")
 	var buffers [][]byte
 	for i := range items {
 		call.addItem()
 		call.setBytes("Plaintext", make([]byte, i*i))
 		buffers = append(buffers, call.items)
 	}
-	clear(call.finish())
+	call.release()
 	for i, buffer := range buffers {
 		if left := bytes.Trim(buffer, "\x00"); len(left) > 0 {
 			t.Fatalf("the buffer of item %d still holds %.40q, want zeros", i, left)

@@ -50,7 +50,7 @@ func callBatch[T any](
 	ctx context.Context, c *Client, call *batchCall, convert func(int, *itemBody, ResponseMetadata) (*T, error),
 ) (*BatchResponse[T], error) {
 	items := call.finish()
-	defer clear(items)
+	defer call.release()
 	if call.err != nil {
 		return nil, call.err
 	}

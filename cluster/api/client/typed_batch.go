@@ -22,7 +22,7 @@ type BatchEncryptRequest struct {
 // Like the other batch methods, it sends exactly one request. The server rejects a request without items, with more
 // than [MaxBatchItems], or with a body of more than [MaxBatchBytes].
 func (c *Client) BatchEncrypt(ctx context.Context, req BatchEncryptRequest) (*BatchResponse[EncryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchEncrypt, len(req.Items))
+	call := newBatchCall(protocol.ActionBatchEncrypt)
 	call.defaults.setOptional("KeyId", req.KeyID)
 	call.setContext("EncryptionContext", req.EncryptionContext)
 	for _, item := range req.Items {
@@ -55,7 +55,7 @@ type BatchDecryptRequest struct {
 // With [Config.Failover], a second region may serve the whole call. Items whose key has no replica there then fail as
 // if the key did not exist, so check the response's Region before you conclude that from an item's error.
 func (c *Client) BatchDecrypt(ctx context.Context, req BatchDecryptRequest) (*BatchResponse[DecryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchDecrypt, len(req.Items))
+	call := newBatchCall(protocol.ActionBatchDecrypt)
 	call.setContext("EncryptionContext", req.EncryptionContext)
 	for _, item := range req.Items {
 		call.addItem()
@@ -91,7 +91,7 @@ type BatchGenerateDataKeyRequest struct {
 func (c *Client) BatchGenerateDataKey(
 	ctx context.Context, req BatchGenerateDataKeyRequest,
 ) (*BatchResponse[GenerateDataKeyResponse], error) {
-	call := newBatchCall(protocol.ActionBatchGenerateDataKey, len(req.Items))
+	call := newBatchCall(protocol.ActionBatchGenerateDataKey)
 	call.defaults.setOptional("KeyId", req.KeyID)
 	call.defaults.setDataKeySize(req.KeySpec, req.NumberOfBytes)
 	call.setContext("EncryptionContext", req.EncryptionContext)
@@ -136,7 +136,7 @@ type BatchReEncryptRequest struct {
 func (c *Client) BatchReEncrypt(
 	ctx context.Context, req BatchReEncryptRequest,
 ) (*BatchResponse[ReEncryptResponse], error) {
-	call := newBatchCall(protocol.ActionBatchReEncrypt, len(req.Items))
+	call := newBatchCall(protocol.ActionBatchReEncrypt)
 	call.defaults.setOptional("DestinationKeyId", req.DestinationKeyID)
 	call.setContext("SourceEncryptionContext", req.SourceEncryptionContext)
 	call.setContext("DestinationEncryptionContext", req.DestinationEncryptionContext)

@@ -128,8 +128,8 @@ func (b *plaintextBody) plaintext(metadata ResponseMetadata, isText bool) ([]byt
 	data, err := b.Plaintext.Decode()
 	// The decoder skips line breaks and ignores trailing bits, so it accepts some text that is not the encoding of
 	// its result. Encoding the result again detects that.
-	encoded := PlaintextOf(data)
-	defer encoded.Wipe()
+	encoded := base64.StdEncoding.AppendEncode(make([]byte, 0, 64), data) // a data key needs no allocation
+	defer clear(encoded)
 	if err != nil || subtle.ConstantTimeCompare(encoded, b.Plaintext) != 1 {
 		clear(data)
 		return nil, malformed("its plaintext is not Base64")
