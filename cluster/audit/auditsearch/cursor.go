@@ -39,12 +39,13 @@ const MaxGoneChains = 8
 
 // String encodes the cursor for [ParseCursor].
 func (c Cursor) String() string {
-	chains := map[string]bool{}
+	chains := make([]string, 0, 16) // constant capacities stay on the stack: a shipper calls this for each record
 	for s := range c.Positions {
-		chains[s.Chain] = true
+		chains = append(chains, s.Chain)
 	}
-	var b []byte
-	for _, chain := range slices.Sorted(maps.Keys(chains)) {
+	slices.Sort(chains)
+	b := make([]byte, 0, 512)
+	for _, chain := range slices.Compact(chains) {
 		b = append(append(b, ','), chain...)
 		for _, kind := range auditlog.Kinds {
 			b = append(b, ':')

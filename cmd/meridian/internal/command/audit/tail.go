@@ -30,6 +30,9 @@ import (
 const (
 	defaultTailLines = 10
 
+	// maxWriteBytes is the size up to which Linux writes to a pipe atomically.
+	maxWriteBytes = 4096
+
 	// Each poll writes an audit record itself, so polling slows down while nothing else happens.
 	minPollInterval = time.Second
 	maxPollInterval = 5 * time.Second
@@ -241,19 +244,20 @@ func (t *tailRun) reportChanges(p *kms.AuditPage) {
 }
 
 // printPage prints the page's records, each with an added field "cursor" from which --after can resume. Of the first
-// page it prints only the last firstPageLimit records, if that is set. Each record is a separate write, so that a
-// killed process is unlikely to leave half a line. printPage reports whether the page has any request other than an
-// audit search.
+// page it prints only the last firstPageLimit records, if that is set. Each write is small and has whole records,
+// so that a killed process is unlikely to leave half a line. printPage reports whether the page has any request other
+// than an audit search.
 func (t *tailRun) printPage(p *kms.AuditPage) (sawActivity bool, err error) {
 	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {
 		return false, fmt.Errorf("cannot parse the response: %w", err)
 	}
 	searchAction := []byte(auditsearch.EncodeField("action", protocol.ActionSearchAuditTrail))
+	var line, pending []byte
 	for i, text := range p.Lines.Line {
 		l, err := parseLogLine(text)
 		if err != nil {
-			return sawActivity, err
+			return sawActivity, errors.Join(err, t.write(pending))
 		}
 		cursor.Positions[l.Stream] = l.Number
 		isRequest := l.Body.IsEvent(auditsearch.EventRequest) || l.Body.IsEvent(auditsearch.EventBegun)
@@ -261,11 +265,26 @@ func (t *tailRun) printPage(p *kms.AuditPage) (sawActivity bool, err error) {
 		if t.firstPageLimit > 0 && i < len(p.Lines.Line)-t.firstPageLimit {
 			continue
 		}
-		if _, err := io.WriteString(t.Out, text[:len(text)-1]+`,"cursor":"`+cursor.String()+"\"}\n"); err != nil {
-			t.pipeClosed = errors.Is(err, syscall.EPIPE)
-			return sawActivity, err
+		line = append(line[:0], text[:len(text)-1]...)
+		line = append(line, `,"cursor":"`+cursor.String()+"\"}\n"...)
+		if len(pending)+len(line) > maxWriteBytes {
+			if err := t.write(pending); err != nil {
+				return sawActivity, err
+			}
+			pending = pending[:0]
 		}
+		pending = append(pending, line...)
 	}
 	t.firstPageLimit = 0
-	return sawActivity, nil
+	return sawActivity, t.write(pending)
+}
+
+// write prints whole records, and notes a closed pipe.
+func (t *tailRun) write(records []byte) error {
+	if len(records) == 0 { // --out-dir must not start a file without a cursor
+		return nil
+	}
+	_, err := t.Out.Write(records)
+	t.pipeClosed = errors.Is(err, syscall.EPIPE)
+	return err
 }

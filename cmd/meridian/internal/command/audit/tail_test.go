@@ -194,3 +194,31 @@ func FuzzTailedTexts(f *testing.F) {
 		}
 	})
 }
+
+// writeLog keeps the text of each write.
+type writeLog []string
+
+func (w *writeLog) Write(text []byte) (int, error) {
+	*w = append(*w, string(text))
+	return len(text), nil
+}
+
+func TestTailWritesWholeRecordsInSmallBatches(t *testing.T) {
+	const count = 100
+	first := pageOf(0, slices.Repeat([]string{`"event":"request"`}, count)...)
+	first.More = true
+	s, _, _, _ := scriptedSession(t, first, pageOf(count))
+	var writes writeLog
+	s.Out = &writes
+	if err := (&tailRun{Session: s}).run(t.Context(), s.SearchAudit(kms.AuditQuery{}, s.Warn)); err != nil {
+		t.Fatal(err)
+	}
+	if lines := strings.Count(strings.Join(writes, ""), "\n"); lines != count || len(writes) > count/10 {
+		t.Errorf("got %d records in %d writes; want %d in at most %d", lines, len(writes), count, count/10)
+	}
+	for _, text := range writes {
+		if len(text) > maxWriteBytes || !strings.HasSuffix(text, "\n") {
+			t.Errorf("got the write %q; want whole records of at most %d bytes", text, maxWriteBytes)
+		}
+	}
+}
