@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
+	"sort"
 	"time"
 
 	"meridian/cluster"
@@ -55,14 +55,16 @@ type scannedRange struct {
 // scanner serves scan requests from this node's files.
 type scanner struct {
 	*Recorder
-	semaphore    chan struct{}                      // allows one scan at a time, on one core; guards the maps
-	endedStreams map[auditlog.Stream]uint64         // cache of the last record numbers of ended streams
-	partlyRead   map[auditlog.Kind]decompressedFile // the file in which the last scan stopped, for the next page
+	semaphore    chan struct{}              // allows one scan at a time, on one core; guards the maps
+	endedStreams map[string]uint64          // last record numbers of ended streams, by their last file
+	partlyRead   map[auditlog.Kind]fileText // the file in which the last scan stopped, for the next page
 }
 
-type decompressedFile struct {
-	path string
-	text []byte
+// fileText is the text of a file's records after number from, up to at least number last.
+type fileText struct {
+	path       string
+	from, last uint64
+	text       []byte
 }
 
 // registerReadHandlers registers the handlers for other members' searches and checkpoint requests.
@@ -70,8 +72,8 @@ func (r *Recorder) registerReadHandlers() {
 	s := &scanner{
 		Recorder:     r,
 		semaphore:    make(chan struct{}, 1),
-		endedStreams: map[auditlog.Stream]uint64{},
-		partlyRead:   map[auditlog.Kind]decompressedFile{},
+		endedStreams: map[string]uint64{},
+		partlyRead:   map[auditlog.Kind]fileText{},
 	}
 	r.handlePeerQuery(topicScan, s.handleScan)
 	r.handlePeerQuery(topicSign, r.handleSign)
@@ -100,15 +102,31 @@ func (s *scanner) handleScan(ctx context.Context, request []byte) ([]byte, error
 	var results []scanResult
 	for _, kind := range auditlog.Kinds {
 		if slices.Contains(q.Kinds, kind) {
-			sc := scan{scanner: s, scanRequest: q, cursor: cursor, startTime: time.Now()}
-			if err := sc.scanChains(chains, kind); err != nil {
+			result, err := s.scanKind(q, cursor, chains, kind)
+			if err == nil && slices.ContainsFunc(result.Gaps, s.isUnexplained) {
+				// Another program may have added or removed files, and a reader never returns to a gap.
+				s.log.ExpireListings()
+				result, err = s.scanKind(q, cursor, chains, kind)
+			}
+			if err != nil {
 				return nil, err
 			}
-			results = append(results, sc.scanResult)
+			results = append(results, result)
 		}
 	}
 	return encodeScanResults(results)
 }
+
+func (s *scanner) scanKind(
+	q scanRequest, cursor auditsearch.Cursor, chains []string, kind auditlog.Kind,
+) (scanResult, error) {
+	sc := scan{scanner: s, scanRequest: q, cursor: cursor, startTime: time.Now()}
+	err := sc.scanChains(chains, kind)
+	return sc.scanResult, err
+}
+
+// isUnexplained reports whether a gap has records that the log has not removed itself.
+func (s *scanner) isUnexplained(g Gap) bool { return g.To > s.log.LastRemoved(g.Stream) }
 
 // encodeScanResults encodes the results as JSON, followed by each result's Text after a zero byte, which no record
 // contains. The texts stay outside the JSON because decoding them would cost as much as the rest of the search.
@@ -153,26 +171,16 @@ func mayExtendPast(c auditlog.Checkpoint, since time.Time) bool {
 	return c.Time.Add(2 * DefaultInterval).After(since)
 }
 
-// listFiles returns a stream's files in order. It reads the directory twice, because a single listing can miss both
-// names of a file that is being compressed.
-func (s *scanner) listFiles(stream auditlog.Stream) (files []auditlog.File, err error) {
-	for range 2 {
-		listed, err := auditlog.ListFiles(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		files = append(files, listed...)
-	}
-	slices.SortStableFunc(files, func(a, b auditlog.File) int { return cmp.Compare(a.First, b.First) })
-	return slices.CompactFunc(files, func(a, b auditlog.File) bool { return a.First == b.First }), nil
-}
-
 // lastRecordOfEnded returns the number of the last record that an ended stream ever had, according to its last file and
 // its latest checkpoint. Corrupt records at the end are counted too.
 func (s *scanner) lastRecordOfEnded(stream auditlog.Stream, files []auditlog.File) uint64 {
-	end, known := s.endedStreams[stream]
-	if !known && len(files) > 0 {
-		last := files[len(files)-1]
+	signed, _ := s.lastSignedRecord(stream)
+	if len(files) == 0 {
+		return max(signed, s.log.LastRemoved(stream))
+	}
+	last := files[len(files)-1]
+	end, known := s.endedStreams[last.Path]
+	if !known {
 		text, err := last.Read() // scanFile handles a read error when it needs the records
 		end = max(last.First, 1) - 1
 		for raw := range bytes.Lines(text) {
@@ -181,10 +189,9 @@ func (s *scanner) lastRecordOfEnded(stream auditlog.Stream, files []auditlog.Fil
 		}
 		end = max(end, last.First)
 		if err == nil {
-			s.endedStreams[stream] = end
+			s.endedStreams[last.Path] = end
 		}
 	}
-	signed, _ := s.lastSignedRecord(stream)
 	return max(end, signed)
 }
 
@@ -212,8 +219,8 @@ func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
 		if auditlog.ChainStart(chain).After(auditlog.ChainStart(current.Chain)) { // it began after the sync
 			continue
 		}
-		files, err := s.listFiles(stream)
-		if err != nil {
+		files, err := s.log.Files(stream)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		if stream != current {
@@ -278,6 +285,8 @@ func lastRecordBefore(files []auditlog.File, since time.Time) uint64 {
 // scanStream advances scanned through the stream's files up to record end. If it reaches a limit first, it sets More
 // and stops.
 func (s *scan) scanStream(scanned *scannedRange, files []auditlog.File, end uint64) error {
+	next := sort.Search(len(files), func(i int) bool { return files[i].First > scanned.To })
+	files = files[max(next-1, 0):]
 	for i, f := range files {
 		last := end
 		if i+1 < len(files) {
@@ -314,26 +323,31 @@ func (s *scan) skipGap(scanned *scannedRange, to uint64, reason string, before t
 	}
 }
 
-// readFile returns a file's records, from partlyRead if the previous scan stopped in that file.
-func (s *scan) readFile(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
-	if cached := s.partlyRead[kind]; cached.path == f.Path {
-		delete(s.partlyRead, kind)
-		return cached.text, nil
-	}
-	return f.Read()
-}
-
 // scanFile adds the file's matching records, up to number last, to the result. It reports missing and corrupt records
 // as gaps, and sets More when the result is full. A record longer than maxScanResultBytes counts as corrupt.
 func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) error {
-	text, err := s.readFile(scanned.Stream.Kind, f)
+	if cached := s.partlyRead[scanned.Stream.Kind]; cached.path == f.Path && cached.from <= scanned.To {
+		delete(s.partlyRead, scanned.Stream.Kind)
+		s.scanText(scanned, f, cached.text, min(last, cached.last))
+		if s.More || scanned.To >= last { // otherwise the file has grown
+			return nil
+		}
+	}
+	text, err := f.Read()
 	if errors.Is(err, fs.ErrNotExist) {
 		s.skipGap(scanned, last, auditsearch.GapRemoved, time.Time{})
 	} else if err != nil && !errors.Is(err, auditlog.ErrUnreadable) && !s.BestEffort {
 		// The error may be transient, so the cursor must not move past the file.
 		return err
 	}
+	s.scanText(scanned, f, text, last)
+	return nil
+}
+
+// scanText is like scanFile for text that was read from f.
+func (s *scan) scanText(scanned *scannedRange, f auditlog.File, text []byte, last uint64) {
 	s.scannedBytes += len(text)
+	from := scanned.To
 	offset := 0
 	// Jump into the last record that was already scanned. The loop skips its remainder, which does not parse.
 	if scanned.To >= f.First {
@@ -353,10 +367,9 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 		s.Reached = rec.Time
 		s.More = len(s.Gaps) >= maxScanResultGaps || wanted && len(s.Text)+len(raw) > maxScanResultBytes
 		if s.More {
-			if f.IsCompressed() {
-				s.partlyRead[scanned.Stream.Kind] = decompressedFile{f.Path, text}
-			}
-			return nil
+			// Keep this result's records too, because the page may not take them all.
+			s.partlyRead[scanned.Stream.Kind] = fileText{f.Path, from, last, text[offset:]}
+			return
 		}
 		scanned.To = rec.Number
 		if wanted {
@@ -364,7 +377,6 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 		}
 	}
 	s.skipGap(scanned, last, auditsearch.GapCorrupt, time.Time{})
-	return nil
 }
 
 // collectSampledUser adds a user to Sampled if rec counts requests of that user that got no record. Such a record

@@ -26,6 +26,7 @@ import (
 type searchRegion struct {
 	testing.TB
 	fileBytes  int64
+	keepUses   int64
 	clock      atomic.Int64
 	leaderless atomic.Bool
 	written    []string // requests, in their order
@@ -44,7 +45,7 @@ type searchNode struct {
 }
 
 func newSearchRegion(tb testing.TB, ids ...string) *searchRegion {
-	r := &searchRegion{TB: tb, fileBytes: 100 << 10, nodes: map[string]*searchNode{}}
+	r := &searchRegion{TB: tb, fileBytes: 100 << 10, keepUses: 1 << 40, nodes: map[string]*searchNode{}}
 	r.clock.Store(time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC).UnixNano())
 	for _, id := range ids {
 		r.start(id, memdir.New(tb), 1)
@@ -60,7 +61,7 @@ func (r *searchRegion) now() time.Time {
 func (r *searchRegion) start(id, dir string, disk byte) *searchNode {
 	r.remove(id)
 	n := &searchNode{region: r, id: id, dir: dir, disk: disk}
-	n.Recorder = New(Config{Config: auditlog.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: 1 << 40, Now: r.now}, Region: "r", Interval: time.Hour})
+	n.Recorder = New(Config{Config: auditlog.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: r.keepUses, Now: r.now}, Region: "r", Interval: time.Hour})
 	r.mu.Lock()
 	r.nodes[id] = n
 	r.mu.Unlock()

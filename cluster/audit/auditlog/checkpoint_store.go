@@ -127,6 +127,13 @@ func (l *Log) LatestCheckpoints() []Checkpoint {
 	return l.latestCheckpointsLocked()
 }
 
+// LastRemoved returns the number of the last record of a stream whose removal the log has signed, or 0.
+func (l *Log) LastRemoved(s Stream) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.checkpoints[checkpointSlot{s, true}].LastRecord
+}
+
 // latestCheckpointsLocked returns the stored checkpoints, except those of removals, sorted by their notes.
 func (l *Log) latestCheckpointsLocked() (all []Checkpoint) {
 	for slot, c := range l.checkpoints {

@@ -2,7 +2,6 @@ package auditlog
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -105,7 +103,7 @@ func ListFiles(chainDir string, kind Kind) (files []File, err error) {
 			files = append(files, File{filepath.Join(chainDir, e.Name()), first, start})
 		}
 	}
-	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(a.First, b.First) })
+	slices.SortFunc(files, compareFiles)
 	return files, err
 }
 
@@ -122,9 +120,8 @@ func DedupFiles(files []File) (distinct []File) {
 // IsCompressed reports whether the file's name has the zstd suffix.
 func (f File) IsCompressed() bool { return strings.HasSuffix(f.Path, compressedSuffix) }
 
-var sharedDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxFileBytes))
-})
+// sharedDecoder is not created on first use, because its channel would then belong to one test's simulated clock.
+var sharedDecoder, errSharedDecoder = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxFileBytes))
 
 // ErrUnreadable is returned for a file that is too large, is not a regular file, or cannot be decompressed.
 var ErrUnreadable = errors.New("not a readable audit log file")
@@ -140,17 +137,25 @@ func (f File) Read() ([]byte, error) {
 	case errors.Is(err, fs.ErrNotExist) && !f.IsCompressed():
 		return File{Path: f.Path + compressedSuffix}.Read()
 	case err != nil || !f.IsCompressed():
-		return bytes.TrimRight(text, "\x00"), err
+		return trimZeros(text), err
 	}
-	zst, err := sharedDecoder()
-	if err != nil {
-		return nil, err
+	if errSharedDecoder != nil {
+		return nil, errSharedDecoder
 	}
-	text, err = zst.DecodeAll(text, nil)
+	text, err = sharedDecoder.DecodeAll(text, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", f.Path, ErrUnreadable, err)
 	}
 	return text, nil
+}
+
+// trimZeros removes trailing zeros. It compares blocks, because a preallocated file can end in megabytes of them.
+func trimZeros(text []byte) []byte {
+	var zeros [4 << 10]byte
+	for bytes.HasSuffix(text, zeros[:]) {
+		text = text[:len(text)-len(zeros)]
+	}
+	return bytes.TrimRight(text, "\x00")
 }
 
 // ReadCheckpoints reads a chain's CHECKPOINTS file. With a parse error, it also returns the checkpoints that precede

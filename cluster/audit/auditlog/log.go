@@ -80,6 +80,7 @@ type Log struct {
 	stopWriters       context.CancelFunc
 	writers           sync.WaitGroup
 	prealloc          preallocator
+	index             fileIndex
 	maintenanceDue    chan struct{}
 	maintenanceMu     sync.Mutex    // held while compressing or removing files; taken before mu
 	encoder           *zstd.Encoder // created on first use; guarded by maintenanceMu
@@ -106,6 +107,7 @@ func Open(cfg Config) (*Log, error) {
 		cfg:            cfg,
 		lockedDir:      lockedDir,
 		prealloc:       preallocator{dir: cfg.Dir, fileBytes: cfg.FileBytes},
+		index:          fileIndex{dir: cfg.Dir, listings: map[string]*listing{}},
 		maintenanceDue: make(chan struct{}, 1),
 		checkpoints:    map[checkpointSlot]Checkpoint{},
 	}

@@ -25,6 +25,10 @@ func (l *Log) MaintenanceDue() <-chan struct{} { return l.maintenanceDue }
 func (l *Log) Maintain() error {
 	l.maintenanceMu.Lock()
 	defer l.maintenanceMu.Unlock()
+	return l.retryIfStale(l.maintain)
+}
+
+func (l *Log) maintain() error {
 	var errs []error
 	for _, w := range []*writer{l.uses, l.changes} { // uses first: no request is served without that stream
 		errRepair := l.retryWithEviction(w.kind, w.repair)
@@ -70,26 +74,27 @@ func (l *Log) retryWithEviction(kind Kind, do func() error) error {
 	}
 }
 
-// closedFile is a file that is synced and receives no more records.
-type closedFile struct {
+// streamFile is a file and the stream that it belongs to.
+type streamFile struct {
 	File
 	stream Stream
 }
 
-// closedFiles returns the closed files of a kind in all local chains, oldest first. It omits the last file of the
-// current stream, because a restart resumes from that file.
-func (l *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
+// closedFiles returns the files of a kind that are synced and receive no more records, in all local chains, oldest
+// first. It omits the last file of the current stream, because a restart resumes from that file.
+func (l *Log) closedFiles(kind Kind) (closed []streamFile, err error) {
 	chains, err := ListChains(l.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, chain := range chains {
-		files, err := ListFiles(filepath.Join(l.cfg.Dir, chain), kind)
+		files, err := l.Files(Stream{chain, kind})
 		if err != nil {
 			return nil, err
 		}
+		closed = slices.Grow(closed, len(files))
 		for _, f := range files {
-			closed = append(closed, closedFile{f, Stream{chain, kind}})
+			closed = append(closed, streamFile{f, Stream{chain, kind}})
 		}
 	}
 	// Ask for the open files after listing, so that the listing cannot contain a file that was opened later.
@@ -97,7 +102,7 @@ func (l *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
 	if last := len(closed) - 1; last >= 0 && closed[last].stream == stream {
 		closed = closed[:last]
 	}
-	return slices.DeleteFunc(closed, func(f closedFile) bool { return slices.Contains(open, f.Path) }), nil
+	return slices.DeleteFunc(closed, func(f streamFile) bool { return slices.Contains(open, f.Path) }), nil
 }
 
 // compressClosedFiles compresses the closed files of w. If the disk is full, the work is left for a later call.
@@ -108,9 +113,9 @@ func (l *Log) compressClosedFiles(w *writer) error {
 		if f.IsCompressed() {
 			continue
 		}
-		err := l.compress(f.File)
+		err := l.compress(f)
 		if disk.IsFull(err) && w.kind == Uses && files[0].IsCompressed() {
-			return errors.Join(l.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(l.compress(f.File)))
+			return errors.Join(l.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(l.compress(f)))
 		}
 		if err != nil {
 			return ignoreFull(err)
@@ -129,7 +134,7 @@ func ignoreFull(err error) error {
 
 // compress replaces f with a compressed copy that omits the trailing zeros. It streams in small blocks, so that it does
 // not flush the CPU caches that request handlers use.
-func (l *Log) compress(f File) error {
+func (l *Log) compress(f streamFile) error {
 	fd, err := os.Open(f.Path)
 	if err != nil {
 		return err
@@ -151,10 +156,12 @@ func (l *Log) compress(f File) error {
 	if err := l.encoder.Close(); err != nil {
 		return err
 	}
-	if err := durable.WriteFile(f.Path+compressedSuffix, compressed.Bytes(), 0o600); err != nil {
+	replacement := f
+	replacement.Path += compressedSuffix
+	if err := durable.WriteFile(replacement.Path, compressed.Bytes(), 0o600); err != nil {
 		return err
 	}
-	return os.Remove(f.Path)
+	return l.index.remove(f, os.Remove, replacement)
 }
 
 // sizeWithoutZeros returns the size of f without its trailing zeros.
@@ -185,7 +192,9 @@ func (l *Log) Trim(now time.Time) error {
 	if l.cfg.Key() == nil {
 		return nil
 	}
-	err := errors.Join(l.trimChanges(now), l.trimUses(), l.updateOldestAge(l.changes), l.updateOldestAge(l.uses))
+	err := l.retryIfStale(func() error {
+		return errors.Join(l.trimChanges(now), l.trimUses(), l.updateOldestAge(l.changes), l.updateOldestAge(l.uses))
+	})
 	chains, errList := ListChains(l.cfg.Dir)
 	if errList == nil {
 		l.expireCheckpoints(now, chains)
@@ -201,7 +210,7 @@ func (l *Log) updateOldestAge(w *writer) error {
 		return err
 	}
 	for _, chain := range chains {
-		files, err := ListFiles(filepath.Join(l.cfg.Dir, chain), w.kind)
+		files, err := l.Files(Stream{chain, w.kind})
 		if err != nil {
 			return err
 		}
@@ -255,19 +264,19 @@ func (l *Log) trimUses() error {
 
 // measureFiles returns the closed files of w's kind and their sizes. It stores the total in w.diskBytes, adding
 // FileBytes each for the open file and the spare file.
-func (l *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err error) {
+func (l *Log) measureFiles(w *writer) (files []streamFile, sizes []int64, err error) {
 	files, err = l.closedFiles(w.kind)
 	if err != nil {
 		return nil, nil, err
 	}
 	sum := 2 * l.cfg.FileBytes
 	for _, f := range files {
-		info, err := os.Stat(f.Path)
+		size, err := l.index.size(f)
 		if err != nil {
 			return nil, nil, err
 		}
-		sizes = append(sizes, info.Size())
-		sum += info.Size()
+		sizes = append(sizes, size)
+		sum += size
 	}
 	w.diskBytes.Store(sum)
 	return files, sizes, nil
@@ -275,7 +284,7 @@ func (l *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err er
 
 // removeFiles logs a signed removal for each stream in files, and then calls dispose for each file. The files must be
 // the oldest of their kind, in order.
-func (l *Log) removeFiles(files []closedFile, reason string, dispose func(path string) error) error {
+func (l *Log) removeFiles(files []streamFile, reason string, dispose func(path string) error) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -290,7 +299,7 @@ func (l *Log) removeFiles(files []closedFile, reason string, dispose func(path s
 		l.diskFullEvictions.Add(uint64(len(files)))
 	}
 	for _, f := range files {
-		if err := dispose(f.Path); err != nil {
+		if err := l.index.remove(f, dispose); err != nil {
 			return err
 		}
 		l.writer(f.stream.Kind).evicted.Add(1)
@@ -300,7 +309,7 @@ func (l *Log) removeFiles(files []closedFile, reason string, dispose func(path s
 
 // logRemoval signs, logs and stores a removal of all records up to the end of f. A full disk is not an error here: the
 // removal may reach the disk only after the files are gone.
-func (l *Log) logRemoval(f closedFile, reason string) error {
+func (l *Log) logRemoval(f streamFile, reason string) error {
 	key := l.cfg.Key()
 	if key == nil {
 		return ErrSealed
@@ -354,6 +363,14 @@ func (l *Log) removeEmptyChains(chains []string) error {
 		dir := filepath.Join(l.cfg.Dir, chain)
 		if chain == l.Chain() {
 			break
+		}
+		changes, errChanges := l.Files(Stream{chain, Changes})
+		uses, errUses := l.Files(Stream{chain, Uses})
+		if err := errors.Join(errChanges, errUses); err != nil {
+			return err
+		}
+		if len(changes)+len(uses) > 0 {
+			continue
 		}
 		entries, err := os.ReadDir(dir)
 		if err == nil && len(entries) == 1 && entries[0].Name() == CheckpointsFile {

@@ -116,7 +116,7 @@ func TestPackingLeavesOutTheZerosAtTheEnd(t *testing.T) {
 	n := newNode(t, "a")
 	for _, c := range []struct{ text, zeros int }{{0, 0}, {0, 9}, {9, 0}, {9, 40 << 10}, {200 << 10, 16 << 10}} {
 		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
-		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.compress(f)))
+		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.compress(streamFile{File: f})))
 		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%+v: Read returned %d bytes, %v; want the %d bytes that were written and no error",
 				c, len(got), err, len(want))

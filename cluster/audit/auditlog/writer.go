@@ -285,6 +285,7 @@ func (w *writer) rotateFile() error {
 	if err != nil {
 		return err
 	}
+	t.index.noteStarted(streamFile{next, w.stream})
 	w.retireFile()
 	w.file = &openFile{File: next, stream: w.stream, fd: f}
 	return nil

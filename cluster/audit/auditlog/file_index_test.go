@@ -1,0 +1,50 @@
+package auditlog
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func (n *node) checkIndex(when string, want []File) {
+	n.tb.Helper()
+	got, err := n.Files(Stream{n.Chain(), Uses})
+	if err != nil || !slices.Equal(got, want) {
+		n.tb.Fatalf("%s, Files returned %v, %v; want %v", when, got, err, want)
+	}
+}
+
+func TestIndexFollowsTheLogWithoutReadingTheDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "a", func(c *Config) { c.KeepUses = 12 << 10 })
+		n.checkIndex("at the start", n.files(Uses))
+		foreign := newFile(n.chainDir(), Uses, 0, n.now()) // only a new listing can find this file
+		must(t, os.WriteFile(foreign.Path, nil, 0o600))
+		for n.Stats(Uses).Evicted < 3 {
+			n.fill(Uses, 30)
+			n.checkIndex("after rotation", n.files(Uses)[1:])
+			must(t, n.Maintain())
+			n.checkIndex("after compression", n.files(Uses)[1:])
+			must(t, n.Trim(n.now()))
+			n.checkIndex("after retention", n.files(Uses)[1:])
+		}
+		time.Sleep(time.Second)
+		n.checkIndex("after the listing has expired", n.files(Uses))
+	})
+}
+
+func TestMaintenanceToleratesFilesThatAnotherProgramRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "a")
+		n.fill(Uses, 60)
+		must(t, n.Checkpoint()) // closes the full files
+		n.checkIndex("at the start", n.files(Uses))
+		must(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Maintain()))
+		n.checkIndex("after compression", n.files(Uses))
+		must(t, errors.Join(os.Remove(n.files(Uses)[0].Path), n.Trim(n.now())))
+		n.checkIndex("after retention", n.files(Uses))
+	})
+}
