@@ -59,6 +59,8 @@ type Config struct {
 	Pair func() *protocol.PairStatus
 	// IssuerProblems is like Replication, for the issuers whose keys the node cannot update.
 	IssuerProblems func() []protocol.IssuerProblem
+	// NonceUsage is like Replication, for the limit on nonces.
+	NonceUsage func() protocol.LimitUsage
 	// AuditHistory, unless nil, returns the value of protocol.NodeStatus.AuditHistory. It must not block.
 	AuditHistory func() time.Duration
 	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot

@@ -52,6 +52,9 @@ func (n *Node) Status() protocol.NodeStatus {
 	if n.cfg.IssuerProblems != nil {
 		s.Issuers = n.cfg.IssuerProblems()
 	}
+	if n.cfg.NonceUsage != nil {
+		s.Nonces = n.cfg.NonceUsage()
+	}
 	if n.cfg.AuditHistory != nil {
 		s.AuditHistory = n.cfg.AuditHistory()
 	}

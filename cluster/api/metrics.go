@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	nodemetrics "meridian/cluster/internal/metrics"
 )
 
 const (
@@ -52,6 +53,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:                            "meridian_api_request_duration_seconds",
 			Help:                            "Time from receiving a request's headers to completing its response.",
+			Buckets:                         nodemetrics.LatencyBuckets, // Prometheus ignores native ones by default
 			NativeHistogramBucketFactor:     1.2,
 			NativeHistogramMaxBucketNumber:  100,
 			NativeHistogramMinResetDuration: time.Hour,
@@ -82,6 +84,13 @@ func newMetrics(s *Server) (*metrics, error) {
 		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", s.issuers.countFailing),
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
+		}),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "meridian_api_nonces_used_ratio",
+			Help: "Used share of the limit on nonces of the busiest user, or of all users if that share is higher.",
+		}, func() float64 {
+			usage := s.NonceUsage()
+			return float64(usage.Used) / float64(usage.Max)
 		}),
 		gauge("meridian_api_connections", "Open connections, counted against limits.connections.", s.guard.Open),
 		gauge(

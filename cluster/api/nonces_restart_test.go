@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -87,7 +88,11 @@ func TestTooManyNonces(t *testing.T) {
 			h.ok(t, "ListKeys", nil)
 		}
 		r := h.fails(t, protocol.CodeRejectedThrottling, "ListKeys", nil)
-		if r.status != http.StatusTooManyRequests || r.header.Get("Retry-After") != "60" || !strings.Contains(r.message(), tt.want) {
+		wait, err := strconv.Atoi(r.header.Get("Retry-After"))
+		if err != nil || wait < 600 || wait > 1020 {
+			t.Errorf("Retry-After is %q; want about a quarter of an hour", r.header.Get("Retry-After"))
+		}
+		if r.status != http.StatusTooManyRequests || !strings.Contains(r.message(), tt.want) {
 			t.Errorf("%d, Retry-After %q, %s; want %q", r.status, r.header.Get("Retry-After"), r.raw, tt.want)
 		}
 	}

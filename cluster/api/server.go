@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/conns"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit/usage"
 	"meridian/cluster/fairshare"
@@ -140,6 +141,9 @@ func (s *Server) Ready() error {
 	}
 	return s.cfg.Audit.Err()
 }
+
+// NonceUsage returns how close this node is to throttling a caller for its nonces.
+func (s *Server) NonceUsage() protocol.LimitUsage { return s.nonces.Usage(s.cfg.Now()) }
 
 // Close stops generating key pairs, and saves the nonces and the usage data for the next start. It closes no listener
 // or connection. A request in flight is rejected unless its nonce has already been checked.

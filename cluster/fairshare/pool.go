@@ -27,8 +27,11 @@ func OwnerOfAddress(from net.Addr) Owner {
 // The first seven eighths are first come, first served. Beyond that, an owner may hold no more in total than is
 // currently free, so that repeated small requests take at most about half of the remainder.
 func Admits(size, used, held, more int) bool {
-	return used+more <= size-size/8 || held+more <= size-used
+	return used+more <= Unreserved(size) || held+more <= size-used
 }
+
+// Unreserved returns the part of a resource that Admits grants first come, first served.
+func Unreserved(size int) int { return size - size/8 }
 
 // Pool shares a fixed amount among owners. If Admits rejects a request, the pool evicts evictable claims, starting with
 // the oldest claim of the owner that holds the most. It is safe for concurrent use.

@@ -187,7 +187,8 @@ func parseTime(s string) (time.Time, bool) {
 // error if the request is or may be a replay, if the nonce does not fit within the limits, or after Close. write says
 // whether the action is a write, whose nonce the replicated state also checks.
 func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
-	switch g.record(string(c.Identity.Owner), c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
+	owner := string(c.Identity.Owner)
+	switch g.record(owner, c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
 	case nonceFresh:
 		return nil
 	case nonceUsed:
@@ -195,13 +196,11 @@ func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
 	case nonceBeforeFloor:
 		return errBeforeFloor(c.Time, g.Since(now))
 	case nonceOwnerFull:
-		return wire.Throttled(string(c.Identity.Owner)+" has too many unexpired nonces on this node", nonceRetryAfter)
+		return g.limitError(owner, owner+" has too many unexpired nonces on this node", now)
 	case nonceClosed:
 		return wire.Unavailable("it is shutting down", time.Second)
 	default:
-		return wire.Throttled(
-			"this node's nonce cache is nearly full, and "+string(c.Identity.Owner)+" has used its share",
-			nonceRetryAfter)
+		return g.limitError(owner, "this node's nonce cache is nearly full, and "+owner+" has used its share", now)
 	}
 }
 
@@ -215,6 +214,3 @@ func errBeforeFloor(timestamp, since time.Time) *wire.Error {
 		"for Retry-After. Check the client's clock."
 	return e
 }
-
-// nonceRetryAfter is the Retry-After for a client that has reached a nonce limit. Capacity frees up over minutes.
-const nonceRetryAfter = time.Minute

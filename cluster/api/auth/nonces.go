@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
 )
 
 // Nonces is a node's replay cache. It remembers the nonces that each access key has used until their requests'
@@ -128,11 +127,8 @@ func (g *Nonces) record(owner, accessKeyID, nonce string, timestamp, now time.Ti
 		return nonceBeforeFloor
 	}
 	ownerCount := g.countFor(owner)
-	switch held := ownerCount.live(nowSeconds); {
-	case !fairshare.Admits(g.Total, g.total.live(nowSeconds), held, 1):
-		return nonceNodeFull
-	case held >= g.PerKey:
-		return nonceOwnerFull
+	if result := g.checkLimits(ownerCount, nowSeconds); result != nonceFresh {
+		return result
 	}
 	if table.isFull() && table.rebuild(nowSeconds) {
 		g.droppedBefore = max(g.droppedBefore, nowSeconds-windowSeconds)

@@ -87,10 +87,11 @@ func (c *Client) Close() {
 // Call calls any KMS action by name and, unless out is nil, decodes the JSON response into out. The returned Response
 // has the request id even if the action failed. Prefer a typed method, such as [Client.Encrypt], if the action has one.
 //
-// Call fails over to the next endpoint, with a fresh nonce, if an endpoint is unreachable or returns 503. Reads and
-// cryptographic actions also fail over if a gateway returns 502 or 504, or if the connection breaks before the response
-// arrives. A write does not, because it may have been applied: after a broken connection, its error matches
-// [ErrOutcomeUnknown]. For failover to another region, see [Config.PartnerEndpoints] and [Config.Failover].
+// Call fails over to the next endpoint, with a fresh nonce, if an endpoint is unreachable, or returns 503 or
+// [ReasonNonceLimit]. Reads and cryptographic actions also fail over if a gateway returns 502 or 504, or if the
+// connection breaks before the response arrives. A write does not, because it may have been applied: after a broken
+// connection, its error matches [ErrOutcomeUnknown]. For failover to another region, see [Config.PartnerEndpoints] and
+// [Config.Failover].
 //
 // Call does not wait for a silent node. After 0.3 s without a connection, it connects to the other endpoints too, and
 // sends the request to the first that responds. If a request was sent and its response is late, Call checks the node
@@ -221,6 +222,9 @@ func shouldFailOver(ctx context.Context, call *apiCall, err error) bool {
 	if apiErr, ok := errors.AsType[*Error](err); ok {
 		if apiErr.Details.Reason == ReasonHandover { // the other nodes would say the same
 			return false
+		}
+		if apiErr.Details.Reason == ReasonNonceLimit { // the call had no effect, and each node has its own limit
+			return true
 		}
 		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && isIdempotent
 	}

@@ -90,6 +90,7 @@ func deadEndpoint(t *testing.T) string {
 const (
 	okBody          = `{"KeyId":"k","RequestId":"11111111-2222-4333-8444-555555555555"}`
 	unavailableBody = `{"Code":"ServiceUnavailableTemporary","Message":"no leader","RequestId":"r-503"}`
+	nonceLimitBody  = `{"Code":"Rejected.Throttling","Message":"x","Details":{"Reason":"NonceLimit"}}`
 	notFoundBody    = `{"Code":"Forbidden.KeyNotFound","Message":"There is no key x.","Recommend":"look","HostId":"h","RequestId":"r-404"}`
 )
 
@@ -118,6 +119,9 @@ func TestFailover(t *testing.T) {
 		{"dead, write", nil, "CreateKey", true},
 		{"503, crypto", respondWith(503, unavailableBody), "Decrypt", true},
 		{"503, write", respondWith(503, unavailableBody), "CreateKey", true},
+		{"nonce limit, crypto", respondWith(429, nonceLimitBody), "Decrypt", true},
+		{"nonce limit, write", respondWith(429, nonceLimitBody), "CreateKey", true},
+		{"rate limit, crypto", respondWith(429, `{"Code":"Rejected.Throttling","Message":"x"}`), "Decrypt", false},
 		{"breaks, crypto", abortConnection, "GenerateDataKey", true},
 		{"breaks, read", abortConnection, "DescribeKey", true},
 		{"breaks, write", abortConnection, "CreateKey", false},
@@ -172,6 +176,19 @@ func TestNoEndpointLeft(t *testing.T) {
 		t.Errorf("ListKeys returned %v; "+
 			`want an error of type %T, answer.Code = "ServiceUnavailableTemporary", answer.Status = 503 and an `+
 			`error that contains "refused"`, err, answer)
+	}
+}
+
+// Only an outage sends a call to another region.
+func TestNonceLimitIsNoOutage(t *testing.T) {
+	full := newFakeNode(t, respondWith(429, nonceLimitBody))
+	dead := deadEndpoint(t)
+	for _, endpoints := range [][]string{{full.URL}, {full.URL, dead}, {dead, full.URL}} {
+		_, err := newClient(t, nil, endpoints...).Call(t.Context(), "Decrypt", nil, nil)
+		apiErr, ok := errors.AsType[*Error](err)
+		if !ok || apiErr.Details.Reason != ReasonNonceLimit || errors.Is(err, ErrUnreachable) {
+			t.Errorf("%v: got %v, want the reason NonceLimit without ErrUnreachable", endpoints, err)
+		}
 	}
 }
 

@@ -116,6 +116,7 @@ const (
 	ReasonDatedBeforeTakeover         = protocol.ReasonDatedBeforeTakeover
 	ReasonHandover                    = protocol.ReasonHandover
 	ReasonUnknownIssuerKey            = protocol.ReasonUnknownIssuerKey
+	ReasonNonceLimit                  = protocol.ReasonNonceLimit
 	ReasonOpsListener                 = protocol.ReasonOpsListener
 	ReasonTLSRequired                 = protocol.ReasonTLSRequired
 )

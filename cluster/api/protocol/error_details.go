@@ -46,6 +46,8 @@ const (
 	ReasonHandover Reason = "Handover"
 	// ReasonUnknownIssuerKey means that a token names a key which the region has yet to fetch from the issuer.
 	ReasonUnknownIssuerKey Reason = "UnknownIssuerKey"
+	// ReasonNonceLimit means that this node can remember no more of the caller's nonces. Other nodes count separately.
+	ReasonNonceLimit Reason = "NonceLimit"
 )
 
 // The client sets these reasons itself, when the endpoint turns out not to be the API.

@@ -44,7 +44,7 @@ const (
 	MaxTrustedRegions = 32
 )
 
-// LimitUsage says how much of one of its limits a region uses.
+// LimitUsage says how much of one of its limits a region or node uses.
 type LimitUsage struct {
 	Resource string `json:"resource"`          // in the plural, for people
 	Setting  string `json:"setting,omitempty"` // empty for a fixed limit

@@ -107,6 +107,8 @@ type NodeStatus struct {
 	// UnsafeTrusts counts the trusts that admit strangers. It does not name them, because the status needs no
 	// credentials.
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
+	// Nonces is the usage of the node's replay cache. It is zero in releases before 0.5.0.
+	Nonces LimitUsage `json:"nonces,omitzero"`
 	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
 	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is

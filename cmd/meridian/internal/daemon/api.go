@@ -159,6 +159,14 @@ func (s *server) issuerProblems() []protocol.IssuerProblem {
 	return s.api.IssuerProblems()
 }
 
+// nonceUsage returns the API server's report on nonces, or zero until that server has started.
+func (s *server) nonceUsage() protocol.LimitUsage {
+	if !s.serving.Load() {
+		return protocol.LimitUsage{}
+	}
+	return s.api.NonceUsage()
+}
+
 // replicationStatus returns the API server's report on multi-region keys, or nil until that server has started.
 func (s *server) replicationStatus() *protocol.ReplicationStatus {
 	if !s.serving.Load() {

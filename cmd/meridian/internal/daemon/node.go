@@ -49,6 +49,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Replication = s.replicationStatus
 	c.Pair = s.pairStatus
 	c.IssuerProblems = s.issuerProblems
+	c.NonceUsage = s.nonceUsage
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.Exit = s.exit

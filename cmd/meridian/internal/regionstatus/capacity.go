@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// The warnings of this file do not change the region's state, because callers are not affected yet.
+// The warnings of this file do not change the region's state, because the region itself works.
 
 // addNearLimits reports each limit that is nearly reached. If the members differ, it reports the lowest limit.
 func (r *Status) addNearLimits(members []*member) {
@@ -35,6 +35,19 @@ func (r *Status) addNearLimits(members []*member) {
 		}
 		r.addProblem(runbookNearLimit, fmt.Sprintf("the region has %s of at most %s %s. %s",
 			cliout.FormatNumber(limit.Used), cliout.FormatNumber(limit.Max), limit.Resource, advice))
+	}
+}
+
+// addNonceLimits reports the members that are close to throttling a caller for its nonces, or already do.
+func (r *Status) addNonceLimits(members []*member) {
+	for _, m := range members {
+		if m.Status == nil || !m.Status.Nonces.IsNear() {
+			continue
+		}
+		usage := m.Status.Nonces
+		r.addProblem(runbookThrottled, fmt.Sprintf(
+			"%s holds %s %s, and throttles at %s. Spread the calls over more nodes, use batches, or raise %s",
+			m.ID, cliout.FormatNumber(usage.Used), usage.Resource, cliout.FormatNumber(usage.Max), usage.Setting))
 	}
 }
 

@@ -17,10 +17,16 @@ func TestCapacityWarningsLeaveTheRegionHealthy(t *testing.T) {
 	all[1].Status.NearLimits = []protocol.LimitUsage{keys}
 	all[1].Status.AuditHistory = 24 * time.Hour
 	all[2].Status.AuditHistory = 29 * time.Minute
+	nonces := protocol.LimitUsage{Resource: "nonces of one user", Setting: "limits.nonces_per_key", Used: 799, Max: 1000}
+	all[0].Status.Nonces = nonces
+	nonces.Used++
+	all[1].Status.Nonces = nonces
 	view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
 	want := []Problem{
 		{"the region has 8 000 of at most 9 000 keys. Raise limits.keys on every node", runbookNearLimit},
 		{"the region has 40 of at most 50 issuers. That limit is fixed", runbookNearLimit},
+		{"b holds 800 nonces of one user, and throttles at 1 000. " +
+			"Spread the calls over more nodes, use batches, or raise limits.nonces_per_key", runbookThrottled},
 		{"the audit log of c reaches back only 29m0s for uses of keys. Raise audit.keep.uses, or ship the records", runbookAudit},
 	}
 	if view.State != StateOK || fmt.Sprint(view.Problems) != fmt.Sprint(want) {

@@ -205,6 +205,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addExpiringCertificates(members, time.Now())
 	view.addExpiringKeys(members, time.Now())
 	view.addNearLimits(members)
+	view.addNonceLimits(members)
 	view.addShortAuditLogs(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(

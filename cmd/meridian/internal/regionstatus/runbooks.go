@@ -55,6 +55,7 @@ const (
 	runbookRootSecrets    Runbook = "root-secrets-differ"
 	runbookSlowRotation   Runbook = "keyring-rotation-slow"
 	runbookStorageFault   Runbook = "storage-fault"
+	runbookThrottled      Runbook = "callers-throttled"
 	runbookUnreachable    Runbook = "replica-unreachable"
 	runbookUnsafeTrust    Runbook = "unsafe-trust"
 	runbookVersionPending Runbook = "version-pending"
