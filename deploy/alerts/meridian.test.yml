@@ -283,7 +283,7 @@ tests:
       - { alertname: MeridianNoRoomForWrites, eval_time: 2m, exp_alerts: [] }
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
-  # With one of three nodes down, a region is one failure from an outage; with one of five, it is not.
+  # One dead node of three, or of five, pages once.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -321,13 +321,28 @@ tests:
     alert_rule_test:
       - { alertname: MeridianReadsStopped, eval_time: 2m, exp_alerts: [] }
       - { alertname: MeridianNoRoomForWrites, eval_time: 2m, exp_alerts: [] }
-      - alertname: MeridianOneFaultAway
+    promql_expr_test:
+      - expr: count by (job, alertname) (ALERTS{severity="page"})
         eval_time: 2m
-        exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a }
-            exp_annotations:
-              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
-              runbook_url: docs/runbooks/one-fault-away.md
+        exp_samples:
+          - { labels: '{job="meridian-a", alertname="MeridianNodeDown"}', value: 1 }
+          - { labels: '{job="meridian-b", alertname="MeridianNodeDown"}', value: 1 }
+
+  - name: two dead nodes of five leave no margin
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meridian-a", instance="n1"}', values: "1x2" }
+      - { series: 'up{job="meridian-a", instance="n2"}', values: "1x2" }
+      - { series: 'up{job="meridian-a", instance="n3"}', values: "1x2" }
+      - { series: 'up{job="meridian-a", instance="n4"}', values: "0x2" }
+      - { series: 'up{job="meridian-a", instance="n5"}', values: "0x2" }
+      - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n1"}', values: "1.9x2" }
+      - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n2"}', values: "1.9x2" }
+      - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n3"}', values: "1.9x2" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MeridianOneFaultAway", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: "{}", value: 1 }]
 
   # One of three nodes has no contact with a leader; two of three are sealed.
   - interval: 5s
@@ -559,7 +574,7 @@ tests:
       - alertname: MeridianMemberDown
         eval_time: 6m
         exp_alerts:
-          - exp_labels: { severity: page, job: meridian, member: hz-3 }
+          - exp_labels: { severity: ticket, job: meridian, member: hz-3 }
             exp_annotations:
               summary: "hz-3 of meridian is down but is still a member. If it is lost, run: meridian cluster token, then on a new host: meridian join TOKEN --replace hz-3"
               runbook_url: docs/runbooks/node-down.md
@@ -1115,3 +1130,18 @@ tests:
             exp_annotations:
               summary: "n1 is lagging behind the region"
               runbook_url: docs/runbooks/node-behind.md
+
+  - name: nonces alert at 80 %, and a step of their expiry does not resolve the alert
+    interval: 1m
+    input_series:
+      - { series: 'meridian_api_nonces_used_ratio{job="meridian", instance="n1"}', values: "0.799 0.8 0.7x4" }
+    alert_rule_test:
+      - { alertname: MeridianNoncesHigh, eval_time: 30s, exp_alerts: [] }
+      - alertname: MeridianNoncesHigh
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian, instance: n1 }
+            exp_annotations:
+              summary: "n1 uses 80 % or more of limits.nonces_per_key: at the limit, it throttles a user for minutes"
+              runbook_url: docs/runbooks/callers-throttled.md
+      - { alertname: MeridianNoncesHigh, eval_time: 5m, exp_alerts: [] }

@@ -33,6 +33,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has a leader, but its writes take too long to commit or do not commit at all"
           runbook_url: docs/runbooks/writes-stalled.md
+      # A single dead node pages only as MeridianNodeDown.
       - alert: MeridianOneFaultAway
         expr: >-
           (
@@ -41,6 +42,7 @@ groups:
             > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
             or count by (job) (meridian_node_ready == 1) == 1
           ) and on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) > 2
+          unless on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0) == 1
         for: 30s
         labels: { severity: page }
         annotations:
@@ -82,10 +84,11 @@ groups:
         annotations:
           summary: "Prometheus scrapes no job whose name starts with meridian, so no region is monitored"
           runbook_url: docs/runbooks/nodes-missing.md
+      # The member has already paged as down, missing or without a lease.
       - alert: MeridianMemberDown
         expr: max by (job, member) (meridian_cluster_member_down) == 1
         for: 5m
-        labels: { severity: page }
+        labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.member }} of {{ $labels.job }} is down but is still a member. If it is lost, run: meridian cluster token, then on a new host: meridian join TOKEN --replace {{ $labels.member }}"
           runbook_url: docs/runbooks/node-down.md
@@ -304,6 +307,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} keeps throttling a caller that exceeds its share"
+          runbook_url: docs/runbooks/callers-throttled.md
+      # Nonces expire in steps of two minutes, so the rule looks back over a step.
+      - alert: MeridianNoncesHigh
+        expr: max_over_time(meridian_api_nonces_used_ratio[3m]) >= 0.8
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} uses 80 % or more of limits.nonces_per_key: at the limit, it throttles a user for minutes"
           runbook_url: docs/runbooks/callers-throttled.md
       - alert: MeridianHandlerPanicked
         expr: increase(meridian_api_panics_total[10m]) > 0

@@ -47,7 +47,6 @@ func TestQueriesUseExportedMetrics(t *testing.T) {
 			{`meridian_node_ready`, "{{node}}", "label node"},
 			{`sum by (job) (meridian_node_ready)`, "{{instance}}", "label instance"},
 			{`meridian_cluster_write_seconds`, "", "no metric"},
-			{`meridian_api_request_duration_seconds_bucket`, "", "no metric"},
 		} {
 			problems := metrics.check(c.expr, c.legend)
 			if len(problems) != 1 || !strings.Contains(problems[0], c.want) {
@@ -157,14 +156,13 @@ func scrapeNode(t *testing.T) metricSet {
 	for _, m := range promSample.FindAllStringSubmatch(text, -1) {
 		metrics.add(m[1], m[2])
 	}
-	// A histogram whose only bucket is +Inf is a native histogram. Its percentiles come from the name without a suffix.
 	for _, m := range promHistogram.FindAllStringSubmatch(text, -1) {
-		name := m[1]
-		if slices.Equal(metrics[name+"_bucket"]["le"], []string{"+Inf"}) {
-			delete(metrics, name+"_bucket")
-			metrics[name] = metrics[name+"_count"]
+		if slices.Equal(metrics[m[1]+"_bucket"]["le"], []string{"+Inf"}) {
+			t.Errorf("%s has no finite bucket, so Prometheus computes no percentile by default", m[1])
 		}
 	}
+	// If Prometheus scrapes native histograms, it stores this one without a suffix.
+	metrics["meridian_api_request_duration_seconds"] = metrics["meridian_api_request_duration_seconds_count"]
 	// A node exports an error code only after it has returned that code.
 	for _, code := range []string{protocol.CodeInternalFailure, protocol.CodeServiceUnavailableTemporary} {
 		metrics.add("meridian_api_requests_total", fmt.Sprintf("code=%q", code))
