@@ -228,6 +228,7 @@ func (b *Run) send(ctx context.Context, rows []*row) (wasThrottled bool, err err
 		if _, err := b.session.CheckRegion(ctx); errors.Is(err, kms.ErrWrongRegion) {
 			return false, err
 		}
+		b.session.NoteRegion(ctx)
 	}
 	accepted := 0
 	for i, result := range results {

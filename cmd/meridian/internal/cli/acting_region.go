@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // reportRegions ends the result of a change or a dry run with the regions that acted. It writes to stderr, because
@@ -22,14 +24,28 @@ func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
 	}
 	hasActed := len(regions) == 1 || len(regions) == 0 && failsOver(c) && s.LatestRegion() != ""
 	switch {
-	// Unless a region is named, a person can be wrong about which settings or which login the terminal uses.
-	case s.Target.Named == "" && hasActed && cliout.IsTerminal(s.Err):
+	case hasActed && s.alwaysNamesRegion():
 		fmt.Fprintln(s.Err, "Region:", cliout.Printable(cmp.Or(strings.Join(regions, ""), s.LatestRegion())))
 	case !s.IsHuman() && !cliout.IsTerminal(s.Err): // a program may parse both streams together
 	case len(regions) == 1:
 		s.Warn("Region: %s", regions[0])
 	case len(regions) > 1:
 		s.Warn("Regions: %s", strings.Join(regions, ", "))
+	}
+}
+
+// alwaysNamesRegion reports whether a person may be wrong about which settings or which login the terminal uses.
+func (s *Session) alwaysNamesRegion() bool { return cliout.IsTerminal(s.Err) && s.Target.Named == "" }
+
+// NoteRegion lets a command that calls s.Conn directly name its region like any other.
+func (s *Session) NoteRegion(ctx context.Context) {
+	if !s.alwaysNamesRegion() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	defer cancel()
+	if _, err := s.ActingRegion(ctx); err != nil {
+		s.WarnAlways("cannot tell which region has responded: %v", err)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
-	"meridian/cluster/access"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/signin"
 )
@@ -55,7 +55,7 @@ func (t *Target) warnOfDefault() {
 		return
 	}
 	const advice = "choose with --region or " + RegionVariable
-	all, _ := LoginDir().ReadLogins() // the search for the target has reported an error
+	all, _ := LoginDir().ReadLogins()            // the search for the target has reported an error
 	_, isCleared := os.LookupEnv(RegionVariable) // printed settings do that, even if they are not exported
 	switch l := t.locatedBy; {
 	case l != nil && len(withRegion(all, t.Region)) > 1:
@@ -71,6 +71,9 @@ func (t *Target) warnOfDefault() {
 	}
 }
 
+// userKeyPrefix starts the id of a Meridian user's access key, and of none that AWS issues.
+const userKeyPrefix = "MRDU"
+
 // warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
 func (t *Target) warnOfOverridden() {
 	warn := func(ignored string) {
@@ -80,7 +83,7 @@ func (t *Target) warnOfOverridden() {
 	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
 		warn("the profile " + profile + " of the environment")
 	}
-	if id := Getenv("AWS_ACCESS_KEY_ID"); access.IsUserKeyID(id) && id != t.AccessKeyID && t.Login != nil {
+	if id := Getenv("AWS_ACCESS_KEY_ID"); strings.HasPrefix(id, userKeyPrefix) && id != t.AccessKeyID && t.Login != nil {
 		warn("AWS_ACCESS_KEY_ID")
 	}
 	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {

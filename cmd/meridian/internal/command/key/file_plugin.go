@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -54,6 +55,10 @@ func (p agePlugin) parseRecipient(data []byte) (age.Recipient, error) {
 				return err
 			}
 			blob, err = calls.recipient(ctx, key)(fileKey)
+			// The plugin cannot see whether a person runs age, but only people have a session without a token file.
+			if s := calls.session; err == nil && s.Target.Session != nil && s.Target.Named == "" {
+				s.Warn("Region: %s", cmp.Or(s.LatestRegion(), s.Target.ID()))
+			}
 			return err
 		})
 		return blob, err
