@@ -11,7 +11,11 @@
 //	                   call with 4,096 bytes ÷ baseline                         1.4       1.2
 //	RegionTrail        with the audit log ÷ without                             1.25      1.12
 //	AWS                AWS API ÷ native call                                    1.2
-//	OtherBuild         native call ÷ the same in the build of -other.binary     1.0
+//	OtherBuild         native call ÷ the same in the build of -other.binary     1.03
+//	KeyList            command ÷ node                                           2
+//	ClientBatches      Go client ÷ node                                         1.2
+//	Shipping           node with 20,000 files ÷ with 40                         1.5
+//	                   command and node ÷ serving the call                      0.5
 //	Sessions           cached session ÷ access key                              1.1
 //	Vault              items of a batch per CPU second ÷ Vault                  8         12
 //	                   the same with a context per item                         5         8

@@ -32,7 +32,7 @@ func newRegionHandoverCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Makes a region of a ready pair the home of all paired keys, users and policies.
 Deleted keys, and keys with a replica in a third region, keep their home. Both
 regions keep serving cryptographic calls, token exchanges and disables. Other
-changes pause, with an error that SDKs retry.
+changes pause, with an error that can be retried.
 
 Run the command in either region. Root names the other one as for
 "meridian region rejoin". A paired user's session with the grant operate needs no
