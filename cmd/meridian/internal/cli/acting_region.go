@@ -24,7 +24,7 @@ func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
 	}
 	hasActed := len(regions) == 1 || len(regions) == 0 && failsOver(c) && s.LatestRegion() != ""
 	switch {
-	case hasActed && s.alwaysNamesRegion():
+	case hasActed && s.alwaysNamesRegion:
 		fmt.Fprintln(s.Err, "Region:", cliout.Printable(cmp.Or(strings.Join(regions, ""), s.LatestRegion())))
 	case !s.IsHuman() && !cliout.IsTerminal(s.Err): // a program may parse both streams together
 	case len(regions) == 1:
@@ -34,12 +34,9 @@ func (s *Session) reportRegions(c *cobra.Command, commandErr error) {
 	}
 }
 
-// alwaysNamesRegion reports whether a person may be wrong about which settings or which login the terminal uses.
-func (s *Session) alwaysNamesRegion() bool { return cliout.IsTerminal(s.Err) && s.Target.Named == "" }
-
 // NoteRegion lets a command that calls s.Conn directly name its region like any other.
 func (s *Session) NoteRegion(ctx context.Context) {
-	if !s.alwaysNamesRegion() {
+	if !s.alwaysNamesRegion {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)

@@ -200,7 +200,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		if err != nil {
 			return nil, err
 		}
-		targets[i].warnIfLeavingDev()
+		targets[i].warnIfLeavingDev(warnOnStderr)
 	}
 	return targets, nil
 }

@@ -51,6 +51,8 @@ type Session struct {
 	// replaces it before the first call.
 	OnOutage func(error)
 	account  string // the region's account id, once NativeKeyRef has fetched it
+	// alwaysNamesRegion is set if a person may be wrong about which settings or which login the terminal uses.
+	alwaysNamesRegion bool
 }
 
 // Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
@@ -106,9 +108,11 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 			return nil, err
 		}
 	}
-	t.warnIfLeavingDev()
-	t.warnOfDefault()
-	t.warnOfOverridden()
+	warn := func(err error) { s.WarnAlways("%v", err) } // age discards the stderr of its plugin
+	t.warnIfLeavingDev(warn)
+	t.warnOfDefault(warn)
+	t.warnOfOverridden(warn)
+	s.alwaysNamesRegion = t.Named == "" && cliout.IsTerminal(s.Err)
 	t.excludesPartner = needsRegionItself(c)
 	open := s.WithTarget
 	if failsOver(c) {

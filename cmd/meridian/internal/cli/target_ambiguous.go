@@ -33,7 +33,7 @@ func checkAgainstDev(l *signin.Login, region string) error {
 }
 
 // warnIfLeavingDev announces a call that leaves the dev instance under which the command runs.
-func (t *Target) warnIfLeavingDev() {
+func (t *Target) warnIfLeavingDev(warn func(error)) {
 	if Getenv(DevFileVariable) == "" {
 		return
 	}
@@ -45,12 +45,12 @@ func (t *Target) warnIfLeavingDev() {
 	}
 	matched.matchRegion(dev)
 	if matched.Known == nil {
-		warnOnStderr(fmt.Errorf("calling %s from %s, not the dev instance", t.Endpoints[0], t.EndpointSource))
+		warn(fmt.Errorf("calling %s from %s, not the dev instance", t.Endpoints[0], t.EndpointSource))
 	}
 }
 
 // warnOfDefault announces a target that nothing has named, if a login or a logout in another terminal has decided it.
-func (t *Target) warnOfDefault() {
+func (t *Target) warnOfDefault(warn func(error)) {
 	if t.Named != "" || firstEnv(LoginVariable, DevFileVariable) != "" {
 		return
 	}
@@ -59,15 +59,15 @@ func (t *Target) warnOfDefault() {
 	_, isCleared := os.LookupEnv(RegionVariable) // printed settings do that, even if they are not exported
 	switch l := t.locatedBy; {
 	case l != nil && len(withRegion(all, t.Region)) > 1:
-		warnOnStderr(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
+		warn(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
 	case l != nil && devBesides(l) != nil:
-		warnOnStderr(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
+		warn(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
 	case l != nil && len(all) > 1:
-		warnOnStderr(fmt.Errorf("calling %s, which is your latest login; %s", t.Region, advice))
+		warn(fmt.Errorf("calling %s, which is your latest login; %s", t.Region, advice))
 	case l != nil && isCleared:
-		warnOnStderr(fmt.Errorf("calling %s, because %s is empty; a file of settings needs set -a", t.ID(), RegionVariable))
+		warn(fmt.Errorf("calling %s, because %s is empty; a file of settings needs set -a", t.ID(), RegionVariable))
 	case t.EndpointSource == sourceDev && len(all) > 0 && devBesides(all[0]) != nil:
-		warnOnStderr(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
+		warn(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
 	}
 }
 
@@ -75,19 +75,19 @@ func (t *Target) warnOfDefault() {
 const userKeyPrefix = "MRDU"
 
 // warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
-func (t *Target) warnOfOverridden() {
-	warn := func(ignored string) {
-		warnOnStderr(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
+func (t *Target) warnOfOverridden(warn func(error)) {
+	warnOf := func(ignored string) {
+		warn(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
 			ignored, cmp.Or(t.ID(), t.Named, t.Endpoints[0]), t.KeySource))
 	}
 	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
-		warn("the profile " + profile + " of the environment")
+		warnOf("the profile " + profile + " of the environment")
 	}
 	if id := Getenv("AWS_ACCESS_KEY_ID"); strings.HasPrefix(id, userKeyPrefix) && id != t.AccessKeyID && t.Login != nil {
-		warn("AWS_ACCESS_KEY_ID")
+		warnOf("AWS_ACCESS_KEY_ID")
 	}
 	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
-		warn(LoginVariable)
+		warnOf(LoginVariable)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"strings"
 
 	"filippo.io/age"
@@ -55,14 +56,19 @@ func (p agePlugin) parseRecipient(data []byte) (age.Recipient, error) {
 				return err
 			}
 			blob, err = calls.recipient(ctx, key)(fileKey)
-			// The plugin cannot see whether a person runs age, but only people have a session without a token file.
-			if s := calls.session; err == nil && s.Target.Session != nil && s.Target.Named == "" {
+			if s := calls.session; err == nil && s.Target.Named == "" && hasControllingTerminal() {
 				s.Warn("Region: %s", cmp.Or(s.LatestRegion(), s.Target.ID()))
 			}
 			return err
 		})
 		return blob, err
 	}), nil
+}
+
+// hasControllingTerminal reports whether a person may be running age, which gives its plugin only pipes.
+func hasControllingTerminal() bool {
+	terminal, err := os.Open("/dev/tty")
+	return err == nil && terminal.Close() == nil
 }
 
 func (p agePlugin) parseIdentity(data []byte) (age.Identity, error) {
