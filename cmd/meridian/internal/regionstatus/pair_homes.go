@@ -37,7 +37,7 @@ func (p *Pair) stuckHandover() Problem {
 		advice = "Changes except disables are paused. It continues once the other problems of both regions are solved. " +
 			"If a region is lost, take over"
 	}
-	text := fmt.Sprintf("the handover to %s has been stuck in the phase %s for %s. %s",
-		h.To, h.Phase, duration(p.Handover.Idle), advice)
+	text := fmt.Sprintf("the handover to %s has been stuck in the phase %s for %s. %s. See docs/runbooks/%s.md",
+		h.To, h.Phase, duration(p.Handover.Idle), advice, runbookHandoverStuck)
 	return Problem{text, runbookHandoverStuck}
 }
