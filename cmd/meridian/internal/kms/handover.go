@@ -44,13 +44,14 @@ func (c *Client) awaitHandover(ctx context.Context, call func() (ResponseInfo, e
 	if c.OnPaused != nil {
 		c.OnPaused(err)
 	}
+	interval := backoff.NewConstantBackOff(handoverRetryInterval)
 	return backoff.Retry(ctx, func() (ResponseInfo, error) {
 		info, err := call()
 		if !isPaused(err) {
 			err = backoff.Permanent(err)
 		}
 		return info, err
-	}, backoff.WithBackOff(backoff.NewConstantBackOff(handoverRetryInterval)), backoff.WithMaxElapsedTime(MaxHandoverWait))
+	}, backoff.WithBackOff(interval), backoff.WithMaxElapsedTime(MaxHandoverWait))
 }
 
 // errMoving stands for the error that a change would get during a handover.

@@ -52,7 +52,8 @@ func PlanHandover(ctx context.Context, giver, taker Region) (*Handover, error) {
 	return h, nil
 }
 
-// Start starts the taker, and then the giver. The regions do the rest. If the giver refuses, Start cancels the handover.
+// Start starts the taker, and then the giver. The regions do the rest. If the giver refuses, Start cancels the
+// handover.
 func (h *Handover) Start(ctx context.Context) error {
 	if err := h.taker.Client.StartHandover(ctx, h.giver.ID, h.Handover); err != nil {
 		return h.taker.wrap(err)
@@ -62,7 +63,8 @@ func (h *Handover) Start(ctx context.Context) error {
 		return nil
 	}
 	if kms.HasErrorCode(err, protocol.CodeRejectedReplication) {
-		// The giver rejects the cancellation if it expects the opposite handover. The regions then end this one themselves.
+		// The giver rejects the cancellation if it expects the opposite handover.
+		// The regions then end this one themselves.
 		errCancel := h.giver.Client.CancelHandover(ctx, h.Handover)
 		if errCancel == nil || kms.HasErrorCode(errCancel, protocol.CodeRejectedReplication) {
 			return err

@@ -29,7 +29,7 @@ func (p *Pair) describeHomes() (lines []string) {
 	return lines
 }
 
-// stuckHandover says what a handover without progress holds up, and how to end it.
+// stuckHandover names the effects of a handover without progress, and the remedy.
 func (p *Pair) stuckHandover() Problem {
 	h := p.RunningHandover()
 	advice := "Deletions and purges of keys wait. Repeat meridian region handover --to " + h.To + ", or add --cancel"

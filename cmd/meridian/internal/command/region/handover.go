@@ -232,7 +232,8 @@ func (r *handoverRun) await(ctx context.Context, h protocol.Handover) (protocol.
 	var shown string
 	status, err := pairing.AwaitHandover(ctx, &s.Client, h, func(status *protocol.PairStatus) {
 		text := r.view.From + " is giving up its homes"
-		if phase := status.RunningHandover().Phase; phase != protocol.HandoverGiving && phase != protocol.HandoverExpecting {
+		phase := status.RunningHandover().Phase
+		if phase != protocol.HandoverGiving && phase != protocol.HandoverExpecting {
 			text = r.view.To + " is taking the homes"
 		}
 		bar.Update(min(int64(status.Handover.Moved+status.PartnerHandover.Moved), total), text)
