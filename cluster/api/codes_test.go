@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -59,6 +60,7 @@ func checkCode(tb testing.TB, action, code string) {
 
 // TestMain looks at the end of a whole run for codes that are listed and that no test saw.
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // The tests have a small heap and allocate quickly.
 	result := m.Run()
 	if wholeRun() {
 		for _, fault := range unseenCodes() {

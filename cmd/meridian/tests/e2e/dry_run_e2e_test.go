@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -33,19 +34,25 @@ func rehearse(ts *testscript.TestScript, _ bool, args []string) {
 	if permitted == "-" {
 		return
 	}
-	before := countWrites(ts)
+	started := time.Now()
 	if code := runAs(ts, permitted, dry); code != 0 || strings.Contains(ts.ReadFile("stderr"), "did not check") {
 		ts.Fatalf("as %s, the dry run exits with %d; want it checked, and 0", permitted, code)
 	}
 	wantRegionNamed(ts, dry)
-	if after := countWrites(ts); after != before {
-		ts.Fatalf("the dry run has made %d writes", after-before)
+	if count := countWrites(ts, started); count > 0 {
+		ts.Fatalf("the dry run has made %d writes", count)
 	}
 	if code := runAs(ts, permitted, real); code != 0 {
 		ts.Fatalf("as %s, the real command exits with %d; want 0", permitted, code)
 	}
 	if !slices.Contains(cryptographicCommands, real[0]) {
 		wantRegionNamed(ts, real)
+	}
+	if ts.Getenv("COUNTED_REGIONS") != ts.Getenv("REGIONS") { // check the method once for each set of regions
+		if countWrites(ts, started) == 0 {
+			ts.Fatalf("the audit logs show no write of the real command")
+		}
+		ts.Setenv("COUNTED_REGIONS", ts.Getenv("REGIONS"))
 	}
 }
 
@@ -97,21 +104,18 @@ func runAs(ts *testscript.TestScript, caller string, args []string) int {
 	return 0
 }
 
-// countWrites returns the number of writes in the audit logs of $REGIONS, without those that the regions make by
-// themselves.
-func countWrites(ts *testscript.TestScript) (count int) {
+// countWrites returns the number of writes in the audit logs of $REGIONS since a time, without those that the regions
+// make by themselves.
+func countWrites(ts *testscript.TestScript, since time.Time) (count int) {
 	for region := range strings.FieldsSeq(ts.Getenv("REGIONS")) {
-		search := "meridian audit search --file changes --output jsonl --region " + region + " >records"
-		ts.Check(ts.Exec("sh", "-c", search))
-		for record := range strings.Lines(ts.ReadFile("records")) {
+		ts.Check(ts.Exec("meridian", "audit", "search", "--file", "changes", "--output", "jsonl", "--region", region,
+			"--since", since.Format(time.RFC3339Nano)))
+		for record := range strings.Lines(ts.ReadFile("stdout")) {
 			isRequested := !strings.Contains(record, `"SyncKeys"`) && !strings.Contains(record, `"who":"meridian"`)
 			if isRequested && strings.Contains(record, `"begun"`) {
 				count++
 			}
 		}
-	}
-	if count == 0 {
-		ts.Fatalf("the audit logs show none of the writes that have set up the script")
 	}
 	return count
 }

@@ -19,44 +19,58 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
+	"meridian/store/storetest/tier"
 )
 
-// releases are the folders of fixtures that earlier builds have left; testdata/README.md says what is in them.
-func releases(t *testing.T) []string {
+// releaseCommits names the fixtures that earlier builds have left, oldest first. testdata/README.md describes them.
+var releaseCommits = []string{"be14486", "2e24710", "40e38a9", "2979775", "30a21ca"}
+
+// releases returns the directories of releaseCommits.
+func releases(t *testing.T) (dirs []string) {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join("../../../../testdata", "*", "answers.jsonl"))
-	if err != nil || len(found) == 0 {
-		t.Fatalf("no fixtures of releases: %v", err)
+	testdata, err := filepath.Abs("../../../../testdata")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for i := range found {
-		if found[i], err = filepath.Abs(filepath.Dir(found[i])); err != nil {
-			t.Fatal(err)
-		}
+	found, err := filepath.Glob(filepath.Join(testdata, "*", "answers.jsonl"))
+	if err != nil || len(found) != len(releaseCommits) {
+		t.Fatalf("found the fixtures %q, %v; want one for each of releaseCommits", found, err)
 	}
-	return found
+	for _, commit := range releaseCommits {
+		dirs = append(dirs, filepath.Join(testdata, commit))
+	}
+	return dirs
 }
 
-// forReleasesWith runs a test for each release whose fixture has the named directory.
+// forReleasesWith runs a test for the releases whose fixture has the named directory: for the first, which introduced
+// its formats, and for the last. The full tier adds those in between.
 func forReleasesWith(t *testing.T, dir string, test func(t *testing.T, release string)) {
+	found := slices.DeleteFunc(releases(t), func(release string) bool {
+		_, err := os.Stat(filepath.Join(release, dir))
+		return errors.Is(err, os.ErrNotExist)
+	})
+	if len(found) == 0 {
+		t.Fatalf("no fixture has the directory %s", dir)
+	}
+	if len(found) > 2 && !tier.Full() {
+		found = slices.Delete(found, 1, len(found)-1)
+	}
+	forReleases(t, found, test)
+}
+
+func forReleases(t *testing.T, releases []string, test func(t *testing.T, release string)) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	found := false
-	for _, release := range releases(t) {
-		if _, err := os.Stat(filepath.Join(release, dir)); err == nil {
-			found = true
-			t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
-		}
-	}
-	if !found {
-		t.Fatalf("no fixture has the directory %s", dir)
+	for _, release := range releases {
+		t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
 	}
 }
 
 // Everything that an earlier build has written opens: its regions with all that they hold, its ciphertexts and
 // signatures, and the journals of its migrations.
 func TestReleasedRegions(t *testing.T) {
-	forReleasesWith(t, "regions", func(t *testing.T, release string) {
+	forReleases(t, releases(t), func(t *testing.T, release string) {
 		c := startReleased(t, release)
 		c.compareAnswers()
 		c.compareMetrics()

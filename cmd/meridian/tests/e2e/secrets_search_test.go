@@ -78,6 +78,7 @@ func searchFiles(t *testing.T, dir string, secrets []secret, keep func(path stri
 			return err
 		}
 		files++
+		text = withoutPadding(text)
 		for _, s := range secrets {
 			if forms := s.findIn(text); len(forms) > 0 {
 				t.Errorf("%s holds %s (%s)", path, s.name, strings.Join(forms, ", "))
@@ -89,6 +90,15 @@ func searchFiles(t *testing.T, dir string, secrets []secret, keep func(path stri
 		t.Fatal(err)
 	}
 	return files
+}
+
+// withoutPadding drops the megabytes of zeros that end a preallocated file. It keeps some, which a secret may end with.
+func withoutPadding(text []byte) []byte {
+	zeros := make([]byte, 8<<10)
+	for bytes.HasSuffix(text, zeros) {
+		text = text[:len(text)-len(zeros)/2]
+	}
+	return text
 }
 
 func TestSecretIsFoundInEachForm(t *testing.T) {

@@ -61,6 +61,10 @@ func anchorsOf(page string) map[string]bool {
 // brokenLinks returns the links, anchors and quoted source paths that lead nowhere, and the pages without a link.
 func brokenLinks(t *testing.T, tree fs.FS) (problems []string) {
 	pages := readPages(t, tree)
+	anchors := map[string]map[string]bool{}
+	for name, page := range pages {
+		anchors[name] = anchorsOf(page)
+	}
 	linked := map[string]bool{"README.md": true}
 	for name, page := range pages {
 		prose := codeBlock.ReplaceAllString(page, "")
@@ -81,7 +85,7 @@ func brokenLinks(t *testing.T, tree fs.FS) (problems []string) {
 				target = path.Join(path.Dir(name), file)
 				linked[target] = true
 			}
-			if _, err := fs.Stat(tree, target); err != nil || anchor != "" && !anchorsOf(pages[target])[anchor] {
+			if _, err := fs.Stat(tree, target); err != nil || anchor != "" && !anchors[target][anchor] {
 				problems = append(problems, fmt.Sprintf("%s: the link to %s is broken", name, match[1]))
 			}
 		}
