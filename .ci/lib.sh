@@ -71,7 +71,10 @@ need_conda() {
 }
 
 # build_meridian builds $meridian, once in a run.
-build_meridian() { [[ -x $meridian ]] || go build -o "$meridian" ./cmd/meridian; }
+build_meridian() (
+  flock 9 # A section in the background may be building too.
+  [[ -x $meridian ]] || go build -o "$meridian" ./cmd/meridian
+) 9>"$shared/build-lock"
 
 # run_tests "NAME..." ARGUMENT... runs the named tests or subtests with `go test ARGUMENT...`. Each of them must pass:
 # go test itself also succeeds for a test that is skipped or no longer exists.
@@ -94,7 +97,8 @@ run_matching() {
 }
 
 # as_user COMMAND... runs a command as a new user would: in a fresh clone, without privileges, with a home directory and
-# a module cache of its own. Uncommitted changes are copied into the clone.
+# a module cache of its own. Uncommitted changes are copied into the clone. Sections share that user, so they must not
+# call this function concurrently.
 as_user() {
   local home=$shared/user drop=() cache
   cache=$(go env GOCACHE)
@@ -121,6 +125,8 @@ create_user() {
   if ((EUID == 0)); then
     link_or_copy "$home/build-cache" "$(go env GOCACHE)"/??
     find "$home/modules" "$home/build-cache" -type d -exec chown 65534:65534 {} + # The linked files stay root's.
+    # A build under a strict umask leaves entries that the user could neither read nor replace.
+    find "$home/build-cache" -type f ! -perm -o=r -exec chmod o+rX {} +
     chmod 0711 "$shared"
   fi
 }
