@@ -28,23 +28,18 @@ func (x *Request) readClaimV1() *Error {
 	c.SessionToken = p.Value("SecurityToken")
 	method := p.Value("SignatureMethod")
 	version := p.Value("SignatureVersion")
-	switch {
-	case c.Action == "":
-		return Missing("Action")
-	case c.Version == "":
-		return Missing("Version")
-	case c.AccessKeyID == "":
-		return Missing("AccessKeyId")
-	case method == "":
-		return Missing("SignatureMethod")
-	case version == "":
-		return Missing("SignatureVersion")
-	case c.Nonce == "":
-		return Missing("SignatureNonce")
-	case c.Timestamp == "":
-		return NewError(protocol.CodeIllegalTimestamp)
-	case c.Signature == "":
-		return NewError(protocol.CodeIncompleteSignature, "the Signature parameter is missing")
+	err := checkComplete([]claimPart{
+		{"Action", c.Action},
+		{"Version", c.Version},
+		{"AccessKeyId", c.AccessKeyID},
+		{"SignatureMethod", method},
+		{"SignatureVersion", version},
+		{"SignatureNonce", c.Nonce},
+		{"Timestamp", c.Timestamp},
+		{"Signature", c.Signature},
+	})
+	if err != nil {
+		return err
 	}
 	c.SHA1 = method == methodSHA1
 	switch {

@@ -22,15 +22,14 @@ func (x *Request) readClaimV3(r *http.Request) *Error {
 	c.Timestamp = Header(r, "X-Acs-Date")
 	c.BodyHash = Header(r, "X-Acs-Content-Sha256")
 	c.SessionToken = Header(r, "X-Acs-Security-Token")
-	switch {
-	case c.Action == "":
-		return Missing("x-acs-action")
-	case c.Version == "":
-		return Missing("x-acs-version")
-	case c.Nonce == "":
-		return Missing("x-acs-signature-nonce")
-	case c.Timestamp == "":
-		return NewError(protocol.CodeIllegalTimestamp)
+	err := checkComplete([]claimPart{
+		{"x-acs-action", c.Action},
+		{"x-acs-version", c.Version},
+		{"x-acs-signature-nonce", c.Nonce},
+		{"x-acs-date", c.Timestamp},
+	})
+	if err != nil {
+		return err
 	}
 	if len(r.Header["Authorization"]) != 1 {
 		return NewError(protocol.CodeIncompleteSignature, "there are two Authorization headers")
