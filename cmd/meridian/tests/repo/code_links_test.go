@@ -1,0 +1,102 @@
+package repo
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// functionLink matches a link to a Go file whose text is a function or a method, as in [`Node.Read`](../read.go).
+var functionLink = regexp.MustCompile("\\[`(\\w+(?:\\.\\w+)?)`\\]\\(([^)]+\\.go)\\)")
+
+// missingFunctions returns the links to functions that their files do not declare.
+func missingFunctions(t *testing.T, tree fs.FS) (problems []string) {
+	for name, page := range readPages(t, tree) {
+		for _, match := range functionLink.FindAllStringSubmatch(page, -1) {
+			file := path.Join(path.Dir(name), match[2])
+			if match[1] == path.Base(file) {
+				continue
+			}
+			if err := findFunction(tree, file, match[1]); err != nil {
+				problems = append(problems, fmt.Sprintf("%s: %v", name, err))
+			}
+		}
+	}
+	return problems
+}
+
+func findFunction(tree fs.FS, file, name string) error {
+	source, err := fs.ReadFile(tree, file)
+	if err != nil {
+		return err
+	}
+	parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	for _, declaration := range parsed.Decls {
+		if f, ok := declaration.(*ast.FuncDecl); ok && qualifiedName(f) == name {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has no function %s", file, name)
+}
+
+// qualifiedName returns the name of a function, or Type.Method.
+func qualifiedName(f *ast.FuncDecl) string {
+	if f.Recv == nil {
+		return f.Name.Name
+	}
+	return strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*") + "." + f.Name.Name
+}
+
+func TestLinkedFunctionsExist(t *testing.T) {
+	for _, problem := range missingFunctions(t, os.DirFS(repoRoot)) {
+		t.Error(problem)
+	}
+}
+
+func TestMissingFunctionsAreFound(t *testing.T) {
+	for page, want := range map[string]int{
+		"[`Open`](../a.go) [`Node.Read`](../a.go) [`a.go`](../a.go) [the code](../a.go)": 0,
+
+		"[`Gone`](../a.go)":       1,
+		"[`Read`](../a.go)":       1,
+		"[`Other.Read`](../a.go)": 1,
+		"[`Open`](../b.go)":       1,
+	} {
+		tree := fstest.MapFS{
+			"docs/a.md": {Data: []byte(page)},
+			"a.go":      {Data: []byte("package a\n// func Gone()\nfunc Open() {}\nfunc (*Node) Read() {}\n")},
+		}
+		if got := missingFunctions(t, tree); len(got) != want {
+			t.Errorf("%s: got %q, want %d problems", page, got, want)
+		}
+	}
+}
+
+// packageRow matches a row of the architecture page's table of packages, and captures its directory and its packages.
+var packageRow = regexp.MustCompile("(?m)^\\| `([\\w/]+)` \\| (`.*`) \\|")
+
+func TestArchitecturePageNamesExistingPackages(t *testing.T) {
+	rows := packageRow.FindAllStringSubmatch(readFile(t, "docs/design/architecture.md"), -1)
+	if len(rows) == 0 {
+		t.Fatal("the page has no table of packages")
+	}
+	for _, row := range rows {
+		for _, span := range codeSpan.FindAllString(row[2], -1) {
+			if _, err := os.Stat(path.Join(repoRoot, row[1], strings.Trim(span, "`"))); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
