@@ -4,7 +4,6 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"strings"
@@ -13,30 +12,156 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// Each figure of docs/reference/limits.md is a link to the constant that it comes from: [64 KiB](../file.go "Name").
-func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
-	read := func(name string) string { return readFile(t, filepath.Join("docs/reference", name)) }
-	asNumbers := strings.NewReplacer(",", "", " KiB", "<<10", " MiB", "<<20", " ms", "*0.001", " s", "", " minutes", "*60", " hours", "*3600", " days", "*86400",
-		"time.Millisecond", "0.001", "time.Second", "1", "time.Minute", "60", "time.Hour", "3600")
-	page := read("limits.md")
-	figures := regexp.MustCompile(`\[([^]]+)\]\((\S+\.go) "(\w+)"\)`).FindAllStringSubmatch(page, -1)
-	if len(figures) < 40 {
-		t.Errorf("only %d figures; want at least 40", len(figures))
+// limitFigures ties each figure of docs/reference/limits.md to a constant, in the order of the page. A phrase must
+// occur once on the page, with the figure and its unit in place of the #.
+var limitFigures = []struct{ phrase, file, constant string }{
+	{"(`limits.plaintext`) | #", "cluster/api/protocol/limits.go", "DefaultMaxPlaintextBytes"},
+	{"bytes, configurable up to #", "cluster/api/protocol/limits.go", "MaxPlaintextBytes"},
+	{"| data key | #", "cluster/api/actions/crypt/data_key.go", "maxDataKeyBytes"},
+	{"| ciphertext | #", "crypto/blob.go", "MaxBlobBytes"},
+	{"| encryption context | #", "crypto/context.go", "MaxContextBytes"},
+	{"`ED25519_SHA_512` | #", "cluster/api/protocol/limits.go", "MaxMessageBytes"},
+	{"including the query | #", "cluster/api/http.go", "MaxHeaderBytes"},
+	{"| body | #", "cluster/api/wire/body.go", "MaxBodyBytes"},
+	{"| parameters | #", "cluster/api/wire/parse.go", "MaxParams"},
+	{"a nonce of #", "cluster/api/wire/claim_v1.go", "MaxNonceBytes"},
+	{"batches.md) | #", "cluster/api/protocol/limits.go", "MaxBatchItems"},
+	{"times its items | #", "cluster/api/protocol/limits.go", "MaxBatchBytes"},
+	{"| user policy | #", "cluster/api/protocol/limits.go", "MaxPolicyBytes"},
+	{"values of a policy | #", "store/policy/parse.go", "MaxWildcardSearchBytes"},
+	{"| workload's token | #", "cluster/oidc/token.go", "MaxTokenBytes"},
+	{"a subject of #", "store/trust/subject.go", "MaxSubjectBytes"},
+	{"clock skew of #", "cluster/oidc/token.go", "ClockSkew"},
+	{"# each for the TLS handshake", "cluster/api/conns/guard.go", "HeaderTimeout"},
+	{"# for the whole request", "cluster/api/http.go", "ReadTimeout"},
+	{"# to read the response", "cluster/api/http.go", "responseTimeout"},
+	{"a second per #", "cluster/api/http.go", "minResponseRate"},
+	{"is closed after #", "cluster/api/http.go", "IdleTimeout"},
+	{"# concurrent streams", "cluster/api/http.go", "MaxConcurrentStreams"},
+	{"(`limits.keys`) | #", "cluster/api/protocol/limits.go", "DefaultMaxKeys"},
+	{"(`limits.aliases`) | #", "cluster/api/protocol/limits.go", "DefaultMaxAliases"},
+	{"(`limits.key_versions`) | #", "cluster/api/protocol/limits.go", "DefaultMaxKeyVersions"},
+	{"| versions per key | #", "cluster/api/actions/key/version_create.go", "maxVersions"},
+	{"(`limits.version_interval`) | #", "cluster/api/protocol/limits.go", "DefaultVersionInterval"},
+	{"| tags per key | #", "cluster/api/actions/key/tag_params.go", "maxTags"},
+	{"# through the AWS API", "cluster/api/aws/tags.go", "maxTags"},
+	{"import tokens, valid for #", "cluster/api/actions/key/import_token.go", "importTokenTTL"},
+	{"| #; beyond", "cluster/api/protocol/limits.go", "MaxImportTokens"},
+	{"beyond # per key", "store/importtokens.go", "maxKeyTokens"},
+	{"(`limits.users`) | #", "cluster/api/protocol/limits.go", "DefaultMaxUsers"},
+	{"access keys per user | #", "cluster/api/protocol/limits.go", "MaxAccessKeys"},
+	{"expire within # days", "cluster/api/protocol/limits.go", "MaxAccessKeyDays"},
+	{"days | #", "cluster/api/protocol/limits.go", "MaxExpiringAccessKeys"},
+	{"(`limits.policies`) | #", "cluster/api/protocol/limits.go", "DefaultMaxPolicies"},
+	{"and # per user", "cluster/api/protocol/limits.go", "MaxUserPolicies"},
+	{"| versions per policy | #", "cluster/api/actions/ram/specs.go", "MaxPolicyVersions"},
+	{"| issuers | #", "store/trust/issuer.go", "MaxIssuers"},
+	{"# audiences", "store/trust/issuer.go", "MaxAudiences"},
+	{"audiences and # keys", "store/trust/issuer.go", "MaxKeys"},
+	{"| trusts per user | #", "store/trust/trust.go", "MaxPerUser"},
+	{"# including removed ones", "store/trust/trust.go", "MaxStoredPerUser"},
+	{"| claims per trust | #", "store/trust/claims.go", "MaxClaims"},
+	{"# bytes in total", "store/trust/claims.go", "MaxClaimsBytes"},
+	{"| lock-outs per issuer | #", "store/trust/person.go", "MaxLockOuts"},
+	{"a user's wildcards | #", "store/trust/trust.go", "MaxDeniedSubjects"},
+	{"recovery keys | #", "cluster/custody/draft.go", "MaxOperatorKeys"},
+	{"| members | #", "cluster/roster/region.go", "MaxMembers"},
+	{"of which # vote", "cluster/roster/region.go", "MaxVoters"},
+	{"| join tokens | #", "cluster/roster/tokens.go", "MaxTokens"},
+	{"| trusted regions | #", "cluster/api/protocol/limits.go", "MaxTrustedRegions"},
+	{"| regions of one key | #", "store/replica/key.go", "MaxRegions"},
+	{"Each lasts #", "store/trust/trust.go", "DefaultSession"},
+	{"minutes, configurable up to #", "store/trust/trust.go", "MaxSession"},
+	{"one key may have #", "cluster/replicate/message.go", "MaxShareBytes"},
+	{"A write waits #", "cluster/replicate/operations.go", "ReplyTimeout"},
+	{"# without a response", "cluster/replicate/pair_syncer.go", "AwayAfter"},
+	{"can leave out #", "cluster/api/actions/replicas/pair.go", "maxLeftOut"},
+	{"# of silence", "cluster/api/client/race.go", "raceDelay"},
+	{"After #, a cryptographic call", "cluster/api/client/race.go", "silenceLimit"},
+	{"the timeout of #", "cluster/api/client/client.go", "DefaultTimeout"},
+	{"# for each silent node", "cluster/api/client/config.go", "dialTimeout"},
+	{"(`limits.connections_per_address`) | #", "cluster/api/protocol/limits.go", "DefaultConnectionsPerAddress"},
+	{"(`limits.connections`) | #", "cluster/api/protocol/limits.go", "DefaultConnections"},
+	{"(`limits.request_memory`) | #", "cluster/api/protocol/limits.go", "DefaultRequestMemory"},
+	{"nonces per user within #", "store/pair_handover.go", "NonceWindow"},
+	{"(`limits.nonces_per_key`) | #", "cluster/api/protocol/limits.go", "DefaultNoncesPerKey"},
+	{"minus one, and # queued", "cluster/api/actions/queue.go", "MaxQueuedAsymmetric"},
+	{"private key operations | #", "cluster/api/actions/queue.go", "SlowBatchesPerSlot"},
+	{"one smaller, and # queued", "cluster/api/actions/queue.go", "MaxQueuedPairs"},
+	{"| writes | #", "cluster/api/actions/queue.go", "MaxConcurrentWrites"},
+	{"# queued; on the leader", "cluster/api/actions/queue.go", "MaxQueuedWrites"},
+	{"# pending", "cluster/write.go", "maxPendingWrites"},
+	{"half the processors, and # queued", "cluster/api/actions/queue.go", "MaxQueuedExchanges"},
+	{"| audit searches | #", "cluster/api/actions/queue.go", "MaxConcurrentSearches"},
+	{"# searches queued", "cluster/api/actions/queue.go", "MaxQueuedSearches"},
+	{"| time in a queue | #", "cluster/api/actions/queue.go", "MaxWait"},
+	{"bits, # |", "cluster/api/actions/queue.go", "MaxLargePairWait"},
+	{"| backup downloads | #", "cluster/api/actions/queue.go", "MaxConcurrentBackups"},
+	{"`listen.ops` | #", "cmd/meridian/internal/daemon/limits.go", "maxOpsConnections"},
+	{"# file descriptors", "cmd/meridian/internal/daemon/limits.go", "reservedFiles"},
+	{"# rejections", "cluster/access/activity.go", "MaxRejections"},
+	{"# days of key usage", "cluster/audit/usage/counter.go", "Days"},
+	{"# unsaved usage counts", "cluster/audit/usage/counter.go", "MaxUnsaved"},
+	{"A key policy may have #", "cmd/meridian/internal/command/key/policy.go", "maxPolicyBytes"},
+	{"a user export #", "cmd/meridian/internal/command/user/user_import.go", "maxExport"},
+	{"a revocation list #", "cluster/backup/revocation_list.go", "maxRevocationFileBytes"},
+}
+
+// otherNumbers has the numbers of that page that no constant defines: names, status codes and estimates.
+var otherNumbers = []string{
+	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "its /64", "version 1 or 2", "port 9412",
+	"UTF-8", "UTF-16", "4,096 bits",
+	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
+	"40 to 130 KB", "a nonce 24 bytes", "less than 2 GB",
+}
+
+// figurePattern captures a number and its unit, if it has one.
+const figurePattern = `\b(\d+(?:,\d{3})*(?: (?:KiB|MiB|ms|s|minutes|hours|days))?)\b`
+
+// withoutUnits rewrites a figure or a constant's value as an expression in bytes or seconds.
+var withoutUnits = strings.NewReplacer(
+	",", "", " KiB", "<<10", " MiB", "<<20",
+	" ms", "*0.001", " s", "", " minutes", "*60", " hours", "*3600", " days", "*86400",
+	"time.Millisecond", "0.001", "time.Second", "1", "time.Minute", "60", "time.Hour", "3600",
+)
+
+// checkFigure compares a figure with the value of the named constant in file.
+func checkFigure(t *testing.T, figure, file, name string) {
+	t.Helper()
+	value := regexp.MustCompile(`\b` + name + `(?: +=|:) +([^,}/\n]+)`).FindStringSubmatch(readFile(t, file))
+	if value == nil {
+		t.Errorf("%s has no constant %s", file, name)
+		return
 	}
-	for _, figure := range figures {
-		value := regexp.MustCompile(`\b` + figure[3] + `(?: +=|:) +([^,}/\n]+)`).FindStringSubmatch(read(figure[2]))
-		if value == nil {
-			t.Errorf("%s: there is no such constant", figure[0])
+	same, err := types.Eval(token.NewFileSet(), nil, token.NoPos, withoutUnits.Replace(figure+"=="+value[1]))
+	if err != nil || !constant.BoolVal(same.Value) {
+		t.Errorf("the page says %s, but %s in %s is %s (error: %v)", figure, name, file, value[1], err)
+	}
+}
+
+func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
+	page := strings.Join(strings.Fields(readFile(t, "docs/reference/limits.md")), " ")
+	unchecked := page
+	for _, limit := range limitFigures {
+		pattern := strings.Replace(regexp.QuoteMeta(limit.phrase), "#", figurePattern, 1)
+		found := regexp.MustCompile(pattern).FindAllStringSubmatchIndex(page, -1)
+		if len(found) != 1 {
+			t.Errorf("the page has the phrase %q %d times, want once", limit.phrase, len(found))
 			continue
 		}
-		same, err := types.Eval(token.NewFileSet(), nil, token.NoPos, asNumbers.Replace(figure[1]+"=="+value[1]))
-		if err != nil || !constant.BoolVal(same.Value) {
-			t.Errorf("%s: the code has %s (%v)", figure[0], value[1], err)
-		}
+		start, end := found[0][2], found[0][3]
+		checkFigure(t, page[start:end], limit.file, limit.constant)
+		unchecked = unchecked[:start] + strings.Repeat("#", end-start) + unchecked[end:]
+	}
+	for _, phrase := range otherNumbers {
+		unchecked = strings.ReplaceAll(unchecked, phrase, "")
+	}
+	for _, text := range regexp.MustCompile(`.{0,30}\b\d.{0,30}`).FindAllString(unchecked, -1) {
+		t.Errorf("the number in %q is in neither limitFigures nor otherNumbers", text)
 	}
 	for field := range reflect.TypeFor[config.Limits]().Fields() {
 		if setting := "`limits." + field.Tag.Get("key") + "`"; !strings.Contains(page, setting) {
-			t.Errorf("%s is not there", setting)
+			t.Errorf("the page lacks %s", setting)
 		}
 	}
 }
