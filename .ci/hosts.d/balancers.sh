@@ -40,8 +40,8 @@ pair_behind_balancers() {
   done
   echo "checkout=$HOME/meridian" >shell
   echo "${address[lb-1]} kms.example.internal" >"$folder/etc-hosts"
-  typed "$setup" first
-  login=kms typed "$setup" second
+  typed docs/operations/production.md form
+  login=kms typed docs/operations/production.md second
   voters hz-{1,2,3}
   login=kms voters sh-{1,2,3}
   follow "$setup" root

@@ -210,6 +210,22 @@ unprivileged() {
   done
 }
 
+# recipe_works CA HOST... checks a region of docs/operations/production.md. The region must have a verified backup. From
+# another machine, each host must serve the API under the shared name, and metrics that show its backup schedule.
+recipe_works() {
+  local name shared=kms.example.internal:9410
+  step "backups, the shared name and the metrics work on ${*:2}"
+  eventually says '*backup * ago, verified: *' on "$2" "meridian status"
+  for name in "${@:2}"; do
+    eventually says '*MissingParameter*' curl -sS --cacert "$1" --resolve "$shared:${address[$name]}" "https://$shared/"
+    eventually says $'meridian_backup_failing 0\nmeridian_backup_interval_seconds 3600' backup_metrics "$name"
+  done
+}
+
+backup_metrics() {
+  curl -fsS "http://${address[$1]}:9412/metrics" | grep -E '^meridian_backup_(failing|interval_seconds) '
+}
+
 # served HOST CA prints the serial number of the host's API certificate. It fails unless the certificate chains to CA.
 served() {
   openssl s_client -connect "${address[$1]}:9410" -CAfile "$2" -verify_return_error -verify_quiet -verify_ip "${address[$1]}" </dev/null 2>"$folder/served" |
