@@ -109,11 +109,14 @@ func (n *Node) MadeWithLevel() (uint32, error) {
 	}
 }
 
+// hangCalls blocks the calls to storage whose names start with prefix, until release.
+func (n *Node) hangCalls(prefix string) (release func()) { return n.SlowCalls(prefix, 1000*time.Hour) }
+
 // HangDisk blocks every call to storage until release, as a stalled disk does.
-func (n *Node) HangDisk() (release func()) { return n.disk.Hang("") }
+func (n *Node) HangDisk() (release func()) { return n.hangCalls("") }
 
 // HangAppend blocks appends to the Raft log until release.
-func (n *Node) HangAppend() (release func()) { return n.disk.Hang("raft log: append") }
+func (n *Node) HangAppend() (release func()) { return n.hangCalls("raft log: append") }
 
 // SlowDisk delays every transaction until release.
 func (n *Node) SlowDisk(delay time.Duration) (release func()) {
@@ -140,7 +143,7 @@ func (n *Node) SlowCalls(prefix string, delay time.Duration) (release func()) {
 func (n *Node) MayCampaign() bool { return n.raft.MayCampaign() }
 
 // HangApply keeps the state from applying entries until release. The Raft log still accepts them.
-func (n *Node) HangApply() (release func()) { return n.disk.Hang("state: apply") }
+func (n *Node) HangApply() (release func()) { return n.hangCalls("state: apply") }
 
 // TransferTo transfers leadership to a node as the membership code does.
 func (n *Node) TransferTo(ctx context.Context, to *Node) error {

@@ -13,6 +13,9 @@ import (
 
 // This file merges the keys of a returning region into the survivor. Each rule of package pair has one function.
 
+// mergeKey merges the returning region's copy of a key into the survivor's, or stores it if the survivor has none.
+// If the material of a version has not arrived, it keeps the survivor's primary version, merges everything else, and
+// returns the problem LACKS_MATERIAL.
 func (s *pairSync) mergeKey(c *storepb.PairChange) *storepb.PairProblem {
 	id := crypto.KeyID(c.Item.Name)
 	share := s.shares[id]

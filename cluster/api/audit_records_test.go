@@ -170,18 +170,37 @@ func TestAReasonIsCutAtItsLimit(t *testing.T) {
 func TestABatchHasOneLineWithItsRows(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := rowFixture("data-keys", nil)(t, h)
-	key, disabled := p["KeyId"], h.newKey(t)
-	old, first, off := sealed{h.encrypt(t, key, "x"), ``}, h.newestVersion(t, key), sealed{h.encrypt(t, disabled, "x"), ``}
-	second := h.ok(t, "CreateKeyVersion", params{"KeyId": key}).text("KeyVersion.KeyVersionId")
-	h.ok(t, "DisableKey", params{"KeyId": disabled})
-	public := batch.NewReader([]byte(p[rowsParam])).Bytes()
-	p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(t, old, off, sealed{h.encrypt(t, key, "x"), ``}, old, sealed{old.blob, `{"a":"b"}`})...))
-	h.again = func() {} // which must not count twice
-	l := h.lastAuditRecord(t, h.ok(t, "ExportDataKeys", p))
-	for _, want := range []auditRecordKey{{key, first, 2, 1}, {key, second, 1, 0}, {disabled, "", 0, 1}} {
-		if len(l.Keys) != 3 || !slices.Contains(l.Keys, want) || l.Context != nil || l.Params["To"] != testRegionID {
-			t.Errorf("no %v in %s", want, l.Raw)
+	key := p["KeyId"]
+	firstVersion := h.newestVersion(t, key)
+	ofFirstVersion := sealed{blob: h.encrypt(t, key, "x")}
+	withWrongContext := sealed{blob: ofFirstVersion.blob, context: `{"a":"b"}`}
+
+	secondVersion := h.ok(t, "CreateKeyVersion", params{"KeyId": key}).text("KeyVersion.KeyVersionId")
+	ofSecondVersion := sealed{blob: h.encrypt(t, key, "x")}
+
+	disabledKey := h.newKey(t)
+	ofDisabledKey := sealed{blob: h.encrypt(t, disabledKey, "x")}
+	h.ok(t, "DisableKey", params{"KeyId": disabledKey})
+
+	// The body keeps the fixture's public key, and gets other rows.
+	publicKey := batch.NewReader([]byte(p[rowsParam])).Bytes()
+	rows := sealedBody(t, ofFirstVersion, ofDisabledKey, ofSecondVersion, ofFirstVersion, withWrongContext)
+	p[rowsParam] = string(append(batch.AppendBytes(nil, publicKey), rows...))
+	h.again = func() {} // Every read is repeated, which must not count a row twice.
+
+	got := h.lastAuditRecord(t, h.ok(t, "ExportDataKeys", p))
+	wantKeys := []auditRecordKey{
+		{Key: key, Version: firstVersion, Rows: 2, Refused: 1},
+		{Key: key, Version: secondVersion, Rows: 1},
+		{Key: disabledKey, Refused: 1},
+	}
+	for _, want := range wantKeys {
+		if !slices.Contains(got.Keys, want) {
+			t.Errorf("the record is %s; want it to contain %+v", got.Raw, want)
 		}
+	}
+	if len(got.Keys) != len(wantKeys) || got.Context != nil || got.Params["To"] != testRegionID {
+		t.Errorf("the record is %s; want %d keys, no context and To = %s", got.Raw, len(wantKeys), testRegionID)
 	}
 }
 

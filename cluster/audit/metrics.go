@@ -52,7 +52,8 @@ func (m collector) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(diskFullEvictionsDesc, prometheus.CounterValue, float64(evictions))
 }
 
-// History returns the age of the oldest record of a use, or 0 if this process has not evicted any.
+// History returns the age of the oldest record of a use, or 0 if this process has not evicted any. After an
+// eviction it returns at least one second, so that a log with no history left is not mistaken for a complete one.
 func (r *Recorder) History() time.Duration {
 	if !r.isOpen.Load() { // a node reports its status while it starts
 		return 0

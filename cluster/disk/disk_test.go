@@ -109,7 +109,6 @@ func TestSmallFilesAreOnDisk(t *testing.T) {
 	}{
 		{"marker made", nil, func(f *Dir) error { return f.CreateMarker("m") }, []string{"m with m", ". with m"}},
 		{"marker removed", []string{"m"}, func(f *Dir) error { return f.RemoveMarker("m") }, []string{". with "}},
-		{"marker counts", nil, func(f *Dir) error { _, err := f.IncrementMarker("m"); return err }, []string{"m with m", ". with m"}},
 		{"set aside", []string{"state.db"}, func(f *Dir) error {
 			return f.Quarantine(filepath.Join(f.path, "state.db"), "state.db", "damaged", time.Unix(1_000_000_000, 0))
 		}, []string{". with state.db.damaged-20010909T014640.000000"}},

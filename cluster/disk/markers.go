@@ -13,7 +13,7 @@ import (
 	"meridian/store/durable"
 )
 
-// Marker files tell the next start how the last run ended. Only their existence or their length matters.
+// Marker files tell the next start how the last run ended. Only their existence matters.
 
 // CreateMarker durably creates an empty marker file. An existing marker keeps its content.
 func (d *Dir) CreateMarker(name string) error {
@@ -50,18 +50,4 @@ func (d *Dir) RemoveMarker(name string) error {
 		return nil
 	}
 	return errors.Join(err, durable.SyncDir(d.path))
-}
-
-// IncrementMarker durably adds one to a counter marker, whose value is its length, and returns the previous value.
-func (d *Dir) IncrementMarker(name string) (before int64, err error) {
-	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	info, err := marker.Stat()
-	if err == nil {
-		before = info.Size()
-		_, err = marker.Write([]byte{'.'})
-	}
-	return before, errors.Join(err, durable.Sync(marker), marker.Close(), durable.SyncDir(d.path))
 }

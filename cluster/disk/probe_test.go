@@ -67,7 +67,7 @@ func TestStallIsReportedAtOnceAndFatalAtTheLimit(t *testing.T) {
 		defer cancel()
 		running.Go(func() { d.Run(ctx) })
 
-		release := d.Hang("")
+		release := hangAllCalls(d)
 		time.Sleep(5*time.Second + time.Millisecond)
 		if err := d.Problem(); err == nil || !strings.Contains(err.Error(), "stalled") {
 			t.Errorf("Problem returned %v after five seconds; want a stall", err)
@@ -79,10 +79,15 @@ func TestStallIsReportedAtOnceAndFatalAtTheLimit(t *testing.T) {
 			t.Errorf("after the stall: problem %v, sync time %v, %d exits; want none", d.Problem(), d.SyncTime(), len(fatal))
 		}
 
-		defer d.Hang("")()
+		defer hangAllCalls(d)()
 		time.Sleep(11 * time.Minute)
 		if len(fatal) == 0 {
 			t.Error("the watchdog ignored a simulated stall beyond the limit")
 		}
 	})
+}
+
+// hangAllCalls blocks every call to storage until release.
+func hangAllCalls(d *Dir) (release func()) {
+	return d.Delay(map[string]time.Duration{"": 1000 * time.Hour})
 }

@@ -94,13 +94,9 @@ type hang struct {
 	released chan struct{}
 }
 
-// Hang simulates a stalled disk for tests: every call whose name starts with prefix blocks until release is called.
-// The watchdog reports these calls like any others. They wait on a channel, so that a simulated clock keeps running.
-func (w *Watchdog) Hang(prefix string) (release func()) {
-	return w.Delay(map[string]time.Duration{prefix: 1000 * time.Hour})
-}
-
-// Delay is like Hang, but takes several prefixes, and each call continues after the delay of its prefix.
+// Delay simulates a slow or stalled disk for tests: every call whose name starts with a key of delays blocks for that
+// time, or until release is called. The watchdog reports these calls like any others. They wait on a channel, so that a
+// simulated clock keeps running.
 func (w *Watchdog) Delay(delays map[string]time.Duration) (release func()) {
 	h := &hang{delays: delays, released: make(chan struct{})}
 	w.hang.Store(h)
@@ -110,7 +106,7 @@ func (w *Watchdog) Delay(delays map[string]time.Duration) (release func()) {
 	})
 }
 
-// simulateFault blocks a call as Hang or Delay has requested.
+// simulateFault blocks a call as Delay has requested.
 func (w *Watchdog) simulateFault(name string) {
 	h := w.hang.Load()
 	if h == nil {

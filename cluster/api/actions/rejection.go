@@ -63,7 +63,8 @@ func (c *Call) explainRejection(v *store.View, result *storepb.Result, subject W
 	if rejection == storepb.Rejection_HANDOVER && subject.Alias != "" { // the alias may mean another key in the partner
 		return new(replicate.HandoverError), nil
 	}
-	if rejection == storepb.Rejection_HANDOVER || rejection == storepb.Rejection_OTHER_HOME && pair.GetHandover().IsRunning() {
+	if rejection == storepb.Rejection_HANDOVER ||
+		rejection == storepb.Rejection_OTHER_HOME && pair.GetHandover().IsRunning() {
 		return replicate.NewHandoverError(pair), nil
 	}
 	if rejection == storepb.Rejection_OTHER_HOME && c.Action.Name == protocol.ActionUpdateAlias {

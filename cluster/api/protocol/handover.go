@@ -30,7 +30,8 @@ type Handover struct {
 	Moved int           `json:"moved"` // counts keys, users and policies
 	// Duration is the time from the region's first step to its latest one.
 	Duration time.Duration `json:"duration_ns"`
-	// Idle is the time since the end or, before that, since either region's last progress. Only a region's own part has it.
+	// Idle is the time since the end or, before that, since either region's last progress.
+	// Only a region's own part has it.
 	Idle time.Duration `json:"idle_ns,omitempty"`
 }
 

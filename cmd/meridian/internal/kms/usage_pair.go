@@ -63,6 +63,10 @@ func (c *Client) addPartnerTrustUses(ctx context.Context, user string, trusts []
 }
 
 // addPartnerAccessKeyUses completes the last use of the access keys on the page that starts at the name from.
+//
+// Both regions list users by name, so the partner's page starts at the same name. That page also has the partner's
+// local users, so the largest size is requested. If an access key is still not on it, or the request fails, the key is
+// marked as not counted in the partner.
 func (c *Client) addPartnerAccessKeyUses(ctx context.Context, from string, users []UserAccess) {
 	var keys []*AccessKey
 	for _, u := range users {
@@ -77,7 +81,7 @@ func (c *Client) addPartnerAccessKeyUses(ctx context.Context, from string, users
 	}
 	others := map[string]AccessKey{}
 	c.AskPartner(ctx, func(partner *Client) error {
-		page, err := partner.describeUsers(ctx, from, maxDescribedUsers) // its local users take room too
+		page, err := partner.describeUsers(ctx, from, maxDescribedUsers)
 		for _, u := range page.Users {
 			for _, k := range u.AccessKeys {
 				others[k.ID] = k

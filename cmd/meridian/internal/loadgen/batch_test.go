@@ -2,6 +2,9 @@ package loadgen
 
 import (
 	"bytes"
+	"crypto/sha1"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"io"
 	"maps"
@@ -39,11 +42,17 @@ func TestFailedItemFailsItsCall(t *testing.T) {
 }
 
 func TestMaxBodyBytesCoversEveryRequest(t *testing.T) {
-	for signature, slack := range map[client.Signature]int{client.V1: 56, client.V1SHA256: 88, client.V3: 0} {
+	// MaxBodyBytes assumes that every character of the Base64 signature is escaped, so a body can be shorter.
+	const bytesPerEscape = len("%2B") - len("+")
+	for signature, slack := range map[client.Signature]int{
+		client.V1:       bytesPerEscape * base64.StdEncoding.EncodedLen(sha1.Size),
+		client.V1SHA256: bytesPerEscape * base64.StdEncoding.EncodedLen(sha256.Size),
+		client.V3:       0, // The signature is in a header.
+	} {
 		key := testKey
 		key.Signature = signature
 		signer := NewSigner("host", key, testCall)
-		for range 20 {
+		for range 20 { // Each request has a new nonce, and so another signature.
 			_, body, _ := bytes.Cut(signer.Append(nil, time.Now()), []byte("\r\n\r\n"))
 			limit := signer.MaxBodyBytes()
 			if len(body) > limit || len(body) < limit-slack {

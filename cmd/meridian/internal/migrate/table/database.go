@@ -79,6 +79,12 @@ type textValue struct {
 	value *string // nil for NULL, or if larger than maxColumnBytes
 }
 
+func (v textValue) isNull() bool  { return v.size < 0 }
+func (v textValue) isEmpty() bool { return v.size == 0 }
+
+// isTooLong reports whether the query has left out the value because of its size.
+func (v textValue) isTooLong() bool { return v.size > maxColumnBytes }
+
 // text returns the value, or "" if there is none.
 func (v textValue) text() string {
 	if v.value == nil {

@@ -31,21 +31,22 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 		row.ReadBinaryBlob(&t.blobs, r.blob)
 	}
 	t.readContext(row, r)
-	if r.to.size > maxColumnBytes {
+	if r.to.isTooLong() {
 		row.Reject(rowfile.CodeNoTarget, "the destination key name has more than %d bytes", maxColumnBytes)
 	}
-	if r.source.size > maxColumnBytes {
+	if r.source.isTooLong() {
 		row.Reject(rowfile.CodeNoSource, "the source key name has more than %d bytes", maxColumnBytes)
 	}
 	return row
 }
 
 // readContext builds a row's encryption context from its JSON column, its other columns and the constants.
+// The JSON column and Base64 columns add nothing if they are NULL or empty. NULL in any other column rejects the row.
 func (t *Table) readContext(row *rowfile.Row, r record) {
 	switch {
-	case r.context.size > maxColumnBytes:
+	case r.context.isTooLong():
 		row.Reject(rowfile.CodeContext, "the encryption context has more than %d bytes", maxColumnBytes)
-	case r.context.size > 0:
+	case !r.context.isNull() && !r.context.isEmpty():
 		row.ReadContext([]byte(r.context.text()))
 	}
 	if len(r.entries) == 0 && t.spec.Constants.Empty() {
@@ -53,11 +54,12 @@ func (t *Table) readContext(row *rowfile.Row, r record) {
 	}
 	pairs := append(row.Context.Pairs(), t.spec.Constants.Pairs()...)
 	for i, e := range t.spec.Entries {
-		value := r.entries[i].text()
+		column := r.entries[i]
+		value := column.text()
 		switch {
-		case e.Base64 && r.entries[i].size <= 0:
+		case e.Base64 && (column.isNull() || column.isEmpty()):
 			continue
-		case r.entries[i].value == nil:
+		case column.isNull(), column.isTooLong():
 			row.Reject(rowfile.CodeContext, "column %q of the encryption context is NULL or too long", e.Column)
 		case e.Base64:
 			value = base64.StdEncoding.EncodeToString([]byte(value))
