@@ -83,6 +83,19 @@ func TestPairedWriteDeliversItselfOrSaysThatItIsPending(t *testing.T) {
 	s.requireReady()
 }
 
+func TestNoWriteIsPendingAfterATakeover(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.setCut(true)
+	s.b.takeOver()
+	s.setCut(false)
+	sent := len(s.sent)
+	wantPending(t, s.b.write("CreateAlias", params{"KeyId": s.key.id, "AliasName": "alias/one"}), "")
+	wantPending(t, s.b.disableKey(s.key), "")
+	if len(s.sent) != sent {
+		t.Error("a write has waited for a partner that was declared lost")
+	}
+}
+
 func TestStatusIsNotReadyWhileChangesArePending(t *testing.T) {
 	s := newPairScene(t, 0)
 	s.setCut(true)

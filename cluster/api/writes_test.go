@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -147,5 +148,36 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 	}
 	if r := h.fails(t, protocol.CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
 		t.Errorf(`ReEncrypt returned %s; want the message to contain "kms:ReEncryptFrom"`, r.raw)
+	}
+}
+
+// A caller that does not know the outcome of a write signs it again, so no nonce or command id marks it as a retry.
+func TestRetriedWriteLeavesTheKeyUnchanged(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	describe := func() (values []string) {
+		r := h.ok(t, "DescribeKey", params{"KeyId": key})
+		for _, field := range []string{"Description", "KeyState", "DeleteDate", "PrimaryKeyVersion"} {
+			values = append(values, r.text("KeyMetadata."+field))
+		}
+		return values
+	}
+	for _, write := range []struct {
+		action string
+		params params
+	}{
+		{"UpdateKeyDescription", params{"KeyId": key, "Description": "payments"}},
+		{"DisableKey", params{"KeyId": key}},
+		{"EnableKey", params{"KeyId": key}},
+		{"ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"}},
+		{"CancelKeyDeletion", params{"KeyId": key}},
+	} {
+		h.ok(t, write.action, write.params)
+		want := describe()
+		h.clock.advance(time.Minute)
+		retry := h.call(t, write.action, write.params)
+		if got := describe(); !slices.Equal(got, want) {
+			t.Errorf("the retry of %s returned %s and left the key as %q; want %q", write.action, retry.raw, got, want)
+		}
 	}
 }
