@@ -21,7 +21,7 @@
 //  2. Add each new signature scheme to signatureSchemes, and its AWS name to cluster/api/aws/names.go. For a new hash,
 //     import its package here, and update the digest's description in cluster/api/actions/crypt/asymmetric.go. A scheme
 //     also needs its entries in cluster/api/client/signer.go, and a new length of signatures or MACs belongs in
-//     cmd/meridian/internal/command/key/proof.go.
+//     cmd/meridian/internal/command/crypt/proof.go.
 //  3. Add the spec to this package's tests, with the standard's test vectors, to cluster/api/testdata/actions.json, to
 //     the script key_types.txt, and to approvedSpecs if FIPS 140-3 approves it.
 //  4. Update docs/guides/keys.md, docs/reference/aws.md and the generated files.

@@ -11,6 +11,7 @@
 // JSON and YAML buffers and in strings, such as arguments, join tokens, database URLs and --explain-api output. So can
 // the access key secret, the --root-key file, and the keys that init and join write.
 //
-// The subpackages hold exit codes (clierr), printing (cliout), process setup (process) and access to backup files
-// (backupfile). None of these packages imports a command, and code that only one command needs belongs to that command.
+// The subpackages hold exit codes (clierr), printing (cliout), --in and --out (dataio), process setup (process) and
+// access to backup files (backupfile). None of these packages imports a command, and code that only one command needs
+// belongs to that command.
 package cli

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/command/backup"
 	"meridian/cmd/meridian/internal/command/bench"
 	"meridian/cmd/meridian/internal/command/console"
+	"meridian/cmd/meridian/internal/command/crypt"
 	"meridian/cmd/meridian/internal/command/dev"
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
@@ -34,8 +35,8 @@ import (
 // Main is like Run for a command line that starts with the program's name. Under the name of age's plugin, the binary
 // serves that protocol instead.
 func Main(argv []string) int {
-	if filepath.Base(argv[0]) == key.AgePluginName {
-		return key.RunAgePlugin(argv[1:], os.Stdin, os.Stdout, os.Stderr)
+	if filepath.Base(argv[0]) == crypt.AgePluginName {
+		return crypt.RunAgePlugin(argv[1:], os.Stdin, os.Stdout, os.Stderr)
 	}
 	return Run(argv[1:])
 }
@@ -97,19 +98,19 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		dev.NewCommand(),
 	)
 	addGroup(root, "Encrypt and sign",
-		key.NewEncryptCommand(),
-		key.NewDecryptCommand(),
-		key.NewFileCommand(),
-		key.NewDatakeyCommand(),
-		key.NewReencryptCommand(),
-		key.NewSignCommand(),
-		key.NewVerifyCommand(),
-		key.NewPublicKeyCommand(),
-		key.NewMACCommand(),
+		crypt.NewEncryptCommand(),
+		crypt.NewDecryptCommand(),
+		crypt.NewFileCommand(),
+		crypt.NewDatakeyCommand(),
+		crypt.NewReencryptCommand(),
+		crypt.NewSignCommand(),
+		crypt.NewVerifyCommand(),
+		crypt.NewPublicKeyCommand(),
+		crypt.NewMACCommand(),
 		kubernetes.NewPluginCommand(),
 	)
 	addGroup(root, "Manage keys",
-		key.NewCommand(migrate.NewCensusCommand, migrate.NewRetireCommand),
+		key.NewCommand(crypt.NewExportPublicCommand, migrate.NewCensusCommand, migrate.NewRetireCommand),
 		key.NewAliasCommand(user.RetargetWarnings),
 	)
 	addGroup(root, "Control and audit access",

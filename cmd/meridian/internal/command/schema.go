@@ -11,6 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/command/audit"
 	"meridian/cmd/meridian/internal/command/backup"
 	"meridian/cmd/meridian/internal/command/bench"
+	"meridian/cmd/meridian/internal/command/crypt"
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
 	"meridian/cmd/meridian/internal/command/login"
@@ -38,7 +39,7 @@ type schemaNode struct {
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
 	for _, part := range []map[string]any{
-		key.Results(), region.Results(), migrate.Results(), bench.Results(),
+		key.Results(), crypt.Results(), region.Results(), migrate.Results(), bench.Results(),
 		setup.Results(), backup.Results(), user.Results(), audit.Results(), keyring.Results(), login.Results(),
 	} {
 		maps.Copy(all, part)

@@ -28,7 +28,7 @@ var clients = []string{
 	"cluster/api/client", "cmd/meridian/internal/migrate/...", "cmd/meridian/internal/cli",
 	"cmd/meridian/internal/batchrows", "cmd/meridian/internal/agefile",
 	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
-	"cmd/meridian/internal/kms",
+	commands + "crypt", "cmd/meridian/internal/kms",
 }
 
 // importRules says which packages must not depend on which others, directly or through packages of the project. The

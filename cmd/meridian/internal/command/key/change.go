@@ -15,7 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// changeResult is the result of a command that changes a key or an alias, and of every dry run.
+// changeResult is the result of a command that changes a key or an alias, and of its dry run.
 type changeResult struct {
 	Done     string              `json:"done"` // "enabled", "disabled", ...; "would ..." in a dry run
 	Key      string              `json:"key_id,omitempty"`

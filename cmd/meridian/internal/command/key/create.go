@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 	"meridian/store/typo"
@@ -44,7 +45,7 @@ origin or --local, or differs from any other flag that you pass.`,
   meridian key create --spec EC_P256 --alias alias/releases --tag team=build --protect
   meridian key create --spec HMAC_256 --alias alias/tokens
   meridian key create --alias alias/own --origin external`,
-		PreRunE: fileCheck{}.run,
+		PreRunE: dataio.FileCheck{}.Run,
 	}
 	c.RunE = v.Run(f.run)
 	f.addTo(c)
@@ -163,7 +164,7 @@ func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.Cre
 	}
 	r.Description = f.description
 	r.Local = f.local
-	r.KeySpec, err = parseAPIName("--spec", f.spec, crypto.KeySpecs())
+	r.KeySpec, err = cli.ParseAPIName("--spec", f.spec, crypto.KeySpecs())
 	if err != nil {
 		return r, err
 	}
@@ -185,8 +186,7 @@ func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.Cre
 	}
 	r.Tags, err = parseTags(f.tags)
 	if err == nil && f.policy != "" {
-		file := dataFlags{in: f.policy}
-		r.Policy, err = file.readPolicy(s)
+		r.Policy, err = readPolicy(s, f.policy)
 	}
 	return r, err
 }

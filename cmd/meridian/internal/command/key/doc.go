@@ -1,15 +1,8 @@
-// Package key implements the commands that create, change and use the keys of a region: `meridian key`, `alias`,
-// `encrypt`, `decrypt`, `file`, `reencrypt`, `datakey`, `sign`, `verify`, `public-key` and `mac`. It also implements
-// the plugin for age.
+// Package key implements the commands that create, list and change the keys of a region: `meridian key` and `alias`.
+// Package crypt has the commands that use keys, and `key export-public`.
 //
 // A command that changes a key prints a changeResult, and so does its --dry-run; `key replica` and `key promote` have
 // results of their own. A destructiveChange also needs confirmation.
-//
-// The cryptographic commands read from an argument, a file or stdin, and write to a file or stdout
-// (dataFlags). Output files get mode 0600. With --batch, package batchrows streams the rows.
-//
-// The ciphertexts and signatures of an asymmetric key do not identify the key or its version. The user therefore names
-// the key, and the command tries each version unless a flag selects one.
 //
 // Under --explain-api, requests are printed instead of sent, so responses are empty. Commands then put placeholders
 // where a value from an earlier response belongs.

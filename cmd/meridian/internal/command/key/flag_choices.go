@@ -1,7 +1,6 @@
 package key
 
 import (
-	"slices"
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -48,17 +47,4 @@ func flagValues(choices []flagChoice) (all []string) {
 		all = append(all, choice.flagValue)
 	}
 	return all
-}
-
-// parseAPIName returns the element of names that equals a flag's value, ignoring case. An empty value yields "" without
-// an error.
-func parseAPIName(flag, text string, names []string) (string, error) {
-	if text == "" {
-		return "", nil
-	}
-	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(text, name) })
-	if i < 0 {
-		return "", clierr.UsageError("%s %q: expected %s", flag, text, typo.OrList(names))
-	}
-	return names[i], nil
 }

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
@@ -62,7 +63,7 @@ within 24 hours. It prints the openssl commands for the key and for --wrapping.`
   openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d
   meridian key import alias/releases --in private.pem
   vault read -format=json transit/export/hmac-key/emails | meridian key import alias/emails --vault-version 1`,
-		PreRunE: fileCheck{}.run,
+		PreRunE: dataio.FileCheck{}.Run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		request, err := f.parse(time.Now())

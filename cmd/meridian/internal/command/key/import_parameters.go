@@ -16,9 +16,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
-	"meridian/store/bounded"
 	"meridian/store/outfile"
 	"meridian/store/textfile"
 )
@@ -118,8 +118,8 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		ResponseInfo: info,
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
-	keyErr := writeOutput(view.PublicKey, s.Out, text)
-	tokenErr := writeOutput(view.Token, s.Out, []byte(p.ImportToken+"\n"))
+	keyErr := dataio.WriteOutput(view.PublicKey, s.Out, text)
+	tokenErr := dataio.WriteOutput(view.Token, s.Out, []byte(p.ImportToken+"\n"))
 	if err := errors.Join(keyErr, tokenErr); err != nil {
 		return err
 	}
@@ -162,18 +162,18 @@ func opensslCommands(scheme crypto.EncryptionScheme, publicKey string) string {
 		"\n"
 }
 
-// readWrapped reads wrapped key material from a file, as raw bytes or in any text form that decodeBlob accepts.
+// readWrapped reads wrapped key material from a file, as raw bytes or in any text form that dataio.DecodeBlob accepts.
 func readWrapped(path string) ([]byte, error) {
-	data, err := readSmallFile("--wrapped", path)
+	data, err := dataio.ReadSmallFile("--wrapped", path)
 	if err != nil {
 		return nil, err
 	}
 	// Behind the RSA ciphertext, AES key wrap has at least three blocks of 8 bytes.
 	isWrapped := func(b []byte) bool { return len(b) == wrappedBytes || len(b) >= wrappedBytes+24 && len(b)%8 == 0 }
-	if isWrapped(data) && !isText(normalizeIfText(data)) {
+	if isWrapped(data) && !dataio.IsText(dataio.NormalizeIfText(data)) {
 		return data, nil
 	}
-	decoded, err := decodeBlob(data)
+	decoded, err := dataio.DecodeBlob(data)
 	if err != nil || !isWrapped(decoded) {
 		return nil, clierr.UsageError(
 			"--wrapped: expected %d bytes encrypted under the public key, or more with AES key wrap, as binary or "+
@@ -186,39 +186,15 @@ func readWrapped(path string) ([]byte, error) {
 
 // readToken reads a Base64 import token from a file, ignoring white space.
 func readToken(path string) (string, error) {
-	data, err := readSmallFile("--import-token", path)
+	data, err := dataio.ReadSmallFile("--import-token", path)
 	if err != nil {
 		return "", err
 	}
-	text := textfile.StripCertutil(normalizeIfText(data))
+	text := textfile.StripCertutil(dataio.NormalizeIfText(data))
 	token := strings.Join(strings.Fields(string(text)), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
 		return "", clierr.UsageError(
 			"--import-token: %s is not valid Base64; pass the file written by --parameters-only", path)
 	}
 	return token, nil
-}
-
-// maxSmallFile bounds files whose content is known to be short.
-const maxSmallFile = 64 << 10
-
-// readSmallFile reads a file of at most maxSmallFile bytes. A failure is a usage error that names flag.
-func readSmallFile(flag, path string) ([]byte, error) {
-	data, err := bounded.ReadFile(path, maxSmallFile)
-	if err != nil {
-		return nil, clierr.UsageError("%s: %w", flag, err)
-	}
-	return data, nil
-}
-
-// readSmallInput is like readSmallFile, but reads stdin if path is "-".
-func readSmallInput(stdin io.Reader, flag, path string) ([]byte, error) {
-	if path != "-" {
-		return readSmallFile(flag, path)
-	}
-	data, err := bounded.Read(stdin, "stdin", maxSmallFile)
-	if err != nil {
-		return nil, clierr.UsageError("%s -: %w", flag, err)
-	}
-	return data, nil
 }

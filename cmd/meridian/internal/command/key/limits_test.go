@@ -3,37 +3,18 @@ package key
 import (
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/hex"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"meridian/cluster/api"
-	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/apitest"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
-
-// apiParam returns a parameter's specification from the server's action table.
-func apiParam(t *testing.T, action, name string) actions.ParamSpec {
-	t.Helper()
-	for _, a := range api.Actions().OfVersion(protocol.KMSVersion) {
-		for _, p := range a.Params {
-			if a.Name == action && p.Name == name {
-				return p
-			}
-		}
-	}
-	t.Fatalf("%s has no parameter %s", action, name)
-	return actions.ParamSpec{}
-}
 
 // What the command line knows of the API's words and limits is what the API has.
 func TestWordsOfTheAPI(t *testing.T) {
@@ -44,21 +25,15 @@ func TestWordsOfTheAPI(t *testing.T) {
 		{"CreateKey", "KeySpec", crypto.KeySpecs()},
 		{"CreateKey", "KeyUsage", apiValues(usageChoices)},
 		{"CreateKey", "Origin", apiValues(originChoices)},
-		{"AsymmetricSign", "Algorithm", signUsage.allSchemes()},
-		{"AsymmetricEncrypt", "Algorithm", encryptUsage.allSchemes()},
-		{"ExportDataKey", "WrappingKeySpec", exportSpecs},
 		{"GetParametersForImport", "WrappingAlgorithm", append(apiValues(wrappingChoices), string(crypto.SM2PKE))}, // SM2PKE is refused
 	} {
-		want := slices.Sorted(slices.Values(apiParam(t, tc.action, tc.param).Enum))
-		if got := slices.Sorted(slices.Values(tc.own)); !slices.Equal(got, want) {
-			t.Errorf("%s of %s: here %q, there %q", tc.param, tc.action, got, want)
-		}
+		apitest.WantEnum(t, tc.action, tc.param, tc.own)
 	}
-	if p := apiParam(t, "UpdateRotationPolicy", "RotationInterval"); p.Min != int64(minRotationInterval/time.Second) || p.Max != int64(maxRotationInterval/time.Second) {
+	if p := apitest.Param(t, "UpdateRotationPolicy", "RotationInterval"); p.Min != int64(minRotationInterval/time.Second) || p.Max != int64(maxRotationInterval/time.Second) {
 		t.Errorf("rotation is from %d s to %d s there; want Min = %d and Max = %d",
 			p.Min, p.Max, int64(minRotationInterval/time.Second), int64(maxRotationInterval/time.Second))
 	}
-	if p := apiParam(t, "SetKeyPolicy", "Policy"); p.Max != maxPolicyBytes {
+	if p := apitest.Param(t, "SetKeyPolicy", "Policy"); p.Max != maxPolicyBytes {
 		t.Errorf("a policy has up to %d bytes there; want %d", p.Max, maxPolicyBytes)
 	}
 }
@@ -106,36 +81,6 @@ func TestParseExpiry(t *testing.T) {
 	}
 }
 
-// Each form of a digest, and one byte too few and too many.
-func TestGivenDigest(t *testing.T) {
-	digest := []byte("\x00\xff thirty-two bytes of a digest.\n")[:crypto.DigestBytes]
-	text := hex.EncodeToString(digest)
-	write := func(data string) string {
-		path := filepath.Join(t.TempDir(), "digest")
-		if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for name, f := range map[string]messageFlags{
-		"hex": {digest: text}, "upper hex": {digest: strings.ToUpper(text)}, "bytes": {digestFile: write(string(digest))},
-		"hex in a file": {digestFile: write(text)}, "with a line end": {digestFile: write(text + "\n")}, "of sha256sum": {digestFile: write(text + "  app.tar.gz\n")},
-	} {
-		if got, err := f.explicitDigest(nil); err != nil || string(got) != string(digest) {
-			t.Errorf("%s: explicitDigest() returned %x, %v; want %q and no error", name, got, err, string(digest))
-		}
-	}
-	for name, f := range map[string]messageFlags{
-		"short": {digest: text[2:]}, "long": {digest: text + "00"}, "half a byte": {digest: text[1:]}, "no hex": {digest: "g" + text[1:]},
-		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
-		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
-	} {
-		if got, err := f.explicitDigest(nil); clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("%s: explicitDigest() returned %x, %v; want exit code clierr.ExitUsage", name, got, err)
-		}
-	}
-}
-
 // A policy may be as long as the API takes it, and not a byte longer; so may
 // material in the longest form.
 func TestInputLimits(t *testing.T) {
@@ -143,11 +88,10 @@ func TestInputLimits(t *testing.T) {
 		return &cli.Session{In: strings.NewReader(text), Printer: &cliout.Printer{Err: os.Stderr}}
 	}
 	policy := `{"Sid":"` + strings.Repeat("x", maxPolicyBytes-len(`{"Sid":""}`)) + `"}`
-	var file dataFlags
-	if got, err := file.readPolicy(s(policy)); err != nil || got != policy {
+	if got, err := readPolicy(s(policy), ""); err != nil || got != policy {
 		t.Errorf("a policy of %d bytes: %v", len(policy), err)
 	}
-	if _, err := file.readPolicy(s(policy + " ")); clierr.ExitCode(err) != clierr.ExitUsage {
+	if _, err := readPolicy(s(policy+" "), ""); clierr.ExitCode(err) != clierr.ExitUsage {
 		t.Errorf("a policy of %d bytes: %v", len(policy)+1, err)
 	}
 	material := materialFlags{format: "hex"}
@@ -165,19 +109,6 @@ func TestInputLimits(t *testing.T) {
 	}
 	if _, err := material.read(s(" "+text), "HMAC_256"); err == nil || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("an HMAC key in a text of %d bytes: %v", len(text)+1, err)
-	}
-	path := filepath.Join(t.TempDir(), "file")
-	for size, good := range map[int]bool{maxSmallFile: true, maxSmallFile + 1: false} {
-		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if data, err := readSmallFile("--x", path); (err == nil) != good || good && len(data) != size {
-			t.Errorf("a file of %d bytes: %d bytes, %v", size, len(data), err)
-		}
-		signature := strings.Repeat("\x00", size)
-		if data, err := signatureFlag.read(strings.NewReader(signature), "-"); good && (err != nil || string(data) != signature) || !good && clierr.ExitCode(err) != clierr.ExitUsage {
-			t.Errorf("a signature of %d bytes on stdin: %d bytes, %v", size, len(data), err)
-		}
 	}
 }
 

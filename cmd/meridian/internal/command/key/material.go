@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/crypto"
 	"meridian/store/textfile"
@@ -142,7 +143,7 @@ func (f *materialFlags) readText(s *cli.Session, limit int) (crypto.Secret, erro
 	case typed:
 		return prompt.Secret(s.In, s.Err, "Key material ("+f.format+"): ")
 	}
-	return readInput(s, f.in, "the material", limit)
+	return dataio.ReadInput(s, f.in, "the material", limit)
 }
 
 // decode decodes text according to --format. The result is always a new buffer, which the caller wipes.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/crypto"
 	"meridian/store/textfile"
 )
@@ -46,7 +47,7 @@ func (f *materialFlags) decodeVariable(input crypto.Secret, a crypto.Algorithm) 
 	text, err := textfile.Normalize(input)
 	defer clear(text)
 	hasPEM := bytes.Contains(text, []byte(pemStart)) // OpenSSL writes the attributes around the blocks in Latin-1
-	isText := err == nil && len(text) > 0 && (hasPEM || isText(text))
+	isText := err == nil && len(text) > 0 && (hasPEM || dataio.IsText(text))
 	isPair := a.Kind() == crypto.KindKeyPair
 	switch {
 	case !isText || f.format != "raw":

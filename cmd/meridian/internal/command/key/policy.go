@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -40,7 +41,7 @@ func newKeyPolicyCommand(v *cli.APICommand) *cobra.Command {
 }
 
 func newKeyPolicyGetCommand(v *cli.APICommand) *cobra.Command {
-	var file dataFlags
+	var file dataio.Flags
 	var lint cli.LintFlags
 	c := &cobra.Command{
 		Use:     "get KEY",
@@ -56,7 +57,7 @@ func newKeyPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = file.writeResult(s, policyView{id, document.Text, origin}, func(w io.Writer) {
+		err = file.WriteResult(s, policyView{id, document.Text, origin}, func(w io.Writer) {
 			var pretty bytes.Buffer
 			if err := json.Indent(&pretty, []byte(document.Text), "", "  "); err != nil {
 				pretty.WriteString(document.Text) // another service may return text that is not JSON
@@ -75,12 +76,12 @@ func newKeyPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 		return lint.Check(ctx, s, document)
 	})
 	lint.AddTo(c)
-	file.addOutFlag(c)
+	file.AddOutFlag(c)
 	return c
 }
 
 func newKeyPolicyPutCommand(v *cli.APICommand) *cobra.Command {
-	var file dataFlags
+	var file dataio.Flags
 	var f cli.ConfirmFlags
 	var lint cli.LintFlags
 	c := &cobra.Command{
@@ -94,16 +95,16 @@ the policy again.
 In a terminal, the command first shows who uses the key and which permissions
 each user gains or loses, and asks for confirmation.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
-		PreRunE: fileCheck{}.run,
+		PreRunE: dataio.FileCheck{}.Run,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		policy, err := file.readPolicy(s)
+		policy, err := readPolicy(s, file.In)
 		if err != nil {
 			return err
 		}
 		return putKeyPolicy(ctx, s, &f, &lint, key, policy)
 	})
-	file.addInFlag(c)
+	file.AddInFlag(c)
 	f.AddTo(c)
 	lint.AddTo(c)
 	return c
@@ -195,9 +196,9 @@ func confirmKeyPolicy(
 	})
 }
 
-// readPolicy reads a key policy from --in or stdin and checks that it is valid JSON.
-func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
-	text, err := readTextInput(s, f.in, "the policy", maxPolicyBytes)
+// readPolicy reads a key policy from path, or stdin if path is empty or "-", and checks that it is valid JSON.
+func readPolicy(s *cli.Session, path string) (string, error) {
+	text, err := dataio.ReadTextInput(s, path, "the policy", maxPolicyBytes)
 	switch {
 	case err != nil:
 		return "", err

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/replicas"
 )
@@ -82,7 +83,7 @@ func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *replicas
 	promotion := replicas.Promotion{Lost: f.lost, KeepDifferences: f.keepDifferences, DryRun: f.dryRun}
 	promoted, err := promotion.Run(ctx, s, others, keys)
 	view := promotedKeys{keys[0].Region, promoted, f.dryRun}
-	return printEach(s, view, len(promoted), err, func(w io.Writer) { view.write(w, s.Quiet) })
+	return dataio.PrintEach(s, view, len(promoted), err, func(w io.Writer) { view.write(w, s.Quiet) })
 }
 
 // check returns an error if there is nothing to promote, or if --lost names a wrong region.

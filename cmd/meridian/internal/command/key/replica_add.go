@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/replicas"
 )
@@ -122,7 +123,7 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *repli
 			"key: name a KEY, or see meridian key replica list"))
 	}
 	view := addedReplicas{f.to, added, f.dryRun}
-	return printEach(s, view, len(added), err, func(w io.Writer) { view.write(w, s.Quiet) })
+	return dataio.PrintEach(s, view, len(added), err, func(w io.Writer) { view.write(w, s.Quiet) })
 }
 
 // joinFailures returns the first of two errors that is not nil, and prints the second if it is not returned.

@@ -2,7 +2,6 @@ package key
 
 import (
 	"context"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -32,18 +31,6 @@ func selectKeys(ctx context.Context, s *cli.Session, args []string, match func(k
 		return []kms.Key{k}, err
 	}
 	return replicas.List(ctx, s, kms.ReplicaQuery{}, match)
-}
-
-// printEach prints the result of a command that has used replicas.ForEach, and returns that function's error, failure. It
-// prints nothing if no key has a result because of the failure.
-func printEach(s *cli.Session, view any, results int, failure error, table func(io.Writer)) error {
-	if s.Explain || failure != nil && results == 0 {
-		return failure
-	}
-	if err := s.Value(view, table); err != nil {
-		return err
-	}
-	return failure
 }
 
 func addKeepDifferencesFlag(c *cobra.Command, value *bool) {

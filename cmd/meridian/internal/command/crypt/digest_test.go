@@ -1,0 +1,98 @@
+package crypt
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
+)
+
+func TestDigestFileHoldsOneDigest(t *testing.T) {
+	want := sha256.Sum256([]byte("a"))
+	other := sha256.Sum256([]byte("b"))
+	fill := strings.NewReplacer("ONE", hex.EncodeToString(want[:]), "TWO", hex.EncodeToString(other[:])).Replace
+	for _, text := range []string{
+		"ONE  a b\n", "\nONE *a\r\n\r\n", "ONE\ta", "ONE  a\x00", `\ONE  a\\b`, "ONE  TWO\n", "ONE  caf\xe9\n",
+		"ONE  blobs/sha256/TWO", fill("ONE")[:32] + "\n" + fill("ONE")[32:],
+	} {
+		if got, err := parseDigestFile("sums", []byte(fill(text))); err != nil || !bytes.Equal(got, want[:]) {
+			t.Errorf("%q: got %x, %v; want the digest", text, got, err)
+		}
+	}
+	for _, text := range []string{
+		"ONE  a\nTWO  b\n", "ONE  a\rTWO  b", "ONE  a\x00TWO  b\x00", "ONE\nTWO\n", "ONE\nTWO  b", "ONE a TWO b",
+		"ONE  a,TWO  b", "ONE  aTWO  b", `ONE  a\nTWO  b`,
+		"ONE TWO", "ONE  a\n\nother text", "SHA256 (a) = ONE\nSHA256 (b) = TWO\n",
+	} {
+		_, err := parseDigestFile("sums", []byte(fill(text)))
+		wantUsageError(t, fmt.Sprintf("%q", text), err, "more than one line or digest")
+	}
+}
+
+func TestLongDigestMayBeWrappedAtTheLengthOfAShortOne(t *testing.T) {
+	want := sha512.Sum384(nil)
+	text := fmt.Sprintf("%x\n%x\n", want[:32], want[32:])
+	if got, err := parseDigestFile("sum", []byte(text)); err != nil || !bytes.Equal(got, want[:]) {
+		t.Errorf("got %x, %v; want the digest", got, err)
+	}
+}
+
+func TestDigestFileMayBeAPipe(t *testing.T) {
+	setUpMessage(t)
+	text := fmt.Sprintf("%x  -\n", sha256.Sum256(nil))
+	stdin, _ := newPipe(t, text)
+	_, path := newPipe(t, text)
+	for _, name := range []string{"-", path} {
+		if err := runWithStdin("sign alias/a --digest-file "+name, stdin); err != nil {
+			t.Errorf("--digest-file %s: %v", name, err)
+		}
+	}
+}
+
+func FuzzParseDigestFile(f *testing.F) {
+	f.Add(fmt.Appendf(nil, "%x  a\n", sha256.Sum256(nil)))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if digest, err := parseDigestFile("sums", data); err == nil && !slices.Contains(crypto.DigestLengths(), len(digest)) {
+			t.Errorf("%q: got a digest of %d bytes", data, len(digest))
+		}
+	})
+}
+
+// Each form of a digest, and one byte too few and too many.
+func TestGivenDigest(t *testing.T) {
+	digest := []byte("\x00\xff thirty-two bytes of a digest.\n")[:crypto.DigestBytes]
+	text := hex.EncodeToString(digest)
+	write := func(data string) string {
+		path := filepath.Join(t.TempDir(), "digest")
+		if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for name, f := range map[string]messageFlags{
+		"hex": {digest: text}, "upper hex": {digest: strings.ToUpper(text)}, "bytes": {digestFile: write(string(digest))},
+		"hex in a file": {digestFile: write(text)}, "with a line end": {digestFile: write(text + "\n")}, "of sha256sum": {digestFile: write(text + "  app.tar.gz\n")},
+	} {
+		if got, err := f.explicitDigest(nil); err != nil || string(got) != string(digest) {
+			t.Errorf("%s: explicitDigest() returned %x, %v; want %q and no error", name, got, err, string(digest))
+		}
+	}
+	for name, f := range map[string]messageFlags{
+		"short": {digest: text[2:]}, "long": {digest: text + "00"}, "half a byte": {digest: text[1:]}, "no hex": {digest: "g" + text[1:]},
+		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
+		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
+	} {
+		if got, err := f.explicitDigest(nil); clierr.ExitCode(err) != clierr.ExitUsage {
+			t.Errorf("%s: explicitDigest() returned %x, %v; want exit code clierr.ExitUsage", name, got, err)
+		}
+	}
+}

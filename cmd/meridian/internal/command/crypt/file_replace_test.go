@@ -1,0 +1,113 @@
+package crypt
+
+import (
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/store/durable"
+)
+
+// openOldOutput changes to a directory that holds only the file of writeOldOutput, and opens that file.
+func openOldOutput(t *testing.T) *replaceableFile {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	writeOldOutput(t)
+	file, err := openReplaceable("out")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { file.Close() })
+	return file
+}
+
+func writeNew(w io.Writer) error {
+	_, err := io.WriteString(w, "new")
+	return err
+}
+
+func wantOutput(t *testing.T, want string) {
+	t.Helper()
+	if got, err := os.ReadFile("out"); string(got) != want {
+		t.Errorf("the file holds %q (%v), want %q", got, err, want)
+	}
+}
+
+func TestReplaceSyncsAroundTheRename(t *testing.T) {
+	file := openOldOutput(t)
+	var got []string
+	realSync := durable.Sync
+	t.Cleanup(func() { durable.Sync = realSync })
+	durable.Sync = func(f *os.File) error {
+		content, err := os.ReadFile("out")
+		got = append(got, f.Name()+" while "+string(content))
+		return err
+	}
+	want := []string{file.tempPath + " while old", ". while new"}
+	if err := file.replace(writeNew); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got the syncs %q and %v, want %q", got, err, want)
+	}
+	info, err := os.Stat("out")
+	if err != nil || info.ModTime().Unix() <= int64(file.opened.Mtim.Sec) {
+		t.Errorf("got %+v, %v; want a modification time after second %d", info, err, file.opened.Mtim.Sec)
+	}
+}
+
+func TestReplaceKeepsAConcurrentChange(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*replaceableFile) error
+		want   string
+	}{
+		"deleted":   {func(*replaceableFile) error { return os.Remove("out") }, ""},
+		"truncated": {func(*replaceableFile) error { return os.Truncate("out", 1) }, "o"},
+		"replaced":  {func(*replaceableFile) error { return durable.WriteSecret("out", []byte("app")) }, "app"},
+		"overwritten": {func(file *replaceableFile) (err error) {
+			clitest.Eventually(func() bool { // the file system's clock must tick
+				err = os.WriteFile("out", []byte("app"), 0o644)
+				return err != nil || file.checkUnchanged() != nil
+			})
+			return err
+		}, "app"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := openOldOutput(t)
+			err := file.replace(func(w io.Writer) error { return errors.Join(writeNew(w), test.change(file)) })
+			if !errors.Is(err, errFileChanged) {
+				t.Errorf("got %v, want %v", err, errFileChanged)
+			}
+			wantOutput(t, test.want)
+		})
+	}
+}
+
+func TestReplaceExcludesASecondRun(t *testing.T) {
+	file := openOldOutput(t)
+	err := file.replace(func(w io.Writer) error {
+		if err := file.replace(writeNew); !errors.Is(err, errFileBusy) {
+			t.Errorf("the second run: got %v, want %v", err, errFileBusy)
+		}
+		return writeNew(w)
+	})
+	if err != nil {
+		t.Errorf("the first run: %v", err)
+	}
+	wantOutput(t, "new")
+}
+
+func TestReplaceLeavesNoTemporaryFile(t *testing.T) {
+	file := openOldOutput(t)
+	fillDisk := func() error { return file.replace(func(io.Writer) error { return syscall.ENOSPC }) }
+	for want, run := range map[error]func() error{nil: file.keep, syscall.ENOSPC: fillDisk} {
+		if err := os.WriteFile(file.tempPath, []byte("left by a crash"), 0o400); err != nil {
+			t.Fatal(err)
+		}
+		if err := run(); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		wantOnlyOldOutput(t)
+	}
+}

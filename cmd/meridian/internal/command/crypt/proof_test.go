@@ -1,0 +1,130 @@
+package crypt
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/dataio"
+	"meridian/crypto"
+)
+
+// proofEncodings are the forms in which other programs write a signature or MAC.
+var proofEncodings = map[string]func([]byte) string{
+	"binary":          func(v []byte) string { return string(v) },
+	"binary and LF":   func(v []byte) string { return string(v) + "\n" },
+	"binary and CRLF": func(v []byte) string { return string(v) + "\r\n" },
+	"Base64":          base64.StdEncoding.EncodeToString,
+	"unpadded Base64": base64.RawStdEncoding.EncodeToString,
+	"URL-safe Base64": base64.RawURLEncoding.EncodeToString,
+	"quoted Base64":   func(v []byte) string { return `"` + base64.StdEncoding.EncodeToString(v) + "\"\n" },
+	"pasted Base64":   func(v []byte) string { return "\ufeff" + base64.StdEncoding.EncodeToString(v) + "\u00a0" },
+	"Base64 twice": func(v []byte) string {
+		return base64.StdEncoding.EncodeToString(base64.StdEncoding.AppendEncode(nil, v))
+	},
+	"Base64 of hex":   func(v []byte) string { return base64.StdEncoding.EncodeToString(hex.AppendEncode(nil, v)) },
+	"hex":             hex.EncodeToString,
+	"hex with 0x":     func(v []byte) string { return fmt.Sprintf("%#x\n", v) },
+	"hex with colons": func(v []byte) string { return strings.ReplaceAll(fmt.Sprintf("% X", v), " ", ":") },
+	"hex with blanks": func(v []byte) string { return fmt.Sprintf(" % x\n", v) },
+	"hex, in UTF-16LE": func(v []byte) string {
+		return strings.Join(strings.Split(hex.EncodeToString(v), ""), "\x00") + "\x00"
+	},
+}
+
+// derSignature has r and s of 32 bytes 0xfb each.
+var derSignature = []byte("\x30\x46" + strings.Repeat("\x02\x21\x00"+strings.Repeat("\xfb", 32), 2))
+
+func TestEncodingsOfSignaturesAndMACs(t *testing.T) {
+	check := func(flag proofFlag, want []byte) {
+		for form, encode := range proofEncodings {
+			if got, err := flag.decode([]byte(encode(want))); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("%s of %d bytes as %s: got %d bytes and %v", flag.subject, len(want), form, len(got), err)
+			}
+		}
+	}
+	check(signatureFlag, derSignature)
+	for _, size := range slices.Concat(curveLengths, rsaLengths) {
+		check(signatureFlag, bytes.Repeat([]byte{0xfb}, size))
+	}
+	for _, size := range macLengths {
+		check(macFlag, bytes.Repeat([]byte{0xfb, '\n'}, size/2))
+	}
+}
+
+func TestUnreadableSignaturesAreNotCalledInvalid(t *testing.T) {
+	text := base64.StdEncoding.EncodeToString(derSignature)
+	for input, want := range map[string]string{
+		" \n":                           "is empty",
+		text[:len(text)-1]:              "truncated",
+		text + "\u200b":                 "not valid Base64",
+		`{"signature":"` + text + `"}`:  "jq -r .signature",
+		"\xff\xfe\x00\x00M\x00\x00\x00": "UTF-32",
+		"\xff\xfeM\x00E\x00\n":          "UTF-16",
+	} {
+		_, err := signatureFlag.decode([]byte(input))
+		wantUsageError(t, fmt.Sprintf("%q", input), err, want)
+	}
+	mac := bytes.Repeat([]byte{0xfb}, 32)
+	_, err := macFlag.decode(fmt.Appendf(nil, "%x  data\n", mac))
+	wantUsageError(t, "a MAC with a file name", err, "other text follows")
+	withLineEnd := base64.StdEncoding.EncodeToString(append(slices.Clone(mac), '\n'))
+	if got, err := macFlag.decode([]byte(withLineEnd)); err != nil || !bytes.Equal(got, mac) {
+		t.Errorf("Base64 of a MAC and a line end: got %x, %v; want the MAC", got, err)
+	}
+	for size, want := range map[int]string{31: "malformed", 32: "invalid", 33: "malformed"} {
+		err := macFlag.rejectedError(make([]byte, size), "reason")
+		if clierr.ExitCode(err) != clierr.ExitVerification || !strings.Contains(err.Error(), want) {
+			t.Errorf("a MAC of %d bytes: got %v, want a failed verification with %q", size, err, want)
+		}
+	}
+}
+
+func TestSignatureWithNumbersSideBySide(t *testing.T) {
+	pair := bytes.Repeat([]byte{0xfb}, 64)
+	for scheme, want := range map[crypto.SignatureScheme][]byte{
+		crypto.ECDSASHA256: derSignature, crypto.SM2DSA: derSignature, crypto.Ed25519: pair, crypto.Ed25519ph: pair,
+	} {
+		if got, err := signatureForAPI(pair, string(scheme)); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %x, %v; want %x", scheme, got, err, want)
+		}
+	}
+}
+
+func TestPublicKeyFileHoldsOneKey(t *testing.T) {
+	block := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: []byte("key")})
+	if _, err := parsePublicKeyFile(slices.Concat(block, block)); err == nil {
+		t.Error("parsePublicKeyFile accepts two keys, of which it would ignore one")
+	}
+}
+
+func FuzzDecodeSignature(f *testing.F) {
+	for _, encode := range proofEncodings {
+		f.Add([]byte(encode(derSignature)))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		value, err := signatureFlag.decode(data)
+		if err != nil {
+			return
+		}
+		if _, err := signatureForAPI(value, string(crypto.ECDSASHA256)); err != nil || len(value) == 0 {
+			t.Errorf("%q: got %d bytes and %v, want a value for the API", data, len(value), err)
+		}
+	})
+}
+
+func TestSignatureSizeLimit(t *testing.T) {
+	for size, good := range map[int]bool{dataio.MaxSmallFile: true, dataio.MaxSmallFile + 1: false} {
+		signature := strings.Repeat("\x00", size)
+		data, err := signatureFlag.read(strings.NewReader(signature), "-")
+		if good && (err != nil || string(data) != signature) || !good && clierr.ExitCode(err) != clierr.ExitUsage {
+			t.Errorf("a signature of %d bytes on stdin: %d bytes, %v", size, len(data), err)
+		}
+	}
+}
