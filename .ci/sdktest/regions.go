@@ -1,5 +1,9 @@
 // Package sdktest holds the code that the tests with official SDKs share: the description of the running regions, a
 // recorder that checks that every node served every action, and a workload.
+//
+// To run an SDK's tests by hand, start "meridian dev --regions 2 --nodes 3 --ready-file FILE", and run "go test ./..."
+// in their directory with KMS_READY_FILE set to that file. Tests of workloads also need KMS_WORKLOAD, a directory that
+// .ci/workload writes, and .ci/sdk-aws needs meridian in PATH.
 package sdktest
 
 import (

@@ -14,6 +14,12 @@
 //   - The region heals without a command.
 //
 // /readyz/pair always fails in a region without a partner, so the tests in pair_test.go check it.
+//
+// The suite needs root, Linux 5.19, loop devices, nft and haproxy, and takes about ten minutes. A failed cell names a
+// directory with its nodes' logs and the result of each call. This runs one cell, with a stall of 30 seconds instead of
+// two minutes:
+//
+//	go test -tags faults ./cmd/meridian/tests/storage -run TestSweep/stalled/all -v -storage.stall 30s
 package storage
 
 import (

@@ -55,6 +55,7 @@ command needs its root access key, and does not store it. If this region has not
 taken over, it does so first. An empty region needs its former id and account.
 
 The survivor's state wins, and overwrites the returning region's policy versions.
+An existing user loses the access keys that only the returning region has.
 Keys and key versions that only the returning region has are kept. Users that only
 it has are kept, but disabled. Its revocations apply, but its deletions only
 disable. A key whose deletion it has cancelled stays, but disabled. The command
