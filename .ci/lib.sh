@@ -166,7 +166,7 @@ with_workload() {
   export KMS_WORKLOAD=$work/workload XDG_RUNTIME_DIR=$work PATH=$shared/bin:$PATH
   export AWS_EC2_METADATA_DISABLED=true ALIBABA_CLOUD_ECS_METADATA_DISABLED=true
   need openssl=openssl
-  bash .ci/workload workload "$KMS_WORKLOAD" "${flags[@]}" >"$work/workload.log" 2>&1 || fail "$(<"$work/workload.log")"
+  bash .ci/sdk/workload workload "$KMS_WORKLOAD" "${flags[@]}" >"$work/workload.log" 2>&1 || fail "$(<"$work/workload.log")"
   "$@"
   for subject in brief lasting; do
     records=$(meridian audit search --subject "$subject" --action Encrypt --outcome OK --output jsonl)

@@ -15,12 +15,12 @@ import (
 	"testing"
 )
 
-// sdk makes calls with the official Go SDK, through the program in .ci/sdk-go-v3/relay.
+// sdk makes calls with the official Go SDK, through the program in .ci/sdk/go-v3/relay.
 type sdk struct{ relay *rpc.Client }
 
 func startSDK(t *testing.T) sdk {
 	binary := filepath.Join(t.TempDir(), "relay")
-	build := exec.Command("go", "build", "-C", "../../../../.ci/sdk-go-v3", "-o", binary, "./relay")
+	build := exec.Command("go", "build", "-C", "../../../../.ci/sdk/go-v3", "-o", binary, "./relay")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building the relay: %v\n%s", err, out)
 	}

@@ -20,7 +20,7 @@ import (
 // databaseServer is a PostgreSQL, MariaDB or MySQL server that a test can stop, copy and move.
 type databaseServer struct {
 	t       testing.TB
-	kind    string // as .ci/database names it
+	kind    string // as .ci/databases/serve names it
 	dir     string // holds the data and the socket
 	process *exec.Cmd
 	db      *sql.DB
@@ -82,7 +82,7 @@ func (s *databaseServer) start() {
 	log, err := os.Create(s.dir + ".log")
 	s.must(err)
 	defer log.Close()
-	s.process = exec.Command("bash", "../../../../.ci/database", s.kind, s.dir)
+	s.process = exec.Command("bash", "../../../../.ci/databases/serve", s.kind, s.dir)
 	s.process.Stdout = log
 	s.process.Stderr = log
 	s.must(s.process.Start())

@@ -93,7 +93,7 @@ func bareSigner(b *testing.B, key stdcrypto.Signer, keyErr error, input []byte, 
 }
 
 // BenchmarkVaultSigning compares the server CPU of a signature or a MAC with that of the bare primitive plus a small
-// Encrypt call, and with that of the program vault in PATH. The script .ci/compare-vault runs it.
+// Encrypt call, and with that of the program vault in PATH. The script .ci/checks/compare-vault runs it.
 func BenchmarkVaultSigning(b *testing.B) {
 	small := newUser(harness.StartRegions(b, 1, 1))
 	node := small.region.Nodes[0]

@@ -36,7 +36,7 @@ var vaultWorkloads = []workload{
 }
 
 // BenchmarkVault compares the items per second of server CPU with those of the program vault in PATH, and prints the
-// table of docs/reference/vault.md. The script .ci/compare-vault runs it.
+// table of docs/reference/vault.md. The script .ci/checks/compare-vault runs it.
 func BenchmarkVault(b *testing.B) {
 	u := newUser(harness.StartRegions(b, 1, 1))
 	node := u.region.Nodes[0]

@@ -16,7 +16,7 @@ import (
 func TestThroughPooler(t *testing.T) {
 	url := os.Getenv("TEST_PGBOUNCER_URL")
 	if url == "" {
-		t.Fatal("TEST_PGBOUNCER_URL is empty: bash .ci/databases go test -tags databases ./cmd/meridian/internal/migrate/table")
+		t.Fatal("TEST_PGBOUNCER_URL is empty: bash .ci/databases/run go test -tags databases ./cmd/meridian/internal/migrate/table")
 	}
 	const rows, movers = 3000, 4
 	s := servers(t)["postgres"]

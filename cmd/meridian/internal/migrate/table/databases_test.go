@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// server is a database server started by .ci/databases.
+// server is a database server started by .ci/databases/run.
 type server struct {
 	url   string
 	quote byte
@@ -25,7 +25,7 @@ func servers(t testing.TB) map[string]*server {
 	for name, v := range map[string]string{"postgres": "TEST_POSTGRES_URL", "mysql": "TEST_MYSQL_URL"} {
 		text := os.Getenv(v)
 		if text == "" {
-			t.Fatalf("%s is empty: bash .ci/databases go test -tags databases ./cmd/meridian/internal/migrate/table", v)
+			t.Fatalf("%s is empty: bash .ci/databases/run go test -tags databases ./cmd/meridian/internal/migrate/table", v)
 		}
 		source, err := ParseSource(text)
 		if err != nil {
