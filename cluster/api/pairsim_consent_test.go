@@ -113,6 +113,44 @@ func TestRejoinDoesNotRepeatTheDeletionOfAKeyThatItCopies(t *testing.T) {
 	s.requireDecrypts(s.key)
 }
 
+func TestRejoinNamesTheAliasesThatANewKeyLoses(t *testing.T) {
+	for _, hasTakenOver := range []bool{false, true} {
+		t.Run(fmt.Sprint("after a takeover: ", hasTakenOver), func(t *testing.T) {
+			s := newPairScene(t, 0)
+			alias := func(name string, k *simKey) params { return params{"AliasName": name, "KeyId": k.id} }
+			s.succeeds(s.a.write("CreateAlias", alias("alias/retargeted", s.key)))
+			s.requireReady()
+			s.setCut(true)
+			if hasTakenOver {
+				s.b.takeOver()
+			}
+			returning := s.a.createKey(false)
+			surviving := s.b.createKey(false)
+			s.succeeds(s.a.write("UpdateAlias", alias("alias/retargeted", returning)))
+			s.succeeds(s.a.write("CreateAlias", alias("alias/free", returning)))
+			s.succeeds(s.a.write("CreateAlias", alias("alias/both", returning)))
+			s.succeeds(s.b.write("CreateAlias", alias("alias/both", surviving)))
+
+			review := s.b.reviewRejoin(returning)
+			s.b.takeOver()
+			s.setCut(false)
+			s.b.rejoin()
+			s.requireReady()
+			targets := map[string]*simKey{"alias/retargeted": s.key, "alias/both": surviving, "alias/free": returning}
+			for name, target := range targets {
+				if want := target != returning; strings.Contains(review, "loses "+name) != want {
+					t.Errorf("the review says %q; want it to name the loss of %s: %t", review, name, want)
+				}
+				for _, r := range s.regions() {
+					if got := r.ok(t, "DescribeKey", params{"KeyId": name}).text("KeyMetadata.KeyId"); got != target.id {
+						t.Errorf("%s names %s in %s; want %s", name, got, r.id, target.id)
+					}
+				}
+			}
+		})
+	}
+}
+
 func TestRejoinKeepsRevocationsMadeAfterARestoreFromBeforeThePairing(t *testing.T) {
 	for name, revoke := range map[string]func(*pairScene) reply{
 		"user":       func(s *pairScene) reply { return s.a.deleteUser(s.user) },

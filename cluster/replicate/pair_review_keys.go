@@ -3,6 +3,7 @@ package replicate
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -84,7 +85,22 @@ func (r *review) checkNewKey(c *storepb.PairChange, theirs *storepb.KeyShare) er
 	default:
 		r.addKept(c, "only %s has it, so it is kept and copied", r.other)
 	}
-	return err
+	return cmp.Or(err, r.checkTakenAliases(c, theirs))
+}
+
+// checkTakenAliases finds the aliases that a new key loses, because they name other keys in the survivor.
+func (r *review) checkTakenAliases(c *storepb.PairChange, theirs *storepb.KeyShare) error {
+	for _, name := range aliasNames(theirs) {
+		target, err := r.view.Alias(name)
+		if errors.Is(err, store.ErrAliasNotFound) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		r.addChange(c, "loses %s, which names the key %s in %s", name, target, r.self)
+	}
+	return nil
 }
 
 func (r *review) checkVersions(c *storepb.PairChange, k *store.Key) error {
