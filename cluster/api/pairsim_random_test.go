@@ -23,10 +23,11 @@ type pairMix struct {
 	erasures                     bool // deletions, undeletes and expiries are frequent
 	third                        bool // a third region has replicas
 	handovers                    bool
+	backlogs                     bool // changes of one user's permissions pile up during partitions
 }
 
 var pairMixes = []pairMix{
-	{name: "network"},
+	{name: "network", backlogs: true},
 	{name: "takeovers", takeovers: true},
 	{name: "restores", takeovers: true, restores: true},
 	{name: "unpairs", takeovers: true, unpairs: true},
@@ -153,6 +154,7 @@ func (run *pairRun) step() {
 		{weightIf(len(w.sent) > 0, 20), run.replay},
 		{weightIf(run.mix.third, 10), func() { w.isThirdCut = w.rng.IntN(3) == 0 }},
 		{weightIf(run.mix.third && r.pairRecord().GetState() == storepb.Pair_SURVIVOR, 15), r.takeOver},
+		{weightIf(run.mix.backlogs && w.isCut, 40), func() { run.pileUpPermissions(r) }},
 		{6, r.elect},
 		{3, func() { r.restart(Limits{}) }},
 		{3 + weightIf(run.mix.erasures, 25), func() { w.skip(pickFrom(w, 2*simDay, 8*simDay, 8*simDay)) }},
@@ -171,6 +173,20 @@ func (run *pairRun) step() {
 			run.backups[r] = []simBackup{r.backUp()}
 		}},
 	})
+}
+
+// pileUpPermissions changes a user's Allow and Deny several times, so that their order in the outbox matters. Single
+// random changes seldom achieve that.
+func (run *pairRun) pileUpPermissions(r *simRegion) {
+	w := run.pairWorld
+	u := pickFrom(w, w.users...)
+	if !r.isHomeOfUser(u) {
+		r = r.other()
+	}
+	for range 4 {
+		change := pickFrom(w, r.setAllowed, r.setDenied)
+		change(u, w.keys...)
+	}
 }
 
 func (w *pairWorld) setCut(isCut bool) {
