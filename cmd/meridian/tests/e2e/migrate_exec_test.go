@@ -21,14 +21,19 @@ import (
 // programOfTheDocs returns the guide's example of a program for --exec.
 func programOfTheDocs(t *testing.T) []byte {
 	t.Helper()
-	script, err := os.ReadFile("../../../../docs/guides/migrate-exec.py")
+	page, err := os.ReadFile("../../../../docs/guides/migrate-tables.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return script
+	_, rest, opened := strings.Cut(string(page), "```python\n")
+	script, _, closed := strings.Cut(rest, "```\n")
+	if !opened || !closed {
+		t.Fatal("docs/guides/migrate-tables.md has no program")
+	}
+	return []byte(script)
 }
 
-// The guide's program moves the rows of a directory between two regions.
+// The program that docs/guides/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
 func TestProgramOfTheDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
