@@ -113,6 +113,24 @@ func TestRejoinDoesNotRepeatTheDeletionOfAKeyThatItCopies(t *testing.T) {
 	s.requireDecrypts(s.key)
 }
 
+func TestCiphertextsOfSeparateImportsDecryptAfterARejoin(t *testing.T) {
+	s := &pairScene{pairWorld: newPairedWorld(t, 0)}
+	created := s.a.write("CreateKey", params{"Origin": "EXTERNAL"})
+	s.key = &simKey{id: created.text("KeyMetadata.KeyId"), isImported: true}
+	s.keys = append(s.keys, s.key)
+	s.setCut(true)
+	s.b.takeOver()
+	for _, r := range s.regions() {
+		r.importMaterial(s.key)
+		r.encrypt(s.key)
+	}
+	if c := s.key.ciphertexts; len(c) != 2 || c[0].version == c[1].version {
+		t.Fatalf("got the ciphertexts %v; want two, with different versions", c)
+	}
+	s.rejoinSaying("imported separately")
+	s.requireDecrypts(s.key)
+}
+
 func TestRejoinNamesTheAliasesThatANewKeyLoses(t *testing.T) {
 	for _, hasTakenOver := range []bool{false, true} {
 		t.Run(fmt.Sprint("after a takeover: ", hasTakenOver), func(t *testing.T) {

@@ -206,7 +206,12 @@ func (r *simRegion) isHomeOfUser(u *simUser) bool {
 
 // holds reports whether the region has the material that a ciphertext needs.
 func (r *simRegion) holds(k *simKey, c simCiphertext) bool {
-	return r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == ""
+	if r.call(r.w.t, "DescribeKeyVersion", params{"KeyId": k.id, "KeyVersionId": c.version}).code == "" {
+		return true
+	}
+	// Separate imports give the same material two version ids, of which a rejoin keeps one. Decrypt ignores that id.
+	return k.isImported && r.hasMaterial(k) &&
+		r.call(r.w.t, "Decrypt", params{"CiphertextBlob": c.blob}).code != protocol.CodeInvalidParameter
 }
 
 // observe checks the third invariant, and those of a handover. It must see every state of both regions.

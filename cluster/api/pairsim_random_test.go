@@ -154,7 +154,7 @@ func (run *pairRun) step() {
 		{weightIf(len(w.sent) > 0, 20), run.replay},
 		{weightIf(run.mix.third, 10), func() { w.isThirdCut = w.rng.IntN(3) == 0 }},
 		{weightIf(run.mix.third && r.pairRecord().GetState() == storepb.Pair_SURVIVOR, 15), r.takeOver},
-		{weightIf(run.mix.backlogs && w.isCut, 40), func() { run.pileUpPermissions(r) }},
+		{weightIf(run.mix.backlogs && !w.isCut && len(w.keys) < 7, 15), func() { run.pileUpPermissions(r) }},
 		{6, r.elect},
 		{3, func() { r.restart(Limits{}) }},
 		{3 + weightIf(run.mix.erasures, 25), func() { w.skip(pickFrom(w, 2*simDay, 8*simDay, 8*simDay)) }},
@@ -175,15 +175,18 @@ func (run *pairRun) step() {
 	})
 }
 
-// pileUpPermissions changes a user's Allow and Deny several times, so that their order in the outbox matters. Single
-// random changes seldom achieve that.
+// pileUpPermissions cuts the link, and changes a user's Allow and Deny several times, so that their order in the outbox
+// matters. Single random changes seldom achieve that.
 func (run *pairRun) pileUpPermissions(r *simRegion) {
 	w := run.pairWorld
 	u := pickFrom(w, w.users...)
 	if !r.isHomeOfUser(u) {
 		r = r.other()
 	}
-	for range 4 {
+	r.createKey(false) // The user has never had access to this key.
+	w.setCut(true)
+	r.setDenied(u, w.keys...)
+	for range 3 {
 		change := pickFrom(w, r.setAllowed, r.setDenied)
 		change(u, w.keys...)
 	}
