@@ -100,6 +100,8 @@ type revocation struct {
 	forbids      func(simCall) bool
 	isPermission bool                // a restore reports such a revocation, but does not repeat it
 	binds        map[*simRegion]bool // the regions that must enforce it
+	// isDuringPairing is set if the region was still pairing its existing objects, so this one may not have been paired.
+	isDuringPairing bool
 }
 
 type pairModel struct {
@@ -367,6 +369,9 @@ func (r *simRegion) noteLoss(keepsRevocations bool) {
 		if v.isPermission || !keepsRevocations {
 			delete(v.binds, r)
 		}
+		if v.isDuringPairing && !v.binds[r] && r.other().lacksObjectOf(v) { // see docs/design/consistency.md
+			delete(v.binds, r.other())
+		}
 	}
 	for _, k := range w.keys {
 		isLost := func(c simCiphertext) bool { return !w.a.holds(k, c) && !w.b.holds(k, c) }
@@ -383,14 +388,19 @@ func (r *simRegion) noteLoss(keepsRevocations bool) {
 // forgetRevocationsOfAbsent notes that a revocation list applies only to the keys and access keys that a backup has. See
 // docs/operations/rejoin.md.
 func (r *simRegion) forgetRevocationsOfAbsent() {
+	for v := range r.w.revocations {
+		if r.lacksObjectOf(v) {
+			delete(v.binds, r)
+		}
+	}
+}
+
+// lacksObjectOf reports whether the region lacks the key or the access key of every call that a revocation forbids.
+func (r *simRegion) lacksObjectOf(v *revocation) bool {
 	isAbsent := func(c simCall) bool {
 		isCaller := func(k *storepb.AccessKey) bool { return k.Id == c.caller.id }
 		return r.findKey(c.key) == nil ||
 			c.caller != nil && !slices.ContainsFunc(r.findUser(c.caller.user).GetAccessKeys(), isCaller)
 	}
-	for v := range r.w.revocations {
-		if !slices.ContainsFunc(r.w.calls(), func(c simCall) bool { return v.forbids(c) && !isAbsent(c) }) {
-			delete(v.binds, r)
-		}
-	}
+	return !slices.ContainsFunc(r.w.calls(), func(c simCall) bool { return v.forbids(c) && !isAbsent(c) })
 }
