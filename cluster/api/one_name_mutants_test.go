@@ -53,9 +53,9 @@ var oneNameMutants = []struct {
 func TestOneNameMutants(t *testing.T) {
 	for _, m := range oneNameMutants {
 		t.Run(m.name, func(t *testing.T) {
-			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			mutant.Check(t, m.edit)
 			if *tryPairMutants {
-				mutant.RequireCaught(t, overlay, []string{m.test}, "--- FAIL")
+				mutant.RequireCaught(t, pairBugs().Plant(t, m.name), []string{m.test}, "--- FAIL")
 			}
 		})
 	}

@@ -162,14 +162,28 @@ var rarePairMutants = []pairMutant{
 func TestPairMutants(t *testing.T) {
 	for i, m := range slices.Concat(pairMutants, rarePairMutants, handoverMutants) {
 		t.Run(m.name, func(t *testing.T) {
-			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
-			if *tryPairMutants {
-				mutant.RequireCaught(t, overlay, []string{m.schedule}, string(m.violation))
+			mutant.Check(t, m.edit)
+			if !*tryPairMutants {
+				return
 			}
-			if *tryPairMutants && i < len(pairMutants) {
+			bug := pairBugs().Plant(t, m.name)
+			mutant.RequireCaught(t, bug, []string{m.schedule}, string(m.violation))
+			if i < len(pairMutants) {
 				// A random schedule may break another invariant first.
-				mutant.RequireCaught(t, overlay, []string{"TestRandomPairSchedules"}, anyViolation, "-pair.seeds", "100")
+				mutant.RequireCaught(t, bug, []string{"TestRandomPairSchedules"}, anyViolation, "-pair.seeds", "100")
 			}
 		})
 	}
+}
+
+// pairBugs returns all the bugs that this package plants.
+func pairBugs() mutant.Set {
+	bugs := mutant.Set{}
+	for _, m := range slices.Concat(pairMutants, rarePairMutants, handoverMutants) {
+		bugs[m.name] = []mutant.Edit{m.edit}
+	}
+	for _, m := range oneNameMutants {
+		bugs[m.name] = []mutant.Edit{m.edit}
+	}
+	return bugs
 }

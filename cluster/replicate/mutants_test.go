@@ -77,9 +77,13 @@ var acknowledgeFromPreview = mutant.Edit{
 // TestMutants shows, with -replicate.mutants, that the simulation catches each bug. Without the flag it only checks
 // that each can still be planted.
 func TestMutants(t *testing.T) {
+	bugs := mutant.Set{}
+	for _, m := range mutants {
+		bugs[m.name] = []mutant.Edit{m.edit}
+	}
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			mutant.Check(t, m.edit)
 			if !*tryMutants {
 				return
 			}
@@ -87,7 +91,7 @@ func TestMutants(t *testing.T) {
 			if m.random {
 				tests = append(tests, "TestRandomSchedules")
 			}
-			mutant.RequireCaught(t, overlay, tests, m.violation, "-replicate.seeds", "200")
+			mutant.RequireCaught(t, bugs.Plant(t, m.name), tests, m.violation, "-replicate.seeds", "200")
 		})
 	}
 }

@@ -1,7 +1,7 @@
 package mutant
 
 // Members holds known bugs in admission, membership and recovery. The simulation and the fault suite must catch them.
-var Members = map[string][]Edit{
+var Members = Set{
 	"no barrier":               {{"cluster/members", "a.cfg.Barrier(ctx) == nil", "true"}},
 	"a vote is left":           {{"cluster/raftlog", "if voted < term {", "if voted < 0 {"}},
 	"no step":                  {{"cluster/members", "term += 1 + rand.Uint64N(maxTermJump)", "_ = rand.Int"}},

@@ -18,27 +18,44 @@ type Edit struct{ Path, Old, New string }
 // the files named in without.
 func Overlay(t testing.TB, edits []Edit, without ...string) string {
 	t.Helper()
-	copies := map[string]string{} // by original
+	return writeOverlay(t, apply(t, edits), without...)
+}
+
+// Check requires that the edits still match the source.
+func Check(t testing.TB, edits ...Edit) {
+	t.Helper()
+	apply(t, edits)
+}
+
+// apply returns the edited sources, by path.
+func apply(t testing.TB, edits []Edit) map[string]string {
+	t.Helper()
+	sources := map[string]string{}
 	for _, edit := range edits {
 		matches := 0
 		for _, file := range edit.files(t) {
-			current, copied := copies[file]
-			if !copied {
-				current = file
+			source, isEdited := sources[file]
+			if !isEdited {
+				source = read(t, file)
 			}
-			source, err := os.ReadFile(current)
-			must(t, err)
-			count := strings.Count(string(source), edit.Old)
-			if count == 0 {
-				continue
+			if count := strings.Count(source, edit.Old); count > 0 {
+				matches += count
+				sources[file] = strings.Replace(source, edit.Old, edit.New, 1)
 			}
-			matches += count
-			copies[file] = filepath.Join(t.TempDir(), filepath.Base(file))
-			must(t, os.WriteFile(copies[file], []byte(strings.Replace(string(source), edit.Old, edit.New, 1)), 0o600))
 		}
 		if matches != 1 {
 			t.Fatalf("%s contains this %d times, want once: %s", edit.Path, matches, edit.Old)
 		}
+	}
+	return sources
+}
+
+func writeOverlay(t testing.TB, sources map[string]string, without ...string) string {
+	t.Helper()
+	copies := map[string]string{} // by original
+	for file, source := range sources {
+		copies[file] = filepath.Join(t.TempDir(), filepath.Base(file))
+		must(t, os.WriteFile(copies[file], []byte(source), 0o600))
 	}
 	for _, file := range without {
 		copies[file] = ""
@@ -76,6 +93,13 @@ func moduleRoot(t testing.TB) string {
 		}
 		dir = filepath.Dir(dir)
 	}
+}
+
+func read(t testing.TB, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	must(t, err)
+	return string(content)
 }
 
 func must(t testing.TB, err error) {

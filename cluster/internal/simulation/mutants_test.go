@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"flag"
-	"os/exec"
 	"regexp"
 	"testing"
 
@@ -49,15 +48,16 @@ var catches = map[string]struct{ test, failure string }{
 func TestMutants(t *testing.T) {
 	for name, edits := range mutant.Members {
 		t.Run(name, func(t *testing.T) {
-			overlay, by := mutant.Overlay(t, edits), catches[name]
+			mutant.Check(t, edits...)
+			by := catches[name]
 			if by.test == "" {
 				t.Fatal("no schedule is named for it")
 			}
 			if !*tryMutants {
 				return
 			}
-			t.Parallel()
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-run", by.test, ".").CombinedOutput()
+			bug := mutant.Members.Plant(t, name)
+			out, err := bug.Go(t, "test", "-vet=off", "-run", by.test, ".").CombinedOutput()
 			if err == nil || !regexp.MustCompile(by.failure).Match(out) {
 				t.Errorf("%s does not fail with %q: %v\n%s", by.test, by.failure, err, out)
 			}

@@ -4,11 +4,10 @@ package faults
 
 import (
 	"flag"
+	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 
 	"meridian/cluster/clustertest/mutant"
@@ -16,17 +15,19 @@ import (
 
 var tryMutants = flag.Bool("faults.mutants", false, "run TestMutants")
 
-// accessMistakes are in the judging of users.
-var accessMistakes = map[string][]mutant.Edit{
+// accessMistakes are bugs in authorization.
+var accessMistakes = mutant.Set{
 	"writes are judged once": {{Path: "store", Old: "!a.isAuthorizationCurrent(c.Grounds)", New: "false"}},
 	"refusals need no lease": {{Path: "cluster/access", Old: "u.read(ctx, cluster.ReadOptions{AtOnce: true}", New: "u.read(ctx, cluster.ReadOptions{Stale: true}"}},
 }
 
-// TestMutants runs each scenario about members or users with a server from which its mend is taken out.
+// TestMutants runs each scenario about members or users with a server that has the bug which it must catch.
 func TestMutants(t *testing.T) {
 	if !*tryMutants {
-		t.Skip("takes ten minutes: -faults.mutants")
+		t.Skip("builds more servers: pass -faults.mutants")
 	}
+	bugs := maps.Clone(mutant.Members)
+	maps.Copy(bugs, accessMistakes)
 	for _, c := range []struct{ scenario, mistake, failure string }{
 		{"old-disk", "no memory", "elect a leader that lacks"},
 		{"old-disk-of-a-leader", "any log gets a vote", "elect a leader that lacks"},
@@ -41,12 +42,8 @@ func TestMutants(t *testing.T) {
 		{"rights-withdrawn", "refusals need no lease", "alone for longer than a lease, answered"},
 	} {
 		t.Run(c.scenario, func(t *testing.T) {
-			t.Parallel()
-			server := filepath.Join(t.TempDir(), "meridian")
-			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", mutant.Overlay(t, slices.Concat(mutant.Members[c.mistake], accessMistakes[c.mistake])), "-o", server, "meridian/cmd/meridian")
-			if out, err := build.CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+			server := mutant.BuildServer(t, bugs.Plant(t, c.mistake))
+			t.Parallel() // Parallel builds would each repeat the shared compilation.
 			out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestFaults$/^"+c.scenario+"$", "-faults.binary", server, "-faults.keep", t.TempDir()).CombinedOutput()
 			if err == nil || !regexp.MustCompile(c.failure).Match(out) {
 				t.Errorf("with %q it does not fail with %q: %v\n%s", c.mistake, c.failure, err, out)

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -43,12 +42,7 @@ func TestMutants(t *testing.T) {
 		},
 	} {
 		t.Run(c.bug, func(t *testing.T) {
-			server := filepath.Join(t.TempDir(), "meridian")
-			overlay := mutant.Overlay(t, c.edits)
-			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-o", server, "meridian/cmd/meridian")
-			if out, err := build.CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+			server := mutant.BuildServer(t, mutant.Set{c.bug: c.edits}.Plant(t, c.bug))
 			test := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+c.test+"$", "-keyring.binary", server)
 			out, err := test.CombinedOutput()
 			if err == nil || !regexp.MustCompile(c.failure).Match(out) {

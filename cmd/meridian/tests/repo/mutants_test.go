@@ -174,11 +174,15 @@ var lifecycleMutants = []struct {
 // TestLifecycleMutants shows, with -mutants, that a test catches each bug. Without the flag it only checks that each
 // can still be planted.
 func TestLifecycleMutants(t *testing.T) {
+	bugs := mutant.Set{}
+	for _, m := range lifecycleMutants {
+		bugs[m.name] = []mutant.Edit{m.edit}
+	}
 	for _, m := range lifecycleMutants {
 		t.Run(m.name, func(t *testing.T) {
-			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			mutant.Check(t, m.edit)
 			if *tryMutants {
-				mutant.RequireFailure(t, overlay, m.dir, m.test)
+				mutant.RequireFailure(t, bugs.Plant(t, m.name), m.dir, m.test)
 			}
 		})
 	}
