@@ -14,7 +14,7 @@ var Members = Set{
 	"copies are let in":        {{"cluster/members", "resp.Copy = !found.equal(expected)", "_ = found"}},
 	"any address is let in":    {{"cluster/members", `resp.Moved = resp.Unreached != ""`, ""}},
 	"healing takes too long":   {{"cluster/members", "a.preferLog(f.end)", ""}},
-	"an unheard leader stays":  {{"cluster/internal/raftnode", "len(others) == 0 ||", "true ||"}},
+	"an unheard leader stays":  {{"cluster/internal/raftnode", "len(others) == 0 ||", "len(others) >= 0 ||"}},
 	"removed with its lease":   {{"cluster/internal/membership", "for expired := false;", "for expired := true;"}},
 	"two voters":               {{"cluster/roster", "voters == 1 && ready < 2", "ready < 0"}},
 	"dates count":              {{"cluster/transport", "case known == nil:", "case true:"}},
