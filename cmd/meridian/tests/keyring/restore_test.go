@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -18,6 +20,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/backup"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )
@@ -37,6 +40,7 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 	inNewBackup := r.load.soFar()
 	oldKey := r.replaceRecoveryKey("next")
 	r.waitForBackup()
+	r.waitForListedRemoval("recovery")
 	r.load.waitForProgress(t)
 	r.kill(r.Region.Nodes...)
 	r.load.stop()
@@ -65,6 +69,23 @@ func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
 		}
 		args = append(args, "--recovery-key", r.recoveryKey)
 		restore{region: r, host: n, args: args, removedKey: oldKey, contents: inOldBackup}.killAtEachStep()
+	})
+}
+
+// waitForListedRemoval waits until the revocation list names a removed holder. The list can follow seconds after a backup.
+func (r *region) waitForListedRemoval(holder string) {
+	eventually(r.T, "reading the revocation list", func() error {
+		text, err := os.ReadFile(backup.Dir(r.backups).ListPath(r.Region.ID))
+		if err != nil {
+			return err
+		}
+		var header backup.RevocationList
+		must(r.T, json.NewDecoder(bytes.NewReader(text)).Decode(&header))
+		isRemoved := func(h protocol.KeyHolder) bool { return h.Name == holder && h.WasRemoved() }
+		if !slices.ContainsFunc(header.KeyHolders, isRemoved) {
+			return fmt.Errorf("the holders are %+v, want %s as a removed one", header.KeyHolders, holder)
+		}
+		return nil
 	})
 }
 
