@@ -162,7 +162,7 @@ var lifecycleMutants = []struct {
 	{
 		"a deletion during an unpair stays local",
 		"cluster/api", "TestDeletionDuringTheEndOfAPairReachesTheReturningRegion",
-		mutant.Edit{Path: "store", Old: "isOwnDeletion := ", New: "isOwnDeletion := false && "},
+		mutant.Edit{Path: "store", Old: "a.featureLevel() < earlyReleaseLevel", New: "true"},
 	},
 	{
 		"a restore from before the pairing keeps a low level",
