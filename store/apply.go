@@ -268,6 +268,7 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 	if err := cmp.Or(a.requireRegion(), a.checkHandoverAllows(c), a.checkPairAllows(c)); err != nil {
 		return nil, err
 	}
+	a.releaseFromEndedPair(c)
 	switch b := c.Body.(type) {
 	case *storepb.Command_UseNonce:
 		return &storepb.Result{Code: storepb.Code_OK}, nil

@@ -100,7 +100,7 @@ const (
 	FenceLevel = 10
 	// heldAccessKeyLevel is the first level at which an access key waits for the end of the transfer that brings it.
 	heldAccessKeyLevel = 10
-	// earlyReleaseLevel is the first level at which a change of a key's state releases the key from a pair that has ended.
+	// earlyReleaseLevel is the first level at which a command can release its key from a pair that has ended.
 	earlyReleaseLevel = 10
 	// HandoverLevel is the first level at which an active pair can move its homes.
 	HandoverLevel = 10

@@ -265,6 +265,11 @@ func (a *applier) convertKey(rawID []byte) {
 	}
 	k := proto.CloneOf(old)
 	pair.ConvertKey(k, a.pair(), a.replicaEnv())
+	isOwnDeletion := k.Pairing.IsPaired() && isDeletedHere(k) && replica.IsPrimary(k.Replication, a.regionID())
+	if isOwnDeletion && a.featureLevel() >= SafeRejoinLevel { // for example, a copy was promoted while pending deletion
+		k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED
+		a.trackRevocation(k, true)
+	}
 	isPromoted := !replica.IsPrimary(old.Replication, a.regionID()) && replica.IsPrimary(k.Replication, a.regionID())
 	if isPromoted || !bytes.Equal(old.NextVersion, k.NextVersion) {
 		a.discountAbandonedVersion(id, k)

@@ -204,19 +204,6 @@ func (a *applier) trackRevocation(k *storepb.KeyRecord, revoke bool) {
 	}
 }
 
-// releaseFromEndedPair converts a key that the batches after an unpair have not reached yet. Otherwise the key would
-// keep the pair's revocations despite an enable, and its batch would turn a new deletion into a disable.
-func (a *applier) releaseFromEndedPair(rawID []byte) {
-	if a.pair().GetState() != storepb.Pair_ENDED || a.featureLevel() < earlyReleaseLevel {
-		return
-	}
-	if a.findKeyRecord(record.Keys, rawID).GetPairing().IsPaired() {
-		a.pairing.isQuiet = true // as in convertPair
-		a.convertKey(rawID)
-		a.pairing.isQuiet = false
-	}
-}
-
 // disableKey disables a key. A paired key is revoked in both regions, unless the command is only for this copy.
 func (a *applier) disableKey(c *storepb.DisableKey) (*storepb.Result, error) {
 	if c.Here || a.findPairedKey(c.KeyId) == nil {
@@ -230,7 +217,6 @@ func (a *applier) disableKey(c *storepb.DisableKey) (*storepb.Result, error) {
 
 // enableKey enables a key. At the home of a paired key, it also lifts the revocations of both regions.
 func (a *applier) enableKey(c *storepb.EnableKey) (*storepb.Result, error) {
-	a.releaseFromEndedPair(c.KeyId)
 	k := a.findPairedKey(c.KeyId)
 	if k == nil {
 		return a.enableOrDisableKey(c.KeyId, storepb.KeyState_ENABLED)
@@ -279,7 +265,6 @@ func (v *View) IsOnlyPaired(id crypto.KeyID) (bool, error) {
 // deleteKey schedules a key's deletion. For a paired key, that is a global change, unless the command is only for this
 // copy and another one remains.
 func (a *applier) deleteKey(c *storepb.ScheduleKeyDeletion) (*storepb.Result, error) {
-	a.releaseFromEndedPair(c.KeyId)
 	k := a.findPairedKey(c.KeyId)
 	if k == nil || k.State == storepb.KeyState_PENDING_DELETION || c.Here && a.isShared(k) {
 		return a.scheduleKeyDeletion(c)
@@ -295,7 +280,6 @@ func (a *applier) deleteKey(c *storepb.ScheduleKeyDeletion) (*storepb.Result, er
 
 // cancelDeletion cancels a key's deletion. For a paired key, that is a global change if the deletion was one.
 func (a *applier) cancelDeletion(c *storepb.CancelKeyDeletion) (*storepb.Result, error) {
-	a.releaseFromEndedPair(c.KeyId)
 	k := a.findPairedKey(c.KeyId)
 	if k == nil || k.Replication.StateBeforeOrder == 0 || c.Here && a.isShared(k) {
 		return a.cancelKeyDeletion(c)

@@ -210,6 +210,22 @@ func TestReplicaOutlastsAnUnpairAndARejoin(t *testing.T) {
 	s.requireReplicaCovered(s.key)
 }
 
+func TestDeletionOfAPromotedCopyReachesTheReturningRegion(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.settle()
+	s.setCut(true)
+	s.isThirdCut = true
+	s.b.takeOver()
+	s.succeeds(s.b.deleteCopy(s.key))
+	if !s.b.setPrimary(s.key, s.b, "Lost", s.a.id+","+regionC) {
+		t.Fatal("the survivor cannot promote its copy")
+	}
+	s.rejoinSaying("is going to be deleted")
+	s.wantCode(protocol.CodeRejectedPendingDeletion, s.a, s.b)
+}
+
 func TestDeletionWaitsIfOnlyAThirdRegionHasItsCancellation(t *testing.T) {
 	s := newPairScene(t, 0)
 	s.addThirdRegion()

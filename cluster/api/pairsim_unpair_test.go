@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"meridian/cluster/api/protocol"
@@ -56,6 +57,33 @@ func TestStateChangesDoNotDependOnTheProgressOfAnUnpair(t *testing.T) {
 					}
 				}
 			})
+		}
+	}
+}
+
+func TestChangesOfReplicasOutlastTheBatchesOfAnUnpair(t *testing.T) {
+	w := newPairedWorld(t, 0)
+	deleted := w.a.createKey(false)
+	replicated := w.a.createKey(false)
+	w.succeeds(w.a.changePair(protocol.ActionUnpairRegion))
+
+	w.succeeds(w.a.scheduleDeletion(deleted, params{"Scope": "all"}))
+	if !w.b.setPrimary(replicated, w.a) {
+		t.Fatal("the former partner's copy cannot follow")
+	}
+	replica := params{"KeyId": replicated.id, "Region": w.b.id}
+	if got := w.a.write(protocol.ActionReplicateKey, replica); got.code != protocol.CodeRejectedReplication {
+		t.Errorf("adding a replica that the key's batch would remove returns %s, want a rejection", got.raw)
+	}
+	w.settle()
+	w.succeeds(w.a.write(protocol.ActionReplicateKey, replica))
+
+	if !isKept(w.b.findKey(deleted)) {
+		t.Error("a global deletion has reached the former partner's own copy")
+	}
+	for _, r := range w.regions() {
+		if got := r.findKey(replicated).Replication; got.PrimaryRegion != w.a.id || !slices.Contains(got.Regions, w.b.id) {
+			t.Errorf("%s has %v, want a key of %s with a replica in %s", r.id, got, w.a.id, w.b.id)
 		}
 	}
 }

@@ -160,8 +160,13 @@ var lifecycleMutants = []struct {
 		mutant.Edit{Path: "store", Old: "hasOwnRevocation := ", New: "hasOwnRevocation := false && "},
 	},
 	{
-		"a deletion during an unpair stays local",
-		"cluster/api", "TestDeletionDuringTheEndOfAPairReachesTheReturningRegion",
+		"the deletion of a promoted copy stays local",
+		"cluster/api", "TestDeletionOfAPromotedCopyReachesTheReturningRegion",
+		mutant.Edit{Path: "store", Old: "isOwnDeletion := ", New: "isOwnDeletion := false && "},
+	},
+	{
+		"an unpair undoes a later change",
+		"cluster/api", "TestStateChangesDoNotDependOnTheProgressOfAnUnpair",
 		mutant.Edit{Path: "store", Old: "a.featureLevel() < earlyReleaseLevel", New: "true"},
 	},
 	{
