@@ -136,6 +136,8 @@ func (l *load) checkStatus(p period, maxTolerance int) {
 			// A slow write that was in flight during the report counts too.
 			writes := l.find("CreateKey", period{around.start, p.end}, l.nodes...)
 			writes = slices.DeleteFunc(writes, func(c call) bool { return c.start.After(around.end) })
+			// Each caller may have spent that whole time in a write from before the election.
+			writes = append(writes, l.firstWrites(period{r.start, p.end})...)
 			compare("writes, which fail", true, writes)
 		} else {
 			compare("writes, which succeed", false, l.find("CreateKey", around, serving...))
@@ -151,6 +153,17 @@ func (l *load) checkStatus(p period, maxTolerance int) {
 	if !compared && stayedUp {
 		l.t.Errorf("status gave no report in a steady state from %v", p)
 	}
+}
+
+// firstWrites returns each node's first write that began and ended within a period.
+func (l *load) firstWrites(p period) (first []call) {
+	for _, n := range l.nodes {
+		writes := l.find("CreateKey", p, n)
+		if i := slices.IndexFunc(writes, func(c call) bool { return p.contains(c.start) }); i >= 0 {
+			first = append(first, writes[i])
+		}
+	}
+	return first
 }
 
 var namesFullDisk = regexp.MustCompile(`(?i)\b(full|space)\b`)
