@@ -66,7 +66,7 @@ func (l *load) checkReadiness() {
 				hung = append(hung, c)
 			}
 			probes := l.find("/readyz", period{c.start.Add(-time.Second), c.end.Add(noticeLimit)}, n)
-			if !slices.ContainsFunc(probes, failed) {
+			if !slices.ContainsFunc(probes, failed) && !l.probeAwaitedRecovery(c, probes) {
 				unannounced = append(unannounced, c)
 			}
 		}
@@ -85,6 +85,14 @@ func (l *load) checkReadiness() {
 	for _, calls := range notRefused {
 		wantNone(l, "a node that cannot serve gave no quick 503", calls)
 	}
+}
+
+// probeAwaitedRecovery reports whether a probe was still waiting when a Decrypt failed, and the next Decrypt succeeded.
+// Both wait a second for a lease, so the lease can arrive in time for only the probe.
+func (l *load) probeAwaitedRecovery(decrypt call, probes []call) bool {
+	wasWaiting := func(probe call) bool { return probe.contains(decrypt.end) }
+	later := l.find("Decrypt", since(decrypt.end.Add(time.Nanosecond)), decrypt.node)
+	return slices.ContainsFunc(probes, wasWaiting) && len(later) > 0 && succeeded(later[0])
 }
 
 func (l *load) checkHealthResponds() {
