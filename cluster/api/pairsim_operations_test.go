@@ -132,7 +132,7 @@ func (r *simRegion) scheduleDeletion(k *simKey, p params) reply {
 
 // deleteCopy deletes a key with --here. In the key's home, that deletes the key or is rejected.
 func (r *simRegion) deleteCopy(k *simKey) reply {
-	if r.isHomeOfKey(k) {
+	if r.isHomeOfKey(k) || r.ownsCopy(k) {
 		return r.scheduleDeletion(k, params{"Scope": "region"})
 	}
 	if isKept(r.findKey(k)) {
@@ -199,9 +199,15 @@ func (r *simRegion) disableCopy(k *simKey) reply {
 	return r.write("DisableKey", params{"KeyId": k.id, "Scope": "region"})
 }
 
+// ownsCopy reports whether the region has a key that is not paired. An unpair counts before its batches reach the key.
+func (r *simRegion) ownsCopy(k *simKey) bool {
+	found := r.findKey(k)
+	return found != nil && (!found.Pairing.IsPaired() || r.pairRecord().GetState() == storepb.Pair_ENDED)
+}
+
 // enableCopy must lift no revocation of a paired key.
 func (r *simRegion) enableCopy(k *simKey) reply {
-	if found := r.findKey(k); found != nil && !found.Pairing.IsPaired() {
+	if r.ownsCopy(k) {
 		return r.reviveKey(k, "EnableKey", params{"Scope": "region"})
 	}
 	return r.write("EnableKey", params{"KeyId": k.id, "Scope": "region"})
