@@ -6,8 +6,8 @@ import (
 )
 
 // releaseFromEndedPair converts a command's key if the batches after an unpair have not reached it yet. Otherwise the
-// key would keep the pair's revocations despite an enable, a global change would reach the former partner, and the key's
-// batch would undo a deletion or a change of its primary region.
+// key would keep the pair's revocations despite an enable, and a global change would reach the former partner. The
+// key's batch would also undo a deletion or a change of its primary region.
 func (a *applier) releaseFromEndedPair(c *storepb.Command) {
 	if a.pair().GetState() != storepb.Pair_ENDED || a.featureLevel() < earlyReleaseLevel {
 		return
