@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -184,9 +185,27 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		r.checkRejected(robbed.members().Revoke(r.Context(), robbed.id, false, false), "cannot revoke itself")
 		r.checkRejected(leader.members().Revoke(r.Context(), "spare", false, false), "has no node")
 		r.must(leader.members().Revoke(r.Context(), "spare", true, false))
-		r.must(leader.members().Revoke(r.Context(), robbed.id, false, false))
-		if len(leader.status().Peers) != 3 || thief.forward(leader, &storepb.Command{Body: cluster.RaiseTo(1)}) {
-			r.Errorf("want it refused while the configuration still has it: %s", leader.configuration())
+		thiefWrites := func() bool { return thief.forward(leader, &storepb.Command{Body: cluster.RaiseTo(1)}) }
+		if !thiefWrites() {
+			r.Fatal("the thief cannot write before the revocation")
+		}
+
+		// Revoke can wait until the node's lease expires, and the leader removes the node at that same time. The test
+		// therefore does not wait for Revoke before it checks the time in which the node is still in the configuration.
+		revoked := make(chan error, 1)
+		go func() {
+			err := leader.members().Revoke(r.Context(), robbed.id, false, false)
+			if err == nil && thiefWrites() {
+				err = errors.New("the thief can write after Revoke has returned")
+			}
+			revoked <- err
+		}()
+		r.await("the node is demoted", func() bool { return strings.Contains(leader.configuration(), "("+robbed.id+")") })
+		if thiefWrites() {
+			r.Error("the thief can write while the configuration still has the revoked node")
+		}
+		if len(leader.status().Peers) != 3 {
+			r.Errorf("the configuration is %s; want the revoked node still in it", leader.configuration())
 		}
 
 		soon, cancel := context.WithTimeout(r.Context(), time.Second)
@@ -195,6 +214,7 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		if _, err := io.ReadAll(stream); errors.Is(err, os.ErrDeadlineExceeded) || !calls.WaitForStateChange(soon, connectivity.Ready) {
 			r.Errorf("Raft's stream: %v; calls: %v", err, calls.GetState())
 		}
+		r.must(<-revoked)
 		r.awaitRemoval(robbed)
 		r.await("two are left", func() bool { return len(second.status().Peers) == 2 })
 		r.checkRejected(leader.members().Revoke(r.Context(), second.id, false, false), "not a quorum")
