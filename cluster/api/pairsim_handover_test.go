@@ -289,6 +289,41 @@ func TestKeyWithAThirdRegionKeepsItsHome(t *testing.T) {
 	s.requireReplicaCovered(s.key)
 }
 
+// The taker can add a replica while the giver has not yet learned that the handover has ended.
+func TestGiverReportsThatADisableMayHaveMissedANewReplica(t *testing.T) {
+	for name, prepare := range map[string]func(s *pairScene){
+		"the giver has not heard of the replica": func(s *pairScene) {
+			s.setCut(true)
+			s.b.addReplica(s.key)
+			s.setCut(false)
+		},
+		"the replica is added during the call": func(s *pairScene) {
+			s.meanwhile = func() {
+				s.meanwhile = nil
+				s.b.addReplica(s.key)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.addThirdRegion()
+			s.a.startHandover()
+			s.b.stepUntil(storepb.Handover_DONE)
+			prepare(s)
+			got := s.a.revokeKey(s.key, "DisableKey", "Scope", "all")
+			if !s.third.serves(simCall{nil, s.key}) {
+				t.Fatal("the schedule has not left a replica that serves")
+			}
+			results := fmt.Sprint(got.list("Regions", "Region", "Result"))
+			if results != "[done refused]" || !strings.Contains(string(got.raw), "repeat the command in "+s.b.id) {
+				s.violate(replicaForgotten, "the replica still serves, but the response is %s", got.raw)
+			}
+			s.requireHandoverEnds()
+			s.requireReplicaCovered(s.key)
+		})
+	}
+}
+
 func TestNoKeyIsPurgedWhileItCannotBeUndeleted(t *testing.T) {
 	for _, test := range []struct{ paused, delay time.Duration }{{2 * simDay, 2 * simDay}, {8 * simDay, 3 * simDay}} {
 		s := newDeletedScene(t)

@@ -134,6 +134,27 @@ func (s *Service) Order(ctx context.Context, order *storepb.GiveOrder, propose P
 	return key, outcomes, nil
 }
 
+// ConfirmOnlyPaired returns the partner's result for a global disable that was delivered as a revocation in the pair,
+// with the reason if it is not done. Such a revocation reaches no third region, and the key's home may have added one
+// that this region did not know of.
+func (s *Service) ConfirmOnlyPaired(
+	ctx context.Context, id crypto.KeyID, partner string,
+) (protocol.OrderResult, string) {
+	k, err := s.snapshotOf(ctx, id)
+	if err != nil {
+		return protocol.OrderUnknown, "the key's regions could not be checked: " + oneLine(err)
+	}
+	o := s.ask(ctx, []string{partner}, k.asQuery(), modeCompare)[0]
+	switch {
+	case o.Err != nil:
+		return protocol.OrderUnknown, o.reason()
+	case len(s.others(k)) > 1 || o.Report.Revision > k.Replication.GetRevision():
+		return protocol.OrderRefused, "the key is disabled in the pair, but may have a new replica: " +
+			"repeat the command in " + k.Replication.GetPrimaryRegion()
+	}
+	return protocol.OrderDone, ""
+}
+
 // Follow makes a key follow a linked region. It affects only this region.
 func (s *Service) Follow(ctx context.Context, id crypto.KeyID, primary string, propose ProposeFunc) error {
 	body := &storepb.SetPrimaryRegion{KeyId: id[:], Region: primary}

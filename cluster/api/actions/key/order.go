@@ -147,7 +147,8 @@ func disableEverywhere(ctx context.Context, c *actions.Call) error {
 	c.Response.List("Regions", "Region")
 	writeOrderResult(c, c.Config().RegionID, protocol.OrderDone, store.Disabled.String(), "")
 	if err == nil && pendingIn == "" {
-		writeOrderResult(c, pair.Partner, protocol.OrderDone, store.Disabled.String(), "")
+		inPartner, reason := c.Config().Replicas.ConfirmOnlyPaired(ctx, id, pair.Partner)
+		writeOrderResult(c, pair.Partner, inPartner, store.Disabled.String(), reason)
 	} else { // the write has succeeded, so an error must not fail the call
 		writeOrderResult(c, pair.Partner, protocol.OrderUnknown, "", "it has not confirmed the change yet")
 	}
