@@ -109,13 +109,20 @@ func (f *RevocationFile) write(w io.Writer, newest *RevocationList, ring keys.Ri
 	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
 		earlier = earlier[1:]
 	}
-	err := newest.encodeAndSign(earlier, ring)
-	for _, l := range append([]*RevocationList{newest}, earlier...) {
-		if err == nil {
-			_, err = fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint)
+	if err := newest.encodeAndSign(earlier, ring); err != nil {
+		return err
+	}
+	return writeLists(w, append([]*RevocationList{newest}, earlier...))
+}
+
+// writeLists writes lists that have been signed or parsed.
+func writeLists(w io.Writer, lists []*RevocationList) error {
+	for _, l := range lists {
+		if _, err := fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // HasEpoch reports whether the file has a list of the given data epoch.

@@ -1,13 +1,13 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-
-	"meridian/store/durable"
 )
 
 // rollbackSuffix is appended to the name of a revocation file that was found to be ahead of the region's data.
@@ -16,9 +16,9 @@ const rollbackSuffix = ".before-rollback"
 var errRolledBack = errors.New("the region's data was rolled back")
 
 // checkRollback detects that the region's data was rolled back: the list in dir is of a later state than the region
-// has. That list is then the only record of the keys that were disabled or destroyed since, so checkRollback calls
-// preserveList, which reports the rollback and renames the list. A nil result thus means that the list may be written,
-// and not that there was no rollback.
+// has. That list is then the only record of the keys that were disabled or destroyed since, so checkRollback reports
+// the rollback to the node and, if the node keeps running, preserves the list. A nil result thus means that the list
+// may be written, and not that there was no rollback.
 //
 // The check runs before every write of the list, because the directory may have been mounted late.
 func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) error {
@@ -49,33 +49,49 @@ func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) er
 	case alone && newest.Time.After(s.startTime):
 		// A clone of this node is running and wrote the list. It must not stop the original.
 		return fmt.Errorf("%s %w", path, errOtherRegion)
-	}
-	return s.preserveList(dir, path, newest.Index)
-}
-
-// preserveList reports a rollback to the node and, if the node keeps running, renames the list so that it is not
-// overwritten.
-func (s *Scheduler) preserveList(dir Dir, path string, index uint64) error {
-	if !s.cfg.RolledBack(index) {
+	case !s.cfg.RolledBack(newest.Index):
 		return errRolledBack
 	}
-	// The list of an earlier rollback must be dealt with first.
-	if _, err := os.Lstat(path + rollbackSuffix); err == nil {
-		return rollbackError(path + rollbackSuffix)
-	}
-	return errors.Join(os.Rename(path, path+rollbackSuffix), durable.SyncDir(string(dir)))
+	return dir.preserveList(old, s.cfg.Node)
 }
 
-// pendingRollback returns an error until an operator has removed the list that preserveList renamed.
-func (d Dir) pendingRollback(region string) error {
-	path := d.ListPath(region) + rollbackSuffix
-	if _, err := os.Lstat(path); err == nil {
-		return rollbackError(path)
+// preserveList stores a revocation file under a name that ends in rollbackSuffix, and then removes the original.
+//
+// It writes the content that was read instead of renaming the file, which another node may have replaced since. Nodes
+// that race, or repeat this after a crash, thus write the same content. That needs neither hard links nor locks between
+// hosts, which some network file systems lack.
+func (d Dir) preserveList(f *RevocationFile, node string) (err error) {
+	newest := f.lists[0]
+	original := d.ListPath(newest.Region)
+	path := original + rollbackSuffix
+	kept, err := ReadRevocationFile(path)
+	isSame := err == nil && bytes.Equal(kept.lists[0].text, newest.text)
+	if !isSame && !errors.Is(err, fs.ErrNotExist) { // The list of an earlier rollback is still there.
+		path = original + newest.Time.UTC().Format(".20060102T150405.000Z") + rollbackSuffix
+	}
+	p, err := d.createPartial(newest.Region, node, listSuffix)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, p.Close()) }()
+	if err := writeLists(p, f.lists); err != nil {
+		return err
+	}
+	if err := p.Commit(path); err != nil {
+		return err
+	}
+	if err := os.Remove(original); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	return nil
 }
 
-func rollbackError(path string) error {
+// pendingRollback returns an error until an operator has removed every list that preserveList has stored.
+func (d Dir) pendingRollback(region string) error {
+	names, err := fs.Glob(os.DirFS(string(d)), region+listSuffix+"*"+rollbackSuffix)
+	if len(names) == 0 {
+		return err
+	}
 	return fmt.Errorf("%w: %s lists the keys and users of a later state. Disable everything that was disabled or "+
-		"destroyed in that state, then remove the file", errRolledBack, path)
+		"destroyed in that state, then remove the file", errRolledBack, d.path(names[0]))
 }

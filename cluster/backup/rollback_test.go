@@ -1,0 +1,144 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/store/durable"
+)
+
+// rolledBackRegion is a region whose nodes are back at an old state, while their shared directory has a later list.
+type rolledBackRegion struct {
+	*region
+	dir Dir
+	old *RevocationList
+}
+
+func newRolledBackRegion(t *testing.T) *rolledBackRegion {
+	r := newRegion(t)
+	return &rolledBackRegion{r, Dir(t.TempDir()), r.list()}
+}
+
+// putLaterList writes a list with one more revocation, and returns the file's content.
+func (r *rolledBackRegion) putLaterList(key byte) []byte {
+	r.disable(r.key(key, "r1"))
+	r.ok(r.dir.PutList(r.list(), "a", r.ring))
+	return must(os.ReadFile(r.dir.ListPath("r1")))
+}
+
+// start lets a new process write its list once, and returns the error that it reports. The process calls onDetection
+// after it has read the later list.
+func (r *rolledBackRegion) start(node string, onDetection func()) error {
+	s := NewScheduler(Config{
+		Node:       node,
+		Ring:       r.ring,
+		Logger:     slog.New(slog.DiscardHandler),
+		Now:        func() time.Time { return r.old.Time },
+		StartIndex: func(string) (uint64, bool) { return r.old.Index, false },
+		CatchUp:    func(context.Context) (uint64, error) { return r.old.Index, nil },
+		List:       func(context.Context) (*RevocationList, error) { return new(*r.old), nil },
+		RolledBack: func(uint64) bool {
+			onDetection()
+			return true
+		},
+	})
+	s.SetSchedule(Schedule{To: string(r.dir)})
+	s.writeList(r.Context())
+	return s.errList
+}
+
+// wantPreserved expects a current list, and exactly these preserved ones. It removes those one by one, as an operator
+// would, and expects a warning until the last is gone.
+func (r *rolledBackRegion) wantPreserved(want ...[]byte) {
+	r.Helper()
+	if got := must(ReadRevocationFile(r.dir.ListPath("r1"))).lists[0].Index; got != r.old.Index {
+		r.Errorf("the current list has index %d, want %d", got, r.old.Index)
+	}
+	var got [][]byte
+	for _, path := range must(filepath.Glob(r.dir.path("*" + rollbackSuffix))) {
+		r.wantRollback(r.start("a", func() {}))
+		got = append(got, must(os.ReadFile(path)))
+		r.ok(os.Remove(path))
+	}
+	if !slices.EqualFunc(got, want, bytes.Equal) {
+		r.Errorf("the preserved lists are\n%s\nwant\n%s", got, want)
+	}
+	r.ok(r.start("a", func() {}))
+}
+
+func (r *rolledBackRegion) wantRollback(err error) {
+	r.Helper()
+	if !errors.Is(err, errRolledBack) {
+		r.Errorf("the node reports %v, want the rollback", err)
+	}
+}
+
+// forEachSync runs a test once for each sync of a node that preserves a list and writes its own. At that sync, it calls
+// interrupt instead.
+func forEachSync(t *testing.T, interrupt func(*rolledBackRegion) error, test func(*rolledBackRegion)) {
+	for step, name := range []string{"preserved list", "its name", "current list", "that name"} {
+		t.Run(name, func(t *testing.T) {
+			r := newRolledBackRegion(t)
+			later := r.putLaterList(1)
+			realSync := durable.Sync
+			defer func() { durable.Sync = realSync }()
+			syncs := 0
+			durable.Sync = func(*os.File) error {
+				syncs++
+				if syncs == step+1 {
+					return interrupt(r)
+				}
+				return nil
+			}
+			test(r)
+			if syncs <= step {
+				t.Fatalf("the node has synced only %d times", syncs)
+			}
+			r.wantPreserved(later)
+		})
+	}
+}
+
+func TestLaterListSurvivesAnotherNodeAtEachStep(t *testing.T) {
+	overtake := func(r *rolledBackRegion) error {
+		r.wantRollback(r.start("b", func() {}))
+		return nil
+	}
+	forEachSync(t, overtake, func(r *rolledBackRegion) { r.wantRollback(r.start("a", func() {})) })
+}
+
+func TestLaterListSurvivesACrashAtEachStep(t *testing.T) {
+	errCrash := errors.New("crash")
+	forEachSync(t, func(*rolledBackRegion) error { return errCrash }, func(r *rolledBackRegion) {
+		if err := r.start("a", func() {}); !errors.Is(err, errCrash) {
+			r.Errorf("the node reports %v, want the crash", err)
+		}
+		r.wantRollback(r.start("a", func() {}))
+	})
+}
+
+func TestLaterListSurvivesBeingReplacedAfterItWasRead(t *testing.T) {
+	r := newRolledBackRegion(t)
+	later := r.putLaterList(1)
+	r.wantRollback(r.start("a", func() {
+		r.ok(os.Remove(r.dir.ListPath("r1")))
+		r.ok(r.dir.PutList(r.old, "b", r.ring))
+	}))
+	r.wantPreserved(later)
+}
+
+func TestSecondRollbackKeepsBothLists(t *testing.T) {
+	r := newRolledBackRegion(t)
+	first := r.putLaterList(1)
+	r.wantRollback(r.start("a", func() {}))
+	second := r.putLaterList(2)
+	r.wantRollback(r.start("a", func() {}))
+	r.wantPreserved(second, first)
+}
