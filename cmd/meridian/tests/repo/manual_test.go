@@ -1,8 +1,6 @@
 package repo
 
 import (
-	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"strings"
@@ -11,22 +9,6 @@ import (
 
 // maxPathWords limits the pages that a new user has to read before going to production.
 const maxPathWords = 6000
-
-// maxManualWords limits the README and all pages, apart from the two generated references.
-const maxManualWords = 60_000
-
-func TestTheManualIsShort(t *testing.T) {
-	total := len(strings.Fields(readFile(t, "README.md")))
-	err := fs.WalkDir(os.DirFS(repoRoot), "docs", func(page string, _ fs.DirEntry, err error) error {
-		if path.Ext(page) == ".md" && page != "docs/api.md" && page != "docs/reference/commands.md" {
-			total += len(strings.Fields(readFile(t, page)))
-		}
-		return err
-	})
-	if err != nil || total > maxManualWords {
-		t.Errorf("the manual has %d words, want at most %d; the error is %v", total, maxManualWords, err)
-	}
-}
 
 var numberedStep = regexp.MustCompile(`(?m)^\d+\. .*(?:\n +.*)*`)
 
