@@ -100,7 +100,7 @@ type revocation struct {
 	forbids      func(simCall) bool
 	isPermission bool                // a restore reports such a revocation, but does not repeat it
 	binds        map[*simRegion]bool // the regions that must enforce it
-	// isDuringPairing is set if the region was still pairing its existing objects, so this one may not have been paired.
+	// isDuringPairing is set if the region was still pairing its existing objects, and had not reached this one.
 	isDuringPairing bool
 }
 
@@ -393,6 +393,22 @@ func (r *simRegion) forgetRevocationsOfAbsent() {
 			delete(v.binds, r)
 		}
 	}
+}
+
+// hasYetToPair reports whether a running pairing has not reached the key or the user of a revocation. It is false for
+// the paired objects that a rejoin or a takeover converts.
+func (r *simRegion) hasYetToPair(v *revocation) bool {
+	return r.pairRecord().GetConvertFrom() != nil && slices.ContainsFunc(r.w.calls(), func(c simCall) bool {
+		if v.subject == c.key.id {
+			key := r.findKey(c.key)
+			return key != nil && key.Pairing == nil
+		}
+		if c.caller == nil || !v.forbids(c) {
+			return false
+		}
+		user := r.findUser(c.caller.user)
+		return user != nil && user.Pairing == nil
+	})
 }
 
 // lacksObjectOf reports whether the region lacks the key or the access key of every call that a revocation forbids.

@@ -32,7 +32,7 @@ func (r *simRegion) writeWith(e effect, action string, p params) reply {
 	seen := maps.Clone(r.known)
 	for _, v := range e.revokes { // the partner may see and lift it before the call returns
 		v.event = event
-		v.isDuringPairing = r.pairRecord().GetConvertFrom() != nil
+		v.isDuringPairing = r.hasYetToPair(v)
 		w.revocations[v] = true
 		r.known[v] = true
 	}

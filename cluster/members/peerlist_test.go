@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
+	"meridian/store/storetest/memdir"
 )
 
 func must(t *testing.T, err error) {
@@ -23,7 +24,12 @@ func must(t *testing.T, err error) {
 
 func openLog(t *testing.T) *raftlog.Log {
 	t.Helper()
-	log, err := raftlog.Open(t.TempDir(), func(raft.StableStore) error { return nil }, raftlog.Options{
+	return openLogIn(t, memdir.New(t))
+}
+
+func openLogIn(t *testing.T, dir string) *raftlog.Log {
+	t.Helper()
+	log, err := raftlog.Open(dir, func(raft.StableStore) error { return nil }, raftlog.Options{
 		Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(err error) { t.Error(err) },
 	})
 	must(t, err)

@@ -1,6 +1,9 @@
 package members
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -34,12 +37,20 @@ func TestHistoryAtItsBound(t *testing.T) {
 
 // A node that is not known here is answered, but leaves nothing on the disk.
 func TestGreetingOfAStranger(t *testing.T) {
-	log := openLog(t)
+	dir := t.TempDir()
+	log := openLogIn(t, dir)
 	a := NewAdmitter(Config{Self: "a", Peers: openPeerList(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
+	before, err := os.ReadFile(filepath.Join(dir, "raft.db"))
+	must(t, err)
 	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
 		resp, err := a.HandleHandshake(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
 		if status.Code(err) != want || resp.GetLetIn() || resp.GetRemembered().GetStart() != 0 {
 			t.Errorf("token of %d bytes: %v, %v", size, resp, err)
 		}
+	}
+	after, err := os.ReadFile(filepath.Join(dir, "raft.db"))
+	must(t, err)
+	if !bytes.Equal(before, after) {
+		t.Error("the handshakes of an unknown node have changed raft.db")
 	}
 }

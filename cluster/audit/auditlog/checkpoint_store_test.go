@@ -43,9 +43,14 @@ func TestOnlyTheRegionsCheckpointsAreHeld(t *testing.T) {
 		t.Errorf("AddCheckpoints returned %v; want ErrInvalidCheckpoint", err)
 	}
 	a.sealed.Store(true)
-	if err := errors.Join(a.Checkpoint(), a.AddCheckpoints(b.ownCheckpoints())); !errors.Is(err, ErrSealed) || len(a.LatestCheckpoints()) > 0 {
-		t.Errorf("sealed: %v, %d held; want ErrSealed and a.LatestCheckpoints() to be empty",
-			err, len(a.LatestCheckpoints()))
+	if err := a.Checkpoint(); err != nil {
+		t.Errorf("Checkpoint on a sealed node returned %v; want it to sync without signing", err)
+	}
+	if err := a.AddCheckpoints(b.ownCheckpoints()); !errors.Is(err, ErrSealed) {
+		t.Errorf("AddCheckpoints on a sealed node returned %v; want ErrSealed", err)
+	}
+	if held := a.LatestCheckpoints(); len(held) > 0 {
+		t.Errorf("the node holds the checkpoints %+v; want none", held)
 	}
 }
 

@@ -125,10 +125,15 @@ func TestLaterWritesOfTheApplicationAreCountedAndLeftAlone(t *testing.T) {
 		return nil
 	}
 	last, check, err := f.runChecked(t, journalPath(t))
-	if err != nil || !last.Done || check != (migrate.Check{NeedSource: 3}) {
-		t.Errorf("got %+v, %+v, %v; want a finished run and 3 rows that need the source", last, check, err)
+	needSource := []string{
+		"inserted", // before the rows that the run had passed
+		"updated",  // after the run had moved it
+		"bad c",    // could not be moved
 	}
-	f.wantBlobs(t, "inserted", "updated", "bad c", "moved:d", "moved:e")
+	if err != nil || !last.Done || check != (migrate.Check{NeedSource: int64(len(needSource))}) {
+		t.Errorf("got %+v, %+v, %v; want a finished run in which %q need the source", last, check, err, needSource)
+	}
+	f.wantBlobs(t, append(needSource, "moved:d", "moved:e")...)
 }
 
 func TestRunIsNotDoneWhileAMovedRowHoldsItsOldCiphertext(t *testing.T) {
