@@ -13,6 +13,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
 )
 
 const testReserve = 2 << 20
@@ -69,6 +70,7 @@ func TestBackupIsAbortedOnlyIfItTakesTheReserve(t *testing.T) {
 }
 
 func TestSwollenStateIsCompactedAtStartIfItFits(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		var free atomic.Uint64
 		r := soleNodeWithFreeSpace(t, &free, 1)

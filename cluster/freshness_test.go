@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/clustertest"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/tier"
 )
 
 // toggle switches a key back and forth on changing nodes. After each
@@ -97,6 +98,7 @@ func TestAcknowledgedWriteIsReadEverywhereAtOnce(t *testing.T) {
 }
 
 func TestReadsStayFreshWhileLeadersStop(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		ctx := within(t, 2*time.Minute)

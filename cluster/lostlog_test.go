@@ -8,11 +8,13 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
 )
 
 // What a log that was lost or swapped hid from the node nobody can bring back: it
 // refuses, with advice.
 func TestLostLogIsRefused(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow, and shorter tests reach the same concurrent code")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
 )
 
 // A restored snapshot under load lies beyond the end of the log; the node starts
@@ -67,6 +68,7 @@ func TestFirstEntriesAfterASnapshotMayComeAgain(t *testing.T) {
 // A node that makes a snapshot while it takes one of the leader's comes to an end
 // with both.
 func TestSnapshotsOfNodeAndLeaderMeet(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		var r *damagedCluster
 		var meeting atomic.Int32 // the node with this number; -1: none

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
 )
 
 func TestLeaderReportsWritesThatDoNotCommit(t *testing.T) {
@@ -61,6 +62,7 @@ func TestLeaderReportsWritesThatDoNotCommit(t *testing.T) {
 }
 
 func TestFollowerNamesWhyItHasNoLease(t *testing.T) {
+	tier.Slow(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		leader := r.Node(r.Leader())

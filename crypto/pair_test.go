@@ -19,6 +19,8 @@ import (
 
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 	"github.com/emmansun/gmsm/sm2"
+
+	"meridian/store/storetest/tier"
 )
 
 // pairAlgorithms are the asymmetric ones.
@@ -246,6 +248,7 @@ func TestDigestsOfOtherLengthsAreRefused(t *testing.T) {
 }
 
 func TestChangedSignaturesAreRefused(t *testing.T) {
+	tier.Slow(t)
 	eachPair(t, func(t *testing.T, k *PrivateKey) {
 		p := k.Public()
 		for _, s := range k.Algorithm().SignatureSchemes() {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/emmansun/gmsm/sm4"
+
+	"meridian/store/storetest/tier"
 )
 
 // This file is a second SM4 and a second XSM4-GCM, written from GB/T 32907 and from the specification at XSM4. They
@@ -117,6 +119,7 @@ func referenceXSM4Open(key, nonce, sealed, aad []byte) (out []byte, err error) {
 
 // TestSM4Standard runs the two examples of GB/T 32907, appendix A, on both implementations.
 func TestSM4Standard(t *testing.T) {
+	tier.Slow(t)
 	key := mustHex(t, "0123456789abcdeffedcba9876543210")
 	library, err := sm4.NewCipher(key)
 	if err != nil {

@@ -21,6 +21,8 @@ import (
 	"testing"
 
 	"github.com/emmansun/gmsm/sm4"
+
+	"meridian/store/storetest/tier"
 )
 
 // wycheproofFile is what is used of a file of Project Wycheproof.
@@ -71,6 +73,7 @@ const (
 )
 
 func TestWycheproof(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

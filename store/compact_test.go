@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/store/boltfile"
+	"meridian/store/storetest/tier"
 )
 
 func (r *testRegion) space() Space {
@@ -52,6 +53,7 @@ func (r *testRegion) bytesPerWrite(from, to int) int64 {
 
 // The file grows by at most what the commits write. Any view counts, not only one from Snapshot.
 func TestWritesStayCheapDuringAndAfterALongView(t *testing.T) {
+	tier.Slow(t)
 	r := newRegion(t)
 	r.createKeys(0, 500)
 	limit := 2 * r.bytesPerWrite(500, 600)

@@ -10,6 +10,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func scanVersionsSince(v *View, since time.Time) (count int, _ error) {
@@ -24,6 +25,7 @@ func scanVersionsSince(v *View, since time.Time) (count int, _ error) {
 
 // The results that the store updates from its change logs equal those of a scan, however often they are asked for.
 func TestIncrementalResultsEqualScans(t *testing.T) {
+	tier.Slow(t)
 	empty := compacted(t, emptyStore(t))
 	rapid.Check(t, func(rt *rapid.T) {
 		r := openedStore(t, empty)

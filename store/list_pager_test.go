@@ -12,6 +12,7 @@ import (
 
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // rowsOf reads a whole bucket, as a list that remembers nothing would.
@@ -77,6 +78,7 @@ func compareVersions(t rapid.TB, v *View) {
 
 // Whatever command there is, lists notice what it does.
 func TestPagesAfterAnyCommand(t *testing.T) {
+	tier.Slow(t)
 	empty := compacted(t, emptyStore(t))
 	rapid.Check(t, func(rt *rapid.T) {
 		r, random := openedStore(t, empty), rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 0))
@@ -119,6 +121,7 @@ func (r *testRegion) stir(random *rand.Rand) {
 // Readers of older and newer states, at earlier and later times, share their
 // marks while a write goes on.
 func TestPagesAmongWrites(t *testing.T) {
+	tier.Slow(t)
 	for seed := range uint64(2) {
 		r, random := newRegion(t), rand.New(rand.NewPCG(seed, 0))
 		r.many(3, func(i int) any { return createKey(i) })

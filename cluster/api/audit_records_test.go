@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func (h *harness) lastAuditRecord(tb testing.TB, r reply) auditRecord {
@@ -32,6 +33,7 @@ func (h *harness) lastAuditRecord(tb testing.TB, r reply) auditRecord {
 
 // This is driven by the action tables. That each answer has the right lines is checked wherever a test reads one.
 func TestEveryActionLeavesItsLines(t *testing.T) {
+	tier.Slow(t)
 	h := newHarness(t, Limits{})
 	nobody, stranger := h.newUser(t), *h
 	stranger.secret = "anotherSecretThanTheRootHas00001"

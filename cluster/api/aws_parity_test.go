@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/aws"
 	"meridian/cluster/api/protocol"
+	"meridian/store/storetest/tier"
 )
 
 // parityCase is one request in both APIs. In both forms, KEY, VERSION, ALIAS, BLOB and SIGNATURE stand for the values
@@ -165,6 +166,7 @@ func (h *harness) comparableRecords(t *testing.T, r reply, key string) string {
 }
 
 func TestBothAPIsDecideAndAuditAlike(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

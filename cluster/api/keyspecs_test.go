@@ -11,10 +11,12 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // TestEveryKeySpecWorksFromItsLevel follows the table of key specs, so it also covers a spec that is added later.
 func TestEveryKeySpecWorksFromItsLevel(t *testing.T) {
+	tier.Slow(t)
 	for _, spec := range crypto.KeySpecs() {
 		t.Run(spec, func(t *testing.T) {
 			a := crypto.AlgorithmOf(spec)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 // countViews returns the response to a call that must succeed, and the number of views that the call read.
@@ -32,6 +34,7 @@ func (h *harness) addKeysWithLargePolicies(t *testing.T, n int, statement string
 }
 
 func TestSearchKeysBoundsThePoliciesThatAStepParses(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

@@ -10,10 +10,12 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/store/storetest/tier"
 )
 
 // TestParameters walks the table: every parameter of every action, absent, empty, at its limits and past them.
 func TestParameters(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
+	"meridian/store/storetest/tier"
 )
 
 // These tests are driven by the action table: a new action fails here until it has a permission and a fixture.
@@ -211,6 +212,7 @@ func without(texts []string, text string) []string {
 var needNodes = []string{"DescribeCluster", "DescribeKeyring", "SaveBackup"}
 
 func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
+	tier.Slow(t)
 	h := newHarness(t, Limits{})
 	u := h.newUser(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 type checkResponse struct {
@@ -189,6 +190,7 @@ func TestCheckAtItsLimits(t *testing.T) {
 
 // The keys fall into more classes than the check holds at once, and most classes have two keys.
 func TestCheckCountsEachKeyOnce(t *testing.T) {
+	tier.Slow(t)
 	const (
 		tagCount = 13
 		classes  = 4200

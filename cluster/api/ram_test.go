@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func eachRAMAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
@@ -181,6 +182,7 @@ func TestLimitsOfUsers(t *testing.T) {
 }
 
 func TestLimitsOfPolicies(t *testing.T) {
+	tier.Slow(t)
 	h := newHarness(t, Limits{})
 	u := h.newUser(t)
 	h.fill(t, 1499, func(name string) *storepb.Command {

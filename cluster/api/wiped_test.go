@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/clustertest/leftover"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/tier"
 )
 
 // whileServed has the client ask a listener of its own, and returns when all is over that it asked for.
@@ -49,6 +50,7 @@ func (b *batches) message(t *testing.T, purpose crypto.TransferPurpose, tagKey l
 
 // When a batch is answered neither its key of tags nor its data keys are left in the memory of the node.
 func TestBatchesAreWiped(t *testing.T) {
+	tier.Slow(t)
 	b := newBatches(t)
 	key := b.newKey(t)
 	tagKey, dataKey, last := leftover.New(crypto.TagKeyBytes), leftover.New(48), leftover.New(48)

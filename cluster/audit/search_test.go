@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
+	"meridian/store/storetest/memdir"
 )
 
 func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
@@ -137,10 +138,10 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	r.write("b", auditlog.Uses, 2, 0)
 	lost, left := auditlog.Stream{Chain: r.node("b").log.Chain(), Kind: auditlog.Uses}, r.node("c").log.Chain()
 	r.node("b").Publish(t.Context())
-	r.start("b", t.TempDir(), 2)
+	r.start("b", memdir.New(t), 2)
 	leftDir := r.node("c").log.Dir()
 	r.remove("c")
-	r.start("d", t.TempDir(), 1)
+	r.start("d", memdir.New(t), 1)
 	r.write("b", auditlog.Uses, 1, 0)
 	r.write("d", auditlog.Changes, 1, 0)
 
@@ -285,7 +286,7 @@ func TestCheckpointsOfAllMembers(t *testing.T) {
 	former, gone := r.node("a").log.Chain(), r.node("c").log.Chain()
 	r.node("c").Publish(t.Context())
 	r.start("a", r.node("a").dir, 2)
-	r.start("c", t.TempDir(), 2).Publish(t.Context())
+	r.start("c", memdir.New(t), 2).Publish(t.Context())
 	r.node("c").away.Store(true)
 	r.write("b", auditlog.Uses, 3, 0)
 	stream, lines, err := r.node("b").log.Sync(auditlog.Uses)

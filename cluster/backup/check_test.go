@@ -19,6 +19,7 @@ import (
 )
 
 func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

@@ -10,6 +10,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func (r *region) raiseLevel(level uint32) {
@@ -92,6 +93,7 @@ func TestListOmitsPairedKeysFromItsLevelOn(t *testing.T) {
 
 // Each seed is a region's life: it is paired, takes over, and ends the pair, while its keys change.
 func TestCompactListRestoresLikeTheCompleteOne(t *testing.T) {
+	tier.Slow(t)
 	for seed := range uint64(3) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newLinkedRegion(t)

@@ -17,6 +17,7 @@ import (
 	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
 )
 
 const rootSecret = "the secret of the root's access key"
@@ -51,7 +52,7 @@ func random(n int) []byte {
 }
 
 func newRegion(t testing.TB) *region {
-	r, dir := &region{TB: t, now: time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)}, t.TempDir()
+	r, dir := &region{TB: t, now: time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)}, memdir.New(t)
 	r.ok(seal.GenerateFile(filepath.Join(dir, "root.key")))
 	r.root, r.state = must(seal.OpenFile(filepath.Join(dir, "root.key"))), must(store.Open(store.Config{Path: filepath.Join(dir, "state.db")}))
 	cluster := random(16)

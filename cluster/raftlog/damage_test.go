@@ -74,6 +74,7 @@ func hasAdvice(err error) bool {
 }
 
 func TestDamagedPageIsHarmlessOrReportedWithAdvice(t *testing.T) {
+	tier.Slow(t)
 	dir := memdir.New(t)
 	path := filepath.Join(dir, File)
 	good := logToDamage(t, dir)

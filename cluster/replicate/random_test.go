@@ -14,6 +14,7 @@ import (
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 var seeds = flag.Uint64("replicate.seeds", 1, "the number of random schedules of each mix")
@@ -36,6 +37,7 @@ var mixes = []mix{
 // converge. To repeat one schedule, pass -run TestRandomSchedules/MIX/SEED$ and a higher number of seeds. Two events at
 // the same instant may still happen in either order.
 func TestRandomSchedules(t *testing.T) {
+	tier.Slow(t)
 	for _, mix := range mixes {
 		for seed := range *seeds {
 			t.Run(fmt.Sprint(mix.name, "/", seed), func(t *testing.T) {

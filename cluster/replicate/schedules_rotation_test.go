@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 func TestPrimaryIsLostBeforeReplicaHearsOfSwitch(t *testing.T) {
@@ -43,6 +44,7 @@ func TestReplicaIsCutOffDuringRotation(t *testing.T) {
 
 // Each leader is killed a little later than the previous one, so that every step of a rotation is hit.
 func TestLeaderIsKilledAtEachStepOfRotation(t *testing.T) {
+	tier.Slow(t)
 	schedule(t, rotatingKinds, func(s *scene) {
 		s.replicate(s.b, s.c)
 		for life := time.Duration(0); life < 2*PollInterval; life += 20 * time.Millisecond {

@@ -91,6 +91,7 @@ func TestLongFreelistIsValid(t *testing.T) {
 }
 
 func TestBboltAcceptsEveryDamagedFileThatPassesTheCheck(t *testing.T) {
+	tier.Slow(t)
 	for seed := range uint64(tier.Size(2, 12)) {
 		noFreelist := seed%2 == 1
 		r := rand.New(rand.NewPCG(seed, 0))

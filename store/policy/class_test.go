@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 func TestSameStatementsApplyToAllResourcesOfAClass(t *testing.T) {
+	tier.Slow(t)
 	d := dice{rand.New(rand.NewPCG(3, 4))}
 	repeated := 0
 	for range 400 {

@@ -3,9 +3,12 @@ package policy
 import (
 	"math/rand/v2"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 func TestNarrowedPolicyDecidesAlikeForEveryContext(t *testing.T) {
+	tier.Slow(t)
 	d := dice{rand.New(rand.NewPCG(3, 4))}
 	dependent := 0
 	for range 2000 {

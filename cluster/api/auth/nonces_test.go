@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/wire"
+	"meridian/store/storetest/tier"
 )
 
 var nonceStart = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
@@ -135,6 +136,7 @@ func TestNonceCaps(t *testing.T) {
 
 // TestNonceTables finds every nonce of tables that were made anew many times, and what is over takes no room.
 func TestNonceTables(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
@@ -224,6 +226,7 @@ func TestNonceClockBack(t *testing.T) {
 // TestNonceFloorsAddUp sets the clock back after nonces were dropped as over, and then lets more happen that has a floor of its
 // own, which is lower: the requests stay refused.
 func TestNonceFloorsAddUp(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/policy"
+	"meridian/store/storetest/tier"
 )
 
 const (
@@ -150,6 +151,7 @@ func mutate(random *rand.Rand, text string) string {
 // The linter must agree with the evaluator. A flagged entry of a statement matches no request: the statement with
 // that entry alone allows nothing.
 func TestLinterFlagsNothingThatCanMatch(t *testing.T) {
+	tier.Slow(t)
 	requests := possibleRequests(t)
 	conditions := []string{
 		`{}`, `{}`, `{}`, `{"StringEquals":{"kms:tag/team":"pay"}}`, `{"StringNotEquals":{"kms:EncryptionContext:app":"x"}}`,

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/crypto"
+	"meridian/store/storetest/tier"
 )
 
 func TestDaysAndLastUsesOfAllNodes(t *testing.T) {
@@ -72,6 +73,7 @@ func TestResponseWithoutDaysKeepsItsTotals(t *testing.T) {
 
 // The region's QueryPeers fails the test if a response does not fit into a message.
 func TestDaysOfTheMostPrincipalsFitIntoAMessage(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("62,000 counters are slow under the race detector")
 	}

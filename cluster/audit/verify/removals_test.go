@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/store/storetest/memdir"
 )
 
 func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	t.Parallel()
-	r := newRegion(t.TempDir(), 1)
+	r := newRegion(memdir.New(t), 1)
 	for range 4 {
 		r.round("alice")
 		r.now = r.now.Add(25 * time.Hour)
@@ -51,7 +52,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 // Whoever has the key drops a chain that the auditor knows, signs that it was removed, and goes on with another.
 func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 	t.Parallel()
-	r := newRegion(t.TempDir(), 1)
+	r := newRegion(memdir.New(t), 1)
 	r.round("alice")
 	check(r.logs["n1"].Close())
 	dropped, held := r.chainDir("n1"), must(auditlog.ReadCheckpoints(r.chainDir("n1")))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"
 )
 
@@ -67,11 +68,12 @@ func eachFile(r *region, do func(stream string, files []auditlog.File, i int)) {
 }
 
 func TestEveryLineIsNamed(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
 	t.Parallel()
-	r := writeSampleRegion(t, t.TempDir(), 1, "alice")
+	r := writeSampleRegion(t, memdir.New(t), 1, "alice")
 	quickStreams := []string{
 		r.stream("n2", auditlog.Changes), r.stream("n2", auditlog.Uses), r.stream("n3", auditlog.Changes),
 	}
@@ -128,11 +130,12 @@ func TestEveryLineIsNamed(t *testing.T) {
 }
 
 func TestEveryFileIsNamed(t *testing.T) {
+	tier.Slow(t)
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
 	t.Parallel()
-	r := writeSampleRegion(t, t.TempDir(), 1, "alice")
+	r := writeSampleRegion(t, memdir.New(t), 1, "alice")
 	packed := 0
 	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
@@ -185,7 +188,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 
 func TestActs(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := memdir.New(t)
 	honest := writeSampleRegion(t, dir, 1, "alice")
 	changes, uses, trimmed := honest.stream("n1", auditlog.Changes), honest.stream("n1", auditlog.Uses), honest.stream("n3", auditlog.Changes)
 	lineIn := func(round int, stream string) uint64 {
@@ -336,7 +339,7 @@ func TestActs(t *testing.T) {
 			}
 		},
 		"folders": func(t *testing.T, r *region) {
-			if _, err := Dirs(t.Context(), []string{r.dir, t.TempDir()}, Options{}); !errors.Is(err, ErrNoAuditLog) {
+			if _, err := Dirs(t.Context(), []string{r.dir, memdir.New(t)}, Options{}); !errors.Is(err, ErrNoAuditLog) {
 				t.Errorf("Dirs returned %v; want ErrNoAuditLog", err)
 			}
 			if _, err := Dirs(t.Context(), []string{r.dir, r.chainDir("n2")}, Options{}); !errors.Is(err, ErrDuplicateChain) {
@@ -344,7 +347,7 @@ func TestActs(t *testing.T) {
 			}
 			check(os.Rename(r.chainDir("n2"), filepath.Join(r.dir, "copy")))
 			check(os.WriteFile(filepath.Join(r.dir, "copy", "\x1b[2J"), nil, 0o600))
-			link := filepath.Join(t.TempDir(), "link")
+			link := filepath.Join(memdir.New(t), "link")
 			check(os.Symlink(r.dir, link))
 			got := verifyDirs(Options{Checkpoints: r.kept[2]}, link)
 			wantFaults(t, got)
@@ -359,7 +362,7 @@ func TestActs(t *testing.T) {
 
 func TestFoldersCopiedInTurn(t *testing.T) {
 	t.Parallel()
-	r := newRegion(t.TempDir(), 1)
+	r := newRegion(memdir.New(t), 1)
 	r.round("alice")
 	early := r.copy(t)
 	r.round("alice")
@@ -379,7 +382,7 @@ func TestFoldersCopiedInTurn(t *testing.T) {
 
 func TestLossesAreNotes(t *testing.T) {
 	t.Parallel()
-	r := newRegion(t.TempDir(), 1)
+	r := newRegion(memdir.New(t), 1)
 	r.round("alice")
 	uses, lostChain := r.stream("n1", auditlog.Uses), r.stream("n2", auditlog.Uses)
 	for _, node := range nodes[:2] {
@@ -411,7 +414,7 @@ func TestLossesAreNotes(t *testing.T) {
 // A node packs and removes files while they are read.
 func TestRunningNodes(t *testing.T) {
 	t.Parallel()
-	r := newRegion(t.TempDir(), 1)
+	r := newRegion(memdir.New(t), 1)
 	r.round("alice")
 	done := make(chan struct{})
 	go func() {

@@ -3,9 +3,12 @@ package mutant
 import (
 	"strings"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 func TestPlantActivatesOneBug(t *testing.T) {
+	tier.Slow(t)
 	const dir = "cluster/clustertest/mutant/testdata/program"
 	bugs := Set{
 		"none":          nil,

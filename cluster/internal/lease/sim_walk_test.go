@@ -6,6 +6,8 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"meridian/store/storetest/tier"
 )
 
 // This file drives the simulated world at random and checks each answer.
@@ -452,6 +454,7 @@ func simWalks(t *testing.T) int {
 }
 
 func TestNoStaleAnswer(t *testing.T) {
+	tier.Slow(t)
 	walks := simWalks(t)
 	var answers, acks, elections, changes uint64
 	for seed := range uint64(walks) {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 // loadText loads a configuration from text, as a file called meridian.yaml in
@@ -363,7 +364,7 @@ func TestQuotedTextIsCut(t *testing.T) {
 
 // TestSocketSparesFiles: a path that holds something else than a socket is refused.
 func TestSocketSparesFiles(t *testing.T) {
-	dir := t.TempDir()
+	dir := sockettest.Dir(t)
 	file, link, socket := filepath.Join(dir, "file"), filepath.Join(dir, "link"), filepath.Join(dir, "s")
 	if err := os.WriteFile(file, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 // fakeNode is an opsNode that returns fixed values.
@@ -114,7 +115,7 @@ func TestOpsStatus(t *testing.T) {
 
 // The socket for profiles takes the place of an older one, and of nothing else.
 func TestPprofSocketReplacesOnlySockets(t *testing.T) {
-	dir := t.TempDir()
+	dir := sockettest.Dir(t)
 	start := func(path string) error {
 		o, err := startOps(config.Listen{Pprof: config.PprofListener{Socket: path}}, prometheus.NewRegistry(), slog.New(slog.DiscardHandler))
 		if err == nil {

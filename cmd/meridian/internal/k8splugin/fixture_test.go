@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/clustertest"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 const (
@@ -100,13 +100,10 @@ func (r *testRegion) call(t *testing.T, action, key string) {
 	check(t, err)
 }
 
-// socketPath returns a path in a new directory. That of t.TempDir can be too long for a socket.
+// socketPath returns a path in a new directory.
 func socketPath(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "kms")
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
-	return filepath.Join(dir, "kms.sock")
+	return filepath.Join(sockettest.Dir(t), "kms.sock")
 }
 
 // testPlugin is a running plugin, with a gRPC client on its socket.

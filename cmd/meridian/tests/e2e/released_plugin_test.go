@@ -14,6 +14,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cmd/meridian/internal/k8splugin"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 // The Kubernetes plugin decrypts the seeds of a release. With the release's history it reports the same key_id, because
@@ -53,9 +54,7 @@ func (r *releasedRegions) startPlugin() kmsapi.KeyManagementServiceClient {
 			r.T.Fatal(err)
 		}
 	}
-	dir, err := os.MkdirTemp("", "kms") // The path of TempDir can be too long for a socket.
-	check(err)
-	r.T.Cleanup(func() { check(os.RemoveAll(dir)) })
+	dir := sockettest.Dir(r.T)
 	check(os.CopyFS(dir, os.DirFS("kubernetes")))
 	socket := filepath.Join(dir, "kms.sock")
 

@@ -16,6 +16,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/sockettest"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -33,11 +34,7 @@ type systemd struct {
 
 func newSystemd(t *testing.T) *systemd {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "meridian-") // the path of a socket has to be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := sockettest.Dir(t)
 	s := &systemd{socket: filepath.Join(dir, "notify")}
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.socket, Net: "unixgram"})
 	if err != nil {
@@ -160,11 +157,7 @@ func TestSealedNodeCountsAsStarted(t *testing.T) {
 // TestSystemdThatHangs lets nobody read what is told: the server goes on, and ends when it is asked to.
 func TestSystemdThatHangs(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "meridian-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := sockettest.Dir(t)
 	socket := filepath.Join(dir, "notify")
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {

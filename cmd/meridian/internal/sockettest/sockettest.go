@@ -1,0 +1,29 @@
+// Package sockettest gives tests directories for Unix sockets, whose paths may have only about 100 bytes.
+package sockettest
+
+import (
+	"os"
+	"testing"
+)
+
+// maxParentBytes leaves space for the new directory's name and for that of a socket.
+const maxParentBytes = 60
+
+// Dir returns a directory with a short path, which is removed when the test ends. It is in /tmp if TMPDIR is too long.
+func Dir(tb testing.TB) string {
+	tb.Helper()
+	parent := os.TempDir()
+	if len(parent) > maxParentBytes {
+		parent = "/tmp"
+	}
+	dir, err := os.MkdirTemp(parent, "kms")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			tb.Errorf("removing the directory for sockets: %v", err)
+		}
+	})
+	return dir
+}
