@@ -13,6 +13,7 @@ import (
 	"filippo.io/age/plugin"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -45,6 +46,23 @@ func TestReleasedPartnerProfile(t *testing.T) {
 				t.Errorf("%s reports %+v; want the name kms.example.test and the partner's feature level", n.ID, pair)
 			}
 		}
+	})
+}
+
+// Both regions remember the release's last handover, and can make the next one.
+func TestReleasedHandover(t *testing.T) {
+	forReleasesWith(t, "logins", func(t *testing.T, release string) { // One release introduced both.
+		r := startReleased(t, filepath.Join(release, "pair"))
+		for _, n := range r.Layout.Nodes() {
+			last := r.statusPage(n).Status.Pair.Handover
+			if last.Phase != protocol.HandoverDone || last.To != "cn-local-1" {
+				t.Errorf("%s reports %+v; want a finished handover to cn-local-1", n.ID, last)
+			}
+		}
+		r.changePair()
+		r.succeeds("region", "handover", "--to", "cn-local-2", "--yes", "--reason", "test", "--regions", r.file)
+		r.says("home in cn-local-2", "key", "describe", "alias/aes", "--regions", r.file)
+		r.compareAnswers("decrypt")
 	})
 }
 

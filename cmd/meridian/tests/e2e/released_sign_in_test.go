@@ -41,6 +41,25 @@ func TestReleasedSignIn(t *testing.T) {
 	})
 }
 
+func TestReleasedLoginsToSeveralDeployments(t *testing.T) {
+	forReleasesWith(t, "logins", func(t *testing.T, release string) {
+		text := readTrimmed(t, filepath.Join(release, "logins", "login.json"))
+		dir := signin.Dir(t.TempDir())
+		if err := os.WriteFile(dir.Path("login.json"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		logins, err := dir.ReadLogins()
+		if err != nil || len(logins) != 2 {
+			t.Fatalf("read %d logins, want 2: %v", len(logins), err)
+		}
+		stored := struct {
+			*signin.Login
+			Earlier []*signin.Login `json:"earlier"`
+		}{logins[0], logins[1:]}
+		wantAllFields(t, stored, text)
+	})
+}
+
 // A workload finds the session that a release has cached for it.
 func TestReleasedSessionCache(t *testing.T) {
 	forReleasesWith(t, "pair/sessions", func(t *testing.T, release string) {
