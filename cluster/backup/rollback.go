@@ -22,6 +22,9 @@ var errRolledBack = errors.New("the region's data was rolled back")
 //
 // The check runs before every write of the list, because the directory may have been mounted late.
 func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) error {
+	if s.laterList != nil {
+		return s.preserveLaterList(dir)
+	}
 	path := dir.ListPath(state.Region)
 	old, err := ReadRevocationFile(path)
 	switch {
@@ -52,7 +55,18 @@ func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) er
 	case !s.cfg.RolledBack(newest.Index):
 		return errRolledBack
 	}
-	return dir.preserveList(old, s.cfg.Node)
+	s.laterList = old
+	return s.preserveLaterList(dir)
+}
+
+// preserveLaterList forgets s.laterList once it is stored. On a full disk that can take until the region's index has
+// passed the list's, after which the rollback could not be detected again.
+func (s *Scheduler) preserveLaterList(dir Dir) error {
+	if err := dir.preserveList(s.laterList, s.cfg.Node); err != nil {
+		return fmt.Errorf("%w, and the list of its later state cannot be preserved: %w", errRolledBack, err)
+	}
+	s.laterList = nil
+	return nil
 }
 
 // preserveList stores a revocation file under a name that ends in rollbackSuffix, and then removes the original.
@@ -64,9 +78,7 @@ func (d Dir) preserveList(f *RevocationFile, node string) (err error) {
 	newest := f.lists[0]
 	original := d.ListPath(newest.Region)
 	path := original + rollbackSuffix
-	kept, err := ReadRevocationFile(path)
-	isSame := err == nil && bytes.Equal(kept.lists[0].text, newest.text)
-	if !isSame && !errors.Is(err, fs.ErrNotExist) { // The list of an earlier rollback is still there.
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) && !f.isStoredAt(path) { // from an earlier rollback
 		path = original + newest.Time.UTC().Format(".20060102T150405.000Z") + rollbackSuffix
 	}
 	p, err := d.createPartial(newest.Region, node, listSuffix)
@@ -80,10 +92,19 @@ func (d Dir) preserveList(f *RevocationFile, node string) (err error) {
 	if err := p.Commit(path); err != nil {
 		return err
 	}
+	if !f.isStoredAt(original) { // Another node has already written the current list.
+		return nil
+	}
 	if err := os.Remove(original); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
+}
+
+// isStoredAt reports whether the file at path can be read, and starts with the same list as f.
+func (f *RevocationFile) isStoredAt(path string) bool {
+	stored, err := ReadRevocationFile(path)
+	return err == nil && bytes.Equal(stored.lists[0].text, f.lists[0].text)
 }
 
 // pendingRollback returns an error until an operator has removed every list that preserveList has stored.

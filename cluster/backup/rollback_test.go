@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -36,6 +37,12 @@ func (r *rolledBackRegion) putLaterList(key byte) []byte {
 // start lets a new process write its list once, and returns the error that it reports. The process calls onDetection
 // after it has read the later list.
 func (r *rolledBackRegion) start(node string, onDetection func()) error {
+	s := r.newScheduler(node, onDetection)
+	s.writeList(r.Context())
+	return s.errList
+}
+
+func (r *rolledBackRegion) newScheduler(node string, onDetection func()) *Scheduler {
 	s := NewScheduler(Config{
 		Node:       node,
 		Ring:       r.ring,
@@ -50,8 +57,7 @@ func (r *rolledBackRegion) start(node string, onDetection func()) error {
 		},
 	})
 	s.SetSchedule(Schedule{To: string(r.dir)})
-	s.writeList(r.Context())
-	return s.errList
+	return s
 }
 
 // wantPreserved expects a current list, and exactly these preserved ones. It removes those one by one, as an operator
@@ -141,4 +147,23 @@ func TestSecondRollbackKeepsBothLists(t *testing.T) {
 	second := r.putLaterList(2)
 	r.wantRollback(r.start("a", func() {}))
 	r.wantPreserved(second, first)
+}
+
+func TestLaterListSurvivesAFullDiskUntilTheRegionHasPassedIt(t *testing.T) {
+	forEachSync(t, func(*rolledBackRegion) error { return syscall.ENOSPC }, func(r *rolledBackRegion) {
+		s := r.newScheduler("a", func() {})
+		s.writeList(r.Context())
+		r.old.Index += 100
+		s.writeList(r.Context())
+		r.wantRollback(s.errList)
+	})
+}
+
+func TestSlowNodeLeavesTheCurrentListInPlace(t *testing.T) {
+	r := newRolledBackRegion(t)
+	later := r.putLaterList(1)
+	read := must(ReadRevocationFile(r.dir.ListPath("r1")))
+	r.wantRollback(r.start("a", func() {}))
+	r.ok(r.dir.preserveList(read, "b"))
+	r.wantPreserved(later)
 }

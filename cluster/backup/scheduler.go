@@ -63,6 +63,7 @@ type Scheduler struct {
 	rescheduled, listChanged chan struct{}
 	writerID                 string // identifies the lists that this process writes
 	startTime                time.Time
+	laterList                *RevocationFile // has revealed a rollback, and is not preserved yet; only listLoop uses it
 
 	mu                 sync.Mutex
 	schedule           Schedule
