@@ -23,10 +23,25 @@ type Queue struct {
 	// MaxBatch is how many tasks of one owner may run back to back before their callers are woken. Waking a thread
 	// after each millisecond of RSA would add an eighth to its cost.
 	MaxBatch int
+	// NewestTurns is how many of the newest tasks run after each regular turn. In a long queue, the callers of the oldest
+	// tasks are about to give up, so serving only those would waste all the work.
+	NewestTurns int
 
 	mu               sync.Mutex
 	running, waiting int
 	backlogs         []*backlog // in round-robin order; the first is served next
+	turns            int        // counts the tasks that have started since waitingSince
+	waitingSince     time.Time  // when the queue was last empty
+}
+
+// Backlog returns the number of waiting tasks, and for how long there have been some without a break.
+func (q *Queue) Backlog() (waiting int, age time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting == 0 {
+		return 0, 0
+	}
+	return q.waiting, time.Since(q.waitingSince)
 }
 
 // backlog holds the waiting tasks of one owner.
@@ -89,6 +104,10 @@ func (q *Queue) enqueue(owner Owner, work func()) (*backlog, *queuedTask, error)
 		return nil, nil, ErrBusy
 	}
 	b.tasks = append(b.tasks, task)
+	if q.waiting == 0 {
+		q.waitingSince = time.Now()
+		q.turns = 0
+	}
 	q.waiting++
 	if len(b.tasks) == 1 {
 		q.backlogs = append(q.backlogs, b)
@@ -126,8 +145,32 @@ func (q *Queue) releaseSlot() {
 	go q.runBatch(q.dequeue())
 }
 
-// dequeue takes the first task of the first backlog and moves that backlog to the end. The caller holds mu.
+// dequeue takes the next task. The caller holds mu.
 func (q *Queue) dequeue() (*backlog, *queuedTask) {
+	isRegular := q.turns%(q.NewestTurns+1) == 0
+	q.turns++
+	if isRegular {
+		return q.dequeueOldest()
+	}
+	return q.dequeueNewest()
+}
+
+// dequeueNewest takes the last task of the last backlog. That belongs to a new owner, or to the one that has just had a
+// regular turn, so owners with long backlogs get equal shares.
+func (q *Queue) dequeueNewest() (*backlog, *queuedTask) {
+	b := q.backlogs[len(q.backlogs)-1]
+	last := len(b.tasks) - 1
+	task := b.tasks[last]
+	b.tasks = slices.Delete(b.tasks, last, last+1)
+	q.waiting--
+	if last == 0 {
+		q.backlogs = q.backlogs[:len(q.backlogs)-1]
+	}
+	return b, task
+}
+
+// dequeueOldest takes the first task of the first backlog and moves that backlog to the end.
+func (q *Queue) dequeueOldest() (*backlog, *queuedTask) {
 	b := q.backlogs[0]
 	task := q.backlogs[0].tasks[0]
 	b.tasks[0] = nil

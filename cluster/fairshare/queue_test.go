@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -105,4 +106,34 @@ func TestQueueAddsUp(t *testing.T) {
 				"want running = 0, waiting = 0 and q.backlogs to be empty", q.running, q.waiting, len(q.backlogs))
 		}
 	})
+}
+
+func TestNewestTurnsStarveNoTaskAndNoOwner(t *testing.T) {
+	for arrivals, want := range map[string]string{ // A task's letter is its owner.
+		"a1 a2 a3 a4 a5 a6":       "a1 a6 a5 a2 a4 a3",
+		"a1 b1 c1 d1 e1 f1":       "a1 f1 e1 b1 d1 c1",
+		"a1 a2 a3 a4 b1 b2 b3 b4": "a1 a4 a3 b1 b4 b3 a2 b2",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := &Queue{Slots: 1, MaxWaiting: 100, MaxWait: time.Hour, NewestTurns: 2}
+			go q.Do(t.Context(), "first", func() { time.Sleep(time.Minute) })
+			synctest.Wait()
+			var order []string
+			tasks := strings.Fields(arrivals)
+			for _, task := range tasks {
+				go q.Do(t.Context(), Owner(task[:1]), func() { order = append(order, task) })
+				time.Sleep(time.Second)
+			}
+			if waiting, age := q.Backlog(); waiting != len(tasks) || age != time.Duration(waiting)*time.Second {
+				t.Errorf("%d tasks have waited for %v, want %d and as many seconds", waiting, age, len(tasks))
+			}
+			time.Sleep(time.Minute)
+			if waiting, age := q.Backlog(); waiting != 0 || age != 0 {
+				t.Errorf("in the end, %d tasks have waited for %v", waiting, age)
+			}
+			if got := strings.Join(order, " "); got != want {
+				t.Errorf("the tasks ran in the order %s, want %s", got, want)
+			}
+		})
+	}
 }

@@ -161,10 +161,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return 0, net.ErrClosed
 }
 
-// Write writes to the connection. The server's first write of a TLS handshake also resets the charge for the
-// ClientHello.
+// Write writes to the connection. The ServerHello of a TLS handshake also resets the charge for the ClientHello.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.inHandshake.CompareAndSwap(true, false) {
+	if c.inHandshake.Load() && !asksForAnotherHello(b) {
+		c.inHandshake.Store(false)
 		c.unattributed.Store(0)
 		c.setActive(false) // idle time starts now; until here, the client was waiting for the server
 	}

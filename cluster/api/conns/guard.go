@@ -33,19 +33,25 @@ type Guard struct {
 	spare           fairshare.Pool // slots of connections that await a PROXY header or a "too many" error
 	spareFreed      chan struct{}  // wakes a listener that is waiting for a spare slot
 	memory          *fairshare.Pool
-	unauthenticated fairshare.Queue // CPU slots for connections without an authenticated request
+	handshakes      fairshare.Queue // CPU slots for responding to a ClientHello
+	unauthenticated fairshare.Queue // CPU slots for all later work, until a request is authenticated
 	log             *slog.Logger
 	logLimiter      rate.Sometimes
 	rejected        atomic.Int64
+	abandoned       atomic.Int64
 }
 
 // NewGuard returns a guard that serves up to total connections, and up to perAddress from one address. It keeps up to a
 // quarter more open in spare slots.
 func NewGuard(total, perAddress int, memory *fairshare.Pool, log *slog.Logger) *Guard {
+	processors := runtime.GOMAXPROCS(0)
 	return &Guard{
-		open:            fairshare.Pool{Size: total, MaxPerOwner: perAddress, Grace: HeaderTimeout},
-		spare:           fairshare.Pool{Size: max(1, total/4), Grace: HeaderTimeout},
-		unauthenticated: fairshare.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), MaxWaiting: 2 * total, MaxWait: time.Minute},
+		open:  fairshare.Pool{Size: total, MaxPerOwner: perAddress, Grace: HeaderTimeout},
+		spare: fairshare.Pool{Size: max(1, total/4), Grace: HeaderTimeout},
+		handshakes: fairshare.Queue{
+			Slots: max(1, processors/2), MaxWaiting: 2 * total, MaxWait: time.Minute, NewestTurns: 3,
+		},
+		unauthenticated: fairshare.Queue{Slots: max(1, processors/4), MaxWaiting: 2 * total, MaxWait: time.Minute},
 		spareFreed:      make(chan struct{}, 1),
 		memory:          memory,
 		log:             log,
@@ -62,6 +68,12 @@ func (g *Guard) Open() int { return g.open.Used() }
 
 // Rejected returns the number of connections and requests that the guard has rejected. Evictions do not count.
 func (g *Guard) Rejected() int64 { return g.rejected.Load() }
+
+// Abandoned returns the number of TLS handshakes that the guard has skipped because the client had left.
+func (g *Guard) Abandoned() int64 { return g.abandoned.Load() }
+
+// HandshakeBacklog is [fairshare.Queue.Backlog] for the connections that wait for their TLS handshake.
+func (g *Guard) HandshakeBacklog() (waiting int, age time.Duration) { return g.handshakes.Backlog() }
 
 // reject counts a rejection, logs at most one rejection a minute, and returns reason.
 func (g *Guard) reject(reason error) error {
@@ -126,9 +138,13 @@ func (l *listener) Accept() (net.Conn, error) {
 type contextKey struct{}
 
 // Instrument installs the hooks through which s tells each Conn whether it is active or idle, and through which
-// FromRequest finds it. It replaces s.ConnContext and s.ConnState, and returns s.
+// FromRequest finds it. It wraps s.ConnContext, replaces s.ConnState, and returns s.
 func Instrument(s *http.Server) *http.Server {
+	connContext := s.ConnContext
 	s.ConnContext = func(ctx context.Context, outer net.Conn) context.Context {
+		if connContext != nil {
+			ctx = connContext(ctx, outer)
+		}
 		c := unwrapConn(outer)
 		if c != nil {
 			c.inHandshake.Store(outer != c)

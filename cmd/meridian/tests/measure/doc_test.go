@@ -11,7 +11,9 @@
 //	                   call with 4,096 bytes ÷ baseline                         1.4       1.2
 //	RegionTrail        with the audit log ÷ without                             1.25      1.12
 //	AWS                AWS API ÷ native call                                    1.2
-//	OtherBuild         native call ÷ the same in the build of -other.binary     1.03
+//	OtherBuild         native call ÷ the same in the build of -other.binary     1.02
+//	NewConnections     call on a new TLS connection ÷ bare TLS server           1.2
+//	Fleet              clients that time out and retry ÷ patient clients        2
 //	KeyList            command ÷ node                                           2
 //	ClientBatches      Go client ÷ node                                         1.2
 //	Shipping           node with 20,000 files ÷ with 40                         1.5

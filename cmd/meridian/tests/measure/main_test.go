@@ -3,6 +3,7 @@
 package measure
 
 import (
+	"log"
 	"os"
 	"testing"
 
@@ -10,5 +11,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if base := os.Getenv(bareTLSVariable); base != "" {
+		log.Fatal(serveBareTLS(base))
+	}
 	os.Exit(harness.Main(m))
 }
