@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"io"
+	"net"
 	"slices"
 	"strings"
 )
@@ -36,10 +37,19 @@ func (c *Config) SharedSettings() ([]string, error) {
 	if c.Audit != Defaults().Audit { // older builds reject these settings, so omit them unless needed
 		paths = append(paths, "audit.trail", "audit.sync", "audit.keep")
 	}
+	if IsExposed(c.Listen.Ops.Address) { // balancers and monitoring must reach every node
+		paths = append(paths, "listen.ops.address")
+	}
 	if c.Seal.Type != SealFile {
 		paths = append(paths, sharedSealSettings...)
 	}
 	return c.Settings(paths...)
+}
+
+// IsExposed reports whether other hosts can reach a listen address.
+func IsExposed(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	return err == nil && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
 // WriteExplicit writes the explicitly set values as YAML, even those that equal the default. Paths within the

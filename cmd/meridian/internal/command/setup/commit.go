@@ -80,7 +80,7 @@ func (h *host) configStartsWith(prefix string) bool {
 // reconfigured returns the configuration of the host's existing node with the flags applied, and the paths of the
 // stored settings that they change.
 func (h *host) reconfigured() (l *nodeConfig, changed []string, err error) {
-	l, err = h.loadConfig(config.Options{File: h.configFile, Base: h.listenSettings()})
+	l, err = h.loadConfig(config.Options{File: h.configFile, Base: h.withHealthPort(h.listenSettings(), "")})
 	if err != nil {
 		return nil, nil, err
 	}

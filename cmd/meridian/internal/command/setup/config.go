@@ -95,7 +95,8 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, er
 		"listen.cluster.tls.ca=nodes.crt",
 	}
 	regionSettings = config.Inherited(regionSettings, ownProvider)
-	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings())
+	listen := h.withHealthPort(h.listenSettings(), lastValue(regionSettings, opsAddress))
+	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, listen)
 	l, err := h.loadConfig(config.Options{Dir: h.dir, Base: base})
 	if err != nil && !ownProvider && lacksPrograms(slices.Concat(base, h.set)) {
 		return nil, clierr.UsageError("the region has seal.type command, and a host does not inherit its programs: %s",
