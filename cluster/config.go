@@ -61,6 +61,8 @@ type Config struct {
 	IssuerProblems func() []protocol.IssuerProblem
 	// NonceUsage is like Replication, for the limit on nonces.
 	NonceUsage func() protocol.LimitUsage
+	// Listeners is like Replication, for the API and health ports.
+	Listeners func() protocol.ListenerStatus
 	// AuditHistory, unless nil, returns the value of protocol.NodeStatus.AuditHistory. It must not block.
 	AuditHistory func() time.Duration
 	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot

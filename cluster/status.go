@@ -55,6 +55,9 @@ func (n *Node) Status() protocol.NodeStatus {
 	if n.cfg.NonceUsage != nil {
 		s.Nonces = n.cfg.NonceUsage()
 	}
+	if n.cfg.Listeners != nil {
+		s.Listeners = n.cfg.Listeners()
+	}
 	if n.cfg.AuditHistory != nil {
 		s.AuditHistory = n.cfg.AuditHistory()
 	}

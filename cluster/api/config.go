@@ -33,6 +33,9 @@ type Limits struct {
 	// VersionInterval is the minimum time between two versions of a key that CreateKeyVersion adds. A negative value
 	// means no minimum.
 	VersionInterval time.Duration
+	// ConnectionAge is the average age at which a connection ends. A negative value means no limit. The default applies
+	// only to HTTP/1.
+	ConnectionAge time.Duration
 }
 
 func (l *Limits) setDefaults() {
@@ -83,6 +86,7 @@ type Config struct {
 	// Restored is when the region lost the nonces of its latest writes, or zero if it never did. All requests dated
 	// earlier are rejected.
 	Restored time.Time
+	IsReady  func() bool           // reports without waiting whether the node would pass /readyz; default: always
 	Now      func() time.Time      // default time.Now
 	Logger   *slog.Logger          // default: discard
 	Metrics  prometheus.Registerer // default: none
@@ -128,6 +132,9 @@ func (cfg *Config) check() error {
 	need(cfg.Limits.RequestMemory > 0, "request memory limit must be positive, got %d", cfg.Limits.RequestMemory)
 	if cfg.generateKey == nil {
 		cfg.generateKey = crypto.GenerateKey
+	}
+	if cfg.IsReady == nil {
+		cfg.IsReady = func() bool { return true }
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -27,6 +27,9 @@ type exchange struct {
 	aws      *aws.Exchange // translates the request and its response if isAWS is set
 	isAWS    bool
 	status   int // of a response that is not an error of the action
+
+	origin       *connOrigin // nil unless the request has come through Server.HTTPServer
+	isPairedUser bool
 }
 
 func newExchange(s *Server) *exchange {
@@ -56,6 +59,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	out := x.finish(r, start, x.run(r))
 	s.metrics.observe(out.action, out.code, time.Since(start))
+	if out.isPaused {
+		x.holdPaused(r, start, out.dated)
+	}
+	if x.endsConnection(r, &out) {
+		w.Header()["Connection"] = closeConn
+	}
 	if out.stream != nil {
 		s.streamBackup(w, out.requestID, out.stream)
 		return
@@ -85,6 +94,8 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		}
 	}()
 	x.status = http.StatusOK
+	x.origin, _ = r.Context().Value(connOriginKey{}).(*connOrigin)
+	x.isPairedUser = false
 	failure = cmp.Or(x.account.rejection, x.parse(r))
 	if failure != nil {
 		return failure
@@ -94,6 +105,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	} else if failure = x.authenticate(); failure != nil {
 		return failure
 	}
+	x.noteHandover()
 	failure = c.Run(&x.request)
 	if failure == nil && x.isAWS {
 		x.status, failure = x.aws.Respond()
@@ -226,7 +238,9 @@ type requestResult struct {
 	retryAfter      time.Duration
 	index           uint64
 	stream          io.ReadCloser
-	unread          bool // part of the request body was not read
+	unread          bool      // part of the request body was not read
+	isPaused        bool      // a handover has paused the change
+	dated           time.Time // the request's date, by the client's clock
 }
 
 // finish wipes the request and the call, reserves memory for the response and completes the audit record. The response
@@ -245,10 +259,12 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		pending:   c.Pending,
 		stream:    c.Stream,
 		unread:    !x.request.BodyComplete,
+		dated:     c.Time,
 	}
 	fail := func(e *wire.Error) {
 		out.code = e.Code
 		out.retryAfter = e.RetryAfter
+		out.isPaused = e.Details.Reason == protocol.ReasonHandover
 		if x.isAWS {
 			out.status = x.aws.Fail(e, out.requestID)
 			return
@@ -361,9 +377,6 @@ func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *requestRes
 	}
 	if out.retryAfter > 0 {
 		h["Retry-After"] = []string{strconv.Itoa(wire.RetrySeconds(out.retryAfter))}
-	}
-	if x.account.overConnLimit || r.ProtoMajor == 1 && (out.unread || x.account.interrupted.Load()) {
-		h["Connection"] = closeConn
 	}
 	if r.ProtoMajor == 1 && out.unread {
 		x.account.conn.LingerOnClose()

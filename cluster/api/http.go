@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ const (
 	// Writing a response may take responseTimeout, plus one second for every minResponseRate bytes.
 	responseTimeout = 10 * time.Second
 	minResponseRate = 32 << 10
+	maxStreams      = 100 // of an HTTP/2 connection; the minimum that RFC 9113 recommends
 )
 
 // HTTPServer returns an http.Server for s with the API's timeouts and size limits. The caller serves it on a listener
@@ -31,11 +33,14 @@ func (s *Server) HTTPServer() *http.Server {
 		// net/http accepts 4 KiB more than this setting, for read-ahead.
 		MaxHeaderBytes: MaxHeaderBytes - 4096,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams:          100,      // the minimum that RFC 9113 recommends
+			MaxConcurrentStreams:          maxStreams,
 			MaxReadFrameSize:              16 << 10, // a frame's memory is allocated as soon as it is announced
 			MaxReceiveBufferPerConnection: 128 << 10,
 			MaxReceiveBufferPerStream:     64 << 10,
 			WriteByteTimeout:              responseTimeout,
+		},
+		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
+			return context.WithValue(ctx, connOriginKey{}, s.newConnOrigin())
 		},
 		// "OPTIONS *" gets the same error as any other unsupported method.
 		DisableGeneralOptionsHandler: true,

@@ -102,6 +102,13 @@ func newMetrics(s *Server) (*metrics, error) {
 			Help: "Connections rejected because their address exceeded its connection or memory limit, or a proxy did " +
 				"not send the address.",
 		}, func() float64 { return float64(s.guard.Rejected()) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "meridian_api_handshakes_abandoned_total",
+			Help: "TLS handshakes that were skipped because the client had left before its turn.",
+		}, func() float64 { return float64(s.guard.Abandoned()) }),
+		gauge("meridian_api_handshakes_waiting", "Connections that wait for their TLS handshake.", func() int {
+			return s.HandshakeQueue().Waiting
+		}),
 	} {
 		problems = append(problems, registry.Register(c))
 	}

@@ -422,3 +422,26 @@ func TestWriteThatWasAuthorizedBeforeAHandoverIsCheckedAgain(t *testing.T) {
 		s.violate(writeReplayed, "the result is %s", result.Code)
 	}
 }
+
+func TestHandoverToARegionThatRejectsWritesIsRefused(t *testing.T) {
+	s := newPairScene(t, 1)
+	dryRun := params{
+		protocol.ParamCheckedAction: protocol.ActionHandOverRegion, "Region": s.a.id, "To": s.b.id, "HandoverId": "1",
+	}
+	full := &protocol.LeaderStatus{Commits: true, NoRoom: "sh-2"}
+	for want, leader := range map[string]*protocol.LeaderStatus{"sh-2 is nearly full": full, "no leader": {}} {
+		s.b.leader = leader
+		for _, got := range []reply{s.b.call(t, protocol.ActionCheckPermissions, dryRun), s.b.callHandover(s.b, 1)} {
+			if got.code != protocol.CodeRejectedReplication || !strings.Contains(got.message(), want) {
+				t.Errorf("got %s, want a refusal that says %q", got.raw, want)
+			}
+		}
+	}
+	// A handover can leave a full disk, and be resumed if the taker's disk fills meanwhile.
+	s.a.leader = full
+	s.b.leader = &protocol.LeaderStatus{Commits: true}
+	s.a.startHandover()
+	s.b.leader = full
+	s.a.startHandover()
+	s.b.requireHomeOfAll()
+}

@@ -32,6 +32,7 @@ const (
 type testRegion struct {
 	keepsLevel bool                                         // allowUsers does not raise the feature level
 	checkSpace func(*storepb.Command) (low bool, err error) // nil: there is space
+	leader     *protocol.LeaderStatus                       // if set, another node leads and reports this
 
 	id, account string
 
@@ -124,9 +125,16 @@ func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 // Membership and Backups are only needed by tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
 
-func (r *testRegion) Status() protocol.NodeStatus { return protocol.NodeStatus{Region: r.id} }
+func (r *testRegion) Status() protocol.NodeStatus {
+	return protocol.NodeStatus{Region: r.id, Leading: &protocol.LeaderStatus{Commits: r.leader == nil}}
+}
 
-func (r *testRegion) Members(context.Context) ([]protocol.MemberStatus, error) { return nil, nil }
+func (r *testRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
+	if r.leader == nil {
+		return nil, nil
+	}
+	return []protocol.MemberStatus{{}, {Status: &protocol.NodeStatus{Leading: r.leader}}}, nil
+}
 
 func (r *testRegion) Custody() *custody.Custody { return nil }
 func (r *testRegion) Backups() *cluster.Backups { return nil }

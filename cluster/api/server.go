@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -21,6 +22,11 @@ import (
 type Server struct {
 	cfg           Config
 	guard         *conns.Guard
+	draining      atomic.Bool
+	nodeOutage    *outage // of /readyz
+	pairOutage    *outage // of a lost or restored region
+	pair          pairCache
+	held          *fairshare.Pool // the responses that wait for a handover, by connection
 	verifier      *auth.Verifier
 	nonces        *auth.Nonces
 	activity      *access.Activity // when access keys were last used, and recent rejections
@@ -47,12 +53,16 @@ func New(cfg Config) (_ *Server, err error) {
 	l := cfg.Limits
 	s := &Server{
 		cfg:           cfg,
+		nodeOutage:    newOutage(cfg.IsReady, cfg.Now()),
+		pair:          pairCache{backend: cfg.Backend},
+		held:          newHeldPool(l),
 		region:        []string{cfg.RegionID},
 		node:          []string{cfg.NodeID},
 		memoryWarning: rate.Sometimes{Interval: time.Minute},
 		memory:        fairshare.Pool{Size: l.RequestMemory, Grace: evictionGrace},
 		rejections:    fairshare.Pool{Size: rejectionMemory, Grace: evictionGrace},
 	}
+	s.pairOutage = newOutage(func() bool { return !s.pair.get().IsSuspended() }, cfg.Now())
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)
 	s.verifier, err = auth.NewVerifier(cfg.Identities, users, cfg.Hosts)
@@ -124,8 +134,9 @@ func New(cfg Config) (_ *Server, err error) {
 // SetPeers replaces the configured peer regions; see [actions.Service.SetPeers].
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 
-// Drain prepares the server for shutdown; see [actions.Service.Drain].
+// Drain prepares the server for shutdown; see [actions.Service.Drain]. Each later response ends its connection.
 func (s *Server) Drain() {
+	s.draining.Store(true)
 	s.service.Drain()
 	s.issuers.poller.Drain()
 }
@@ -144,6 +155,12 @@ func (s *Server) Ready() error {
 
 // NonceUsage returns how close this node is to throttling a caller for its nonces.
 func (s *Server) NonceUsage() protocol.LimitUsage { return s.nonces.Usage(s.cfg.Now()) }
+
+// HandshakeQueue describes the connections that wait for their TLS handshake.
+func (s *Server) HandshakeQueue() (q protocol.HandshakeQueue) {
+	q.Waiting, q.Age = s.guard.HandshakeBacklog()
+	return q
+}
 
 // Close stops generating key pairs, and saves the nonces and the usage data for the next start. It closes no listener
 // or connection. A request in flight is rejected unless its nonce has already been checked.

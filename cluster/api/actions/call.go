@@ -33,6 +33,11 @@ type Call struct {
 	Record         *audit.PendingRecord // the audit record, which Wipe does not clear
 	Pending        string               // the value of protocol.HeaderPending, if any
 
+	// NewHome is set for a write in a region that has handed over, and names the partner. PredatesHandover is set if a
+	// paired user has sent that write on an older connection, and must repeat it on a new one.
+	NewHome          string
+	PredatesHandover bool
+
 	Crypto *CryptoCall // the state of an action that uses key material
 
 	// ReserveMemory charges the caller for the total memory that a handler holds beyond the request and a small

@@ -138,12 +138,21 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	return wire.Internal(c.RequestID)
 }
 
-// errHandover has the status 503, because that is the one which the official SDKs of both APIs retry.
+// errHandover has the status 503, which AWS's SDKs retry. The server holds the response, because they hardly pause.
 func errHandover(paused *replicate.HandoverError) *wire.Error {
 	e := wire.Unavailable("", time.Second)
 	e.Message = "A handover between the paired regions has paused this change. Disables and cryptographic calls still work."
 	e.Recommend = "Retry after the time given in Retry-After. meridian status shows the handover."
 	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonHandover, HomeRegion: paused.HomeRegion})
+}
+
+// errPredatesHandover rejects a change on a connection that still leads to the former home. It has no HomeRegion, because
+// the change may concern a local object.
+func errPredatesHandover(newHome string) *wire.Error {
+	e := errHandover(new(replicate.HandoverError))
+	e.Message = "This connection is older than the handover to " + newHome + ", so the change was not made."
+	e.Recommend = "Retry on a new connection."
+	return e
 }
 
 // errNoSpaceToRevoke is the response to a write once a full disk accepts none at all.

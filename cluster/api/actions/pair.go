@@ -27,6 +27,10 @@ func PairingFields(prefix string) []ResponseField {
 		},
 		{Path: prefix + "Pairing.HomeRegion", Type: "string", Note: "only then: the region that changes a paired object"},
 		{Path: prefix + "Pairing.Moving", Type: "boolean", Note: "only in a description, while a handover pauses changes"},
+		{
+			Path: prefix + "Pairing.HandedOverTo", Type: "string",
+			Note: "only after a write, if the object's home has handed over: the home of the moved objects",
+		},
 	}
 }
 
@@ -43,6 +47,9 @@ func (c *Call) WritePairing(p *storepb.Pairing, home string) {
 	c.Response.Text("HomeRegion", home)
 	if p.IsPaired() && (c.handover.PausesChanges() || c.handover.IsRunning() && home != c.Config().RegionID) {
 		c.Response.Bool("Moving", true)
+	}
+	if c.NewHome != "" && home == c.Config().RegionID {
+		c.Response.Text("HandedOverTo", c.NewHome)
 	}
 	c.Response.End()
 }

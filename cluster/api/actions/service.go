@@ -145,6 +145,9 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 // handle checks the permissions that are not on a key and calls the handler. It repeats both after ErrConflict, until
 // MaxWait has passed since the request arrived.
 func (c *Call) handle(ctx context.Context) error {
+	if c.PredatesHandover && !c.onlyDisables() {
+		return errPredatesHandover(c.NewHome)
+	}
 	if err := c.checkSignedRegion(ctx); err != nil {
 		return err
 	}

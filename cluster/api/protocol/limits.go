@@ -84,6 +84,7 @@ const LocalUserSuffix = " TO A USER THAT WAS MADE HERE"
 const (
 	DefaultNoncesPerKey          = 20_000_000
 	DefaultConnections           = 10_000
+	DefaultConnectionAge         = 10 * time.Minute
 	DefaultRequestMemory         = 96 << 20
 	DefaultConnectionsPerAddress = 1024
 )

@@ -109,6 +109,8 @@ type NodeStatus struct {
 	UnsafeTrusts uint64 `json:"unsafe_trusts,omitempty"`
 	// Nonces is the usage of the node's replay cache. It is zero in releases before 0.5.0.
 	Nonces LimitUsage `json:"nonces,omitzero"`
+	// Listeners is zero in releases before 0.6.0.
+	Listeners ListenerStatus `json:"listeners,omitzero"`
 	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
 	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
@@ -120,6 +122,20 @@ type NodeStatus struct {
 	BuildLevel   uint32 `json:"build_level,omitempty"`   // the highest feature level that the build supports
 	// BuildAge is how long the node has run only builds that support BuildLevel.
 	BuildAge time.Duration `json:"build_age_ns,omitempty"`
+}
+
+// ListenerStatus says whether clients and balancers get through to a node.
+type ListenerStatus struct {
+	Handshakes HandshakeQueue `json:"handshakes,omitzero"`
+	HasProxies bool           `json:"has_proxies,omitempty"` // listen.api.proxies is set
+	// PairCheckAge is the time since the last request for /readyz/pair, or since the node's start if there was none.
+	PairCheckAge time.Duration `json:"pair_check_age_ns,omitempty"`
+}
+
+// HandshakeQueue describes the connections that wait for their TLS handshake.
+type HandshakeQueue struct {
+	Waiting int           `json:"waiting"`
+	Age     time.Duration `json:"age_ns"` // the time since the queue was last empty
 }
 
 // SnapshotStatus describes a snapshot that a node receives from its leader.

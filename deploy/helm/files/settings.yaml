@@ -26,6 +26,7 @@ disk.stall_limit: duration
 export.allow: string
 export.keys: switch
 limits.aliases: integer
+limits.connection_age: string
 limits.connections: integer
 limits.connections_per_address: integer
 limits.key_versions: integer

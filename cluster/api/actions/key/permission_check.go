@@ -31,7 +31,7 @@ var checkPermissionsAction = actions.Action{
 	Errors: []string{
 		protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission,
 		protocol.CodeForbiddenExportNotAllowed, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound,
-		protocol.CodeUnsupportedOperation,
+		protocol.CodeUnsupportedOperation, protocol.CodeRejectedReplication,
 	},
 	Handle: handleCheckPermissions,
 }

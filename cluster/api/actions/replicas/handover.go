@@ -6,6 +6,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
 	"meridian/store"
 )
 
@@ -27,8 +28,9 @@ var handOverRegionAction = actions.Action{
 			Note: "only in the former home, and only until the first object has moved",
 		},
 	},
-	Errors: pairErrors,
-	Handle: handleHandOverRegion,
+	Errors:    pairErrors,
+	Authorize: checkTaker,
+	Handle:    handleHandOverRegion,
 }
 
 func handleHandOverRegion(ctx context.Context, c *actions.Call) error {
@@ -49,9 +51,53 @@ func handleHandOverRegion(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
+	if err := checkTaker(ctx, c); err != nil {
+		return err
+	}
 	propose := c.Proposer(actions.WriteSubject{})
 	if actions.IsTrue(c.Param("Cancel")) {
 		return c.Config().Replicas.CancelHandover(ctx, id, to, propose)
 	}
 	return c.Config().Replicas.StartHandover(ctx, id, to, propose)
+}
+
+// checkTaker refuses a new handover to this region while it rejects writes, because afterwards neither region could
+// change a key. The handover's own commands would be accepted even on a full disk, so that a running one can end.
+func checkTaker(ctx context.Context, c *actions.Call) error {
+	own := c.Config().RegionID
+	if c.Param("To") != own || actions.IsTrue(c.Param("Cancel")) {
+		return nil
+	}
+	pair, err := c.ReadPair(ctx)
+	if err != nil || pair.GetHandover().GetId() == c.IntParam("HandoverId") {
+		return err
+	}
+	var reason string
+	switch leader, err := leaderStatus(ctx, c.Config().Backend); {
+	case err != nil:
+		return err
+	case leader == nil:
+		reason = "it has no leader that commits them"
+	case leader.NoRoom != "":
+		reason = "the disk of node " + leader.NoRoom + " is nearly full"
+	default:
+		return nil
+	}
+	return &replicate.RejectedError{
+		Text: own + " rejects writes, because " + reason + ", so it cannot become the home: see meridian status there",
+	}
+}
+
+// leaderStatus returns the report of a leader that commits, or nil.
+func leaderStatus(ctx context.Context, node actions.Backend) (*protocol.LeaderStatus, error) {
+	if own := node.Status().Leading; own != nil && own.Commits {
+		return own, nil
+	}
+	members, err := node.Members(ctx)
+	for _, m := range members {
+		if m.Status != nil && m.Status.Leading != nil && m.Status.Leading.Commits {
+			return m.Status.Leading, nil
+		}
+	}
+	return nil, err
 }

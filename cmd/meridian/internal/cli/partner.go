@@ -107,17 +107,27 @@ func (s *Session) newPair() (*kms.Pair, error) {
 		return nil, clierr.UsageError("the partner %s: %w", t.Partner.ID, err)
 	}
 	convert := s.ConvertError
-	pair.Own = kms.PairRegion{ID: t.Region, Conn: s.Conn, ConvertError: convert}
+	s.ConvertError = func(err error, node string) error {
+		if isSilent(err) {
+			return fmt.Errorf("%w. To call its partner instead, pass --region %s", convert(err, node), t.Partner.ID)
+		}
+		return convert(err, node)
+	}
+	pair.Own = kms.PairRegion{ID: t.Region, Conn: s.Conn, ConvertError: s.ConvertError}
 	pair.Partner = kms.PairRegion{ID: t.Partner.ID, Conn: conn, ConvertError: func(err error, node string) error {
-		hasResponded := errors.As(err, new(*client.Error)) || errors.As(err, new(x509.CertificateInvalidError))
-		isSilent := errors.Is(err, client.ErrUnreachable) && !hasResponded
-		if isSilent && !errors.Is(err, client.ErrOutcomeUnknown) {
+		if isSilent(err) {
 			return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("region %s is unreachable (%w). If it is lost, run "+
 				"meridian region takeover --lost %[1]s. See %[3]s", t.Partner.ID, err, protocol.LostRegionPage))
 		}
 		return convert(err, node)
 	}}
 	return pair, nil
+}
+
+// isSilent reports whether no node of a region has responded to a call, and the call has had no effect.
+func isSilent(err error) bool {
+	hasResponded := errors.As(err, new(*client.Error)) || errors.As(err, new(x509.CertificateInvalidError))
+	return errors.Is(err, client.ErrUnreachable) && !hasResponded && !errors.Is(err, client.ErrOutcomeUnknown)
 }
 
 // staysInRegion reports whether a flag confines a command's changes to the region that it calls.

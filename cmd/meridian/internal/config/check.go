@@ -258,6 +258,9 @@ func (c *checker) checkLimits() {
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; must be between 0s and 8784h", v)
 	}
+	if _, err := l.ParseConnectionAge(); err != nil {
+		c.fail("limits.connection_age", "%v", err)
+	}
 	c.checkRange("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintextBytes)
 	c.checkRange("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
 	c.checkRange("limits.connections_per_address", l.ConnectionsPerAddress, 1, 1_000_000)

@@ -221,6 +221,22 @@ type Limits struct {
 	RequestMemory         Size `key:"request_memory" help:"memory for in-flight requests and responses"`
 
 	VersionInterval time.Duration `key:"version_interval" help:"minimum time between two versions of a key created by CreateKeyVersion; 0s for no minimum"`
+
+	ConnectionAge string `key:"connection_age" help:"age at which an API connection ends after a response, give or take a fifth; 0s for never; unset, 10m for HTTP/1.1 and never for HTTP/2"`
+}
+
+// ParseConnectionAge returns the setting as api.Limits takes it: zero if it is unset, and negative for no limit.
+func (l *Limits) ParseConnectionAge() (time.Duration, error) {
+	if l.ConnectionAge == "" {
+		return 0, nil
+	}
+	switch age, err := parseDuration(l.ConnectionAge); {
+	case err == nil && age == 0:
+		return -1, nil
+	case err == nil && age >= time.Second && age <= 24*time.Hour:
+		return age, nil
+	}
+	return 0, fmt.Errorf("is %q; must be a duration between 1s and 24h, or 0s for no limit", l.ConnectionAge)
 }
 
 // Export configures where ExportDataKey may send data keys.

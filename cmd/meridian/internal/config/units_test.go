@@ -115,3 +115,16 @@ func TestReadSecret(t *testing.T) {
 		})
 	}
 }
+
+func TestParseConnectionAge(t *testing.T) {
+	for text, want := range map[string]time.Duration{"": 0, "0": -1, "0s": -1, "1s": time.Second, "1d": 24 * time.Hour} {
+		if got, err := (&Limits{ConnectionAge: text}).ParseConnectionAge(); got != want || err != nil {
+			t.Errorf("%q gives %v, %v; want %v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"999ms", "24h1s", "-1s", "600", "never"} {
+		if got, err := (&Limits{ConnectionAge: text}).ParseConnectionAge(); err == nil {
+			t.Errorf("%q gives %v; want an error", text, got)
+		}
+	}
+}

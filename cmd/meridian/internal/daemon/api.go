@@ -63,6 +63,10 @@ func (s *server) openAPI() (err error) {
 	if err != nil {
 		return err
 	}
+	connectionAge, err := cfg.Limits.ParseConnectionAge()
+	if err != nil {
+		return err
+	}
 	s.api, err = api.New(api.Config{
 		Backend:    s.node,
 		RegionID:   cfg.Region.ID,
@@ -82,6 +86,7 @@ func (s *server) openAPI() (err error) {
 			ConnectionsPerAddress: cfg.Limits.ConnectionsPerAddress,
 			Connections:           connections,
 			RequestMemory:         int(cfg.Limits.RequestMemory),
+			ConnectionAge:         connectionAge,
 			KeyVersions:           cfg.Limits.KeyVersions,
 			// In the configuration zero means no limit, but to the API it means the default.
 			VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1),
@@ -95,6 +100,7 @@ func (s *server) openAPI() (err error) {
 		Process:      s.node.Process(),
 		FirstStart:   s.node.FirstStart(),
 		Restored:     s.node.Restored(),
+		IsReady:      s.node.IsReady,
 		Logger:       s.log,
 		Metrics:      s.metrics,
 	})
@@ -173,4 +179,16 @@ func (s *server) replicationStatus() *protocol.ReplicationStatus {
 		return nil
 	}
 	return s.api.ReplicationStatus()
+}
+
+// listenerStatus returns the report on the API and health ports, or zero until the API server has started.
+func (s *server) listenerStatus() protocol.ListenerStatus {
+	if !s.serving.Load() {
+		return protocol.ListenerStatus{}
+	}
+	return protocol.ListenerStatus{
+		Handshakes:   s.api.HandshakeQueue(),
+		HasProxies:   len(s.cfg.Listen.API.Proxies) > 0,
+		PairCheckAge: time.Since(*s.ops.lastPairCheck.Load()),
+	}
 }

@@ -27,19 +27,11 @@ type apiListener struct {
 	openConns atomic.Int64
 }
 
-// newAPIListener hooks into server so that it counts open connections and, while draining, asks clients to close
-// theirs.
+// newAPIListener hooks into server so that it counts open connections.
 func newAPIListener(name string, bound net.Listener, server *http.Server, config *tls.Config) *apiListener {
 	l := &apiListener{Listener: bound, name: name, server: server, tls: config}
-	handler := server.Handler
 	onConnState := server.ConnState
 	server.TLSConfig = config
-	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if l.draining.Load() {
-			w.Header().Set("Connection", "close") // over HTTP/2 net/http makes it a GOAWAY
-		}
-		handler.ServeHTTP(w, r)
-	})
 	server.ConnState = func(c net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:
@@ -68,8 +60,8 @@ func (l *apiListener) serve() error {
 	return fmt.Errorf("listen.%s: %w", l.name, err)
 }
 
-// Shutdown stops accepting connections, asks clients to close theirs and waits for requests in flight. If ctx is done
-// first, it aborts those requests and returns the error.
+// Shutdown stops accepting connections and waits for requests in flight. If ctx is done first, it aborts those requests
+// and returns the error. The caller must have called api.Server.Drain.
 //
 // http.Server drops a request that arrives just as it shuts down, and the client then cannot know whether its write was
 // executed. To avoid that, every response during the drain tells the client to use a new connection. That connection is

@@ -24,8 +24,12 @@ func TestShutdownMeetsNoRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	var reached, answered atomic.Int64
+	var draining atomic.Bool
 	l := newAPIListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reached.Add(1)
+		if draining.Load() { // as after api.Server.Drain
+			w.Header().Set("Connection", "close")
+		}
 		_, _ = io.Copy(io.Discard, r.Body)
 		_, _ = io.WriteString(w, "ok")
 	})}, nil)
@@ -67,6 +71,7 @@ func TestShutdownMeetsNoRequest(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
+	draining.Store(true)
 	if err := l.Shutdown(ctx); err != nil {
 		t.Error(err)
 	}

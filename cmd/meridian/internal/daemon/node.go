@@ -50,6 +50,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Pair = s.pairStatus
 	c.IssuerProblems = s.issuerProblems
 	c.NonceUsage = s.nonceUsage
+	c.Listeners = s.listenerStatus
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.Exit = s.exit

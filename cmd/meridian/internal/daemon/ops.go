@@ -41,6 +41,7 @@ type opsServer struct {
 	startupStatus atomic.Pointer[protocol.NodeStatus]                     // reported until statusNode is set
 	rootUse       atomic.Pointer[func(context.Context) *cli.RootKeyUsage] // nil until the node is open
 	checkPair     atomic.Pointer[func(context.Context) error]             // nil until the node is open
+	lastPairCheck atomic.Pointer[time.Time]                               // the start, until /readyz/pair is requested
 	stopping      atomic.Bool
 	servers       []*http.Server
 }
@@ -54,6 +55,7 @@ const (
 // configured.
 func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger) (*opsServer, error) {
 	o := &opsServer{}
+	o.lastPairCheck.Store(new(time.Now()))
 	if cfg.Ops.Address != "" {
 		l, err := bindTCP("listen.ops.address", cfg.Ops.Address)
 		if err != nil {
@@ -178,6 +180,7 @@ func (o *opsServer) checkReady(ctx context.Context) error {
 
 // checkReadyForPair is checkReady for a load balancer in front of both regions of a pair.
 func (o *opsServer) checkReadyForPair(ctx context.Context) error {
+	o.lastPairCheck.Store(new(time.Now()))
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := o.checkReady(ctx); err != nil {

@@ -77,3 +77,15 @@ func isPaused(err error) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
 	return ok && apiErr.Details.Reason == protocol.ReasonHandover || errors.Is(err, errMoving)
 }
+
+// warnIfFormerHome warns, once for each command, if a new object has its home in a region that has handed over.
+func (c *Client) warnIfFormerHome(created *Pairing) {
+	if c.Pair == nil || created == nil || created.HandedOverTo == "" {
+		return
+	}
+	c.Pair.warnFormerHome.Do(func() {
+		c.Pair.Warn("%[1]s has handed over to %[2]s, but is the home of the new object, which %[2]s therefore cannot "+
+			"change. Hand over to %[2]s again to move it, and from now on pass --region %[2]s or use settings from there.",
+			created.Home, created.HandedOverTo)
+	})
+}

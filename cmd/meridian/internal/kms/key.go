@@ -93,6 +93,7 @@ type CreateKeyRequest struct {
 // CreateKey creates a key. Under --explain-api, the key's ID is a placeholder.
 func (c *Client) CreateKey(ctx context.Context, r CreateKeyRequest) (Key, error) {
 	k, err := get[DescribedKey](ctx, c, protocol.ActionCreateKey, encode(r))
+	c.warnIfFormerHome(k.Pairing)
 	if c.Explain {
 		k.ID = Placeholder("KeyId", protocol.ActionCreateKey)
 	}

@@ -17,6 +17,8 @@ type Pairing struct {
 	Local  bool   `json:"local"`                                  // the object stays in its region
 	Home   string `json:"home_region,omitempty" api:"HomeRegion"` // the region that changes the object
 	Moving bool   `json:"moving,omitempty"`                       // a handover is running
+	// HandedOverTo is set for a new object whose home has handed over, and names the home of the moved objects.
+	HandedOverTo string `json:"handed_over_to,omitempty"`
 }
 
 // IsMoving reports whether Home may be about to change. Only the response to a change then says where that belongs. p

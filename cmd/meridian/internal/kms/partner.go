@@ -29,8 +29,9 @@ type Pair struct {
 	FollowsHome bool
 	Warn        func(format string, args ...any)
 
-	hasTurned   atomic.Bool // calls go to Partner
-	warnMissing sync.Once
+	hasTurned      atomic.Bool // calls go to Partner
+	warnMissing    sync.Once
+	warnFormerHome sync.Once
 
 	mu            sync.Mutex
 	unreached     []string // the result of lookUpPartner

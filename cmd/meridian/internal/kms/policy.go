@@ -97,7 +97,10 @@ func (c *Client) ListPolicyPage(ctx context.Context, from PolicyRef, limit int) 
 // CreatePolicy creates a custom policy. The description is optional.
 func (c *Client) CreatePolicy(ctx context.Context, name, document, description string) (ResponseInfo, error) {
 	p := params{"PolicyName": name, "PolicyDocument": document}
-	return c.send(ctx, protocol.ActionCreatePolicy, p.with("Description", description))
+	p.with("Description", description)
+	body, info, err := call[struct{ Policy struct{ Pairing *Pairing } }](ctx, c, protocol.ActionCreatePolicy, p)
+	c.warnIfFormerHome(body.Policy.Pairing)
+	return info, err
 }
 
 // CreateLocalPolicy is like CreatePolicy for a policy that never follows to a paired region. A region that does not

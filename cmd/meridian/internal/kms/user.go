@@ -120,6 +120,7 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 func (c *Client) CreateUser(ctx context.Context, name, comments string) (User, ResponseInfo, error) {
 	p := userParams(name).set("Comments", comments)
 	body, info, err := call[struct{ User User }](ctx, c, protocol.ActionCreateUser, p)
+	c.warnIfFormerHome(body.User.Pairing)
 	return body.User, info, err
 }
 

@@ -206,6 +206,8 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addExpiringKeys(members, time.Now())
 	view.addNearLimits(members)
 	view.addNonceLimits(members)
+	view.addHandshakeQueues(members)
+	view.addUncheckedPair(members)
 	view.addShortAuditLogs(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(

@@ -19,6 +19,8 @@ type Pair struct {
 	// Compared is set if the report is the leader's. Otherwise it does not say what is missing.
 	Compared       bool     `json:"compared"`
 	ExportOffNodes []string `json:"export_off_nodes,omitempty"` // the nodes on which export.keys is off
+	// Unchecked is set if the region expects balancers, but none asks for /readyz/pair. It does not affect Ready.
+	Unchecked bool `json:"unchecked,omitempty"`
 
 	region string
 }
@@ -96,8 +98,12 @@ func (p *Pair) condition() string {
 		return "NOT READY"
 	case !p.Compared:
 		return "not compared without a leader"
+	case p.Ready && p.Unchecked:
+		return "ready, but no balancer checks " + p.region
 	case p.Ready:
 		return "ready, either region can be lost"
+	case p.IsConnected() && p.Unchecked:
+		return "changes are on their way, and no balancer checks " + p.region
 	case p.IsConnected():
 		return "changes are on their way"
 	}

@@ -56,6 +56,7 @@ const (
 	runbookSlowRotation   Runbook = "keyring-rotation-slow"
 	runbookStorageFault   Runbook = "storage-fault"
 	runbookThrottled      Runbook = "callers-throttled"
+	runbookUnchecked      Runbook = "region-unchecked"
 	runbookUnreachable    Runbook = "replica-unreachable"
 	runbookUnsafeTrust    Runbook = "unsafe-trust"
 	runbookVersionPending Runbook = "version-pending"

@@ -37,7 +37,7 @@ var limitFigures = []struct{ phrase, file, constant string }{
 	{"# to read the response", "cluster/api/http.go", "responseTimeout"},
 	{"a second per #", "cluster/api/http.go", "minResponseRate"},
 	{"is closed after #", "cluster/api/http.go", "IdleTimeout"},
-	{"# concurrent streams", "cluster/api/http.go", "MaxConcurrentStreams"},
+	{"# concurrent streams", "cluster/api/http.go", "maxStreams"},
 	{"(`limits.keys`) | #", "cluster/api/protocol/limits.go", "DefaultMaxKeys"},
 	{"(`limits.aliases`) | #", "cluster/api/protocol/limits.go", "DefaultMaxAliases"},
 	{"(`limits.key_versions`) | #", "cluster/api/protocol/limits.go", "DefaultMaxKeyVersions"},
@@ -102,6 +102,9 @@ var limitFigures = []struct{ phrase, file, constant string }{
 	{"# rejections", "cluster/access/activity.go", "MaxRejections"},
 	{"# days of key usage", "cluster/audit/usage/counter.go", "Days"},
 	{"# unsaved usage counts", "cluster/audit/usage/counter.go", "MaxUnsaved"},
+	{"# for HTTP/1.1", "cluster/api/protocol/limits.go", "DefaultConnectionAge"},
+	{"# connections a second", "cluster/api/conn_lifetime.go", "reconnectRate"},
+	{"# on one connection", "cluster/api/handover_hold.go", "maxHeldStreams"},
 	{"A key policy may have #", "cmd/meridian/internal/command/key/policy.go", "maxPolicyBytes"},
 	{"a user export #", "cmd/meridian/internal/command/user/user_import.go", "maxExport"},
 	{"a revocation list #", "cluster/backup/revocation_list.go", "maxRevocationFileBytes"},
@@ -113,6 +116,7 @@ var otherNumbers = []string{
 	"UTF-8", "UTF-16", "4,096 bits",
 	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
 	"40 to 130 KB", "a nonce 24 bytes", "less than 2 GB",
+	"HTTP/1.1", "a 503", "their 503", "`0s`", "3 s into its outage ends at 9 s, and the next at 27 s",
 }
 
 // figurePattern captures a number and its unit, if it has one.

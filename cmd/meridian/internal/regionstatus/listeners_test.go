@@ -1,0 +1,54 @@
+package regionstatus
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+func TestStatusWarnsIfNoBalancerChecksAPairedRegion(t *testing.T) {
+	type report = protocol.ListenerStatus
+	unchecked := report{HasProxies: true, PairCheckAge: 2 * time.Minute}
+	checked := report{HasProxies: true, PairCheckAge: 2*time.Minute - 1}
+	direct := report{PairCheckAge: time.Hour}
+	for name, tc := range map[string]struct {
+		reports [3]report
+		warns   bool
+	}{
+		"no node is checked":    {[3]report{unchecked, unchecked, unchecked}, true},
+		"only one has proxies":  {[3]report{direct, unchecked, direct}, true},
+		"one is checked or new": {[3]report{unchecked, unchecked, checked}, false},
+		"one is older":          {[3]report{unchecked, unchecked, {}}, false},
+		"no proxies":            {[3]report{direct, direct, direct}, false},
+	} {
+		all := pairedMembers("leader")
+		for i, m := range all {
+			m.Status.Listeners = tc.reports[i]
+		}
+		view := statusFromFollower(all)
+		text := screen(view) + view.CheckSummary(false)
+		if strings.Contains(text, "/readyz/pair") != tc.warns || strings.Contains(text, "can be lost") == tc.warns {
+			t.Errorf("%s: want a warning: %t, got\n%s", name, tc.warns, text)
+		}
+		if view.State != StateOK || !view.Pair.Ready {
+			t.Errorf("%s: the state is %s, and the pair is ready: %t; want no change", name, view.State, view.Pair.Ready)
+		}
+		all[2].Status = nil
+		if statusFromFollower(all).Pair.Unchecked {
+			t.Errorf("%s: status warns although a node is silent", name)
+		}
+	}
+}
+
+func TestStatusReportsALastingQueueOfHandshakes(t *testing.T) {
+	all := pairedMembers("leader")
+	all[0].Status.Listeners.Handshakes = protocol.HandshakeQueue{Waiting: 900, Age: 10*time.Second - 1}
+	all[2].Status.Listeners.Handshakes = protocol.HandshakeQueue{Waiting: 70, Age: 10 * time.Second}
+	view := statusFromFollower(all)
+	const want = "c has had a queue of TLS handshakes for 10s, now of 70 connections"
+	if view.State != StateOK || len(view.Problems) != 1 || !strings.HasPrefix(view.Problems[0].Text, want) {
+		t.Errorf("got the state %s and the problems %v; want %s and %q", view.State, view.Problems, StateOK, want)
+	}
+}
