@@ -41,8 +41,8 @@ func (n *Node) Ready(ctx context.Context) error {
 	})
 }
 
-// IsReady reports whether the node knows of no reason to reject requests. Unlike Ready, it never waits for a lease.
-func (n *Node) IsReady() bool { return len(n.status.notReadyReasons()) == 0 }
+// IsServing reports whether the node knows of no reason to reject requests. Unlike Ready, it never waits for a lease.
+func (n *Node) IsServing() bool { return len(n.status.notReadyReasons()) == 0 }
 
 // isLeaving reports whether this node is being removed and has already lost its vote. Such a node accepts no more
 // writes, because it might never learn their outcome. It serves reads until its lease expires, which gives a load

@@ -100,7 +100,7 @@ func (s *server) openAPI() (err error) {
 		Process:      s.node.Process(),
 		FirstStart:   s.node.FirstStart(),
 		Restored:     s.node.Restored(),
-		IsReady:      s.node.IsReady,
+		IsReady:      s.node.IsServing,
 		Logger:       s.log,
 		Metrics:      s.metrics,
 	})
