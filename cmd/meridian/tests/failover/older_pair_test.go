@@ -3,12 +3,14 @@
 package failover
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/store"
 )
@@ -20,7 +22,6 @@ func TestPairWithAnOlderRelease(t *testing.T) {
 	o := &operator{t: t, regionsFile: r.RegionsFile()}
 	o.run(older, "key", "create", "--alias", "alias/older")
 	o.run(newer, "region", "pair", o.regionsFile)
-	o.run(newer, "key", "create", "--alias", "alias/newer")
 	exchange := func(user string) {
 		o.change("alias/older", older, newer)
 		o.change("alias/newer", newer, older)
@@ -30,12 +31,24 @@ func TestPairWithAnOlderRelease(t *testing.T) {
 	handOver := func(to *devregion.Region) []string {
 		return []string{"region", "handover", "--to", to.ID, "--yes", "--reason", "test"}
 	}
-	for _, to := range []*devregion.Region{older, newer} {
+	var page cli.OpsStatus
+	_, body := r.Get(older.Nodes[0], "/status")
+	if err := json.Unmarshal([]byte(body), &page); err != nil {
+		t.Fatal(err)
+	}
+	both := []*devregion.Region{newer, older}
+	for i, to := range both {
+		if page.Status.BuildLevel >= store.HandoverLevel {
+			o.run(newer, handOver(to)...)
+			o.change("alias/older", to, both[1-i])
+			continue
+		}
 		out, err := o.command(newer, handOver(to)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "needs feature level 10") {
 			t.Errorf("a handover to %s returns %v: %s\nwant a refusal that names the level", to.ID, err, out)
 		}
 	}
+	o.run(newer, "key", "create", "--alias", "alias/newer")
 	exchange("mixed")
 
 	restartWithThisBuild(r, older, "alias/older")
