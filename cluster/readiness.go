@@ -22,9 +22,12 @@ type statusReporter struct{ node *Node }
 // errLeaving rejects work on a node that is being removed from the region.
 var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 
+// errAwaitsPromotion keeps an orchestrator from replacing the next voter while the region is still one vote short.
+var errAwaitsPromotion = errors.New("cluster: joining: the node replaces a voter, and does not vote yet")
+
 // Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. Like
 // Read, it may wait for a lease. It also fails while the node is being removed, while its first certificate check is
-// pending, and while Config.API returns an error.
+// pending, while Config.API returns an error, and until the replacement of a voter has been promoted.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.isLeaving() {
 		return ErrRemoved
@@ -37,12 +40,41 @@ func (n *Node) Ready(ctx context.Context) error {
 		if err := n.keys.Check(region); err != nil {
 			return err
 		}
+		pending, err := n.awaitingPromotion(v)
+		if err != nil {
+			return err
+		}
+		if slices.Contains(pending, n.cfg.NodeID) {
+			return errAwaitsPromotion
+		}
 		return cmp.Or(n.certificates.Ready(), n.cfg.API())
 	})
 }
 
-// IsServing reports whether the node knows of no reason to reject requests. Unlike Ready, it never waits for a lease.
-func (n *Node) IsServing() bool { return len(n.status.notReadyReasons()) == 0 }
+// IsServing reports whether the node knows of no reason for Ready to fail. Unlike Ready, it never waits for a lease.
+func (n *Node) IsServing() bool {
+	return len(n.status.notReadyReasons()) == 0 && !slices.Contains(n.status.awaitingPromotion(), n.cfg.NodeID)
+}
+
+// awaitingPromotion returns the ids of the voters' replacements whose promotion this node has not applied. That is not
+// among notReadyReasons: such a node rejects no request, and a leader does not promote a node that reports a reason.
+func (n *Node) awaitingPromotion(v *store.View) ([]string, error) {
+	desired, err := v.DesiredMembership()
+	if err != nil {
+		return nil, err
+	}
+	region := roster.Region{Roster: desired}
+	for _, peer := range n.members.All() {
+		region.Members = append(region.Members, roster.Node{ID: peer.ID, Voter: peer.Voter})
+	}
+	return region.AwaitingPromotion(), nil
+}
+
+// awaitingPromotion reads the local state of a running node, without a lease.
+func (r statusReporter) awaitingPromotion() []string {
+	ids, _ := store.FromView(r.node.store, r.node.awaitingPromotion) // reads and writes report an unreadable state
+	return ids
+}
 
 // isLeaving reports whether this node is being removed and has already lost its vote. Such a node accepts no more
 // writes, because it might never learn their outcome. It serves reads until its lease expires, which gives a load
@@ -116,7 +148,7 @@ func (r statusReporter) Describe(to chan<- *prometheus.Desc) { prometheus.Descri
 // Collect implements prometheus.Collector.
 func (r statusReporter) Collect(to chan<- prometheus.Metric) {
 	why := r.notReadyReasons()
-	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Bool(len(why) == 0))
+	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Bool(r.node.IsServing()))
 	for _, reason := range []string{
 		protocol.NotReadyStarting,
 		protocol.NotReadyStopping,

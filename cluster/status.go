@@ -162,6 +162,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.FeatureLevel = region.FeatureLevel
 	}
 	_ = r.addTotals(s) // reads and writes report an unreadable state
+	s.AwaitingPromotion = r.awaitingPromotion()
 	s.Expiring = r.expiryStatus()
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)

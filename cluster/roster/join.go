@@ -94,7 +94,7 @@ func (r *Region) checkReplaceable(a Application) error {
 		return nil
 	}
 	for _, s := range r.Seats {
-		if s.Replaces == a.Replaces {
+		if s.Replaces == a.Replaces && !r.isLeaving(a.Replaces) {
 			return Reject("%s is already being replaced by %s: wait for that to finish, or first run meridian cluster remove %[2]s",
 				a.Replaces, s.Id)
 		}

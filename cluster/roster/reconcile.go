@@ -49,13 +49,27 @@ func (r *Region) Update() {
 		// until its replacement is ready.
 		old := s.Replaces
 		replacementReady := r.Reached(s.Id) && s.ArriveByMs == 0
-		if old != "" && (r.isLeaving(old) || r.Member(old).Silent || replacementReady) {
+		if old != "" && !r.isLeaving(old) && (r.Member(old).Silent || replacementReady) {
+			r.EnsureSpec(old).Role = Leaving
+		}
+		if replacementReady {
 			s.Replaces = ""
-			if !r.isLeaving(old) {
-				r.EnsureSpec(old).Role = Leaving
-			}
 		}
 	}
+}
+
+// AwaitingPromotion returns the ids of the nodes that replace a voter and do not vote yet. It leaves out a node whose
+// promotion needs an operator. It does not use the members' health.
+func (r *Region) AwaitingPromotion() (ids []string) {
+	for _, s := range r.Seats {
+		if s.Replaces == "" || s.Role != Joiner && s.Role != Voter {
+			continue
+		}
+		if !r.Member(s.Id).Voter && r.whyNotPromoted(s.Id, 1) == "" {
+			ids = append(ids, s.Id)
+		}
+	}
+	return ids
 }
 
 // Next returns the next reconciliation step and the node that it applies to, or Wait if no step is possible now. For
@@ -91,12 +105,14 @@ func (r *Region) Next() (Step, string) {
 func (r *Region) voters() []Node { return r.filterMembers(func(n Node) bool { return n.Voter }) }
 
 // nextPromotion picks a healthy non-voter that has caught up and should vote, or returns Wait if there is none. While
-// the region is forming, a node need not have been healthy for long.
+// the region is forming, a node need not have been healthy for long. Neither must a replacement whose vote does not
+// raise the quorum.
 func (r *Region) nextPromotion() (Step, string) {
 	ready := r.filterMembers(func(n Node) bool {
 		s := r.findSpec(n.ID)
 		caughtUp := !n.Voter && n.Unfit == "" && s != nil && s.ArriveByMs == 0
-		return caughtUp && (s.Role == Voter || s.Role == Joiner && (n.Steady || r.Forming()))
+		keepsQuorum := s.GetReplaces() != "" && len(r.voters())%2 == 0
+		return caughtUp && (s.Role == Voter || s.Role == Joiner && (n.Steady || r.Forming() || keepsQuorum))
 	})
 	for _, n := range ready {
 		if r.whyNotPromoted(n.ID, len(ready)) == "" {

@@ -82,6 +82,8 @@ type NodeStatus struct {
 	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
 	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
 	Leading  *LeaderStatus   `json:"leading,omitempty"`  // set only on the leader
+	// AwaitingPromotion lists the nodes that replace a voter and do not vote yet. They are not ready.
+	AwaitingPromotion []string `json:"awaiting_promotion,omitempty"`
 	// CannotLead is the problem of its disk or network for which the node has stepped down, while that lasts.
 	CannotLead string `json:"cannot_lead,omitempty"`
 	// Snapshot is set from when the node begins to receive a snapshot until it follows the leader's log again.

@@ -13,6 +13,7 @@ import (
 const (
 	reasonDown       = "down"
 	reasonRebuilding = "rebuilding"
+	reasonJoining    = "joining"   // the node replaces a voter, and does not vote yet
 	reasonNotReady   = "not_ready" // /readyz fails, with a reason in free text
 )
 
@@ -41,6 +42,8 @@ func (m *member) notServingReason(hasLeader bool) string {
 		return protocol.NotReadySealed
 	case s.Role == "stopped":
 		return protocol.NotReadyStopping
+	case slices.Contains(s.AwaitingPromotion, m.ID):
+		return reasonJoining
 	case m.notReady != "":
 		return reasonNotReady
 	case s.Refuses == nil && !hasLeader:
@@ -208,6 +211,13 @@ func (r *Status) evaluate(summary *memberSummary, noQuorumText string) {
 	r.setState()
 	fullTolerance := summary.voters - summary.quorum() // the tolerance when all voters are healthy
 	if min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
+		r.degrade()
+	}
+	if summary.leader == nil {
+		return
+	}
+	for _, id := range summary.leader.Status.AwaitingPromotion { // it may not be a member yet
+		r.addProblem(runbookNotReady, id+" replaces a voter, and does not vote yet. Stop no other node until it does")
 		r.degrade()
 	}
 }

@@ -14,6 +14,7 @@ import (
 var reasonLabels = map[string]string{
 	reasonDown:                   "no response",
 	reasonRebuilding:             "rebuilding",
+	reasonJoining:                "joining",
 	reasonNotReady:               "not ready",
 	protocol.NotReadyStarting:    "forming",
 	protocol.NotReadyNoRegion:    "forming",

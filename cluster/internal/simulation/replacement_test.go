@@ -1,0 +1,72 @@
+package simulation
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/roster"
+)
+
+// isReady returns the result of /readyz.
+func (r *region) isReady(n *node) bool {
+	open := n.open.Load()
+	return open != nil && open.Ready(r.Context()) == nil
+}
+
+func TestEachVolumeIsLostOnceThePreviousReplacementIsReady(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		for _, h := range f.hosts {
+			f.wipe(h)
+			f.startHosts(h)
+			f.await(h.name+" is ready", func() bool { return h.isServing() && f.isReady(h.node) })
+		}
+		f.awaitRegion(f.hosts...)
+	})
+}
+
+func TestReplacementIsNotReadyUntilItVotes(t *testing.T) {
+	for _, isLost := range []bool{true, false} {
+		simulate(t, byInit, func(r *region) {
+			n1, _, n3 := r.grownToThree()
+			r.grow(n1, "n4")
+			if isLost { // Three voters remain, so the promotion raises the quorum and must wait.
+				r.forget(n3)
+			} else {
+				r.grow(n1, "n5")
+			}
+			added := r.joinAndStart(r.newHost("new"), r.token(n1), replacing(n3))
+			r.advance(time.Second)
+			r.kill(added)
+			r.start(added)
+			r.awaitService(added)
+			if r.isReady(added) || added.open.Load().IsServing() || len(n1.status().AwaitingPromotion) != 1 {
+				r.Errorf("the replacement counts as ready in the configuration %s", added.configuration())
+			}
+			r.await("the replacement is ready", func() bool { return r.isReady(added) })
+			if strings.Contains(added.configuration(), "(new)") {
+				r.Errorf("the replacement is ready in the configuration %s", added.configuration())
+			}
+		})
+	}
+}
+
+func TestOtherNonVotersAreReady(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		check := func(n *node) {
+			r.await(n.id+" is ready", func() bool { return r.isReady(n) })
+			r.awaitConfiguration(n1, "n1 ("+n.id+")")
+		}
+		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1)) // It waits for a third node, and so does its replacement.
+		check(n2)
+		r.forget(n2)
+		n3 := r.joinAndStart(r.newHost("n3"), r.token(n1), replacing(n2))
+		check(n3)
+		r.assign(n1, n3, roster.NonVoter)
+		r.forget(n3)
+		check(r.joinAndStart(r.newHost("n4"), r.token(n1), replacing(n3)))
+	})
+}
