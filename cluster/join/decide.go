@@ -47,7 +47,7 @@ func decide(self PeerStatus, replies []peerReply) (members []string, err error) 
 	}
 	isFirst := self.Address == self.Peers[0]
 	switch {
-	case evidence != "" && isFirst:
+	case evidence != "" && isFirst && !self.JoinOnly:
 		return nil, errors.New("refusing to create a new region: " + evidence)
 	case evidence != "":
 		return nil, TemporaryError{errors.New("no peer has the region, and none may create it: " + evidence)}

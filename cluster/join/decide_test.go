@@ -17,6 +17,10 @@ func TestDecide(t *testing.T) {
 	}
 	unreachable := func(r *peerReply) { r.err = errors.New("cannot reach " + r.address) }
 	backups := func(r *peerReply) { r.status.Evidence = "has backups" }
+	joinOnly := func(r *peerReply) {
+		r.status.Evidence = "it exists"
+		r.status.JoinOnly = true
+	}
 	for _, tc := range []struct {
 		name    string
 		self    string
@@ -68,6 +72,11 @@ func TestDecide(t *testing.T) {
 			"fail: refusing to create a new region: on c:1"},
 		{"backups, not first", "b:1", map[string]func(*peerReply){"b:1": backups},
 			"wait: no peer has the region, and none"},
+		{"join only", "a:1", map[string]func(*peerReply){"a:1": joinOnly},
+			"wait: no peer has the region, and none may create it: it exists"},
+		{"a peer only joins", "a:1", map[string]func(*peerReply){"b:1": joinOnly}, "fail: refusing to create"},
+		{"join only, with a member", "a:1", map[string]func(*peerReply){"a:1": joinOnly, "b:1": member("r")},
+			"join b:1"},
 		{"backups do not prevent joining", "a:1", map[string]func(*peerReply){"a:1": backups, "b:1": member("r")},
 			"join b:1"},
 	} {

@@ -14,8 +14,18 @@ import (
 // LoadPair is like [tls.LoadX509KeyPair], but explains how to fix two kinds of files that other servers accept: an
 // encrypted key, and a chain that does not begin with the leaf.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, certErr := textfile.ReadFile(certFile, bounded.MaxConfigBytes)
-	key, keyErr := textfile.ReadFile(keyFile, bounded.MaxConfigBytes)
+	return ReadPair(certFile, keyFile, func(name string) ([]byte, error) {
+		return textfile.ReadFile(name, bounded.MaxConfigBytes)
+	})
+}
+
+// ReadPair is LoadPair with a function that reads the files. It reads each name once, because that may be a pipe.
+func ReadPair(certFile, keyFile string, read func(name string) ([]byte, error)) (tls.Certificate, error) {
+	chain, certErr := read(certFile)
+	key, keyErr := chain, certErr
+	if keyFile != certFile {
+		key, keyErr = read(keyFile)
+	}
 	defer clear(key)
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err

@@ -16,6 +16,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // printReissued prints the expiry dates of new certificates, given the error of the call that issued them. If a member
@@ -82,7 +84,7 @@ keep working until that expires. If it cannot, the import fails unless you pass
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		ca, err := readCA(cert, key)
+		ca, err := readCA(cert, key, s.In)
 		if err != nil {
 			return clierr.UsageError("%w", err)
 		}
@@ -102,8 +104,8 @@ keep working until that expires. If it cannot, the import fails unless you pass
 		)
 	})
 	c.Flags().StringVar(&cert, "cert", "",
-		"PEM `FILE` with the CA certificate, followed by its chain up to the root")
-	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with the CA's private key")
+		"PEM `FILE` with the CA certificate, followed by its chain up to the root, or - for stdin")
+	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with the CA's private key, or - for stdin; it may be that of --cert")
 	c.Flags().StringVar(&use, "for", "both", "`WHAT` the CA issues certificates for: nodes, api or both")
 	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "confirm that all clients already trust the new CA's root")
 	cli.CompleteFlag(c, "for", []string{"both", "nodes", "api"})
@@ -119,11 +121,16 @@ keep working until that expires. If it cannot, the import fails unless you pass
 
 // readCA loads a CA's certificate chain and private key. It encodes them again, so that nothing else in the files is
 // sent.
-func readCA(certFile, keyFile string) (kms.CA, error) {
+func readCA(certFile, keyFile string, stdin io.Reader) (kms.CA, error) {
 	if certFile == "" || keyFile == "" {
 		return kms.CA{}, errors.New("no CA was specified: pass --cert FILE and --key FILE")
 	}
-	pair, err := transport.LoadPair(certFile, keyFile)
+	pair, err := transport.ReadPair(certFile, keyFile, func(name string) ([]byte, error) {
+		if name == "-" {
+			return textfile.Read(stdin, "stdin", bounded.MaxConfigBytes)
+		}
+		return textfile.ReadFile(name, bounded.MaxConfigBytes)
+	})
 	if err != nil {
 		return kms.CA{}, err
 	}

@@ -187,7 +187,8 @@ func (r *restorer) checkExistingNode() error {
 	case r.node != nil && r.replace != r.node.Node.ID:
 		return fmt.Errorf("this host already has node %s of region %s, which you can start with `%s`; if its data is "+
 			"intact, `meridian recover` loses fewer writes. To move that data aside and restore the backup, add "+
-			"--replace %[1]s",
+			"--replace %[1]s. With the Helm chart, save and delete all data volumes instead, or the other pods would "+
+			"serve the previous data: "+kubernetesPage+"#restore",
 			r.node.Node.ID, r.node.Region.ID, r.startCommand())
 	}
 	return nil

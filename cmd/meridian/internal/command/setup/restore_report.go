@@ -47,7 +47,9 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 		return cmp.Or(err, errors.New(
 			"another command finished this operation in the meantime: check `meridian status`"))
 	}
-	next := "Start the node with: " + h.startCommand() + "\nTo let other hosts join: meridian cluster token --uses 2"
+	next := "Start the node with: " + h.startCommand() + "\nTo let other hosts join: meridian cluster token --uses 2" +
+		"\nWith the Helm chart, upgrade without maintenance.args instead, and set the join secret: " +
+		kubernetesPage + "#restore"
 	if s != nil {
 		view.Token, err = createJoinToken(ctx, s)
 		if err != nil {
@@ -117,8 +119,8 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w,
-			"! These nodes are now excluded: %s. Keep them stopped, because a quorum of them would serve as "+
-				"a second region.\n", strings.Join(s.Former, ", "))
+			"! These nodes are now excluded: %s. Keep them stopped until their data is deleted, because a quorum of "+
+				"them would serve as a second region.\n", strings.Join(s.Former, ", "))
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))

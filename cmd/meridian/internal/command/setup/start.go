@@ -35,6 +35,7 @@ type starter struct {
 	regionFlags
 	peers      []string
 	joinSecret string
+	joinOnly   bool
 
 	founded  bool
 	replaces string // the member that the new node replaces
@@ -55,6 +56,8 @@ With data, the node resumes, also under a new address. Without data, it joins th
 region of any peer, and replaces this host's former node. If no peer has a region,
 the host that sorts first creates one, with the key ` + protocol.FirstAlias + `. That region
 serves once every peer has joined. Without --peers, the region has one node.
+Once the region exists, add --join-only, so that hosts which have all lost their
+data wait instead of creating an empty region.
 
 The join secret gives what a join token gives: the root key and root's access key.
 Settings in the environment apply to this start only; --set is stored.
@@ -78,6 +81,7 @@ and take it off the hosts once the region serves.`,
 		"comma-separated `HOSTS` of the region, each as its --address; PORT is the cluster port, one above --port")
 	c.Flags().StringVar(&s.joinSecret, "join-secret", "",
 		"`FILE` with the secret that all hosts share (meridian cluster secret generate FILE)")
+	c.Flags().BoolVar(&s.joinOnly, "join-only", false, "never create a region: without data, wait until a peer has it")
 	c.Flags().StringVar(&s.recoveryKey, "recovery-key", "",
 		"`FILE` with the recovery key for a new region, instead of a root key; read only when the region is created")
 	return c
@@ -305,6 +309,11 @@ func (s *starter) describeOrphanedData(dir string) string {
 		"move the data away, or choose another place with --set node.data=DIR", dir, s.dir)
 }
 
+const joinOnlyAdvice = "--join-only (the chart's value regionExists) says that the region exists. Restore a backup, " +
+	"or keep applications away, rebuild the region without that setting, and rejoin its partner. See " + kubernetesPage
+
+const kubernetesPage = "docs/operations/kubernetes.md"
+
 // newSearch returns the search for the region of a host without data.
 func (s *starter) newSearch(cfg *config.Config, req *joinRequest) (search *join.Starter, err error) {
 	search = &join.Starter{
@@ -316,7 +325,11 @@ func (s *starter) newSearch(cfg *config.Config, req *joinRequest) (search *join.
 			Address:  cfg.Advertised(),
 			Peers:    cfg.ClusterPeers(),
 			Evidence: s.evidenceOfRegion(cfg),
+			JoinOnly: s.joinOnly,
 		},
+	}
+	if s.joinOnly {
+		search.Status.Evidence = strings.TrimSuffix(joinOnlyAdvice+". "+search.Status.Evidence, ". ")
 	}
 	if cfg.Cluster.JoinSecret != "" {
 		search.Secret, err = cfg.Cluster.JoinSecret.ReadJoinSecret()
