@@ -139,11 +139,14 @@ YAML
 containers() { ctr --address "$cluster/containerd.sock" --namespace k8s.io "$@"; }
 
 # load_program NAME:TAG FILE loads an image whose only file is a static program.
-load_program() {
+load_program() { load_image "$1" "/${2##*/}" "$(dirname "$2")" "${2##*/}"; }
+
+# load_image NAME:TAG ENTRYPOINT DIRECTORY PATH loads an image that consists of a path in a directory.
+load_image() {
   local image
   image=$(mktemp -d -p "$cluster")
-  tar -c -f "$image/layer.tar" -C "$(dirname "$2")" "$(basename "$2")"
-  jq -n --arg program "/$(basename "$2")" --arg arch "$(go env GOARCH)" \
+  tar -c -f "$image/layer.tar" -C "$3" "$4"
+  jq -n --arg program "$2" --arg arch "$(go env GOARCH)" \
     --arg layer "sha256:$(sha256sum <"$image/layer.tar" | cut -d ' ' -f 1)" \
     '{os: "linux", architecture: $arch, config: {Entrypoint: [$program]}, rootfs: {type: "layers", diff_ids: [$layer]}}' \
     >"$image/config.json"
@@ -167,11 +170,14 @@ kind: StorageClass
 metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
+allowVolumeExpansion: true
 YAML
     for number in {1..24}; do
       volume "local-$number" local ReadWriteOnce
     done
-    volume shared-1 shared ReadWriteMany
+    for number in {1..3}; do
+      volume "shared-$number" shared ReadWriteMany
+    done
   } | kubectl create -f - >/dev/null
 }
 

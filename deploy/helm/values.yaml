@@ -6,6 +6,10 @@ region: ""
 account: "100000000000001"
 # Number of nodes: 1, 3, 5, 7 or 9. Demote nodes before you lower it.
 replicas: 3
+# Set this to true after the first install. Pods without data then join the region or wait, and never create an empty one.
+regionExists: false
+# RollingUpdate restarts healthy pods even while another is down. With OnDelete, you evict the pods after each change.
+updateStrategy: RollingUpdate
 
 # The objects are named RELEASE-meridian, or RELEASE-ALIAS if a parent chart gives this chart an alias. nameOverride
 # replaces the second part, and fullnameOverride the whole name. Both are permanent: the volumes carry the name.
@@ -54,12 +58,18 @@ service:
   port: 9410
   annotations: {}
   # Additional host names that clients use, such as a load balancer's. The API's certificate includes them.
+  # In a pair, the first one that both regions have is the shared name.
   names: []
   # The HOST or HOST:PORT at which other regions and outside clients reach this Service. "region describe" and
   # "user create" print it, and the API's certificate includes it. The default is the Service's name in the cluster.
   advertise: ""
   # The networks that may connect to a Service of the type LoadBalancer. An empty list admits every source.
   loadBalancerSourceRanges: []
+  # The networks of the balancers in front of a pair. If there are any, the Service also has the health port 9412, and
+  # the network policy opens it to them. That port also serves status and metrics, without authentication.
+  healthFrom: []
+  # Further fields of the Service's spec, such as externalTrafficPolicy.
+  spec: {}
 clusterDomain: cluster.local
 
 # Further settings of the server, by path (log.level: debug) or nested. See docs/reference/configuration.md.
@@ -91,7 +101,8 @@ serviceAccount:
   annotations: {}
   automountToken: false
 
-# Further volumes and mounts, for the nodes and the maintenance Job.
+# Further environment variables (EnvVar), volumes and mounts, for the nodes and the maintenance Job.
+extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
@@ -103,7 +114,8 @@ podSecurityContext:
   fsGroup: 65532
 
 # Only the region's own pods reach the cluster port. The lists name the other sources (NetworkPolicyPeer) that may
-# reach the API and the ops port. An empty list admits every source.
+# reach the API and the ops port. An empty list admits every source. With service.healthFrom, an empty opsFrom admits
+# only those networks and the pods of this cluster.
 networkPolicy:
   enabled: true
   apiFrom: []
@@ -123,3 +135,11 @@ prometheusRule:
 maintenance:
   args: []
   ordinal: 0
+
+# A pod with a shell, tar and rclone, which mounts the backups. Render it when you need it, as the manual shows.
+helper:
+  enabled: false
+  image: docker.io/rclone/rclone:1.68.2
+  # The pod whose data volume it also mounts, and that pod's host if it has one.
+  pod: ""
+  host: ""

@@ -1,4 +1,4 @@
-{{/* The fields that the pods of the nodes and of the maintenance Job share. */}}
+{{/* The fields that the pods of the nodes, the maintenance Job and the helper share. */}}
 {{- define "meridian-region.pod" -}}
 {{- $account := .Values.serviceAccount | default dict -}}
 {{- $security := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" -}}
@@ -90,5 +90,11 @@ env:
   {{- range $path, $value := include "meridian-region.settings" . | fromJson }}
   - name: MERIDIAN_{{ replace "." "__" $path | upper }}
     value: {{ toJson $value }}
+  {{- end }}
+  {{- range .Values.extraEnv }}
+  {{- if regexMatch "^(GOTRACEBACK|POD_NAME|PEERS|ADDRESS|MERIDIAN_(DIR|PEERS|.*__.*))$" .name }}
+  {{- fail (printf "extraEnv cannot contain %s, which the chart sets: put the server's settings into the value settings" .name) }}
+  {{- end }}
+  - {{ toJson . }}
   {{- end }}
 {{- end }}

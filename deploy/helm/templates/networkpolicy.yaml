@@ -20,7 +20,14 @@ spec:
       from: {{ toJson . }}
       {{- end }}
     - ports: [{ port: 9412 }]
-      {{- with .Values.networkPolicy.opsFrom }}
+      {{- $sources := .Values.networkPolicy.opsFrom }}
+      {{- if and .Values.service.healthFrom (not $sources) }}
+      {{- $sources = list (dict "namespaceSelector" dict) }}
+      {{- end }}
+      {{- range .Values.service.healthFrom }}
+      {{- $sources = append $sources (dict "ipBlock" (dict "cidr" .)) }}
+      {{- end }}
+      {{- with $sources }}
       from: {{ toJson . }}
       {{- end }}
 {{- end }}

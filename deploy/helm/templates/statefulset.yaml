@@ -9,6 +9,14 @@ spec:
   serviceName: {{ $name }}-peers
   # No node is ready without the others, so they must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  updateStrategy:
+    {{- if eq (toString .Values.updateStrategy) "OnDelete" }}
+    type: OnDelete
+    rollingUpdate: null
+    {{- else }}
+    type: RollingUpdate
+    rollingUpdate: { partition: 0 }
+    {{- end }}
   selector:
     matchLabels:
       {{- include "meridian-region.nodeLabels" . | nindent 6 }}
@@ -60,6 +68,9 @@ spec:
             {{- end }}
             - --root-secret=/secrets/root.secret
             - --join-secret=/secrets/join.secret
+            {{- if .Values.regionExists }}
+            - --join-only
+            {{- end }}
           ports:
             - { name: api, containerPort: 9410 }
             - { name: cluster, containerPort: 9411 }
