@@ -172,7 +172,7 @@ provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 YAML
-    for number in {1..24}; do
+    for number in {1..32}; do
       volume "local-$number" local ReadWriteOnce
     done
     for number in {1..3}; do
