@@ -205,5 +205,5 @@ func readPolicy(s *cli.Session, path string) (string, error) {
 	case !json.Valid(text):
 		return "", clierr.UsageError("the policy is not valid JSON: %w", json.Unmarshal(text, new(any)))
 	}
-	return string(bytes.TrimSpace(text)), nil
+	return string(bytes.TrimSpace(cli.NormalizePolicyTimes(text))), nil
 }

@@ -54,12 +54,14 @@ func readDocument(s *cli.Session, path string) (string, error) {
 // readPolicyFile reads the file at path, or stdin if path is empty or "-".
 func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 	if path != "" && path != "-" {
-		return textfile.ReadFileIndented(path, maxPolicyFile)
+		text, err := textfile.ReadFileIndented(path, maxPolicyFile)
+		return cli.NormalizePolicyTimes(text), err
 	}
 	if cliout.IsTerminal(s.In) {
 		s.Hint("Type the policy, then press Ctrl-D.")
 	}
-	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
+	text, err := textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
+	return cli.NormalizePolicyTimes(text), err
 }
 
 // writeDocument writes a JSON document with indentation. Terminal control characters become JSON escapes, so the output

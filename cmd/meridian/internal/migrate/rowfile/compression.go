@@ -53,6 +53,39 @@ func Decompress(r io.Reader, name string) io.Reader {
 	return u
 }
 
+// IsCompressed reports whether content starts like gzip or zstd.
+func IsCompressed(content []byte) bool {
+	return bytes.HasPrefix(content, magic[Gzip]) || bytes.HasPrefix(content, magic[Zstd])
+}
+
+// DecompressBounded lets the content grow to MaxExpansion times the input so far, plus ExpansionAllowance bytes.
+const (
+	MaxExpansion       = 200
+	ExpansionAllowance = 16 << 20
+)
+
+// ErrExpansion means that the content exceeds the limit of DecompressBounded.
+var ErrExpansion = fmt.Errorf("it expands more than %d times", MaxExpansion)
+
+// DecompressBounded is Decompress for a file that the user has not named, and that must not take unlimited time.
+func DecompressBounded(r io.Reader) io.Reader {
+	input := &countingReader{input: r}
+	return &boundedExpansion{input: input, content: countingReader{input: Decompress(input, "")}}
+}
+
+type boundedExpansion struct {
+	input   *countingReader
+	content countingReader
+}
+
+func (b *boundedExpansion) Read(p []byte) (int, error) {
+	n, err := b.content.Read(p)
+	if b.content.read > ExpansionAllowance+MaxExpansion*b.input.read {
+		return n, ErrExpansion
+	}
+	return n, err
+}
+
 // decompressor is the reader that Decompress returns.
 type decompressor struct {
 	compression Compression

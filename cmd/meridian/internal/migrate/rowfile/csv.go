@@ -50,6 +50,7 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 	if string(c.input.peek(len(byteOrderMark))) == byteOrderMark {
 		c.input.skip(len(byteOrderMark))
 	}
+	c.input.detectLineEnd()
 	if err := c.input.checkText(); err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 	case head.err != nil:
 		return nil, fmt.Errorf("%w: %s", ErrHeader, head.err.Reason)
 	}
-	c.line = int64(bytes.Count(c.above, []byte("\n"))) + head.lines
+	c.line = int64(bytes.Count(c.above, []byte{c.input.lineEnd})) + head.lines
 	c.end = head.ending
 	for _, f := range head.fields {
 		c.header = append(c.header, string(head.bytes(f)))

@@ -24,7 +24,7 @@ func (c *CSV) findHeader() {
 	separator := separators[0]
 	for n := 1; n <= maxHeaderLines; n++ {
 		text := c.input.peekLines(n)
-		line, _, more := bytes.Cut(text[at:], []byte("\n"))
+		line, _, more := bytes.Cut(text[at:], []byte{c.input.lineEnd})
 		for _, s := range separators {
 			if c.separator != 0 && s != c.separator {
 				continue

@@ -81,6 +81,14 @@ func (c *CSV) readRecord(values int) (*record, error) {
 	}
 }
 
+// trimRecordEnding is TrimLineEnding for a line that may also end with a carriage return only.
+func trimRecordEnding(text []byte) []byte {
+	if line, found := bytes.CutSuffix(text, []byte("\r")); found {
+		return line
+	}
+	return TrimLineEnding(text)
+}
+
 // spareFields returns preallocated space for the fields of the next record.
 func (c *CSV) spareFields() []field {
 	if cap(c.fields)-len(c.fields) < len(c.header) {
@@ -118,7 +126,7 @@ func (c *CSV) newRecord(s *splitter, text []byte, open bool) *record {
 	r := &c.rows[0]
 	c.rows = c.rows[1:]
 	text = c.text.clone(text)
-	*r = record{text: TrimLineEnding(text), lines: 1}
+	*r = record{text: trimRecordEnding(text), lines: 1}
 	r.ending = text[len(r.text):]
 	if len(r.ending) == 0 {
 		r.ending = c.end
@@ -163,7 +171,7 @@ const (
 // scan processes the next line of a record. text is the whole record so far. It reports whether a quoted value
 // continues on the following line.
 func (s *splitter) scan(text []byte) (open bool) {
-	to := len(TrimLineEnding(text))
+	to := len(trimRecordEnding(text))
 	if s.state == atStart && bytes.IndexByte(text[s.at:to], '"') < 0 {
 		s.scanPlain(text[:to])
 		return false
@@ -195,7 +203,7 @@ func (s *splitter) scan(text []byte) (open bool) {
 func (s *splitter) hasMultilineTab(text []byte) bool {
 	return slices.ContainsFunc(s.fields, func(f field) bool {
 		value := text[f.from:min(f.to, len(text))]
-		return bytes.IndexByte(value, '\n') >= 0 && bytes.IndexByte(value, tab) >= 0
+		return bytes.ContainsAny(value, "\r\n") && bytes.IndexByte(value, tab) >= 0
 	})
 }
 

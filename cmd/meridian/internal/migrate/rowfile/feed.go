@@ -30,6 +30,7 @@ type Feed struct {
 	at        int   // read position in buffer
 	end       int   // end of the valid data in buffer
 	base      int64 // input offset of buffer[0]
+	lineEnd   byte
 	hash      hash.Hash
 	hashed    int // end of the hashed bytes in buffer
 }
@@ -39,7 +40,7 @@ func feedOf(input io.Reader) *Feed {
 	if f, ok := input.(*Feed); ok {
 		return f
 	}
-	return &Feed{input: input, buffer: make([]byte, feedBytes)}
+	return &Feed{input: input, buffer: make([]byte, feedBytes), lineEnd: '\n'}
 }
 
 // HashedFeed returns a Feed that supports [Feed.Sum].
@@ -54,7 +55,7 @@ func HashedFeed(input io.Reader) *Feed {
 // errors are errTooLong and read errors.
 func (f *Feed) line() (row []byte, err error) {
 	for searched := f.at; ; {
-		if i := bytes.IndexByte(f.buffer[searched:f.end], '\n'); i >= 0 {
+		if i := bytes.IndexByte(f.buffer[searched:f.end], f.lineEnd); i >= 0 {
 			f.at = searched + i + 1
 			return f.row()
 		}
@@ -95,7 +96,7 @@ func (f *Feed) peek(n int) []byte {
 // peekLines returns the buffered, unconsumed bytes. It first reads until they contain n lines or maxLineBytes, or the
 // input ends.
 func (f *Feed) peekLines(n int) []byte {
-	for bytes.Count(f.buffer[f.at:f.end], []byte("\n")) < n && f.err == nil && f.end-f.at < maxLineBytes {
+	for bytes.Count(f.buffer[f.at:f.end], []byte{f.lineEnd}) < n && f.err == nil && f.end-f.at < maxLineBytes {
 		f.fill()
 	}
 	return f.buffer[f.at:f.end]
@@ -112,7 +113,7 @@ func (f *Feed) peekText() []byte {
 	}
 }
 
-// ErrLineEnds means that the input uses a bare carriage return as its line ending.
+// ErrLineEnds means that JSON lines end with a bare carriage return.
 var ErrLineEnds = errors.New(
 	"the lines end with a carriage return only, as on old Macs; convert them with: tr '\\r' '\\n'",
 )
@@ -124,10 +125,21 @@ func (f *Feed) checkText() error {
 	if errors.Is(f.err, ErrNoText) {
 		return f.err
 	}
-	if bytes.IndexByte(first, '\n') < 0 && bytes.IndexByte(bytes.TrimRight(first, "\r"), '\r') >= 0 {
+	if bytes.IndexByte(first, f.lineEnd) < 0 && bytes.IndexByte(bytes.TrimRight(first, "\r"), '\r') >= 0 {
 		return ErrLineEnds
 	}
 	return nil
+}
+
+// detectLineEnd makes a carriage return end the lines of CSV if it ends the first line. Excel's Macintosh format
+// has line feeds only in quoted values.
+func (f *Feed) detectLineEnd() {
+	first, _, _ := bytes.Cut(f.peekLines(1), []byte("\n"))
+	header, rows, _ := bytes.Cut(bytes.TrimRight(first, "\r"), []byte("\r"))
+	isInQuotes := bytes.Count(header, []byte(`"`))%2 == 1
+	if len(rows) > 0 && !isInQuotes {
+		f.lineEnd = '\r'
+	}
 }
 
 // skip consumes and commits n bytes that belong to no row.

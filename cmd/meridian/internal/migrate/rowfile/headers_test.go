@@ -209,9 +209,9 @@ func TestRowsWithoutValues(t *testing.T) {
 	}
 }
 
-// Lines that end with a carriage return alone are one line for all that reads them today: nothing is moved without a word.
+// JSON lines that end with a carriage return alone would be one line, so they are rejected.
 func TestReturnsAlone(t *testing.T) {
-	for _, input := range []string{"id,ciphertext\r1,AAAA\r", "id,ciphertext\r1,AAAA", `{"ciphertext":"AAAA"}` + "\r" + `{"ciphertext":"AAAA"}` + "\r"} {
+	for _, input := range []string{`{"ciphertext":"AAAA"}` + "\r" + `{"ciphertext":"AAAA"}` + "\r"} {
 		if _, err := DetectFormat(strings.NewReader(input), DefaultColumns); !errors.Is(err, ErrLineEnds) {
 			t.Errorf("%q: DetectFormat returned %v; want ErrLineEnds", input, err)
 		}

@@ -59,7 +59,7 @@ func (r *lineReader) Read(p []byte) (int, error) {
 	if r.hasEnded {
 		return 0, io.EOF
 	}
-	if end := bytes.IndexByte(r.input.peek(len(p)), '\n'); end >= 0 {
+	if end := bytes.IndexByte(r.input.peek(len(p)), r.input.lineEnd); end >= 0 {
 		p = p[:end+1]
 		r.hasEnded = true
 	}
