@@ -107,13 +107,14 @@ type movedFiles struct {
 }
 
 type movedFile struct {
-	Path      string     `json:"path"`
-	Status    fileStatus `json:"status"`
-	Region    string     `json:"region,omitempty"`
-	KeyID     string     `json:"key_id,omitempty"`
-	Version   string     `json:"key_version_id,omitempty"`
-	OtherKeys []string   `json:"other_key_ids,omitempty"` // the further Meridian keys that still open the file
-	Error     string     `json:"error,omitempty"`
+	Path         string     `json:"path"`
+	Status       fileStatus `json:"status"`
+	Region       string     `json:"region,omitempty"`
+	KeyID        string     `json:"key_id,omitempty"`
+	Version      string     `json:"key_version_id,omitempty"`
+	OtherKeys    []string   `json:"other_key_ids,omitempty"`    // the further Meridian keys that still open the file
+	ReplacedKeys []string   `json:"replaced_key_ids,omitempty"` // the keys that no longer open the file
+	Error        string     `json:"error,omitempty"`
 }
 
 // run moves the files in order. SIGHUP interrupts it like SIGTERM, so that a closed terminal leaves no temporary file.
@@ -156,6 +157,7 @@ func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
 	case err != nil:
 		return movedFile{}, err
 	}
+	oldKeys := fileKeyIDs(file)
 	key, isChanged, err := m.rewrap(ctx, file)
 	if err == nil && isChanged {
 		err = original.checkReplaceable()
@@ -165,6 +167,8 @@ func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
 	}
 	result := movedFile{Path: path, Region: key.Region, KeyID: key.KeyID.String(), Version: key.VersionID.String()}
 	result.OtherKeys = slices.DeleteFunc(fileKeyIDs(file), func(id string) bool { return id == result.KeyID })
+	newKeys := fileKeyIDs(file)
+	result.ReplacedKeys = slices.DeleteFunc(oldKeys, func(id string) bool { return slices.Contains(newKeys, id) })
 	switch {
 	case !isChanged:
 		result.Status = fileSkipped
@@ -223,6 +227,9 @@ func (w *progressWriter) Write(p []byte) (int, error) {
 func (m *fileMove) printProgress(file movedFile, number, total int) {
 	s := m.session
 	line := fmt.Sprintf("[%d/%d] %s %s", number, total, file.Status, file.Path)
+	if len(file.ReplacedKeys) > 0 {
+		line += " from key " + strings.Join(file.ReplacedKeys, ", ")
+	}
 	switch {
 	case file.Status == fileFailed:
 		line += ": " + file.Error

@@ -145,7 +145,8 @@ func (r *rewrapRoute) findDestination(ctx context.Context, key string) (err erro
 	}
 	request := decryptRequest{blob: blob, context: r.to.context}
 	if _, err := request.send(ctx, r.to.session); err != nil {
-		return clierr.Wrap(err, "cannot decrypt, which the check of each new header needs: ")
+		return clierr.Wrap(err, "cannot decrypt, which the check of each new header needs (in that region, allow it "+
+			"for the move: meridian user allow USER --key %s --allow decrypt): ", key)
 	}
 	parsed, err := crypto.ParseBlob(blob)
 	r.destination = parsed.Header
