@@ -143,7 +143,14 @@ func (u *KeyUsage) FormatVersionUse(id string) string {
 	if at < 0 {
 		return "unknown: " + cmp.Or(u.Unknown, "the region does not report usage for this version")
 	}
-	text := u.FormatLastUse(u.Versions[at].LastUse)
+	return u.formatWithGaps(u.Versions[at].LastUse)
+}
+
+// FormatKeyUse is FormatVersionUse for the whole key.
+func (u *KeyUsage) FormatKeyUse() string { return u.formatWithGaps(u.LastUse) }
+
+func (u *KeyUsage) formatWithGaps(last LastUse) string {
+	text := u.FormatLastUse(last)
 	if len(u.UnreachableNodes) > 0 {
 		text += "; no response from " + strings.Join(u.UnreachableNodes, ", ")
 	}

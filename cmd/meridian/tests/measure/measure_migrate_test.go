@@ -31,6 +31,12 @@ func writeRows(r *harness.Regions, path string, rows int) {
 		key := harness.CreateKey(r.T, c)
 		harness.Must[struct{}](r.T, c, "CreateAlias", map[string]string{"KeyId": key, "AliasName": "alias/pay"})
 	}
+	writeMoreRows(r, path, rows)
+}
+
+// writeMoreRows is writeRows for regions that have the keys.
+func writeMoreRows(r *harness.Regions, path string, rows int) {
+	r.T.Helper()
 	c := r.Client(r.Layout.Regions[0])
 	var blobs []string
 	for range 1000 {
@@ -139,6 +145,34 @@ func measureNative(b *testing.B, nodes int) {
 	b.ReportMetric(middle(destination), "µs-destination")
 	b.ReportMetric(middle(wall), "rows/s")
 	b.ReportMetric(middle(memory), "MiB-mover")
+}
+
+// BenchmarkMigrateWithinRegion compares the CPU of a row within one region with that of a native move, and with that in a
+// run of ten times the rows. It counts the client and the nodes.
+func BenchmarkMigrateWithinRegion(b *testing.B) {
+	const rows = 100_000
+	r := harness.StartRegions(b, 2, 1, "export.allow=any")
+	small := filepath.Join(b.TempDir(), "small.jsonl")
+	large := filepath.Join(b.TempDir(), "large.jsonl")
+	writeRows(r, small, rows)
+	writeMoreRows(r, large, 10*rows)
+	region := r.Layout.Regions[0]
+	within := []string{"--to", region.ID, "--map", "* => " + harness.CreateKey(b, r.Client(region))}
+	settle(r)
+	var peak int64
+	load := func(input string, rows int, flags ...string) func() measured {
+		return func() measured {
+			dir := b.TempDir()
+			defer os.RemoveAll(dir)
+			m := migrate(r, rows, append(flags, input, "--regions", r.RegionsFile(), "--out", filepath.Join(dir, "out"))...)
+			peak = max(peak, m.peakMemory)
+			return measured{cpu: (m.mover + m.from + m.to) / time.Duration(rows)}
+		}
+	}
+	all := alternate(load(small, rows), load(small, rows, within...), load(large, 10*rows, within...))
+	reportRatio(b, "within/native", cpuMicroseconds, all[1], all[0])
+	reportRatio(b, "large/small", cpuMicroseconds, all[2], all[1])
+	b.ReportMetric(float64(peak)/(1<<20), "MiB-client")
 }
 
 // ceilingCall is the CPU time of one call to the ceiling, in microseconds.

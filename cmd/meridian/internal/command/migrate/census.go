@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,6 +26,7 @@ func NewCensusCommand(v *cli.APICommand) *cobra.Command {
 	f := &rowFlags{columns: rowfile.DefaultColumns}
 	table := &tableFlags{}
 	dir := &dirFlags{}
+	var census censusView
 	c := &cobra.Command{
 		Use:   "census FILE...",
 		Short: "Count the ciphertexts in files, a directory or a table by key and version",
@@ -43,7 +43,9 @@ The ciphertexts can be in:
 
 A value may contain ciphertexts in another format: raw, in Base64 or in hex. That
 covers encrypted files, SOPS, Tink and the AWS Encryption SDK. A value without a
-match is unknown: it may be compressed, or belong to another service.`,
+match is unknown: it may hide a ciphertext, or belong to another service. Files
+in gzip or zstd are searched. Archives, databases and git repositories are listed
+apart: unpack them, and count their content.`,
 		Example: `  meridian key census keys.jsonl archive.csv --output json
   meridian key census --dir keys --glob '*.dek'
   meridian key census --db env://DB --table data_keys --key id --column wrapped_key`,
@@ -55,7 +57,6 @@ match is unknown: it may be compressed, or belong to another service.`,
 		if err := errors.Join(f.check(), table.check(c)); err != nil {
 			return err
 		}
-		var census censusView
 		p := v.Output.Printer(c)
 		if err := countAll(c, p, &census, f, dir, table, args); err != nil {
 			return err
@@ -70,6 +71,7 @@ match is unknown: it may be compressed, or belong to another service.`,
 		return err
 	}
 	addCensusFlags(c, f, dir, table)
+	c.Flags().BoolVar(&census.ListsAll, "list", false, "name every row or file of each version, and every unknown one")
 	return c
 }
 
@@ -93,9 +95,35 @@ func writeCensus(p *cliout.Printer, w io.Writer, census *censusView) {
 		fmt.Fprintf(w, "%s have ciphertexts inside another format; %s\n", shareOfRows(census.Envelopes, census.Rows),
 			howToMove)
 	}
+	if census.ListsAll {
+		for _, n := range census.Counts {
+			writeListing(w, "under version "+n.Version+" of key "+n.Key, n.Rows)
+		}
+	}
 	if census.Unknown > 0 {
-		fmt.Fprintf(w, "%s are unknown, and may need any key; the first: %s\n", shareOfRows(census.Unknown, census.Rows),
-			cliout.Printable(strings.Join(census.FirstUnknown, ", ")))
+		fmt.Fprintf(w, "%s are unknown, and may need any key.\n", shareOfRows(census.Unknown, census.Rows))
+		writeUnknown(w, census.Kinds)
+	}
+}
+
+// writeUnknown lists the unknown rows. Those that are most likely to hide a ciphertext come first.
+func writeUnknown(w io.Writer, kinds report.UnknownRows) {
+	writeListing(w, "in archives, databases or git, which hide their content", kinds.Archives)
+	writeListing(w, "malformed or not readable", kinds.Unreadable)
+	writeListing(w, "searched without a match, but binary or encoded", kinds.Other)
+	writeListing(w, "searched as text, without a match", kinds.Text)
+}
+
+func writeListing(w io.Writer, heading string, l report.Listing) {
+	if l.Count == 0 {
+		return
+	}
+	fmt.Fprintf(w, "%s %s:\n", formatNumber(l.Count), heading)
+	for _, name := range l.Names {
+		fmt.Fprintln(w, " ", cliout.Printable(name))
+	}
+	if l.Omitted > 0 {
+		fmt.Fprintf(w, "  and %s more; meridian key census --list names all\n", formatNumber(l.Omitted))
 	}
 }
 
@@ -154,6 +182,7 @@ func (f *rowFlags) count(c *cobra.Command, census *censusView, path string) erro
 	defer file.Close()
 	rows, err := f.rows(path, file)
 	if err == nil {
+		census.Prefix = path + ": "
 		err = census.Add(c.Context(), rows)
 	}
 	if errors.Is(err, rowfile.ErrHeader) && !errors.Is(err, rowfile.ErrNoField) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -176,6 +177,7 @@ func (f *dirFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView
 	if err != nil {
 		return clierr.UsageError("--dir: %w", err)
 	}
+	census.Prefix = strings.TrimSuffix(f.dir, "/") + "/"
 	if err := errors.Join(census.Add(ctx, files.Rows(ctx)), files.Close()); err != nil {
 		return clierr.Wrap(err, "%s: ", f.dir)
 	}

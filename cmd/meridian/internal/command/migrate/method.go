@@ -65,7 +65,7 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	fl.StringArrayVar(
 		&f.mapping, "map", nil,
 		"`RULE` FROM => TO that maps a source key to a destination key, by alias, id or ARN; * matches any text "+
-			"(default: alias/* => alias/*, and * => alias/* for the keys of Vault)",
+			"(default: alias/* => alias/*, * => alias/* for the keys of Vault, and the same key within one region)",
 	)
 	fl.StringVar(
 		&f.name, "way", "",
@@ -93,6 +93,8 @@ func (f *methodFlags) chosen() string {
 	switch {
 	case f.name != "":
 		return f.name
+	case f.regions.isWithinRegion():
+		return journal.MethodReEncrypt
 	case f.allowPlaintext, remote.IsExternal(f.regions.from):
 		return journal.MethodPlaintext
 	case f.transport != "":
@@ -108,6 +110,10 @@ func (f *methodFlags) check(moves bool) error {
 	switch method := f.chosen(); {
 	case f.rate < 0:
 		return clierr.UsageError("--rate must be 0 or more")
+	case f.regions.isWithinRegion():
+		if method != journal.MethodReEncrypt || f.allowPlaintext || f.transport != "" {
+			return clierr.UsageError("--way, --transport-key and --allow-plaintext do not apply within one region")
+		}
 	case isExternal && method != journal.MethodPlaintext:
 		return clierr.UsageError("--way %s applies only if the source is a region", method)
 	case isExternal && !f.allowPlaintext:
@@ -179,6 +185,9 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 // parseMapping parses --map. Vault has no aliases, so by default each of its keys maps to the alias of its name.
 func (f *methodFlags) parseMapping() (remote.Mapping, error) {
 	rules := f.mapping
+	if len(rules) == 0 && f.regions.isWithinRegion() {
+		return remote.Mapping{}, nil
+	}
 	if len(rules) == 0 && f.regions.fromVault() {
 		rules = []string{"* => alias/*"}
 	}
@@ -193,13 +202,14 @@ func (f *methodFlags) parseMapping() (remote.Mapping, error) {
 func (f *methodFlags) connectRegions(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, w *transfer, mapping remote.Mapping,
 ) error {
-	regions, err := f.regions.open(ctx, c, p, f.regions.from, f.regions.to)
+	ids := slices.Compact([]string{f.regions.from, f.regions.to})
+	regions, err := f.regions.open(ctx, c, p, ids...)
 	if err != nil {
 		return err
 	}
 	from := regions[0]
 	w.from = from.Service
-	w.to = regions[1]
+	w.to = regions[len(regions)-1]
 	w.closers = []func(){from.Close, w.to.Close}
 	ctx, cancel := f.regions.startContext(ctx)
 	defer cancel()
@@ -219,6 +229,14 @@ func (f *methodFlags) connectRegions(
 // connect creates the transfer method that w.name selects, native by default, and stores it in w. The standard method
 // adds its transport key to w.options.
 func (f *methodFlags) connect(ctx context.Context, from *remote.Region, w *transfer, mapping remote.Mapping) error {
+	if w.name == journal.MethodReEncrypt {
+		method, err := remote.NewReEncrypt(ctx, from, mapping)
+		if err != nil {
+			return clierr.Wrap(f.regions.callError(err), "--map: ")
+		}
+		w.plannableMethod = method
+		return nil
+	}
 	if w.name == journal.MethodPlaintext {
 		plaintext := remote.NewPlaintext(from, w.to, mapping)
 		plaintext.PlanDecrypts = f.allowPlaintext

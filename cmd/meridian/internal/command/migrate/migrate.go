@@ -21,11 +21,14 @@ import (
 func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
-		Short: "Move wrapped data keys in bulk, from another region, Vault or AWS KMS",
+		Short: "Move wrapped data keys in bulk: within a region, or from another, Vault or AWS KMS",
 		Long: `Moves data keys in bulk. The source region decrypts each ciphertext, and the
 destination region encrypts it again. In transit, data keys are encrypted under
 a transport key of the destination, so the migration client never sees one in
 plaintext unless you pass --allow-plaintext or verify --open.
+
+If --from and --to name the same region, rows move to the newest version of their
+key, or as --map says. That finishes a rotation. Only verify then sees plaintext.
 
 A run keeps a journal next to its output. If a run is killed at any point, run
 the same command again to resume it. No row is lost or duplicated.` + externalHelp,
@@ -79,14 +82,14 @@ func (f *regionFlags) addAccessTo(c *cobra.Command) {
 
 // check rejects a missing source or destination, and the flags that do not fit the source.
 func (f *regionFlags) check(c *cobra.Command) error {
-	switch {
-	case f.from == "" || f.to == "":
-		return clierr.UsageError("both regions are required: --from ID --to ID")
-	case f.from == f.to:
-		return clierr.UsageError("--from and --to must be different regions")
+	if f.from == "" || f.to == "" {
+		return clierr.UsageError("both regions are required: --from ID --to ID; they may be the same")
 	}
 	return f.checkExternal(c)
 }
+
+// isWithinRegion reports whether the source is also the destination.
+func (f *regionFlags) isWithinRegion() bool { return f.from != "" && f.from == f.to }
 
 // open returns a client for each of the regions. A client holds no connection before its first call.
 func (f *regionFlags) open(

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,24 +17,25 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 
-// retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key version.
+// retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key, or one of
+// its versions.
 type retirement struct {
 	Key         string   `json:"key_id"`
-	Version     string   `json:"key_version_id"`
-	Number      int      `json:"version"` // 1 is the oldest
+	Version     string   `json:"key_version_id"` // empty without --version
+	Number      int      `json:"version"`        // 1 is the oldest, and 0 stands for all
 	Created     string   `json:"created"`
 	Census      []string `json:"census"`      // the files, directory and table that were read
 	Rows        int64    `json:"rows"`        // in them
 	Unreadable  int64    `json:"unreadable"`  // unknown rows, and other places that were not read
 	Ciphertexts int64    `json:"ciphertexts"` // under the version; always 0 on success
 	At          string   `json:"checked"`
-	// Destroyed is true if this was the key's only version and the key is now scheduled for deletion. A region cannot
-	// destroy a single version.
+	// Destroyed is true if the key is now scheduled for deletion. A region cannot destroy a single version.
 	Destroyed bool          `json:"key_deleted"`
 	DeleteAt  string        `json:"delete_at,omitempty"`
 	Reason    string        `json:"reason,omitempty"`
@@ -41,15 +43,20 @@ type retirement struct {
 	Use       *kms.KeyUsage `json:"use,omitempty"` // of the key
 	// Regions has the result of the deletion in each region of a key with replicas.
 	Regions []kms.RegionResult `json:"regions,omitempty"`
+	// Needed has the versions of the key under which the census has found ciphertexts, for each place.
+	Needed []report.Count `json:"needed,omitempty"`
+	// Unknown lists the unknown rows of each place that has any.
+	Unknown []report.UnknownRows `json:"unknown,omitempty"`
 	rowdir.Omissions
 	kms.ResponseInfo
-	hasEnvelopes bool     // the census has found ciphertexts inside another format
-	knownRows    int64    // the rows whose keys the census has found
-	onlyVersion  bool     // the key has no other version, so retiring this one deletes the key
-	everywhere   bool     // the key has replicas, so it is deleted in all its regions
-	incomplete   error    // set if a region has not confirmed the deletion
-	hasNonFiles  bool     // Census includes a directory or a table
-	empty        []string // entries of Census that had no rows
+	hasEnvelopes bool             // the census has found ciphertexts inside another format
+	knownRows    int64            // the rows whose keys the census has found
+	versions     []kms.KeyVersion // newest first
+	deletesKey   bool             // all versions are retired
+	everywhere   bool             // the key has replicas, so it is deleted in all its regions
+	incomplete   error            // set if a region has not confirmed the deletion
+	hasNonFiles  bool             // Census includes a directory or a table
+	empty        []string         // entries of Census that had no rows
 }
 
 // retireFlags are the flags of `meridian key retire`.
@@ -68,18 +75,18 @@ type retireFlags struct {
 func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays}
 	c := &cobra.Command{
-		Use:   "retire KEY --version VERSION --census FILE...",
-		Short: "Check that a key version is no longer needed",
+		Use:   "retire KEY [--version VERSION] --census FILE...",
+		Short: "Delete a key that no ciphertext needs, or check one version",
 		Long: `Counts, offline, the ciphertexts in the given files that are encrypted under
-VERSION of KEY, and exits with code 6 if there are any. VERSION is an id or a
-number, where 1 is the oldest. The version that encrypts new data keys cannot be
-retired: rotate the key first.
+any version of KEY, and exits with code 6 if there are any. Otherwise it asks for
+confirmation and schedules the key for deletion. "meridian key undelete" cancels
+that during the waiting period.
 
-A region cannot destroy one version of a key and keep the others. If the key has
-other versions, the command prints a retirement statement and changes nothing,
-so the region can still decrypt ciphertexts that were not in the files. If this
-is the only version, the command asks for confirmation and schedules the key for
-deletion. "meridian key undelete" cancels that during the waiting period.
+--version checks one version: an id, or a number, where 1 is the oldest. If that
+is the only version, the key is deleted in the same way. Otherwise the command
+prints a statement and changes nothing, because a region cannot destroy one version
+and keep the others. The version that encrypts new data keys is refused.
+
 A key with replicas is deleted in all its regions, from its primary region. The
 last use that the statement shows covers only the region that was called.
 
@@ -89,7 +96,7 @@ Like "meridian key census", the command finds ciphertexts inside other formats,
 and no flag overrides one that it has found. It takes one directory and one table,
 so check any others with --dry-run first.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
-  meridian key retire alias/old --version 1 --census keys.jsonl --pending-days 30`,
+  meridian key retire alias/old --census keys.jsonl --pending-days 30`,
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: v.CompleteKeys,
 	}
@@ -101,7 +108,7 @@ so check any others with --dry-run first.`,
 	addCensusFlags(c, &f.rows, &f.dir, &f.table)
 	cli.AdviseOnRepetition(c, "with --dry-run, and without it only after all have passed")
 	fl := c.Flags()
-	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest)")
+	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest); default: all")
 	fl.StringArrayVar(
 		&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow",
 	)
@@ -111,18 +118,18 @@ so check any others with --dry-run first.`,
 	)
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
-		"days until the key is destroyed, if this is its only version; 7 to 366",
+		"days until the key is destroyed; 7 to 366",
 	)
 	return c
 }
 
-// retire checks by a census that nothing needs a key version. It then prints the statement, after scheduling the key's
-// deletion if that is its only version. With s.Explain it skips the census and goes straight to deleteRetired.
+// retire checks by a census that nothing needs a key or a version. It then prints the statement, after scheduling the
+// key's deletion if no version remains. With s.Explain it skips the census.
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
-	case f.version == "":
+	case f.version == "" && c.Flags().Changed("version"): // an unset variable must not delete the key
 		return clierr.UsageError(
-			"--version is required: the id of the version to retire, or its number (1 is the oldest)",
+			"--version is empty: give the id of the version to retire, or its number (1 is the oldest)",
 		)
 	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
 		return clierr.UsageError(
@@ -157,15 +164,17 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err := f.count(c, s.Printer, r); err != nil {
 		return err
 	}
+	if err := f.refusal(r); err != nil {
+		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
+	}
 	r.Use, err = s.KeyUsage(ctx, k, false)
 	if err != nil {
 		return err
 	}
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
-	r.onlyVersion = len(versions) == 1
 	r.everywhere = k.IsShared()
-	if !r.onlyVersion {
+	if !r.deletesKey {
 		return s.Value(r, r.statement)
 	}
 	return deleteRetired(ctx, s, f, ref, k, r)
@@ -179,6 +188,13 @@ func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retire
 			k.ID, k.Spec,
 		))
 	}
+	r := &retirement{
+		Key: k.ID, Created: k.Created, Census: f.census, At: time.Now().UTC().Format(time.RFC3339),
+		versions: versions, deletesKey: f.version == "" || len(versions) == 1,
+	}
+	if f.version == "" {
+		return r, nil
+	}
 	for i, v := range versions {
 		number := len(versions) - i
 		if strings.ToLower(f.version) != v.ID && f.version != strconv.Itoa(number) {
@@ -190,10 +206,10 @@ func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retire
 				number, k.ID, k.ID,
 			))
 		}
-		return &retirement{
-			Key: k.ID, Version: v.ID, Number: number, Created: v.Created, Census: f.census,
-			At: time.Now().UTC().Format(time.RFC3339),
-		}, nil
+		r.Version = v.ID
+		r.Number = number
+		r.Created = v.Created
+		return r, nil
 	}
 	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 		"key %s has no version %s; list its %d version(s) with: meridian key versions %s", k.ID, f.version,
@@ -209,32 +225,31 @@ func (f *retireFlags) checkDir(c *cobra.Command) error {
 	return f.dir.checkDir()
 }
 
-// deleteRetired asks for confirmation, schedules the deletion of a key whose only version is being retired, and prints
-// the statement. With --dry-run it schedules nothing.
+// deleteRetired asks for confirmation, schedules the deletion of the key, and prints the statement.
+// With --dry-run it schedules nothing.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k kms.Key, r *retirement) error {
 	prompt := "delete it"
 	if r.everywhere {
 		prompt += " in all its regions"
-		if err := s.RequirePrimary(ctx, &k, "retiring the only version"); err != nil {
+		if err := s.RequirePrimary(ctx, &k, "retiring the key"); err != nil {
 			return err
 		}
 	}
 	if !s.Explain {
 		if err := errors.Join(
-			cli.RejectStates(k, "retiring its only version", "PendingDeletion"), cli.CheckUnprotected(k), f.Check(s),
+			cli.RejectStates(k, "retiring it", "PendingDeletion"), cli.CheckUnprotected(k), f.Check(s),
 		); err != nil {
 			return err
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
 	if err := f.Confirm(ctx, s, &k, ref, prompt,
-		"  version", fmt.Sprintf("%d is the only version, so retiring it "+
-			"deletes the key", r.Number),
+		"  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)),
 		"  census", r.censusSummary(), "  destroyed",
 		cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
 		return err
 	}
-	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
+	if err := checkNotRotated(ctx, s, k.ID, r); err != nil {
 		return err
 	}
 	scope := kms.ScopeDefault
@@ -257,14 +272,14 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	return cmp.Or(s.Value(r, r.statement), r.incomplete)
 }
 
-// checkStillOnlyVersion returns an error if the key was rotated during the census, which did not count the new version.
+// checkNotRotated returns an error if the key was rotated during the census, which shows that it is still in use.
 // With s.Explain it checks nothing.
-func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *retirement) error {
+func checkNotRotated(ctx context.Context, s *cli.Session, key string, r *retirement) error {
 	if s.Explain {
 		return nil
 	}
 	versions, err := s.Versions(ctx, key)
-	if err == nil && (len(versions) != 1 || versions[0].ID != r.Version) {
+	if err == nil && !slices.Equal(versions, r.versions) {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"key %s got a new version during the census, and the census did not cover it; run the command again", key,
 		))
@@ -284,15 +299,21 @@ func (r *retirement) statement(w io.Writer) {
 		outcome = "is not yet retired in all its regions"
 	case r.Destroyed:
 		outcome = "is retired"
-	case r.DryRun && r.onlyVersion:
+	case r.DryRun && r.deletesKey:
 		outcome = "would be retired"
 	case r.Unreadable > 0:
 		outcome = "was not found, but the census is incomplete"
 	}
-	fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
+	lastUse := r.Use.FormatVersionUse(r.Version)
+	if r.Version == "" {
+		lastUse = r.Use.FormatKeyUse()
+		fmt.Fprintf(w, "Key %s %s.\n\n", r.Key, outcome)
+	} else {
+		fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
+	}
 	cliout.Fields(
-		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
-		strings.Join(r.Census, ", "), "  last use", r.Use.FormatVersionUse(r.Version),
+		w, "  version", cmp.Or(r.Version, "all"), "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(),
+		"  files", strings.Join(r.Census, ", "), "  last use", lastUse,
 	)
 	if len(r.Regions) > 0 {
 		fmt.Fprintln(w)
@@ -304,18 +325,16 @@ func (r *retirement) statement(w io.Writer) {
 	case r.Destroyed:
 		fmt.Fprintf(
 			w,
-			"\nThis was the only version: the key is now unusable and will be destroyed on %s. To cancel before then: "+
+			"\nThe key is now unusable and will be destroyed on %s. To cancel before then: "+
 				"meridian key undelete %s%s\n",
 			cliout.FormatDate(r.DeleteAt), r.Key, scope,
 		)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")
 	default:
-		fmt.Fprintf(
-			w,
-			"\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.\n"+
-				"Only deleting the key, with all its versions, ends that: meridian key delete %s%s\n",
-			r.Key, scope,
-		)
+		fmt.Fprintln(w, "\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.")
+		if len(r.Needed) > 0 {
+			fmt.Fprintln(w, "Keep the key: the census has found ciphertexts under its other versions.")
+		}
 	}
 }

@@ -2,19 +2,20 @@ package migrate
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
-// count runs the census over all sources and adds the totals to r. It returns an error if a row is under the version, a
-// source is empty, or a row or a place is unknown without --allow-unreadable.
+// count runs the census over all sources and adds the totals to r. It prints the unknown rows, even with --quiet.
 func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) error {
-	var found []string
 	for _, path := range f.census {
 		var census censusView
 		switch err := f.rows.count(c, &census, path); {
@@ -23,7 +24,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		case err != nil:
 			return err
 		}
-		found = append(found, r.add(&census, path)...)
+		r.add(&census, path)
 	}
 	if f.dir.given() {
 		var census censusView
@@ -34,7 +35,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		source := fmt.Sprintf("%s (%s)", f.dir.dir, f.dir.glob)
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
-		found = append(found, r.add(&census, source)...)
+		r.add(&census, source)
 	}
 	if f.table.given() {
 		var census censusView
@@ -44,35 +45,77 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		source := "table " + f.table.spec.Table
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
-		found = append(found, r.add(&census, source)...)
+		r.add(&census, source)
 	}
-	switch {
-	case r.Ciphertexts > 0:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"version %d of key %s is still needed by %s (%s); re-encrypt them under another version first: %s",
-			r.Number, r.Key, r.describeFound(), strings.Join(found, ", "), howToMove,
-		))
-
-	case len(r.empty) > 0: // for example, a pattern that matches no file
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s: no rows found, so there is no evidence whether version %d of key %s is needed; if that source should "+
-				"be empty, omit it and pass one that has ciphertexts",
-			strings.Join(r.empty, ", "), r.Number, r.Key,
-		))
-
-	case r.Unreadable > 0 && !f.unreadable:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"some values were not recognized (%s), so they might still need version %d of key %s; meridian key census "+
-				"names the first. Pass --allow-unreadable only if you know that none does",
-			r.describeUnknown(), r.Number, r.Key,
-		))
-
+	if len(r.Unknown) > 0 && f.unreadable {
+		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")
+	}
+	for _, kinds := range r.Unknown {
+		if f.unreadable || p.IsHuman() {
+			writeUnknown(p.Err, kinds)
+		}
 	}
 	return nil
 }
 
-// add adds the census of one source, and describes the rows in it that are under the version.
-func (r *retirement) add(census *censusView, source string) (found []string) {
+// refusal returns an error if the census has found a ciphertext, a source is empty, or a row or a place is unknown
+// without --allow-unreadable.
+func (f *retireFlags) refusal(r *retirement) error {
+	subject := "key " + r.Key
+	if r.Version != "" {
+		subject = fmt.Sprintf("version %d of %s", r.Number, subject)
+	}
+	switch {
+	case r.Ciphertexts > 0:
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"%s is still needed by %s (%s). meridian key census --list names all. Re-encrypt them first: %s",
+			subject, r.describeFound(), r.describePlaces(), howToMove,
+		))
+	case len(r.empty) > 0: // for example, a pattern that matches no file
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"%s: no rows found, so there is no evidence whether %s is needed; if that source should "+
+				"be empty, omit it and pass one that has ciphertexts",
+			strings.Join(r.empty, ", "), subject,
+		))
+	case r.Unreadable > 0 && !f.unreadable:
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"some values were not recognized (%s), so they might still need %s. Pass --allow-unreadable only if you "+
+				"know that none does",
+			r.describeUnknown(), subject,
+		))
+	}
+	return nil
+}
+
+// covers reports whether a version is being retired. Imported material also decrypts under ids that the key does not
+// list, so a deletion covers every id.
+func (r *retirement) covers(version string) bool { return r.deletesKey || version == r.Version }
+
+// describePlaces names the first rows that need each retired version.
+func (r *retirement) describePlaces() string {
+	const maxNames = 3
+	var parts, undoFiles []string
+	for _, n := range r.Needed {
+		if !r.covers(n.Version) {
+			continue
+		}
+		version := n.Version
+		if i := slices.IndexFunc(r.versions, func(v kms.KeyVersion) bool { return v.ID == n.Version }); i >= 0 {
+			version = strconv.Itoa(len(r.versions) - i)
+		}
+		names := strings.Join(n.Rows.Names[:min(maxNames, len(n.Rows.Names))], ", ")
+		parts = append(parts, fmt.Sprintf("%s under version %s, first in %s", formatNumber(n.Blobs), version, names))
+		undoFiles = append(undoFiles, n.UndoFiles...)
+	}
+	slices.Sort(undoFiles)
+	for _, name := range slices.Compact(undoFiles) {
+		parts = append(parts, name+" is a migration's undo file, which only its verify and rollback need")
+	}
+	return cliout.Printable(strings.Join(parts, "; "))
+}
+
+// add adds the census of one source.
+func (r *retirement) add(census *censusView, source string) {
 	r.Rows += census.Rows
 	r.hasEnvelopes = r.hasEnvelopes || census.Envelopes > 0
 	r.knownRows += census.Rows - census.Unknown
@@ -85,13 +128,18 @@ func (r *retirement) add(census *censusView, source string) (found []string) {
 	if census.Rows == 0 {
 		r.empty = append(r.empty, source)
 	}
+	if census.Unknown > 0 {
+		r.Unknown = append(r.Unknown, census.Kinds)
+	}
 	for _, n := range census.Counts {
-		if n.Key == r.Key && n.Version == r.Version {
+		if n.Key != r.Key {
+			continue
+		}
+		r.Needed = append(r.Needed, n)
+		if r.covers(n.Version) {
 			r.Ciphertexts += n.Blobs
-			found = append(found, fmt.Sprintf("%s in %s", cliout.FormatNumber(uint64(n.Blobs)), source))
 		}
 	}
-	return found
 }
 
 // censusSummary describes the census in one line.
@@ -100,15 +148,19 @@ func (r *retirement) censusSummary() string {
 	if r.hasNonFiles {
 		noun = "places"
 	}
-	finding := "none is encrypted under this version"
+	unit := "version"
+	if r.Version == "" {
+		unit = "key"
+	}
+	finding := "none is encrypted under this " + unit
 	switch {
 	case r.knownRows == 0:
-		finding = r.describeUnknown() + " may need this version"
+		finding = r.describeUnknown() + " may need this " + unit
 	case r.Unreadable > 0:
-		finding = fmt.Sprintf("%s under other versions; %s may need this version",
-			cliout.FormatNumber(uint64(r.knownRows)), r.describeUnknown())
+		finding = fmt.Sprintf("%s under other %ss; %s may need this %[2]s",
+			cliout.FormatNumber(uint64(r.knownRows)), unit, r.describeUnknown())
 	case r.hasEnvelopes:
-		finding = "a search, which cannot see into compressed parts, found none under this version"
+		finding = "a search, which cannot see into compressed parts, found none under this " + unit
 	}
 	if r.Unmatched > 0 {
 		finding += "; the pattern left out " + formatFiles(r.Unmatched)

@@ -67,6 +67,10 @@ standard input, compressed or not; to resume such a run, feed it the same bytes
 again. --out - is standard output. Such a run has no journal, always starts from
 the beginning, and lists failed rows on standard error.
 
+Within one region: If --from and --to are the same, a row without "to" or a rule
+of --map moves to the newest version of its own key. Rows that are current stay
+unchanged. The caller needs --allow reencrypt,describe on the keys.
+
 Migration methods: Between two Meridian regions, data keys move in batches,
 encrypted under the destination's transport key (meridian region transport-key).
 Every new ciphertext is decrypted and compared before it counts as moved. If one
@@ -203,7 +207,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	cfg := migrate.Config{
 		Header: f.header(path, transfer), Journal: f.journalPath(), Method: transfer, Tool: process.Version(),
 		Parallel: f.parallel,
-		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
+		Rules:    transfer.rules, Regions: slices.Compact([]migrate.TrafficSource{transfer.from, transfer.to.Service}),
 		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
 		CountNeedSource: transfer.CountNeedSource, Checked: func(check migrate.Check) { f.checked = &check },
 	}
@@ -271,6 +275,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	warnUntrackedIDs(p, f.read)
 	if err == nil && f.program.given() {
 		f.countRestOfProgram(ctx, p, cfg)
+	}
+	if method, ok := transfer.plannableMethod.(*remote.ReEncrypt); ok && err == nil && f.checked == nil {
+		f.countOutdated(ctx, p, method)
 	}
 	if err == nil {
 		f.omitted, err = f.dir.findOmissions(ctx, p)

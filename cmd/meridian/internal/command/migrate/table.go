@@ -276,6 +276,7 @@ func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusVi
 	if t.IsVersioned() {
 		p.Warn("The table is system-versioned, so the rows of its history are counted too.")
 	}
+	census.Prefix = "table " + f.spec.Table + ": "
 	return tableError(census.Add(ctx, tableRows{ctx, t}))
 }
 

@@ -48,6 +48,9 @@ Between two Meridian regions, both regions compute tags of the data keys in
 INPUT and FILE, under a key that only they have. The tags of all rows are
 compared, and no data key leaves a region.
 
+Within one region, the command decrypts both ciphertexts with BatchDecrypt. The
+data keys are then briefly in plaintext in this process's memory.
+
 If one side is another service (--transport-key KEY), both regions export the
 data keys of a sample of the rows to a temporary key pair held by this command.
 The data keys are then briefly in plaintext in this process's memory, so you
@@ -101,7 +104,7 @@ ciphertext, an unreadable one, or another data key.` + externalHelp,
 }
 
 // run implements "migrate verify": it compares the data keys of all rows, or of a sample, before and after a run, and
-// prints the result. All methods but the native one expose data keys in plaintext, so they need the user's consent and
+// prints the result. All methods but the native one expose data keys in plaintext, so they
 // first try to record the exposure in the journal.
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	f.dropUnusedColumns(&f.method.regions)
@@ -143,6 +146,9 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		if err := f.recordExposure(p); err != nil {
 			return err
 		}
+	}
+	if transfer.name == journal.MethodReEncrypt {
+		p.WarnAlways("Data keys are in plaintext in this process's memory while they are compared.")
 	}
 	counted, bar := f.showProgress(p, pairs)
 	v, err := verifier.Verify(ctx, counted, func() bool { return rand.Float64() < rate }, f.parallel)

@@ -68,13 +68,13 @@ func warnOfSkipped(p *cliout.Printer, s remote.Skipped, failed int64) {
 	}
 	if s.ReplacedUnderSource > 0 {
 		p.WarnAlways(
-			"Other writers have put %s under a key of the source region again.",
+			"Other writers have put %s under an old key again.",
 			formatRows(s.ReplacedUnderSource),
 		)
 	}
 	if failed > 0 {
 		p.WarnAlways(
-			"%s failed in the run. Only moved rows are verified; failed rows still need the source region.",
+			"%s failed in the run. Only moved rows are verified; failed rows still need their old key.",
 			formatRows(failed),
 		)
 	}

@@ -1,6 +1,9 @@
 package embedded
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // containers lists the signatures of archives, compressed data and database files. Such a value can show some
 // ciphertexts and hide others, which it has compressed, escaped or split between pages.
@@ -15,7 +18,13 @@ var containers = []struct {
 	{0, "\x28\xb5\x2f\xfd"}, // zstd
 	{0, "\x04\x22\x4d\x18"}, // LZ4
 	{0, "\xfd7zXZ"},
-	{0, "PAR1"}, // Parquet
+	{4, "1AY&SY"}, // bzip2
+	{0, "Rar!\x1a"},
+	{0, "PACK\x00"}, // git
+	{4, " git bundle\n"},
+	{16, "\xed\xda\x0c\xed"}, // bbolt, as in etcd and Vault
+	{0, "\x37\x7f\x06"},      // SQLite's write-ahead log
+	{0, "PAR1"},              // Parquet
 	{0, "REDIS0"},
 	{0, "SQLite format 3"},
 	{0, "PGDMP"},
@@ -34,3 +43,11 @@ func (s *Scanner) WasContainer() bool {
 	}
 	return false
 }
+
+// WasText reports whether the value of the last Search starts with text, in any encoding that extends ASCII.
+func (s *Scanner) WasText() bool {
+	return !slices.ContainsFunc(s.Start(), func(c byte) bool { return c < '\a' })
+}
+
+// Start returns the first MiB of the value of the last Search. It is valid until the next one.
+func (s *Scanner) Start() []byte { return s.start.Bytes() }

@@ -46,6 +46,7 @@ const (
 	MethodNative    = "native"
 	MethodStandard  = "standard"
 	MethodPlaintext = "plaintext"
+	MethodReEncrypt = "reencrypt" // within one region
 )
 
 // Header identifies a run. A journal can be resumed only with a header that is equal except for Version.

@@ -113,3 +113,18 @@ func (r mappingRule) match(name string) (rest string, ok bool) {
 	}
 	return name[len(before) : len(name)-len(after)], true
 }
+
+// isResult reports whether a rule has produced one of the names, although it also matches that name. That is so for
+// alias/new-a and the rule alias/* => alias/new-*.
+func (m Mapping) isResult(names []string) bool {
+	for _, r := range m.rules {
+		for _, name := range names {
+			_, isFrom := r.match(name)
+			_, isTo := mappingRule{from: r.to}.match(name)
+			if isFrom && isTo && len(r.to) > len(r.from) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -91,6 +91,7 @@ type Key struct {
 
 	isReplicated bool // the key has ever been replicated, so the region also decrypts other regions' ciphertexts
 	isImported   bool
+	primary      string // the id of the version that encrypts
 }
 
 // Key looks up the key with the given id, ARN or alias, and lists its aliases.
@@ -118,6 +119,7 @@ func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) 
 	var described struct {
 		KeyMetadata struct {
 			KeyId, KeyState, KeySpec, KeyUsage, Origin string
+			PrimaryKeyVersion                          string
 			MultiRegion                                *struct{}
 		}
 	}
@@ -125,6 +127,7 @@ func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) 
 	m := described.KeyMetadata
 	k := Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}
 	k.isReplicated = m.MultiRegion != nil
+	k.primary = m.PrimaryKeyVersion
 	k.isImported = m.Origin == "EXTERNAL"
 	return k, err
 }

@@ -26,10 +26,11 @@ type router struct {
 	// them.
 	allowsText bool
 
-	cache   boundedCache[routeKey, lookupResult[route]]
-	sources lookupCache[string]   // source key id -> target name from the mapping; empty if no rule matches
-	hints   lookupCache[struct{}] // key ids found at the start of foreign blobs
-	shared  lookupCache[bool]     // key id of another region's blob -> whether the source holds that key too
+	cache     boundedCache[routeKey, lookupResult[route]]
+	sources   lookupCache[string]   // source key id -> target name from the mapping; empty if no rule matches
+	primaries lookupCache[string]   // key id -> its primary version; only within one region
+	hints     lookupCache[struct{}] // key ids found at the start of foreign blobs
+	shared    lookupCache[bool]     // key id of another region's blob -> whether the source holds that key too
 }
 
 func newRouter(from, to *Region, mapping Mapping) *router {
@@ -38,7 +39,7 @@ func newRouter(from, to *Region, mapping Mapping) *router {
 
 // lookupCount returns the number of cached lookups, which approximates the calls made to find the routes so far.
 func (r *router) lookupCount() int64 {
-	return r.sources.count() + r.targets.count() + r.hints.count() + r.shared.count()
+	return r.sources.count() + r.targets.count() + r.hints.count() + r.shared.count() + r.primaries.count()
 }
 
 // routeKey holds the parts of a row that determine its route.
@@ -49,11 +50,12 @@ type routeKey struct {
 
 // route names the source and target key of a row.
 type route struct {
-	source string       // REGION/KEYID/VERSION of the blob, as far as known
-	target string       // key id in the destination
-	name   string       // the target as named by the row or the mapping
-	id     crypto.KeyID // target, parsed
-	kept   bool         // the blob is already under the target key
+	source  string           // REGION/KEYID/VERSION of the blob, as far as known
+	target  string           // key id in the destination
+	name    string           // the target as named by the row or the mapping
+	id      crypto.KeyID     // target, parsed
+	version crypto.VersionID // the target's primary version; only within one region
+	kept    bool             // the blob is already under the target key
 	// foreign is set for a blob of another service. Only decryption reveals its key, and target may be empty until
 	// then.
 	foreign bool
@@ -69,7 +71,8 @@ func (r *router) route(ctx context.Context, row *rowfile.Row) (route, *rowfile.R
 			return a.value, nil, err
 		}
 	}
-	return a.value, routeError(row, a), nil
+	a = r.withContextOf(row, a)
+	return a.value, a.rowErr, nil
 }
 
 // CountNeedSource counts the rows whose blobs depend on a key of the source, whether or not a run could move them. The
@@ -116,7 +119,7 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 	lookups.SetLimit(migrate.DefaultParallel)
 	for i, row := range rows {
 		if a, known := r.cachedRoute(row); known {
-			found[i] = lookupResult[route]{a.value, routeError(row, a)}
+			found[i] = r.withContextOf(row, a)
 			continue
 		}
 		lookups.Go(func() (err error) {
@@ -125,6 +128,15 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 		})
 	}
 	return found, lookups.Wait()
+}
+
+// withContextOf applies routeError, except within one region, where a row moves to get another encryption context.
+func (r *router) withContextOf(row *rowfile.Row, a lookupResult[route]) lookupResult[route] {
+	if r.isWithinRegion() && row.ChangesContext() {
+		a.value.kept = false
+	}
+	a.rowErr = routeError(row, a)
+	return a
 }
 
 // routeError returns the error of a row with the given routing result. A row that is already under the target key fails
@@ -140,7 +152,7 @@ func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
 }
 
 // cachedRoute returns the route of an earlier row with the same blob header and target. The caller must still apply
-// routeError. Foreign blobs are never cached.
+// withContextOf. Foreign blobs are never cached.
 func (r *router) cachedRoute(row *rowfile.Row) (a lookupResult[route], known bool) {
 	header, err := crypto.BlobHeader(row.Blob)
 	if err != nil {
@@ -230,6 +242,9 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	found.target = target
 	found.name = name
 	found.id, _ = crypto.ParseKeyID(target) // another service's ids may not parse
+	if r.isWithinRegion() {
+		return r.completeWithinRegion(ctx, row, ref, found)
+	}
 	// The version is ignored, so that a rotation of the target key does not turn moved rows into failures.
 	found.kept = ref.region == r.to.ID && ref.key == target
 	if !inSource && !found.kept {
@@ -258,7 +273,8 @@ func (r *router) sourceHolds(ctx context.Context, ref keyRef) (bool, error) {
 }
 
 // mappedName returns the target name that the mapping assigns to a source key. A blob from the destination region maps
-// to its own key, unless the source holds that key too and a rule matches it.
+// to its own key, unless the source holds that key too and a rule matches it. Within one region, so does every blob
+// that no rule moves.
 func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (string, *rowfile.RowError, error) {
 	if !inSource {
 		return ref.key, nil, nil
@@ -278,7 +294,10 @@ func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (str
 			}
 			names = append(names, aliases...)
 		}
-		name, _ = r.mapping.Target(names)
+		name, hasRule := r.mapping.Target(names)
+		if r.isWithinRegion() && (!hasRule || r.mapping.isResult(names)) {
+			return ref.key, nil
+		}
 		return name, nil
 	})
 	if name == "" && rowErr == nil && err == nil {

@@ -167,7 +167,9 @@ func TestCensus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c.Rows != 6 || c.Unknown != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
+	if c.Rows != 6 || c.Unknown != 2 || len(c.Counts) != 2 || c.Counts[0].Region != "cn-a" ||
+		c.Counts[0].Key != a.key.String() || c.Counts[0].Version != a.version.String() || c.Counts[0].Blobs != 3 ||
+		c.Counts[1].Blobs != 1 {
 		t.Errorf("got the census %+v; want 6 rows, 2 of them not blobs, 3 blobs under the key of cn-a and 1 under "+
 			"another", c)
 	}

@@ -1,8 +1,10 @@
 package report
 
 import (
+	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,6 +13,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/embedded"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 	"meridian/crypto"
 )
 
@@ -20,6 +23,13 @@ type Count struct {
 	Key     string `json:"key"`
 	Version string `json:"version"`
 	Blobs   int64  `json:"blobs"`
+	// Rows counts the rows or files with these blobs, and names the first.
+	Rows Listing `json:"rows"`
+	// UndoFiles names those of them that are the undo files of migrations.
+	UndoFiles []string `json:"undo_files,omitempty"`
+
+	regions map[string]bool
+	lastRow int64 // the value of Census.Rows at the last blob
 }
 
 // Census counts blobs by the key version in their headers, also inside other formats. It calls no region and decrypts
@@ -35,9 +45,18 @@ type Census struct {
 	Envelopes int64 `json:"envelopes,omitempty"`
 	// FirstUnknown names the first of the unknown rows, by id if they have one.
 	FirstUnknown []string `json:"first_unknown,omitempty"`
+	// Kinds divides the unknown rows by the reason.
+	Kinds UnknownRows `json:"unknown,omitzero"`
 
+	// ListsAll lifts the limits on the number of names, so memory grows with the rows.
+	ListsAll bool `json:"-"`
+	// Prefix precedes the names of the rows that Add counts next.
+	Prefix string `json:"-"`
+
+	row    *rowfile.Row // the row that is being counted
 	blobs  int64
-	counts map[keyVersion]map[string]int64 // by region
+	counts map[keyVersion]*Count
+	stream bufio.Reader
 	values *embedded.Scanner
 	// lines searches the lines without a value. It is never reset, because a malformed row can span several lines.
 	lines *embedded.Scanner
@@ -53,11 +72,12 @@ type keyVersion struct {
 // they all count as unreadable. After an error the census is incomplete.
 func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 	if c.counts == nil {
-		c.counts = map[keyVersion]map[string]int64{}
+		c.counts = map[keyVersion]*Count{}
 		c.values = embedded.NewScanner(c.countBlob)
 		c.lines = embedded.NewScanner(c.countBlob)
 	}
 	if format, ok := rows.(rowfile.HeaderFormat); ok { // sorting a file can put rows above its header
+		c.row = &rowfile.Row{ID: "above the header"}
 		c.lines.Scan(format.Header())
 	}
 	before := c.Rows
@@ -95,6 +115,8 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 		return nil
 	}
 	c.Rows++
+	c.row = row
+	c.values.Reset()
 	blob, err := crypto.ParseBlob(row.Blob)
 	startsWithBlob := err == nil
 	if startsWithBlob && blob.PlaintextBytes() < crypto.BlobBytes("", 0) { // no second blob fits
@@ -107,8 +129,12 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 	switch rowErr, isRowErr := err.(*rowfile.RowError); {
 	case isRowErr:
 		c.countUnreadable(row, rowErr)
-	case err != nil:
+		c.Kinds.Unreadable.add(c.name(), c.limit(maxNamedArchives))
+	case err != nil && !isPacked(err):
 		return err
+	case err != nil:
+		c.countUnreadable(row, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err))
+		c.Kinds.Archives.add(fmt.Sprintf("%s (%v)", c.name(), err), c.limit(maxNamedArchives))
 	case startsWithBlob && found == 0: // only the search requires that the ids are UUIDs
 		c.countBlob(blob.Header)
 	case startsWithBlob && found == 1:
@@ -122,14 +148,13 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 
 // search counts the blobs in a row's value.
 func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bool) error {
-	c.values.Reset()
 	switch source, isStreamed := row.Source.(rowfile.ValueOpener); {
 	case isStreamed:
 		value, err := source.OpenValue()
 		if err != nil {
 			return err
 		}
-		return cmp.Or(c.values.Search(ctx, value), value.Close())
+		return cmp.Or(c.searchStream(ctx, value), value.Close())
 	case startsWithBlob && row.HasOneEncodedValue(): // it was decoded at the right alignment, which saves the others
 		c.values.Scan(row.Blob)
 	default:
@@ -138,21 +163,53 @@ func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bo
 	return nil
 }
 
+// searchStream searches a value, or its content if it is compressed.
+func (c *Census) searchStream(ctx context.Context, value io.Reader) error {
+	c.stream.Reset(value)
+	start, err := c.stream.Peek(4)
+	switch {
+	case err != nil && err != io.EOF:
+		return err
+	case rowfile.IsCompressed(start):
+		return c.values.Search(ctx, rowfile.DecompressBounded(&c.stream))
+	}
+	return c.values.Search(ctx, &c.stream)
+}
+
+// isPacked reports whether an error means that a compressed value could not be searched to its end.
+func isPacked(err error) bool {
+	return errors.Is(err, rowfile.ErrInputCorrupt) || errors.Is(err, rowfile.ErrExpansion) ||
+		errors.Is(err, rowfile.ErrNoText)
+}
+
 // countWithoutBlob counts a row whose value may hide a blob. If the row has no value, the blobs elsewhere in its line
 // count, so that neither a syntax error nor a wrong field name hides them.
 func (c *Census) countWithoutBlob(row *rowfile.Row) {
 	if row.Value() == nil {
 		c.lines.Scan(row.Text())
 	}
-	if row.Err != nil && row.Blob == nil && !row.Empty {
+	_, isStreamed := row.Source.(rowfile.ValueOpener)
+	isWhole := isStreamed && row.Line == 0 // a file or a table's value, and not a line that was too long to parse
+	isText := isWhole && c.values.WasText() && !c.values.WasContainer()
+	isInvalid := row.Err != nil && row.Blob == nil && !row.Empty
+	if isInvalid && !isText {
 		c.countUnreadable(row, row.Err)
 	} else {
 		c.countUnknown(row)
 	}
+	switch repository := gitDirectory(c.name()); {
+	case isWhole && repository != "":
+		c.Kinds.Archives.add(repository, c.limit(maxNamedArchives))
+	case c.values.WasContainer():
+		c.Kinds.Archives.add(c.name(), c.limit(maxNamedArchives))
+	case isText:
+		c.Kinds.Text.add(c.name(), c.limit(maxNamedRows))
+	case isInvalid && !isWhole:
+		c.Kinds.Unreadable.add(c.name(), c.limit(maxNamedRows))
+	default:
+		c.Kinds.Other.add(c.name(), c.limit(maxNamedRows))
+	}
 }
-
-// maxNamedRows limits Census.FirstUnknown.
-const maxNamedRows = 10
 
 func (c *Census) countUnknown(row *rowfile.Row) {
 	c.Unknown++
@@ -171,25 +228,30 @@ func (c *Census) countUnreadable(row *rowfile.Row, cause *rowfile.RowError) {
 
 func (c *Census) countBlob(h crypto.Header) {
 	id := keyVersion{h.KeyID, h.VersionID}
-	byRegion := c.counts[id]
-	if byRegion == nil {
-		byRegion = map[string]int64{}
-		c.counts[id] = byRegion
+	n := c.counts[id]
+	if n == nil {
+		n = &Count{Key: id.key.String(), Version: id.version.String(), regions: map[string]bool{}, lastRow: -1}
+		c.counts[id] = n
 	}
-	byRegion[h.Region]++
+	n.regions[h.Region] = true
+	n.Blobs++
 	c.blobs++
+	if n.lastRow == c.Rows {
+		return
+	}
+	n.lastRow = c.Rows
+	n.Rows.add(c.name(), c.limit(maxNamedRows))
+	if undo.IsLog(c.values.Start()) {
+		n.UndoFiles = append(n.UndoFiles, c.name())
+	}
 }
 
 // sortCounts rebuilds Counts from the map of counters.
 func (c *Census) sortCounts() {
 	c.Counts = make([]Count, 0, len(c.counts))
-	for id, byRegion := range c.counts {
-		regions := strings.Join(slices.Sorted(maps.Keys(byRegion)), ",")
-		count := Count{Region: regions, Key: id.key.String(), Version: id.version.String()}
-		for _, blobs := range byRegion {
-			count.Blobs += blobs
-		}
-		c.Counts = append(c.Counts, count)
+	for _, n := range c.counts {
+		n.Region = strings.Join(slices.Sorted(maps.Keys(n.regions)), ",")
+		c.Counts = append(c.Counts, *n)
 	}
 	slices.SortFunc(c.Counts, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))

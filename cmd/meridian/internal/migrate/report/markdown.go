@@ -54,6 +54,9 @@ func (r Report) Markdown(w io.Writer) error {
 // summaryRows returns the rows of the report's first table.
 func (r Report) summaryRows() [][]string {
 	outside := "no: in this run, data keys left the source region only encrypted for the destination"
+	if r.Method == journal.MethodReEncrypt {
+		outside = "no: in this run, data keys did not leave the region"
+	}
 	if r.Method == journal.MethodPlaintext {
 		outside = "yes: data keys were in plaintext in the memory of the migration client"
 	}

@@ -102,6 +102,12 @@ func (f File) check(h Header) error {
 	return fmt.Errorf("%w: %s belongs to a run over %q, not %q", journal.ErrOtherRun, f.Path, h.Input, f.Input)
 }
 
+// IsLog reports whether content is the start of an undo log.
+func IsLog(content []byte) bool {
+	const checksumDigits = 8
+	return len(content) > checksumDigits && bytes.HasPrefix(content[checksumDigits:], []byte(` {"synced":0,"undo":`))
+}
+
 // Path returns the path of the undo log for a journal.
 func Path(journalPath string) string { return journalPath + ".undo" }
 

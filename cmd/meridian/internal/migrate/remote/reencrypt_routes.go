@@ -1,0 +1,65 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// isWithinRegion reports whether the router is that of a [ReEncrypt].
+func (r *router) isWithinRegion() bool { return r.from == r.to }
+
+// completeWithinRegion completes a route whose target is known. The row is kept if it is under the target's primary
+// version, whichever region made it.
+func (r *router) completeWithinRegion(
+	ctx context.Context, row *rowfile.Row, ref keyRef, found route,
+) (route, *rowfile.RowError, error) {
+	if row.To == "" && found.target != ref.key {
+		if rowErr, err := r.checkStays(ctx, found); rowErr != nil || err != nil {
+			return found, rowErr, err
+		}
+	}
+	primary, rowErr, err := r.primaryVersion(ctx, found.target)
+	found.version, _ = crypto.ParseVersionID(primary) // a key without material has none
+	found.kept = ref.key == found.target && ref.version == primary
+	return found, rowErr, err
+}
+
+// checkStays rejects a target that the mapping would move again. A resumed run could not tell its moved rows from the
+// others.
+func (r *router) checkStays(ctx context.Context, found route) (*rowfile.RowError, error) {
+	name, rowErr, err := r.mappedName(ctx, keyRef{region: r.to.ID, key: found.target}, true)
+	if rowErr != nil || err != nil {
+		return rowErr, err
+	}
+	next, rowErr, err := r.targets.resolve(ctx, name)
+	if rowErr != nil || err != nil || next == found.target {
+		return rowErr, err
+	}
+	return rowfile.RowErrorf(rowfile.CodeNoTarget,
+		"--map moves the row to %s, and that key on to %s; use a separate run for each rule", found.name, name), nil
+}
+
+func (r *router) primaryVersion(ctx context.Context, key string) (string, *rowfile.RowError, error) {
+	return r.primaries.lookup(key, func() (string, error) {
+		k, err := r.to.describeKey(ctx, key)
+		return k.primary, err
+	})
+}
+
+// checkSourceKeys returns an error if a rule names a source key that does not exist. Within one region, a row without a
+// rule does not fail, so a misspelled name would go unnoticed.
+func (m Mapping) checkSourceKeys(ctx context.Context, region *Region) error {
+	for _, rule := range m.rules {
+		if strings.Contains(rule.from, "*") {
+			continue
+		}
+		if _, err := region.describeKey(ctx, rule.from); err != nil {
+			return fmt.Errorf("%s: %w", rule.from, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+//go:build databases
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// key runs a subcommand of key in the source region, and requires an exit code.
+func (m *tableMigration) key(code int, args ...string) {
+	m.t.Helper()
+	args = slices.Concat([]string{"key"}, args, []string{"--regions", m.regions})
+	c := exec.CommandContext(m.t.Context(), harness.Binary, args...)
+	if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != code {
+		m.t.Fatalf("%s: got %v; want the exit code %d\n%s", c, c.ProcessState, code, out)
+	}
+}
+
+func (m *tableMigration) retire(code int, flags string) {
+	m.t.Helper()
+	m.key(code, slices.Concat([]string{"retire", "alias/demo", "--db", m.server.url()}, m.columns, strings.Fields(flags))...)
+}
+
+// killRun starts a run, calls meanwhile once it has written its first row, and kills it.
+func (m *tableMigration) killRun(meanwhile func(), name string, more ...string) {
+	m.t.Helper()
+	first := func() (blob string) {
+		m.server.must(m.server.db.QueryRow(m.server.sql("SELECT wrapped FROM TABLE_NAME WHERE id = 0")).Scan(&blob))
+		return blob
+	}
+	before := first()
+	defer m.lockRow(lastID)()
+	run := m.command("run", name, more...)
+	m.server.must(run.Start())
+	m.await("the first write", func() bool { return first() != before })
+	meanwhile()
+	m.server.must(run.Process.Kill())
+	m.finish(run, killed, clierr.ExitFailedRows)
+}
+
+// Rows under three versions move to the newest and then to another key, within one region, through kills and rotations.
+func TestTableFinishesARotation(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, s *databaseServer) {
+		d := startDev(t, "--regions", "2")
+		region := d.client(d.ready().Regions[0])
+		m := newTableMigration(t, d, s, "--key", "id", "--context-from", "tenant=tenant")
+		m.to = m.from
+		rotate := func() { m.key(clierr.ExitOK, "rotate", "alias/demo") }
+		const versions = 3
+		keys := &dataKeys{}
+		for version := range versions {
+			for tenant, fresh := range generateDataKeys(t, region) {
+				start := version * keysPerTenant / versions
+				copy(keys[tenant][start:], fresh[start:])
+			}
+			rotate()
+		}
+		app := newApplication(t, s, keys, *tableRows, false)
+		for _, id := range []int{firstID, lastID} {
+			app.holds[id] = &keys[id%tenants][0]
+			s.exec("INSERT INTO TABLE_NAME VALUES (?, ?, ?, NULL)", id%tenants, id, app.holds[id].CiphertextBlob)
+		}
+
+		// After the rotation, the resumed run moves some rows a second time. A rollback must undo both moves.
+		m.killRun(rotate, "undone")
+		m.finish(m.command("run", "undone"), clierr.ExitOK)
+		m.finish(m.command("verify", "undone"), clierr.ExitOK)
+		m.finish(m.command("rollback", "undone"), clierr.ExitOK)
+		app.checkCiphertexts()
+
+		app.keys = generateDataKeys(t, region)
+		stop := app.start()
+		m.killRun(func() {}, "newest")
+		m.finish(m.command("run", "newest"), clierr.ExitOK, clierr.ExitFailedRows) // rows may have been deleted
+		stop()
+		m.finish(m.command("verify", "newest"), clierr.ExitOK)
+		if again := m.finish(m.command("run", "again"), clierr.ExitOK); again.Moved != 0 || again.NeedSource != 0 {
+			t.Errorf("a second run: %+v; want no row to move", again)
+		}
+		for version := range versions {
+			m.retire(clierr.ExitOK, fmt.Sprint("--version ", version+1))
+		}
+		m.retire(clierr.ExitVerification, "--yes --reason test")
+
+		// A rotation during a run leaves rows behind, which the run counts.
+		m.key(clierr.ExitOK, "create", "--alias", "alias/next")
+		mapping := []string{"--map", "alias/demo => alias/next"}
+		before := app.read()[firstID]
+		unlock := m.lockRow(lastID)
+		run := m.command("run", "next", mapping...)
+		s.must(run.Start())
+		m.await("the first write", func() bool { return app.read()[firstID] != before })
+		m.key(clierr.ExitOK, "rotate", "alias/next")
+		unlock()
+		left := m.finish(run, clierr.ExitOK, clierr.ExitFailedRows).NeedSource
+		if rest := m.finish(m.command("run", "rest", mapping...), clierr.ExitOK); left == 0 || rest.Moved != left {
+			t.Errorf("the run has counted %d outdated rows, and the next one has moved %d", left, rest.Moved)
+		}
+		m.retire(clierr.ExitOK, "--yes --reason test")
+		app.checkPlaintexts(region)
+	})
+}
