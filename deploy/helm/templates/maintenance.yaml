@@ -11,7 +11,7 @@ metadata:
   # values or the chart's version differ.
   {{- $inputs := list .Release.Revision .Chart.Version (omit .Values "global") }}
   name: {{ $name }}-maintenance-{{ toJson $inputs | sha256sum | trunc 8 }}
-  {{- include "meridian-region.metadata" . | nindent 2 }}
+  {{- include "meridian-region.metadataWithLabels" (list . (dict "app.kubernetes.io/component" "maintenance")) | nindent 2 }}
 spec:
   backoffLimit: 0
   template:
