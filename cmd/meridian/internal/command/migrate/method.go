@@ -43,6 +43,15 @@ func (w *transfer) Close() {
 	}
 }
 
+// warnOfUnusedRules reports a mapping without effect. Only within one region does that fail no row.
+func (w *transfer) warnOfUnusedRules(p *cliout.Printer) {
+	if method, ok := w.plannableMethod.(*remote.ReEncrypt); ok {
+		for _, name := range method.UnusedRules() {
+			p.WarnAlways("--map: none of the rows that this command has read is under %s.", name)
+		}
+	}
+}
+
 // methodFlags select the regions, the transfer method, and the rules for the rows.
 type methodFlags struct {
 	regions        regionFlags

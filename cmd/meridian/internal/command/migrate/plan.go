@@ -116,6 +116,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if transfer.name == journal.MethodPlaintext && !f.method.allowPlaintext {
 		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")
 	}
+	transfer.warnOfUnusedRules(p)
 	if f.method.rate > 0 {
 		plan.LimitRate(f.method.rate)
 	}

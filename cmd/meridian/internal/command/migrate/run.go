@@ -280,6 +280,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		f.countOutdated(ctx, p, method)
 	}
 	if err == nil {
+		transfer.warnOfUnusedRules(p)
 		f.omitted, err = f.dir.findOmissions(ctx, p)
 	}
 	return f.report(p, transfer.name, last, tableError(err))

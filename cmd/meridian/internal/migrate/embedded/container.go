@@ -28,6 +28,8 @@ var containers = []struct {
 	{0, "REDIS0"},
 	{0, "SQLite format 3"},
 	{0, "PGDMP"},
+	{0, "--\n-- PostgreSQL database"},
+	{1, "\x2a\x4d\x18"}, // a skippable frame of zstd
 	{0, "-- MySQL dump"},
 	{0, "-- MariaDB dump"},
 	{0, "/*M!"}, // a newer dump of MariaDB

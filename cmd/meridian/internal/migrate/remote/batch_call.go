@@ -3,11 +3,12 @@ package remote
 import (
 	"context"
 	"encoding/base64"
-	"net/http"
 	"slices"
+	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
@@ -51,25 +52,32 @@ func (r *Region) callBatches(ctx context.Context, items []batchItem, send sendFu
 	return nil
 }
 
+// throttledPause is the wait before throttled items are sent again. It does not grow, because a rate limit admits more
+// items every second.
+const throttledPause = 500 * time.Millisecond
+
 // callBatch sends one request with the retries of [Service.Retry], and repeats the items that are throttled.
 func (r *Region) callBatch(ctx context.Context, items []*batchItem, send sendFunc) error {
 	if err := r.AwaitRate(ctx, len(items)); err != nil {
 		return err
 	}
-	return r.Retry(ctx, func(node int) (string, error) {
-		requestID, err := send(ctx, r.clients[node], items)
-		if err != nil {
-			return requestID, err
-		}
+	for {
+		err := r.Retry(ctx, func(node int) (string, error) { return send(ctx, r.clients[node], items) })
 		items = slices.DeleteFunc(items, func(item *batchItem) bool {
 			return item.rowErr == nil || item.rowErr.Code != protocol.CodeRejectedThrottling
 		})
-		if len(items) > 0 {
-			cause := items[0].rowErr
-			err = &client.Error{Status: http.StatusTooManyRequests, Code: cause.Code, Message: cause.Reason}
+		if err != nil || len(items) == 0 {
+			return err
 		}
-		return requestID, err
-	})
+		r.traffic.countThrottled()
+		select {
+		case <-time.After(throttledPause):
+		case <-r.stopping.Done():
+			return migrate.ErrStopped
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 func storeResults[T any](items []*batchItem, resp *client.BatchResponse[T], data func(*T) []byte) {

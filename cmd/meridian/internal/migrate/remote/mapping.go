@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // Mapping assigns a destination key to each source key. Its rules are tried in order.
@@ -12,7 +13,8 @@ type Mapping struct{ rules []mappingRule }
 // mappingRule maps the keys whose name matches from to the key named to. Each pattern has at most one star.
 type mappingRule struct {
 	from, to string
-	region   string // the region in from, if from was given as an ARN
+	region   string       // the region in from, if from was given as an ARN
+	isUsed   *atomic.Bool // set by targetWithinRegion
 }
 
 // ParseMapping parses rules of the form FROM => TO. FROM is an alias, key id or ARN in the source, or the name of a key
@@ -25,7 +27,7 @@ func ParseMapping(rules []string) (Mapping, error) {
 	var m Mapping
 	for _, text := range rules {
 		from, to, ok := strings.Cut(text, "=>")
-		r := mappingRule{from: strings.TrimSpace(from), to: strings.TrimSpace(to)}
+		r := mappingRule{from: strings.TrimSpace(from), to: strings.TrimSpace(to), isUsed: new(atomic.Bool)}
 		switch {
 		case !ok || r.from == "" || r.to == "":
 			return m, fmt.Errorf("mapping %q: use FROM => TO", text)
@@ -114,17 +116,30 @@ func (r mappingRule) match(name string) (rest string, ok bool) {
 	return name[len(before) : len(name)-len(after)], true
 }
 
-// isResult reports whether a rule has produced one of the names, although it also matches that name. That is so for
-// alias/new-a and the rule alias/* => alias/new-*.
-func (m Mapping) isResult(names []string) bool {
+// targetWithinRegion is Target for rows that stay in their region. names starts with the key's id, which is the result
+// if no rule matches. So it is if the rule has itself produced one of the names, as alias/* => alias/new-* produces
+// alias/new-a.
+func (m Mapping) targetWithinRegion(names []string) string {
 	for _, r := range m.rules {
-		for _, name := range names {
-			_, isFrom := r.match(name)
-			_, isTo := mappingRule{from: r.to}.match(name)
-			if isFrom && isTo && len(r.to) > len(r.from) {
-				return true
-			}
+		if strings.EqualFold(r.from, names[0]) {
+			r.from = names[0]
 		}
+		target, matches := Mapping{[]mappingRule{r}}.Target(names)
+		if !matches {
+			continue
+		}
+		r.isUsed.Store(true)
+		if slices.ContainsFunc(names, r.isOwnResult) {
+			break
+		}
+		return target
 	}
-	return false
+	return names[0]
+}
+
+// isOwnResult reports whether a name matches both sides of the rule, and the right side more closely.
+func (r mappingRule) isOwnResult(name string) bool {
+	_, isFrom := r.match(name)
+	_, isTo := mappingRule{from: r.to}.match(name)
+	return isFrom && isTo && len(r.to) > len(r.from)
 }

@@ -25,11 +25,11 @@ type ReEncrypt struct {
 	hasMoved atomic.Bool
 }
 
-// NewReEncrypt returns the method for one region. It fails if the mapping names a source key that does not exist.
+// NewReEncrypt returns the method for one region. It fails if a rule of the mapping cannot move any row.
 func NewReEncrypt(ctx context.Context, region *Region, mapping Mapping) (*ReEncrypt, error) {
 	m := &ReEncrypt{region: region, mapping: mapping}
 	m.router.Store(m.newRouter())
-	return m, mapping.checkSourceKeys(ctx, region)
+	return m, mapping.checkRules(ctx, region)
 }
 
 func (m *ReEncrypt) newRouter() *router {
@@ -121,6 +121,16 @@ func (m *ReEncrypt) CountOutdated(ctx context.Context, groups []journal.GroupCou
 		}
 	}
 	return rows, nil
+}
+
+// UnusedRules returns the left sides of the rules that have applied to no row so far.
+func (m *ReEncrypt) UnusedRules() (names []string) {
+	for _, rule := range m.mapping.rules {
+		if !rule.isUsed.Load() {
+			names = append(names, rule.from)
+		}
+	}
+	return names
 }
 
 // Plan is like [Standard.Plan] for one region.

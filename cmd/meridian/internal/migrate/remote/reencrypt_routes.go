@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
@@ -46,19 +47,28 @@ func (r *router) checkStays(ctx context.Context, found route) (*rowfile.RowError
 func (r *router) primaryVersion(ctx context.Context, key string) (string, *rowfile.RowError, error) {
 	return r.primaries.lookup(key, func() (string, error) {
 		k, err := r.to.describeKey(ctx, key)
+		if k.State == "PendingDeletion" { // its rows must not count as current
+			err = rowfile.RowErrorf(protocol.CodeRejectedPendingDeletion, "key %s is pending deletion", key)
+		}
 		return k.primary, err
 	})
 }
 
-// checkSourceKeys returns an error if a rule names a source key that does not exist. Within one region, a row without a
-// rule does not fail, so a misspelled name would go unnoticed.
-func (m Mapping) checkSourceKeys(ctx context.Context, region *Region) error {
+// checkRules returns an error if a rule names a source key that does not exist, or that is already its destination.
+// Within one region, a row without a rule does not fail, so such a mistake would go unnoticed.
+func (m Mapping) checkRules(ctx context.Context, region *Region) error {
 	for _, rule := range m.rules {
 		if strings.Contains(rule.from, "*") {
 			continue
 		}
-		if _, err := region.describeKey(ctx, rule.from); err != nil {
+		from, err := region.describeKey(ctx, rule.from)
+		if err != nil {
 			return fmt.Errorf("%s: %w", rule.from, err)
+		}
+		to, _ := region.describeKey(ctx, rule.to) // the rows report an error
+		if to.ID == from.ID && rule.to != rule.from {
+			return fmt.Errorf("%s and %s are the same key; if the alias has moved, name the old key by its id",
+				rule.from, rule.to)
 		}
 	}
 	return nil

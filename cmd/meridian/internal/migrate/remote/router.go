@@ -294,10 +294,10 @@ func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (str
 			}
 			names = append(names, aliases...)
 		}
-		name, hasRule := r.mapping.Target(names)
-		if r.isWithinRegion() && (!hasRule || r.mapping.isResult(names)) {
-			return ref.key, nil
+		if r.isWithinRegion() {
+			return r.mapping.targetWithinRegion(names), nil
 		}
+		name, _ = r.mapping.Target(names)
 		return name, nil
 	})
 	if name == "" && rowErr == nil && err == nil {

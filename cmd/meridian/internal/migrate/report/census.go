@@ -150,17 +150,25 @@ func (c *Census) countRow(ctx context.Context, row *rowfile.Row) error {
 func (c *Census) search(ctx context.Context, row *rowfile.Row, startsWithBlob bool) error {
 	switch source, isStreamed := row.Source.(rowfile.ValueOpener); {
 	case isStreamed:
-		value, err := source.OpenValue()
-		if err != nil {
-			return err
+		err := searchValue(ctx, source, c.searchStream)
+		if isPacked(err) && row.Line == 0 { // the rest may be stored without compression; a line cannot be read twice
+			return cmp.Or(searchValue(ctx, source, c.values.Search), err)
 		}
-		return cmp.Or(c.searchStream(ctx, value), value.Close())
+		return err
 	case startsWithBlob && row.HasOneEncodedValue(): // it was decoded at the right alignment, which saves the others
 		c.values.Scan(row.Blob)
 	default:
 		c.values.Scan(row.Value())
 	}
 	return nil
+}
+
+func searchValue(ctx context.Context, source rowfile.ValueOpener, search func(context.Context, io.Reader) error) error {
+	value, err := source.OpenValue()
+	if err != nil {
+		return err
+	}
+	return cmp.Or(search(ctx, value), value.Close())
 }
 
 // searchStream searches a value, or its content if it is compressed.

@@ -57,6 +57,9 @@ func TestCensusNamesArchivesApartFromText(t *testing.T) {
 		"image":    {Data: []byte("\x89PNG\x00")},
 		"z/cut":    {Data: gzipped(text)[:12]},
 		"z/db.gz":  {Data: gzipped(slices.Concat([]byte("SQLite format 3\x00"), text))},
+		"z/dump":   {Data: gzipped([]byte("--\n-- PostgreSQL database dump\n"))},
+		"z/more":   {Data: slices.Concat(gzipped([]byte("first")), text)},
+		"rows.pz":  {Data: zst.EncodeAll(text, []byte("\x50\x2a\x4d\x18\x00\x00\x00\x00"))},
 		"z/twice":  {Data: gzipped(gzipped([]byte("hidden")))},
 		"z/zip.gz": {Data: gzipped([]byte("PK\x03\x04"))},
 	}
@@ -71,7 +74,8 @@ func TestCensusNamesArchivesApartFromText(t *testing.T) {
 		archives = append(archives, strings.Fields(name)[0])
 	}
 	got := fmt.Sprint(c.Counts[0].Rows.Names, archives, c.Kinds.Other.Names, c.Kinds.Text.Omitted, c.Unknown)
-	const want = "[rows.gz rows.zst z/db.gz] [app/.git/ bare/objects/ z/cut z/db.gz z/twice z/zip.gz] [image] 21 96"
+	const want = "[rows.gz rows.pz rows.zst z/db.gz z/more] " +
+		"[app/.git/ bare/objects/ z/cut z/db.gz z/dump z/more z/twice z/zip.gz] [image] 21 98"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

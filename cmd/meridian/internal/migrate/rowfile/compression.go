@@ -54,8 +54,17 @@ func Decompress(r io.Reader, name string) io.Reader {
 }
 
 // IsCompressed reports whether content starts like gzip or zstd.
-func IsCompressed(content []byte) bool {
-	return bytes.HasPrefix(content, magic[Gzip]) || bytes.HasPrefix(content, magic[Zstd])
+func IsCompressed(content []byte) bool { return detectCompression(content) != Plain }
+
+func detectCompression(content []byte) Compression {
+	isSkippableFrame := len(content) >= 4 && content[0]>>4 == 5 && string(content[1:4]) == "\x2a\x4d\x18" // as from pzstd
+	switch {
+	case bytes.HasPrefix(content, magic[Gzip]):
+		return Gzip
+	case bytes.HasPrefix(content, magic[Zstd]), isSkippableFrame:
+		return Zstd
+	}
+	return Plain
 }
 
 // DecompressBounded lets the content grow to MaxExpansion times the input so far, plus ExpansionAllowance bytes.
@@ -137,11 +146,7 @@ func (u *decompressor) open() (err error) {
 		return err
 	}
 	if u.compression == Plain {
-		for c, signature := range magic {
-			if bytes.HasPrefix(prefix, signature) {
-				u.compression = c
-			}
-		}
+		u.compression = detectCompression(prefix)
 	}
 	var decoded io.Reader = u.buffer
 	err = nil

@@ -134,10 +134,11 @@ func (f *Feed) checkText() error {
 // detectLineEnd makes a carriage return end the lines of CSV if it ends the first line. Excel's Macintosh format
 // has line feeds only in quoted values.
 func (f *Feed) detectLineEnd() {
-	first, _, _ := bytes.Cut(f.peekLines(1), []byte("\n"))
+	first, rest, _ := bytes.Cut(f.peekLines(1), []byte("\n"))
 	header, rows, _ := bytes.Cut(bytes.TrimRight(first, "\r"), []byte("\r"))
-	isInQuotes := bytes.Count(header, []byte(`"`))%2 == 1
-	if len(rows) > 0 && !isInQuotes {
+	endsInQuotes := func(text []byte) bool { return bytes.Count(text, []byte(`"`))%2 == 1 }
+	lineFeedEndsLine := len(rest) > 0 && !endsInQuotes(first) && !bytes.Contains(rows, []byte("\r"))
+	if len(rows) > 0 && !endsInQuotes(header) && !lineFeedEndsLine {
 		f.lineEnd = '\r'
 	}
 }

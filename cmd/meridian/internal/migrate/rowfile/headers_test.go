@@ -216,7 +216,7 @@ func TestReturnsAlone(t *testing.T) {
 			t.Errorf("%q: DetectFormat returned %v; want ErrLineEnds", input, err)
 		}
 	}
-	for _, input := range []string{"id,ciphertext\r", "id,ciphertext\r\n1,AAAA", `{"ciphertext":"AAAA"}` + "\r"} { // a part of a line end is one
+	for _, input := range []string{"id,ciphertext\r", "a\rb\nciphertext\nAAAA", "id,ciphertext\r\n1,AAAA", `{"ciphertext":"AAAA"}` + "\r"} { // a part of a line end is one
 		if _, err := DetectFormat(strings.NewReader(input), DefaultColumns); err != nil {
 			t.Errorf("%q: %v", input, err)
 		}
