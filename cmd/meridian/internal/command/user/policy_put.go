@@ -77,6 +77,9 @@ func putPolicy(
 	result := changeResult{Policy: name, Reason: f.Reason}
 	existing, stored, err := s.Probe().GetPolicy(ctx, kms.CustomPolicy(name))
 	reportUnchanged := func(version string) error {
+		if err := reportUndelivered(ctx, s, existing.Pairing, name); err != nil {
+			return err
+		}
 		result.Done = "unchanged"
 		result.Version = version
 		return result.report(s, "policy "+name, false)

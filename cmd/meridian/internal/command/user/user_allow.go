@@ -39,9 +39,11 @@ Repeating the command changes nothing. An alias means its current key.
 the policy of "user create". It needs confirmation. Name the key by its id if it
 was deleted or its alias has moved. Key policies are not changed or checked.
 
-The command fails rather than lose an edit, or change a policy that another user
-has. It needs the permissions to create, list, delete and activate policy
-versions.
+The command fails rather than lift a condition or a context, lose an edit, or
+change a policy that another user has. Another value for the same context is added.
+A "policy put" at the same moment can be lost. Keywords overlap, so removing move-in
+also removes encrypt. The command needs the permissions to create, list, delete and
+activate policy versions.
 
 ` + allowFlagHelp(),
 		Example: `  meridian user allow payments-app --key alias/refunds --allow encrypt,decrypt
@@ -136,6 +138,9 @@ func (a *accessChange) add(ctx context.Context, s *cli.Session, current userPoli
 	p := current.added
 	document, err := slices.Concat(p.permissions, missing).document()
 	if err := cmp.Or(p.checkWritable(), err); err != nil {
+		return err
+	}
+	if err := a.checkKeepsConditions(ctx, s, current, missing); err != nil {
 		return err
 	}
 	if err := checkHome(ctx, &s.Client, "user "+a.user.Name, a.user.Pairing); err != nil {

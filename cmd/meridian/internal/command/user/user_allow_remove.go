@@ -35,7 +35,7 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 		}
 	}
 	if len(removed) == 0 {
-		return nil
+		return reportUndelivered(ctx, s, a.user.Pairing, current.own.name, current.added.name, a.user.Name)
 	}
 	var changed []generatedPolicy
 	var documents []string

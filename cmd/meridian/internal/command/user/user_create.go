@@ -2,7 +2,6 @@ package user
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -33,7 +32,7 @@ type userCreation struct {
 	document string          // the user's own policy; empty if it gets none
 	attached []kms.PolicyRef // the resolved form of policies
 	file     *settingsFile   // nil if the settings are printed
-	existing existingUser    // zero unless --if-missing has found the user
+	exists   bool            // --if-missing has found the user, and no difference
 }
 
 // newUserCreateCommand returns `meridian user create`, which also creates the user's own policy, if the flags ask for
@@ -94,12 +93,12 @@ does not follow the alias if it is retargeted: see "meridian user allow".
 }
 
 // run creates the user with its policies and credentials. If a step after CreateUser fails, it tries to delete the user
-// again, except under --if-missing. A dry run stops before the first write, and prints the user's own policy.
+// again. A dry run stops before the first write, and prints the user's own policy.
 func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err := uc.prepare(ctx, s); err != nil {
 		return err
 	}
-	if uc.existing.isComplete() {
+	if uc.exists {
 		if uc.file == nil {
 			s.WarnAlways("user %s exists, so its settings are not printed. In a script, use --out, not >.", uc.name)
 		}
@@ -121,7 +120,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	}
 	created, err := uc.createUser(ctx, s)
 	if err != nil {
-		if isOutcomeUnknown(err) && !uc.ifMissing {
+		if isOutcomeUnknown(err) {
 			return clierr.Wrap(err,
 				"user %s may have been created without an access key or policy (if so, run meridian user delete %s): ",
 				uc.name, uc.name,
@@ -132,8 +131,6 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	switch err := uc.provision(ctx, s, created, region); {
 	case s.Explain:
 		return err
-	case err != nil && uc.ifMissing: // a concurrent run may be using the user already
-		return clierr.Wrap(err, "user %s is incomplete; run the same command again to resume: ", uc.name)
 	case err != nil:
 		return uc.rollBack(context.WithoutCancel(ctx), s, err)
 	}
@@ -150,7 +147,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 func (uc *userCreation) checkPermissions(ctx context.Context, s *cli.Session) error {
 	s = s.CheckOnlyIf(true)
 	_, err := uc.createUser(ctx, s)
-	if err == nil && uc.needsOwnPolicy() {
+	if err == nil && uc.document != "" {
 		_, err = s.CreatePolicy(ctx, uc.ownPolicyName(), uc.document, "")
 	}
 	if err == nil {
@@ -173,9 +170,6 @@ func (uc *userCreation) attachPolicies(ctx context.Context, s *cli.Session) erro
 		policies = append([]kms.PolicyRef{kms.CustomPolicy(ownPolicy)}, policies...)
 	}
 	for _, p := range policies {
-		if slices.Contains(uc.existing.generated.attached, p) {
-			continue
-		}
 		if _, err := s.AttachPolicy(ctx, p, uc.name); err != nil {
 			return err
 		}
@@ -183,22 +177,14 @@ func (uc *userCreation) attachPolicies(ctx context.Context, s *cli.Session) erro
 	return nil
 }
 
-// createUser creates the user, without policies or an access key, unless --if-missing has found it.
+// createUser creates the user, without policies or an access key.
 func (uc *userCreation) createUser(ctx context.Context, s *cli.Session) (kms.User, error) {
-	if uc.existing.Name != "" {
-		return uc.existing.User, nil
-	}
 	create := s.CreateUser
 	if uc.local {
 		create = s.CreateLocalUser
 	}
 	created, _, err := create(ctx, uc.name, uc.comments)
 	return created, err
-}
-
-// needsOwnPolicy reports whether the user's own policy has yet to be created.
-func (uc *userCreation) needsOwnPolicy() bool {
-	return uc.document != "" && uc.existing.generated.own.version == ""
 }
 
 // ownPolicyName returns the name of the new user's own policy, or "" if it gets none.
@@ -234,6 +220,7 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 		if err := uc.compareExisting(ctx, s); err != nil {
 			return err
 		}
+		uc.exists = true
 	default:
 		toAdd := "an access key: meridian ak create"
 		if uc.workload.isUsed {
@@ -271,7 +258,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	if err := lintStored(ctx, s, &uc.lint, uc.attached...); err != nil {
 		return err
 	}
-	if uc.ownPolicyName() == "" || uc.existing.Name != "" {
+	if uc.ownPolicyName() == "" || uc.exists {
 		return nil
 	}
 	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
@@ -324,7 +311,7 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 	if err != nil {
 		return err
 	}
-	if uc.needsOwnPolicy() {
+	if uc.document != "" {
 		if err := createGeneratedPolicy(ctx, &s.Client, uc.name, uc.ownPolicyName(), uc.document, uc.local); err != nil {
 			return err
 		}
@@ -340,15 +327,9 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, created k
 		return err
 	}
 	if uc.file != nil {
-		err = uc.file.write(k.writeEnvFile)
-	} else {
-		err = k.write(s)
+		return uc.file.write(k.writeEnvFile)
 	}
-	if err != nil && uc.ifMissing && !s.Explain { // the secret is lost, and no rollback follows
-		_, errDelete := s.DeleteAccessKey(context.WithoutCancel(ctx), &kms.AccessKey{ID: k.ID, User: uc.name})
-		return errors.Join(err, errDelete)
-	}
-	return err
+	return k.write(s)
 }
 
 // rollBack deletes the partly created user. The returned error wraps cause and says whether anything is left.

@@ -1,7 +1,9 @@
 package user
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,13 +11,21 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
-const ifMissingHelp = `With --if-missing, an existing user is left as it is, and the command fails if
-that user differs from the flags, or if --out lacks its credentials. Additions
-by "user allow" are no difference. Nothing is rolled back: the next run completes
-a user that has no access key or trust.`
+const ifMissingHelp = `With --if-missing, an existing user is never changed. The command fails if that
+user is disabled or has a grant, or differs in its policies, its trusts, the kind
+of its credentials, --local, --comments, --min-signature, --max-session, or in
+whether it has --for. It also fails if --out lacks the user's credentials. A former
+key and additions by "user allow" are only named. A second access key, the length
+of --for, --aws, rate limits and key policies are not compared.`
+
+// creationTime is how long a new user may lack its credentials because a concurrent run has not finished.
+const creationTime = 5 * time.Second
+
+var errBeingCreated = errors.New("the user is new and has no credentials; another command may be creating it")
 
 // existingUser is a user that `user create --if-missing` has found.
 type existingUser struct {
@@ -23,27 +33,35 @@ type existingUser struct {
 	generated userPolicies
 }
 
-// isComplete reports whether the user has credentials, which are the last step of its creation.
-func (e existingUser) isComplete() bool { return len(e.AccessKeys)+len(e.Trusts) > 0 }
-
-// compareExisting sets uc.existing, and fails if that user differs from the flags. An incomplete user may lack
-// policies, but must have no others.
+// compareExisting fails if the existing user differs from the flags. It adds nothing that the user lacks, because an
+// administrator may have revoked that.
 func (uc *userCreation) compareExisting(ctx context.Context, s *cli.Session) error {
 	adopter, err := s.ARNAdopter(ctx)
 	if err != nil {
 		return err
 	}
-	e := &uc.existing
+	var e existingUser
 	e.userDetails, err = describeUser(ctx, s, uc.name, false)
 	if err != nil {
 		return err
+	}
+	created, _ := time.Parse(time.RFC3339, e.Created) // an invalid time is long ago
+	if len(e.AccessKeys)+len(e.Trusts) == 0 && time.Since(created).Abs() < creationTime {
+		return errBeingCreated
 	}
 	e.generated, err = readUserPolicies(ctx, s, uc.name, adopter)
 	if err != nil {
 		return err
 	}
 	wanted, _ := parsePermissions(adopter.Policy(uc.document)) // it has just been generated
-	differences := uc.comparePolicies(wanted)
+	differences, err := uc.compareCredentials(e)
+	if err != nil {
+		return err
+	}
+	differences = append(differences, uc.comparePolicies(e, wanted)...)
+	for _, grant := range e.Grants {
+		differences = append(differences, "it also has the grant "+grant+" (see meridian user grant)")
+	}
 	if e.Status != statusActive {
 		differences = append(differences, "it is disabled")
 	}
@@ -54,38 +72,34 @@ func (uc *userCreation) compareExisting(ctx context.Context, s *cli.Session) err
 		differences = append(differences, fmt.Sprintf("it has --local=%t", !uc.local))
 	}
 	if len(differences) > 0 {
-		return fmt.Errorf("user %s exists, but differs: %s. Nothing was changed",
-			uc.name, strings.Join(differences, "; "))
+		return fmt.Errorf("user %s exists, but differs: %s. Nothing was changed. If that is deliberate, remove this "+
+			"command from your script. Otherwise change the user, or start over with: meridian user delete %[1]s",
+			uc.name, cliout.Printable(strings.Join(differences, "; ")))
 	}
-	switch {
-	case !e.isComplete():
-		return checkHome(ctx, &s.Client, "user "+uc.name, e.Pairing)
-	case uc.workload.isUsed:
-		return uc.compareTrusts(ctx, s)
+	if extra := e.generated.active().without(wanted); len(extra) > 0 {
+		s.WarnAlways("user %s also has %s, from a former key or from meridian user allow", uc.name, extra)
 	}
-	return uc.compareAccessKeys()
+	return uc.checkFile(ctx, s, e)
 }
 
 // comparePolicies describes how the existing user's policies differ from --policy and the wanted permissions.
-func (uc *userCreation) comparePolicies(wanted permissions) (differences []string) {
-	e := uc.existing
+func (uc *userCreation) comparePolicies(e existingUser, wanted permissions) (differences []string) {
 	own := e.generated.own
 	attached := mapSlice(e.generated.attached, func(p kms.PolicyRef) string { return p.Name })
 	for _, name := range difference(attached, append([]string{own.name, e.generated.added.name}, uc.policies...)) {
 		differences = append(differences, "it also has --policy "+name)
 	}
-	if lacking := difference(uc.policies, attached); len(lacking) > 0 && e.isComplete() {
+	if lacking := difference(uc.policies, attached); len(lacking) > 0 {
 		differences = append(differences, "it lacks --policy "+strings.Join(lacking, ","))
+	}
+	if added := e.generated.added; added.isAttached && added.isEdited {
+		differences = append(differences, "policy "+added.name+" was edited")
 	}
 	switch {
 	case wanted == nil && (!own.isAttached || slices.Contains(uc.policies, own.name)):
 		return differences
 	case own.isEdited:
 		return append(differences, "policy "+own.name+" was edited")
-	case !e.isComplete() && own.version == "":
-		return differences
-	case !e.isComplete():
-		e.generated.own.isAttached = true // in this copy; the run is going to attach it
 	}
 	if missing := wanted.without(e.generated.active()); len(missing) > 0 {
 		differences = append(differences, fmt.Sprintf("it lacks %s (see meridian user allow)", missing))
@@ -103,38 +117,53 @@ func (uc *userCreation) comparePolicies(wanted permissions) (differences []strin
 	return differences
 }
 
-// compareAccessKeys fails unless the user has an active access key that fits the flags, and that --out holds.
-func (uc *userCreation) compareAccessKeys() error {
-	fitting := slices.DeleteFunc(slices.Clone(uc.existing.AccessKeys), func(k kms.AccessKey) bool {
-		return k.Status != statusActive || k.MinSignature != uc.accessKey.minSignature ||
-			(k.Expires == "") != (uc.accessKey.lifetime == "")
-	})
-	if len(fitting) == 0 {
-		return fmt.Errorf("user %s exists, but differs: it has no active access key with this --min-signature and "+
-			"--for. To add one: meridian ak create %[1]s", uc.name)
+// compareCredentials describes how the existing user's trusts and access keys differ from the flags.
+func (uc *userCreation) compareCredentials(e existingUser) (differences []string, _ error) {
+	otherTrusts := slices.Clone(e.Trusts)
+	if uc.workload.isUsed {
+		r, err := uc.workload.request(uc.name)
+		if err != nil {
+			return nil, err
+		}
+		otherTrusts = slices.DeleteFunc(otherTrusts, func(t kms.UserTrust) bool {
+			return t.Status == statusActive && (t.Issuer == r.Issuer || t.IssuerID == r.Issuer) &&
+				t.Selector().Equal(r.TrustSelector) &&
+				(r.MaxSession == 0 || t.MaxSessionSeconds == int64(r.MaxSession/time.Second))
+		})
+		if len(otherTrusts) == len(e.Trusts) {
+			differences = append(differences, "it lacks this trust (see meridian user trust add)")
+		}
+		for _, k := range e.AccessKeys {
+			differences = append(differences, "it also has the access key "+k.ID+" (see meridian ak delete)")
+		}
+	} else if !slices.ContainsFunc(e.AccessKeys, uc.fitsAccessKey) {
+		differences = append(differences,
+			"it has no active access key with this --min-signature and --for (see meridian ak create)")
 	}
-	if uc.file != nil && !slices.ContainsFunc(fitting, func(k kms.AccessKey) bool { return uc.file.hasValue(k.ID) }) {
+	for _, t := range otherTrusts {
+		differences = append(differences, fmt.Sprintf("it also has a trust in %s of issuer %s (see meridian user trust list)",
+			t.Selector(), cmp.Or(t.Issuer, t.IssuerID)))
+	}
+	return differences, nil
+}
+
+func (uc *userCreation) fitsAccessKey(k kms.AccessKey) bool {
+	return k.Status == statusActive && k.MinSignature == uc.accessKey.minSignature &&
+		(k.Expires == "") == (uc.accessKey.lifetime == "")
+}
+
+// checkFile fails if --out lacks the credentials of the existing user.
+func (uc *userCreation) checkFile(ctx context.Context, s *cli.Session, e existingUser) error {
+	isInFile := func(k kms.AccessKey) bool { return uc.fitsAccessKey(k) && uc.file.hasValue(k.ID) }
+	switch {
+	case uc.file == nil, slices.ContainsFunc(e.AccessKeys, isInFile):
+		return nil
+	case !uc.workload.isUsed:
 		return fmt.Errorf("user %s exists, but %s holds none of its active access keys, and a secret cannot be shown "+
 			"again. Omit --out, or fill the file with meridian ak create %[1]s", uc.name, uc.out)
 	}
-	return nil
-}
-
-// compareTrusts fails unless the user has the trust of the flags, and --out names the user.
-func (uc *userCreation) compareTrusts(ctx context.Context, s *cli.Session) error {
-	r, err := uc.workload.request(uc.name)
-	if err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(uc.existing.Trusts, func(t kms.UserTrust) bool {
-		return t.Status == statusActive && (t.Issuer == r.Issuer || t.IssuerID == r.Issuer) &&
-			t.Selector().Equal(r.TrustSelector) &&
-			(r.MaxSession == 0 || t.MaxSessionSeconds == int64(r.MaxSession/time.Second))
-	}) {
-		return fmt.Errorf("user %s exists, but differs: it lacks this trust. See meridian user trust list %[1]s", uc.name)
-	}
 	caller, _, err := s.CallerIdentity(ctx)
-	if err != nil || uc.file == nil {
+	if err != nil {
 		return err
 	}
 	role := protocol.RoleARN(caller.AccountID, uc.name)
