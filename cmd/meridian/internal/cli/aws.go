@@ -64,6 +64,12 @@ func WarnWithoutAWS(ctx context.Context, w io.Writer, endpoint string, ca []byte
 	}
 }
 
+// MayServeAWS reports false only if the target is known not to serve the AWS API.
+func (t *Target) MayServeAWS(ctx context.Context) bool {
+	served, err := servesAWS(ctx, t.Endpoints[0], t.CA)
+	return served || err != nil
+}
+
 // servesAWS sends an AWS request without credentials. Only a node that serves the API asks for them.
 func servesAWS(ctx context.Context, endpoint string, ca []byte) (bool, error) {
 	roots, err := x509.SystemCertPool()

@@ -11,10 +11,11 @@ import (
 )
 
 // Printed settings clear these variables unless they set them, so that they do not mix with settings that were loaded
-// earlier. The CA variables of other programs are not among them, because other services may need those.
+// earlier. The CA variables of other programs are not among them, because other services may need those. Nor are
+// RegionVariable and LoginVariable, which protect a job that loads the wrong file.
 var (
 	targetVariables = []string{
-		protocol.EnvPair, protocol.EnvPartnerEndpoint, caVariable, "MERIDIAN_CA_FILE", RegionVariable, LoginVariable,
+		protocol.EnvPair, protocol.EnvPartnerEndpoint, caVariable, "MERIDIAN_CA_FILE",
 	}
 	accessKeyVariables = []string{
 		"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY", "ALICLOUD_SECRET_KEY",
@@ -40,19 +41,17 @@ func withCleared(environ []string, names ...[]string) []string {
 	return environ
 }
 
-// WriteExports writes variables as commands for a shell, which unset the empty ones and then export the others.
+// WriteExports writes the commands that switch this shell to other settings. It clears only the variables that are set,
+// and every line is an export, so that the output also works without eval.
 func WriteExports(w io.Writer, environ []string) error {
-	var cleared []string
 	var exports strings.Builder
-	for _, pair := range environ {
-		name, value, _ := strings.Cut(pair, "=")
-		if value == "" {
-			cleared = append(cleared, name)
-		} else {
+	for _, pair := range withCleared(environ, []string{RegionVariable, LoginVariable}) {
+		if name, value, _ := strings.Cut(pair, "="); value != "" {
 			fmt.Fprintf(&exports, "export %s=%s\n", name, cliout.ShellQuote(value))
+		} else if Getenv(name) != "" {
+			fmt.Fprintf(&exports, "export %s=\n", name)
 		}
 	}
-	// The semicolon is for an eval without quotes, which joins the lines.
-	_, err := fmt.Fprintf(w, "unset %s;\n%s", strings.Join(cleared, " "), &exports)
+	_, err := io.WriteString(w, exports.String())
 	return err
 }

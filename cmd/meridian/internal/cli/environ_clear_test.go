@@ -11,7 +11,9 @@ func TestSettingsLeaveNothingOfEarlierOnes(t *testing.T) {
 		ID: "old", Endpoints: []string{"https://old"}, CAFile: "/old/ca.pem", Partner: &PartnerRegion{ID: "older"},
 	}
 	next := &ReadyRegion{ID: "next", Endpoints: []string{"https://next"}}
-	otherCAs := []string{"NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE", "ALIBABA_CLOUD_CA_BUNDLE", "AWS_CA_BUNDLE"}
+	kept := []string{
+		"NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE", "ALIBABA_CLOUD_CA_BUNDLE", "AWS_CA_BUNDLE", RegionVariable, LoginVariable,
+	}
 	for token, forms := range map[string][]func(*ReadyRegion) []string{
 		"ALIBABA_CLOUD_SECURITY_TOKEN": {Environ, Workload{}.Environ},
 		"AWS_SESSION_TOKEN":            {AWSEnviron, Workload{}.AWSEnviron},
@@ -21,7 +23,7 @@ func TestSettingsLeaveNothingOfEarlierOnes(t *testing.T) {
 			text := "\n" + strings.Join(form(next), "\n")
 			for _, pair := range earlier {
 				name, _, _ := strings.Cut(pair, "=")
-				if want := !slices.Contains(otherCAs, name); strings.Contains(text, "\n"+name+"=") != want {
+				if want := !slices.Contains(kept, name); strings.Contains(text, "\n"+name+"=") != want {
 					t.Errorf("want %s to be replaced: %t, got%s", name, want, text)
 				}
 			}

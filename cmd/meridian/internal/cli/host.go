@@ -203,6 +203,22 @@ func (t *Target) fallBackToHostKey() error {
 	return t.useHostCredentials(h)
 }
 
+// hostOfEndpoints returns this host's node if the target or its partner has that node's endpoint and CA, or else nil.
+func (t *Target) hostOfEndpoints() *hostNode {
+	h, _ := loadHostNode() // the search for credentials reports an error
+	endpoints := t.Endpoints
+	if t.Partner != nil {
+		endpoints = slices.Concat(endpoints, t.Partner.Endpoints)
+	}
+	if h == nil || !slices.Contains(endpoints, h.AdvertisedEndpoint()) {
+		return nil
+	}
+	if trusted := joinCAs(string(t.CA), ""); joinCAs(trusted, string(h.ca)) != trusted {
+		return nil
+	}
+	return h
+}
+
 // fallBackToHostCA trusts the CA of this host's node for endpoints that were given without a CA. It ignores errors,
 // because a user with an endpoint and an access key needs no permission to read the node's directory.
 func (t *Target) fallBackToHostCA() {

@@ -180,6 +180,18 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 	if err == nil { // with explicit endpoints, an unreadable dev file does not matter
 		t.matchRegion(dev)
 	}
+	if f.hasOnlyAWSSettings(t) {
+		if t.Known != nil {
+			t.caFile = f.ca
+			return t.useRegionOfFile(dev, cmp.Or(f.Region, t.Known.ID), dev.name())
+		}
+		if h := t.hostOfEndpoints(); h != nil && !f.hasExplicitKey() {
+			t.Region = ""
+			t.Partner = nil // root's access key is regional
+			t.useHost(h)
+			return nil
+		}
+	}
 	// "meridian dev env" exports only one region's endpoints.
 	if t.Known != nil && len(f.Endpoints) == 0 && f.Region != "" && !isInPair && t.Known.ID != f.Region {
 		t.caFile = f.ca // each region has its own CA
@@ -190,6 +202,16 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 		t.Partner = nil
 	}
 	return nil
+}
+
+// hasOnlyAWSSettings reports whether the endpoints come from the settings of --aws, and no login belongs to them. Such
+// settings have no credentials for meridian, so they must not hide the local deployment that they describe.
+func (f *ClientFlags) hasOnlyAWSSettings(t *Target) bool {
+	if len(f.Endpoints) > 0 || Getenv("AWS_ENDPOINT_URL_KMS") == "" || Getenv("ALIBABA_CLOUD_ENDPOINT") != "" {
+		return false
+	}
+	logins, err := Logins() // the search for credentials reports an error
+	return err == nil && loginAt(logins, t.Endpoints) == nil && !f.selectsWorkload()
 }
 
 // normalizeEndpoints checks endpoints as the user typed them, and converts each in place to a URL without a path.

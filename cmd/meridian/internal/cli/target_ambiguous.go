@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -55,8 +54,7 @@ func (t *Target) warnOfDefault(warn func(error)) {
 		return
 	}
 	const advice = "choose with --region or " + RegionVariable
-	all, _ := LoginDir().ReadLogins()            // the search for the target has reported an error
-	_, isCleared := os.LookupEnv(RegionVariable) // printed settings do that, even if they are not exported
+	all, _ := LoginDir().ReadLogins() // the search for the target has reported an error
 	switch l := t.locatedBy; {
 	case l != nil && len(withRegion(all, t.Region)) > 1:
 		warn(fmt.Errorf("calling the %s of login %s; choose with %s", t.Region, l.Name, LoginVariable))
@@ -64,8 +62,6 @@ func (t *Target) warnOfDefault(warn func(error)) {
 		warn(fmt.Errorf("calling %s through your login, not the dev instance; %s", t.Region, advice))
 	case l != nil && len(all) > 1:
 		warn(fmt.Errorf("calling %s, which is your latest login; %s", t.Region, advice))
-	case l != nil && isCleared:
-		warn(fmt.Errorf("calling %s, because %s is empty; a file of settings needs set -a", t.ID(), RegionVariable))
 	case t.EndpointSource == sourceDev && len(all) > 0 && devBesides(all[0]) != nil:
 		warn(fmt.Errorf("calling the dev instance, because you are logged out of %s; %s", all[0].Name, advice))
 	}

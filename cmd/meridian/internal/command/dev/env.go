@@ -21,6 +21,8 @@ import (
 func commandEnviron(r *cli.ReadyRegion, devFile string, aws bool) []string {
 	changes := append(cli.Environ(r),
 		cli.DevFileVariable+"="+devFile,
+		cli.RegionVariable+"=",
+		cli.LoginVariable+"=",
 		"AWS_ENDPOINT_URL_KMS="+r.SDKEndpoint(),
 		// A shell does not get this variable, because Python's requests fails on every call once the file is gone.
 		"REQUESTS_CA_BUNDLE="+cli.TrustFile(r.CAFile),
