@@ -11,6 +11,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/pair"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -208,4 +209,27 @@ func (v *View) CountHomes() (here, there HomeCounts, _ error) {
 		countsOf(k.Pairing, k.Replication.GetPrimaryRegion()).Keys++
 	})
 	return here, there, cmp.Or(errUsers, errPolicies, errKeys)
+}
+
+// CountDueUnfinished counts the keys that a takeover has left without a home here, and whose rotation or deletion would be
+// due at now. In a region that has taken over, it scans all keys.
+func (v *View) CountDueUnfinished(now time.Time) (count int, _ error) {
+	p, err := v.Pair()
+	if err != nil || p.GetState() != storepb.Pair_SURVIVOR {
+		return 0, err
+	}
+	var k storepb.KeyRecord
+	err = v.forEachKeyRecord(record.Keys, &k, func(crypto.KeyID) {
+		if !k.Pairing.IsPaired() || replica.IsPrimary(k.Replication, v.region.Region) {
+			return
+		}
+		due := k.DeleteAtMs
+		if replica.State(&k) == storepb.KeyState_ENABLED {
+			due = k.NextRotationMs
+		}
+		if due != 0 && due <= now.UnixMilli() {
+			count++
+		}
+	})
+	return count, err
 }

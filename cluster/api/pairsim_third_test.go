@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
+	"meridian/store"
 )
 
 func (w *pairWorld) addThirdRegion() {
@@ -258,4 +260,33 @@ func TestPendingRotationOfAPlainPairNeedsNoKeyExport(t *testing.T) {
 		}
 		s.a.addReplica(s.key)
 	}
+}
+
+func TestKeyOfAnUnfinishedTakeoverBecomesOverdue(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.succeeds(s.a.write(protocol.ActionUpdateRotationPolicy,
+		params{"KeyId": s.key.id, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}))
+	due := s.a.findKey(s.key).NextRotation
+	check := func(at time.Time, want int) {
+		t.Helper()
+		got := 0
+		err := s.b.Read(t.Context(), func(v *store.View) (err error) {
+			got, err = v.CountDueUnfinished(at)
+			return err
+		})
+		if got != want || err != nil {
+			t.Errorf("got %d keys and %v; want %d", got, err, want)
+		}
+	}
+	check(due, 0)
+	s.setCut(true)
+	s.isThirdCut = true
+	s.b.takeOver()
+	check(due.Add(-time.Millisecond), 0)
+	check(due, 1)
+	s.isThirdCut = false
+	s.b.promoteKeysWithThirdRegion()
+	check(due, 0)
 }

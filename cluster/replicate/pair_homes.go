@@ -16,19 +16,23 @@ const maxKeysCountedInStatus = 2000
 type homeCount struct {
 	homes    *protocol.PairHomes
 	handover int64 // the id of the last one before the count
+	state    storepb.Pair_State
 	index    uint64
 	next     time.Time // when the count may be repeated
 }
 
-// hasSettledHomes reports whether the pair is active, and no home is about to change.
+// hasSettledHomes reports whether the pair is active or has been taken over, and no home is about to change.
 func hasSettledHomes(p *storepb.Pair) bool {
+	if p.GetState() == storepb.Pair_SURVIVOR {
+		return p.ConvertFrom == nil
+	}
 	return p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom == nil && !p.CatchingUp &&
 		!p.Handover.PausesChanges()
 }
 
-// homesIn returns the counted homes, or nil if a handover may have changed them since.
+// homesIn returns the counted homes, or nil if a handover or a takeover may have changed them since.
 func (c homeCount) homesIn(p *storepb.Pair) *protocol.PairHomes {
-	if !hasSettledHomes(p) || c.handover != lastEndedHandover(p) {
+	if !hasSettledHomes(p) || c.state != p.State || c.handover != lastEndedHandover(p) {
 		return nil
 	}
 	return c.homes
@@ -61,6 +65,7 @@ func (s *Service) countHomes(v *store.View) error {
 		m.homes = homeCount{
 			homes:    &protocol.PairHomes{Here: convert(here), Partner: convert(there)},
 			handover: lastEndedHandover(p),
+			state:    p.State,
 			index:    v.Index(),
 			next:     start.Add(scanPauseFactor * s.cfg.Now().Sub(start)),
 		}

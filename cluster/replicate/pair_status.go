@@ -247,7 +247,8 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 		// The stored problems of users and policies name their setting without its section.
 		return fmt.Sprintf("%s has no room for it: raise limits.%s there", in, strings.TrimPrefix(detail, "limits."))
 	case storepb.PairProblem_LACKS_MATERIAL:
-		return fmt.Sprintf("%s still lacks key material or a secret of it: if that lasts, check export.keys in %s", in, other)
+		return fmt.Sprintf("%s still lacks key material or a secret of it: if that lasts, check the free disk space "+
+			"there, and export.keys in %s", in, other)
 	case storepb.PairProblem_OTHER_KEY:
 		return fmt.Sprintf("%s has other material under this id, or cannot use the key: reencrypt with a new key, and "+
 			"delete this one", in)
@@ -256,7 +257,7 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 			"reencrypt with a new key and delete this one", in, object.Name)
 	case storepb.PairProblem_DESTROYED_HERE:
 		return fmt.Sprintf("%s has destroyed its copy, and never accepts the key again: reencrypt with a new key, and delete "+
-			"this one", in)
+			"this one, or replace that region (docs/operations/replace-region.md)", in)
 	case storepb.PairProblem_WOULD_BE_ERASED:
 		return fmt.Sprintf("the rejoin would erase the key or its imported material in %s, so it waits: repeat meridian "+
 			"region rejoin in %s, which says how to save it", other, in)

@@ -58,10 +58,12 @@ resource "aws_kms_key" "signing" {
 resource "aws_kms_key" "hmac" {
   customer_master_key_spec = "HMAC_256"
   key_usage                = "GENERATE_VERIFY_MAC"
-  multi_region             = false
-  lifecycle {
-    ignore_changes = [multi_region]
-  }
+  multi_region             = var.multi_region
+}
+
+variable "multi_region" { # as a module declares it
+  type    = bool
+  default = false
 }
 
 variable "material" {

@@ -60,6 +60,11 @@ func (x *Exchange) message(e *wire.Error) string {
 		)
 	case e.Details.Reason == protocol.ReasonInvalidCiphertext && x.call.LastKey() == nil:
 		advice = "A ciphertext of an RSA key needs the key's id and the algorithm in the request."
+	case e.Code == protocol.CodeRejectedReplication && x.call.Action.Name == protocol.ActionScheduleKeyDeletion:
+		message = strings.ReplaceAll(message, "delete it everywhere (Scope=all), or remove its replicas first",
+			"it was not deleted")
+		advice = "If Terraform is replacing the key because it has gained a replica, that would lose its data. " +
+			protocol.TerraformRemedy + " Only if no data needs the key, delete it with meridian key and --everywhere."
 	case e.Code == protocol.CodeRejectedReplication: // this API cannot change a key in all of its regions
 		message = strings.ReplaceAll(message, "(Scope=all)", "(meridian key, with --everywhere)")
 	case e.Details.Reason == protocol.ReasonFeatureLevelTooLow:

@@ -85,3 +85,7 @@ func ExplainAliasHomes(alias, from, to string) string {
 	return "no region can move " + alias + ", because its key has its home in " + from + " and the new key in " + to +
 		": delete the alias in " + from + ", then create it in " + to + ". Calls that use it fail in between"
 }
+
+// TerraformRemedy says how to keep Terraform from replacing a key that has gained a replica.
+const TerraformRemedy = "To keep the key, set multi_region = null in the resource or in the module's inputs, or " +
+	"multi_region = true if the module rejects null."

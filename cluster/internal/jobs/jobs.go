@@ -51,6 +51,7 @@ type Jobs struct {
 	rotationsBlocked bool                                 // due rotations are blocked by the limit on key versions
 	seen             map[crypto.VersionID]*pendingVersion // the pending versions of the previous pass
 	duePurges        []crypto.KeyID                       // the due keys that PurgeDue has yet to examine
+	unfinished       unfinishedCount
 }
 
 // New returns the jobs for one term. ctx must be cancelled when the term ends.

@@ -15,7 +15,10 @@ func (j *Jobs) CountOverdue(now time.Time) error {
 		return err
 	}
 	defer v.Close()
-	count := 0
+	if err := j.unfinished.update(v, now.Add(-protocol.OverdueAfter)); err != nil {
+		return err
+	}
+	count := min(j.unfinished.keys, protocol.MaxOverdueKeys)
 	for _, find := range []dueQuery{
 		(*store.View).DueRotations, (*store.View).DueExpiries, (*store.View).AllowedDeletions, (*store.View).DuePurges,
 	} {
@@ -27,4 +30,19 @@ func (j *Jobs) CountOverdue(now time.Time) error {
 	}
 	j.Metrics.overdueKeys.Store(int64(count))
 	return nil
+}
+
+// unfinishedCount is the last count of the overdue keys that a takeover has left unfinished. No index has those keys.
+type unfinishedCount struct {
+	keys int
+	next time.Time
+}
+
+// update repeats the count, but spends at most a hundredth of the time on it.
+func (c *unfinishedCount) update(v *store.View, dueAt time.Time) (err error) {
+	if start := time.Now(); !start.Before(c.next) {
+		c.keys, err = v.CountDueUnfinished(dueAt)
+		c.next = start.Add(100 * time.Since(start))
+	}
+	return err
 }

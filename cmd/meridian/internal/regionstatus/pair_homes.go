@@ -35,7 +35,7 @@ func (p *Pair) stuckHandover() Problem {
 	advice := "Deletions and purges of keys wait. Repeat meridian region handover --to " + h.To + ", or add --cancel"
 	if h.PausesChanges() {
 		advice = "Changes except disables are paused. It continues once the other problems of both regions are solved. " +
-			"If a region is lost, take over"
+			"It also waits for as long as the former home's clock is ahead. If a region is lost, take over"
 	}
 	text := fmt.Sprintf("the handover to %s has been stuck in the phase %s for %s. %s. See docs/runbooks/%s.md",
 		h.To, h.Phase, duration(p.Handover.Idle), advice, runbookHandoverStuck)

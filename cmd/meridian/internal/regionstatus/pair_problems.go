@@ -145,6 +145,12 @@ func (p *Pair) warnings() []Problem {
 	if p.Handover.IsStuck() && !p.RunningHandover().PausesChanges() {
 		warnings = append(warnings, p.stuckHandover())
 	}
+	if p.State == protocol.PairSurvivor && p.Homes != nil && p.Homes.Partner.Keys > 0 {
+		text := fmt.Sprintf("the takeover has left %s with a third region unfinished. Such a key does not rotate, and "+
+			"is not deleted. Once that region runs, repeat as root: %s",
+			count(p.Homes.Partner.Keys, "key", "keys"), takeoverCommand(p.Partner))
+		warnings = append(warnings, Problem{text, runbookOverdueKeys})
+	}
 	if held := p.HeldUsers; len(held) > 0 {
 		names := nameExamples(held, len(held))
 		text := fmt.Sprintf("%s does not serve %s (%s) until %s has sent the rest of a change of permissions. If that "+

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -121,6 +123,11 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *repli
 	if err == nil && len(keys) == 0 {
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region is not the primary region of any replicated "+
 			"key: name a KEY, or see meridian key replica list"))
+	}
+	isNew := func(r *addedReplica) bool { return !r.before.MultiRegion.Has(f.to) }
+	if !s.Explain && slices.ContainsFunc(added, isNew) && s.Target.MayServeAWS(ctx) {
+		s.WarnAlways("with a replica, the AWS API reports MultiRegion as true. If Terraform manages the key with "+
+			"multi_region = false, it will plan to destroy and replace it. %s", protocol.TerraformRemedy)
 	}
 	view := addedReplicas{f.to, added, f.dryRun}
 	return dataio.PrintEach(s, view, len(added), err, func(w io.Writer) { view.write(w, s.Quiet) })

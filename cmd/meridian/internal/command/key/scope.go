@@ -66,6 +66,8 @@ func (f scopeFlags) check(ctx context.Context, s *cli.Session, k *kms.Key, opera
 		return checkChangeOfPair(ctx, s, k, operation)
 	case r == nil:
 		return nil
+	case f.everywhere && operation == "disable":
+		return adviseOnDisable(s.RequirePrimary(ctx, k, "--everywhere"), k)
 	case f.everywhere:
 		return s.RequirePrimary(ctx, k, "--everywhere")
 	case k.IsShared() && !f.here:
@@ -81,6 +83,25 @@ func (f scopeFlags) check(ctx context.Context, s *cli.Session, k *kms.Key, opera
 			k.ID, r.LastOrder, liftOrderCommand(k.ID, r))
 	}
 	return nil
+}
+
+// adviseOnDisable adds to an error of disable --everywhere how to stop the key without its primary region.
+func adviseOnDisable(err error, k *kms.Key) error {
+	if err == nil {
+		return nil
+	}
+	here := " --here"
+	if k.Pairing.IsPaired() {
+		here = "" // the home then gets the revocation when it returns
+	}
+	commands := []string{"meridian key disable " + k.ID + here + " --region " + k.Region}
+	for _, region := range k.MultiRegion.Regions {
+		if region != k.Region && region != k.MultiRegion.Primary {
+			commands = append(commands, "meridian key disable "+k.ID+" --here --region "+region)
+		}
+	}
+	return clierr.Wrap(err, "nothing was disabled. While the key's primary region is down, stop the key in each region "+
+		"that runs (%s): ", strings.Join(commands, "; "))
 }
 
 // appliesToPair reports whether the change acts on the two regions of a paired key.

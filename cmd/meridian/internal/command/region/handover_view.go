@@ -48,21 +48,28 @@ func (view *handoverView) describe(ctx context.Context, s *cli.Session, homes *p
 	default:
 		view.Objects = &homes.Partner
 	}
-	keys, err := replicas.List(ctx, s, kms.ReplicaQuery{SkipPaired: true}, func(k kms.Key) bool {
-		return k.Pairing.IsPaired() && k.Pairing.Home == view.From
-	})
+	var err error
+	view.StayingKeys, err = findStayingKeys(ctx, s, view.From, view.To)
 	if err != nil {
 		return err
-	}
-	isInPair := func(region string) bool { return region == view.From || region == view.To }
-	for _, k := range keys {
-		if third := slices.DeleteFunc(k.MultiRegion.Regions, isInPair); len(third) > 0 {
-			view.StayingKeys = append(view.StayingKeys, stayingKey{k.ID, third})
-		}
 	}
 	deleted, err := kms.Collect(s.ListDeletedKeys(ctx, ""))
 	view.DeletedKeys = len(deleted)
 	return err
+}
+
+// findStayingKeys returns the paired keys of one home that have a replica outside the pair.
+func findStayingKeys(ctx context.Context, s *cli.Session, home, other string) (staying []stayingKey, _ error) {
+	keys, err := replicas.List(ctx, s, kms.ReplicaQuery{SkipPaired: true}, func(k kms.Key) bool {
+		return k.Pairing.IsPaired() && k.Pairing.Home == home
+	})
+	isInPair := func(region string) bool { return region == home || region == other }
+	for _, k := range keys {
+		if third := slices.DeleteFunc(k.MultiRegion.Regions, isInPair); len(third) > 0 {
+			staying = append(staying, stayingKey{k.ID, third})
+		}
+	}
+	return staying, err
 }
 
 func (view handoverView) writePlan(w io.Writer) {

@@ -29,11 +29,17 @@ type unpairView struct {
 	// Fences is set if the region goes on telling the partner that it is lost.
 	Fences   bool              `json:"fences_partner,omitempty"`
 	HeldKeys protocol.HeldKeys `json:"held_keys,omitzero"` // the region purges them once the pair has ended
+	Replicas forgottenReplicas `json:"forgotten_replicas,omitempty"`
 	DryRun   bool              `json:"dry_run"`
 }
 
+type unpairFlags struct {
+	cli.ConfirmFlags
+	forgetReplicas bool
+}
+
 func newRegionUnpairCommand(v *cli.APICommand) *cobra.Command {
-	var f cli.ConfirmFlags
+	var f unpairFlags
 	c := &cobra.Command{
 		Use:   "unpair [REGION]",
 		Short: "End the pair, even if the partner is unreachable",
@@ -48,6 +54,9 @@ declared lost serves none of the pair's users until you unpair it too.
 
 The command lists the deleted keys that the region has held for its partner. They
 are destroyed as soon as the pair has ended.
+
+A replica in a third region stays with its key's home. The command refuses while
+that home is the partner, or has handed over, unless you pass --forget-replicas.
 
 The pair ends even if a revocation cannot be delivered. The command then names it,
 and exits with code 5.`,
@@ -64,10 +73,12 @@ and exits with code 5.`,
 		return unpair(ctx, s, &f, partner)
 	})
 	f.AddTo(c)
+	c.Flags().BoolVar(&f.forgetReplicas, "forget-replicas", false,
+		"unpair although --everywhere will no longer reach some replicas in third regions")
 	return c
 }
 
-func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner string) error {
+func unpair(ctx context.Context, s *cli.Session, f *unpairFlags, partner string) error {
 	if err := f.Check(s); err != nil {
 		return err
 	}
@@ -84,6 +95,9 @@ func unpair(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, partner st
 		Fences:      status.Fences,
 		HeldKeys:    status.HeldKeys,
 		DryRun:      f.DryRun,
+	}
+	if err := view.checkReplicas(ctx, s, status, f.forgetReplicas); err != nil {
+		return err
 	}
 	if f.DryRun && !s.Explain {
 		if _, err := s.CheckOnlyIf(true).UnpairRegion(ctx, view.Partner); err != nil {
@@ -129,6 +143,7 @@ func (view unpairView) writeEffects(w io.Writer) {
 		fmt.Fprintf(w, "! not revoked in %s: %d more; see meridian audit search\n", view.Partner, more)
 	}
 	writeBacklog(w, view.Region, view.Missing)
+	view.Replicas.write(w)
 	for _, id := range view.HeldKeys.IDs {
 		fmt.Fprintf(w, "! key %s is held, because %s may have undeleted it; the end of the pair destroys it here\n",
 			cliout.Printable(id), view.Partner)

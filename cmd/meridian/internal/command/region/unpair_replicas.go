@@ -1,0 +1,63 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// forgottenReplicas lists, for each region of a pair that ends, the keys whose third regions it loses.
+type forgottenReplicas map[string][]stayingKey
+
+func (forgotten forgottenReplicas) write(w io.Writer) {
+	for _, region := range slices.Sorted(maps.Keys(forgotten)) {
+		for _, k := range forgotten[region] {
+			fmt.Fprintf(w, "! after the unpair, --everywhere in %s does not reach key %s in %s\n",
+				region, k.ID, strings.Join(k.ThirdRegions, ", "))
+		}
+	}
+}
+
+// checkReplicas sets view.Replicas. Unless their loss is accepted, it fails if this region would lose replicas, or the
+// partner to which it has handed over. It then prints the commands that keep them.
+func (view *unpairView) checkReplicas(
+	ctx context.Context, s *cli.Session, status protocol.PairStatus, isAccepted bool,
+) (refusal error) {
+	if s.Explain {
+		return nil
+	}
+	view.Replicas = forgottenReplicas{}
+	hasHandedOver := status.State == protocol.PairActive && status.Handover.Phase == protocol.HandoverDone &&
+		status.Handover.To == view.Partner
+	for _, move := range []handoverView{{From: view.Partner, To: view.Region}, {From: view.Region, To: view.Partner}} {
+		keys, err := findStayingKeys(ctx, s, move.From, move.To)
+		if err != nil {
+			return err
+		}
+		if len(keys) == 0 {
+			continue
+		}
+		view.Replicas[move.To] = keys
+		if isAccepted || move.To == view.Partner && !hasHandedOver {
+			continue
+		}
+		forgottenReplicas{move.To: keys}.write(s.Err)
+		if status.State == protocol.PairActive && !status.Unreachable {
+			move.StayingKeys = keys
+			move.writeStaying(s.Err)
+		} else {
+			fmt.Fprintf(s.Err, "If %s is lost, keep them by running this as root in %s, while the third regions run:\n"+
+				"    meridian region takeover --lost %[1]s\n", move.From, move.To)
+		}
+		refusal = errors.New("replicas in third regions would keep serving after key disable --everywhere, so nothing " +
+			"was changed: keep them with the commands above, or pass --forget-replicas")
+	}
+	return refusal
+}
