@@ -45,7 +45,11 @@ func withCleared(environ []string, names ...[]string) []string {
 // and every line is an export, so that the output also works without eval.
 func WriteExports(w io.Writer, environ []string) error {
 	var exports strings.Builder
-	for _, pair := range withCleared(environ, []string{RegionVariable, LoginVariable}) {
+	selectors := []string{LoginVariable}
+	if !slices.Contains(environ, "ALIBABA_CLOUD_REGION_ID="+Getenv(RegionVariable)) {
+		selectors = append(selectors, RegionVariable)
+	}
+	for _, pair := range withCleared(environ, selectors) {
 		if name, value, _ := strings.Cut(pair, "="); value != "" {
 			fmt.Fprintf(&exports, "export %s=%s\n", name, cliout.ShellQuote(value))
 		} else if Getenv(name) != "" {

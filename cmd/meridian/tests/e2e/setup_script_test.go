@@ -138,3 +138,21 @@ func TestSetupScriptUndoesNoRevocation(t *testing.T) {
 		})
 	}
 }
+
+func TestUserAllowKeepsConditionsOfAMovedAliasAndDetachments(t *testing.T) {
+	d := startDev(t, "--nodes", "1")
+	d.ready()
+	s := &scriptedSetup{t: t, dir: t.TempDir(), regions: d.readyFile, names: strings.NewReplacer()}
+	const allow = "meridian user allow shop --allow decrypt --key "
+	s.must("meridian user create shop --key alias/demo --allow decrypt --out shop.env")
+	s.must("meridian key create --alias alias/moved && " + allow + "alias/moved")
+	s.must("meridian policy detach shop shop $yes")
+	if out, ok := s.run(allow + "alias/demo 2>&1"); ok || !strings.Contains(out, "was detached") {
+		t.Errorf("after a detachment: %s", out)
+	}
+	s.must(s.revocation(0, "moved", "shop--allow"))
+	s.must("meridian alias delete alias/moved $yes && meridian key create --alias alias/moved")
+	if out, ok := s.run(allow + "alias/moved 2>&1"); ok || !strings.Contains(out, "acs:SourceIp") {
+		t.Errorf("after the alias has moved: %s", out)
+	}
+}

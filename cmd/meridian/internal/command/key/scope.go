@@ -101,7 +101,7 @@ func adviseOnDisable(err error, k *kms.Key) error {
 		}
 	}
 	return clierr.Wrap(err, "nothing was disabled. While the key's primary region is down, stop the key in each region "+
-		"that runs (%s): ", strings.Join(commands, "; "))
+		"that runs, as its administrator (%s): ", strings.Join(commands, "; "))
 }
 
 // appliesToPair reports whether the change acts on the two regions of a paired key.

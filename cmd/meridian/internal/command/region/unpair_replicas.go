@@ -49,10 +49,13 @@ func (view *unpairView) checkReplicas(
 			continue
 		}
 		forgottenReplicas{move.To: keys}.write(s.Err)
-		if status.State == protocol.PairActive && !status.Unreachable {
+		switch {
+		case hasHandedOver && move.To == view.Region:
+			fmt.Fprintf(s.Err, "%s keeps them, so unpair there:\n    meridian region unpair --region %[1]s\n", view.Partner)
+		case status.State == protocol.PairActive && !status.Unreachable:
 			move.StayingKeys = keys
 			move.writeStaying(s.Err)
-		} else {
+		default:
 			fmt.Fprintf(s.Err, "If %s is lost, keep them by running this as root in %s, while the third regions run:\n"+
 				"    meridian region takeover --lost %[1]s\n", move.From, move.To)
 		}
