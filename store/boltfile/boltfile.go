@@ -54,6 +54,16 @@ const minFileBytes = 2 * 4096
 // pages and the free list, or all pages if the file stores no free list. It then calls read under Guard. It returns
 // ErrCorrupt, bbolt's ErrTimeout if a writer has the file open, an I/O error, or the error of read.
 func Inspect(path string, read func(*bbolt.Tx, *Pages) error) error {
+	return inspect(path, branchPages, read)
+}
+
+// InspectRoot is like [Inspect], but verifies no page below the root of a bucket, so that its cost does not grow with
+// the records. The caller must verify those that it uses.
+func InspectRoot(path string, read func(*bbolt.Tx, *Pages) error) error {
+	return inspect(path, rootPages, read)
+}
+
+func inspect(path string, s scope, read func(*bbolt.Tx, *Pages) error) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -69,18 +79,18 @@ func Inspect(path string, read func(*bbolt.Tx, *Pages) error) error {
 	if err != nil {
 		return err
 	}
-	inspect := func(tx *bbolt.Tx) error {
-		pages, err := verifyForOpen(path, tx)
+	verifyAndRead := func(tx *bbolt.Tx) error {
+		pages, err := verifyForOpen(path, tx, s)
 		if err != nil {
 			return err
 		}
 		return read(tx, pages)
 	}
-	return errors.Join(Guard(func() error { return db.View(inspect) }), db.Close())
+	return errors.Join(Guard(func() error { return db.View(verifyAndRead) }), db.Close())
 }
 
 // verifyForOpen does the checks of Inspect on a transaction of the file at path.
-func verifyForOpen(path string, tx *bbolt.Tx) (*Pages, error) {
+func verifyForOpen(path string, tx *bbolt.Tx, s scope) (*Pages, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -95,7 +105,7 @@ func verifyForOpen(path string, tx *bbolt.Tx) (*Pages, error) {
 	}
 	pages := PagesOf(tx)
 	if pages.HasFreelist() {
-		return pages, pages.walk(context.Background(), branchPages)
+		return pages, pages.walk(context.Background(), s)
 	}
 	// bbolt turns readahead off, so fill the page cache with one sequential read. A failure does not matter here: the
 	// walk reports an unreadable page if that page is in use.

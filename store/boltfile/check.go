@@ -3,6 +3,8 @@ package boltfile
 import (
 	"bytes"
 	"context"
+
+	"go.etcd.io/bbolt"
 )
 
 // Check verifies all pages: their layout, the order of the keys, and that each page is either free or used exactly
@@ -18,6 +20,15 @@ func (p *Pages) CheckRoot() error {
 		}
 		return (&walker{Pages: p, ctx: context.Background(), scope: rootPages}).tree(p.root)
 	})
+}
+
+// CheckBucket verifies the pages of b with its inline buckets, but not the pages of other nested buckets.
+func (p *Pages) CheckBucket(b *bbolt.Bucket) error {
+	if b.Root() == 0 { // an inline bucket
+		return nil
+	}
+	w := &walker{Pages: p, ctx: context.Background(), scope: rootPages}
+	return Guard(func() error { return w.tree(uint64(b.Root())) })
 }
 
 // freelistPage returns the page of the free list, or nil if the file stores none.
@@ -46,7 +57,7 @@ type walker struct {
 	*Pages
 	ctx   context.Context
 	scope scope
-	used  []bool // by page id; nil for rootPages
+	used  []bool // by page id; nil if a page that is used twice need not be found
 }
 
 // walk verifies the free list and the trees of all buckets.

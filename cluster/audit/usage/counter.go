@@ -84,14 +84,16 @@ type Counter struct {
 	unsaved     statsByCounter
 	meta        metadata
 	savedMeta   *metadata // the metadata in the file; nil if there is no file
+	failedStep  *saveStep // see resolveFailedStep
 	sweepCursor []byte    // the version at which the search for destroyed versions continues
 
 	saveEarly chan struct{}
 	stop      func()
 }
 
-// Open loads the file, if it is usable, and starts saving in the background. A corrupt file is deleted, and errors are
-// only logged. If cfg.Path is empty, nothing is loaded or saved. The caller must call Close.
+// Open loads the file, if it is usable, and starts verifying and saving it in the background. A corrupt file is
+// deleted, and errors are only logged. If cfg.Path is empty, nothing is loaded or saved.
+// The caller must call Close.
 func Open(cfg Config) *Counter {
 	c := &Counter{
 		cfg:       cfg,
@@ -114,6 +116,9 @@ func Open(cfg Config) *Counter {
 	if cfg.Path != "" {
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
+		if c.savedMeta != nil {
+			running.Go(func() { c.logError(c.verify(ctx)) })
+		}
 		running.Go(func() {
 			for wait.Sleep(ctx, SaveInterval, c.saveEarly) == nil {
 				c.logError(c.maintain(ctx))
@@ -185,8 +190,8 @@ func (c *Counter) logError(err error) {
 // maintain deletes the expired entries of one sweepBatch and saves the counts. If the node has no lease, it cannot read
 // the state, and only saves.
 func (c *Counter) maintain(ctx context.Context) error {
-	return c.runExclusive(ctx, func() error {
-		var expired expiredEntries
+	var expired expiredEntries
+	err := c.runExclusive(ctx, func() error {
 		var removed uint64
 		batch, err := c.nextSweepBatch()
 		readErr := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
@@ -198,10 +203,14 @@ func (c *Counter) maintain(ctx context.Context) error {
 		})
 		if readErr == nil {
 			c.observeRemovedNodes(removed)
-			err = errors.Join(err, c.deleteExpired(expired))
+			err = errors.Join(err, c.deleteVersions(expired.versions))
 		}
 		return errors.Join(err, c.save())
 	})
+	if expired.day == nil {
+		return err
+	}
+	return errors.Join(err, c.deleteDay(ctx, expired.day))
 }
 
 // observeRemovedNodes notes the current time if the number of removed nodes has changed. A removed node takes its

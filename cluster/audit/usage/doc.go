@@ -15,5 +15,6 @@
 //	                 'k', key, principal    -> calls, last use
 //	                 'u', principal, 0, key -> the same
 //
-// A file that cannot be understood is deleted, and counting starts again.
+// A file that cannot be understood is deleted, and counting starts again. It can hold gigabytes, so it is read whole
+// only once after a start. Each transaction verifies the pages that it uses, and changes a bounded number of them.
 package usage

@@ -2,10 +2,10 @@ package usage
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"slices"
 	"time"
-
-	"go.etcd.io/bbolt"
 
 	"meridian/crypto"
 	"meridian/store"
@@ -31,19 +31,15 @@ type expiredEntries struct {
 // nextSweepBatch returns the oldest day and the next versions from sweepCursor on, and advances sweepCursor. After the
 // last version, it starts over.
 func (c *Counter) nextSweepBatch() (s sweepBatch, err error) {
-	err = c.view(func(tx *bbolt.Tx) error {
-		oldest, _ := tx.Bucket(daysBucket).Cursor().First()
-		cursor := tx.Bucket(versionsBucket).Cursor()
-		key, _ := cursor.Seek(c.sweepCursor)
-		for ; key != nil && len(s.versions) < sweepBatchSize; key, _ = cursor.Next() {
-			if len(key) != 2*idBytes {
-				return errCorrupt
-			}
-			s.versions = append(s.versions, bytes.Clone(key))
-		}
+	err = c.view(func(tx *fileTx) (err error) {
+		oldest, _ := tx.days.bucket.Cursor().First()
 		s.oldestDay = bytes.Clone(oldest)
-		c.sweepCursor = bytes.Clone(key)
-		return nil
+		s.versions, c.sweepCursor, err = tx.versions.keys(c.sweepCursor, sweepBatchSize)
+		if slices.ContainsFunc(s.versions, func(key []byte) bool { return len(key) != 2*idBytes }) {
+			s.versions = nil
+			return errCorrupt
+		}
+		return err
 	})
 	return s, err
 }
@@ -77,19 +73,30 @@ func isDestroyed(v *store.View, id crypto.KeyID) (bool, error) {
 	return len(deleted) == 0 || deleted[0].ID != id, err
 }
 
-func (c *Counter) deleteExpired(expired expiredEntries) error {
-	if c.savedMeta == nil || expired.day == nil && expired.versions == nil {
+func (c *Counter) deleteVersions(names [][]byte) error {
+	if c.savedMeta == nil || names == nil {
 		return nil
 	}
-	return c.transact(true, func(tx *bbolt.Tx) error {
-		for _, name := range expired.versions {
-			if err := tx.Bucket(versionsBucket).Delete(name); err != nil {
-				return err
-			}
+	return c.transact(true, func(tx *fileTx) error { return tx.versions.delete(names) })
+}
+
+// deleteDay deletes an expired day in steps. No query reads such a day, so it may be left half deleted.
+func (c *Counter) deleteDay(ctx context.Context, name []byte) error {
+	return c.runSteps(ctx, true, func(tx *fileTx) (more bool, err error) {
+		day := tx.day(name)
+		if day.bucket == nil {
+			return false, nil // the file was recreated
 		}
-		if expired.day == nil {
-			return nil
+		keys, next, err := day.keys(nil, rowsPerStep)
+		switch {
+		case err != nil:
+			return false, err
+		case next != nil:
+			return true, day.delete(keys)
 		}
-		return tx.Bucket(daysBucket).DeleteBucket(expired.day)
+		if err := day.pages.CheckBucket(day.bucket); err != nil {
+			return false, err
+		}
+		return false, tx.days.bucket.DeleteBucket(name)
 	})
 }

@@ -1,16 +1,13 @@
 package usage
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -70,12 +67,13 @@ func decodeStats(key, value []byte) (useStats, error) {
 	return useStats{n[0], int64(n[1])}, err
 }
 
-func readMetadata(tx *bbolt.Tx) (*metadata, error) {
-	if tx.Bucket(metaBucket) == nil || tx.Bucket(versionsBucket) == nil || tx.Bucket(daysBucket) == nil {
-		return nil, errCorrupt
+func readMetadata(tx *fileTx) (*metadata, error) {
+	value, err := tx.meta.get(metaKey)
+	if err != nil {
+		return nil, err
 	}
 	var n [4]uint64
-	if err := decodeValue(metaKey, tx.Bucket(metaBucket).Get(metaKey), n[:]); err != nil {
+	if err := decodeValue(metaKey, value, n[:]); err != nil {
 		return nil, err
 	}
 	return &metadata{int64(n[0]), int64(n[1]), n[2], n[3]}, nil
@@ -83,8 +81,15 @@ func readMetadata(tx *bbolt.Tx) (*metadata, error) {
 
 // transact opens the file, runs f in one transaction, and closes the file again, so that no state of a corrupt file
 // stays in memory. After any error that is not transient, it deletes the file and marks a gap in the counts.
-func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
-	checked := func(tx *bbolt.Tx) error {
+func (c *Counter) transact(write bool, f func(*fileTx) error) error {
+	if err := c.resolveFailedStep(); err != nil {
+		return err
+	}
+	checked := func(raw *bbolt.Tx) error {
+		tx, err := openTables(raw, write && c.savedMeta == nil)
+		if err != nil {
+			return err
+		}
 		if c.savedMeta != nil {
 			if _, err := readMetadata(tx); err != nil {
 				return err
@@ -96,7 +101,7 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 	if write {
 		err = updateFile(c.cfg.Path, checked)
 	} else {
-		err = boltfile.Inspect(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error { return checked(tx) })
+		err = boltfile.InspectRoot(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error { return checked(tx) })
 	}
 	if err == nil || isTransient(err) {
 		return err
@@ -109,12 +114,9 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 	return fmt.Errorf("%s is being recreated: %w", c.cfg.Path, err)
 }
 
-// updateFile runs f in a write transaction on the file at path, which it creates if necessary. It first verifies all
-// pages, because the write may free any of them.
+// updateFile runs f in a write transaction on the file at path, which it creates if necessary.
 func updateFile(path string, f func(*bbolt.Tx) error) error {
-	err := boltfile.Inspect(path, func(_ *bbolt.Tx, pages *boltfile.Pages) error {
-		return pages.Check(context.Background())
-	})
+	err := boltfile.InspectRoot(path, func(*bbolt.Tx, *boltfile.Pages) error { return nil })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -149,7 +151,7 @@ func (c *Counter) load() error {
 	if _, err := os.Stat(c.cfg.Path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	err := c.transact(false, func(tx *bbolt.Tx) (err error) {
+	err := c.transact(false, func(tx *fileTx) (err error) {
 		c.savedMeta, err = readMetadata(tx)
 		return err
 	})
@@ -161,110 +163,33 @@ func (c *Counter) load() error {
 
 // view runs f in a read-only transaction. It does nothing if there is no file. As with transact, an error that is not
 // transient deletes the file, even if f returned it.
-func (c *Counter) view(f func(*bbolt.Tx) error) error {
+func (c *Counter) view(f func(*fileTx) error) error {
 	if c.savedMeta == nil {
 		return nil
 	}
 	return c.transact(false, f)
 }
 
-// save adds the unsaved counts to the file and writes the metadata. After an error, the counts are kept for the next
-// save.
-func (c *Counter) save() error {
-	if len(c.unsaved) == 0 && c.savedMeta != nil && *c.savedMeta == c.meta {
-		return nil
-	}
-	h := c.meta
-	err := c.transact(true, func(tx *bbolt.Tx) error {
-		meta, errMeta := tx.CreateBucketIfNotExists(metaBucket)
-		versions, errVersions := tx.CreateBucketIfNotExists(versionsBucket)
-		days, errDays := tx.CreateBucketIfNotExists(daysBucket)
-		if err := errors.Join(errMeta, errVersions, errDays); err != nil {
-			return err
-		}
-		versionRows, rowsByDay := c.unsaved.toRows()
-		for day, dayRows := range rowsByDay {
-			b, err := days.CreateBucketIfNotExists(dayBucketName(day))
-			if err == nil {
-				err = dayRows.addTo(b)
+// rowsPerStep is the number of adjacent rows that one transaction verifies or deletes: about 700 pages.
+const rowsPerStep = 20_000
+
+// runSteps repeats step, each time in a new transaction and under runExclusive, until it reports that nothing is left or
+// the file is gone. It also returns nil when ctx is done.
+func (c *Counter) runSteps(ctx context.Context, write bool, step func(*fileTx) (more bool, err error)) error {
+	for more := true; more && ctx.Err() == nil; {
+		more = false
+		err := c.runExclusive(context.WithoutCancel(ctx), func() error {
+			if c.savedMeta == nil {
+				return nil
 			}
-			if err != nil {
+			return c.transact(write, func(tx *fileTx) (err error) {
+				more, err = step(tx)
 				return err
-			}
-		}
-		encodedMeta := encodeValue(metaKey, uint64(h.since), uint64(h.removedAt), h.removedNodes, h.closedBy)
-		return errors.Join(versionRows.addTo(versions), meta.Put(metaKey, encodedMeta))
-	})
-	if err == nil {
-		c.savedMeta = &h
-		c.unsaved = statsByCounter{}
-	}
-	return err
-}
-
-func dayBucketName(day uint32) []byte { return binary.BigEndian.AppendUint32(nil, day) }
-
-// statsRows maps a bucket's keys, or their suffixes, to statistics.
-type statsRows map[string]useStats
-
-func (r statsRows) add(key string, t useStats) { r[key] = r[key].plus(t) }
-
-// toRows groups the counters into rows for the versions bucket and for each day's bucket.
-func (c statsByCounter) toRows() (versionRows statsRows, rowsByDay map[uint32]statsRows) {
-	versionRows = statsRows{}
-	rowsByDay = map[uint32]statsRows{}
-	for s, t := range c {
-		if rowsByDay[s.day] == nil {
-			rowsByDay[s.day] = statsRows{}
-		}
-		key := string(s.key[:])
-		versionRows.add(key+string(s.version[:]), t)
-		rowsByDay[s.day].add(byKeyPrefix+key+s.who, t)
-		rowsByDay[s.day].add(byUserPrefix+s.who+"\x00"+key, t)
-	}
-	return versionRows, rowsByDay
-}
-
-// addTo adds the rows to the values in b. It inserts in key order, because bbolt does not split pages before the
-// commit, which makes random inserts slow.
-func (r statsRows) addTo(b *bbolt.Bucket) error {
-	for _, name := range slices.Sorted(maps.Keys(r)) {
-		key := []byte(name)
-		t := r[name]
-		if value := b.Get(key); value != nil {
-			previous, err := decodeStats(key, value)
-			if err != nil {
-				return err
-			}
-			t = t.plus(previous)
-		}
-		if err := b.Put(key, encodeValue(key, t.calls, uint64(t.last))); err != nil {
+			})
+		})
+		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// scanPrefix calls f for each row whose key starts with prefix, passing the rest of the key, until f returns false.
-func scanPrefix(b *bbolt.Bucket, prefix string, f func(rest []byte, t useStats) (more bool)) error {
-	cursor := b.Cursor()
-	start := []byte(prefix)
-	for key, value := cursor.Seek(start); bytes.HasPrefix(key, start); key, value = cursor.Next() {
-		t, err := decodeStats(key, value)
-		if err != nil || !f(key[len(prefix):], t) {
-			return err
-		}
-	}
-	return nil
-}
-
-// forEachDay calls f with the number and the bucket of each day from first on.
-func forEachDay(tx *bbolt.Tx, first uint32, f func(day uint32, b *bbolt.Bucket) error) error {
-	days := tx.Bucket(daysBucket)
-	return days.ForEachBucket(func(name []byte) error {
-		if bytes.Compare(name, dayBucketName(first)) < 0 {
-			return nil
-		}
-		return f(binary.BigEndian.Uint32(name), days.Bucket(name))
-	})
 }

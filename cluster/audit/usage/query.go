@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/bbolt"
-
 	"meridian/cluster"
 	"meridian/crypto"
 	"meridian/store"
@@ -148,7 +146,7 @@ func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, erro
 	firstDay := oldestKeptDay(c.cfg.Now())
 	err = c.runExclusive(ctx, func() error {
 		c.observeRemovedNodes(removed)
-		err := c.view(func(tx *bbolt.Tx) error { return s.addSaved(tx, q, firstDay) })
+		err := c.view(func(tx *fileTx) error { return s.addSaved(tx, q, firstDay) })
 		c.logError(err)
 		if err != nil && isTransient(err) { // for a corrupt file, meta.since reports the gap
 			return err
@@ -183,15 +181,15 @@ func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, erro
 }
 
 // addSaved adds the matching uses from the file. Uses by principal count from firstDay on.
-func (s *aggregator) addSaved(tx *bbolt.Tx, q Query, firstDay uint32) error {
+func (s *aggregator) addSaved(tx *fileTx, q Query, firstDay uint32) error {
 	if len(q.Keys) > 0 {
 		return s.addSavedLastUses(tx)
 	}
 	if q.Key == nil {
-		return forEachDay(tx, firstDay, func(_ uint32, day *bbolt.Bucket) (err error) {
+		return tx.forEachDay(firstDay, func(_ uint32, day table) (err error) {
 			for _, who := range q.Who {
 				add := func(key []byte, t useStats) bool { return s.add(principalKey{who, crypto.KeyID(key)}, t) }
-				err = cmp.Or(err, scanPrefix(day, byUserPrefix+who+"\x00", add))
+				err = cmp.Or(err, day.scanPrefix(byUserPrefix+who+"\x00", add))
 			}
 			return err
 		})
@@ -202,19 +200,18 @@ func (s *aggregator) addSaved(tx *bbolt.Tx, q Query, firstDay uint32) error {
 		return true
 	}
 	return cmp.Or(
-		scanPrefix(tx.Bucket(versionsBucket), key, addVersion),
-		forEachDay(tx, firstDay, func(number uint32, day *bbolt.Bucket) error {
-			return scanPrefix(day, byKeyPrefix+key, func(who []byte, t useStats) bool {
+		tx.versions.scanPrefix(key, addVersion),
+		tx.forEachDay(firstDay, func(number uint32, day table) error {
+			return day.scanPrefix(byKeyPrefix+key, func(who []byte, t useStats) bool {
 				return s.addOnDay(principalKey{string(who), *q.Key}, number, t)
 			})
 		}))
 }
 
 // addSavedLastUses adds the last use of each of Query.Keys from the file.
-func (s *aggregator) addSavedLastUses(tx *bbolt.Tx) error {
-	versions := tx.Bucket(versionsBucket)
+func (s *aggregator) addSavedLastUses(tx *fileTx) error {
 	for key := range s.lastUses {
-		err := scanPrefix(versions, string(key[:]), func(_ []byte, t useStats) bool {
+		err := tx.versions.scanPrefix(string(key[:]), func(_ []byte, t useStats) bool {
 			s.addLastUse(key, t.last)
 			return true
 		})

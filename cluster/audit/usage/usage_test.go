@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
@@ -287,7 +286,7 @@ func TestASaveThatFailsLosesNothing(t *testing.T) {
 	must(t, n.runExclusive(t.Context(), n.save))
 	n.Count(key, v1, "app", 1, began)
 	err := n.runExclusive(t.Context(), func() error {
-		return n.transact(true, func(*bbolt.Tx) error { return errors.New("file resize error: no space left on device") })
+		return n.transact(true, func(*fileTx) error { return errors.New("file resize error: no space left on device") })
 	})
 	if err == nil {
 		t.Error("the error is swallowed")

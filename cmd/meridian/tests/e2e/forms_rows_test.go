@@ -200,7 +200,7 @@ var refusedFiles = map[string]refusedFile{
 	"a JSON array":          {"k.json", `[{"ciphertext":"AAAA"}]`, "jq -c '.[]'"},
 	"an array further down": {"k.json", withMark("\n[]\n"), "jq -c '.[]'"},
 	"indented JSON":         {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c .\n"},
-	"returns alone":         {"k.csv", "id,ciphertext\r1,AAAA\r", "carriage return"},
+	"returns alone":         {"k.jsonl", "{}\r{}\r", "carriage return"},
 	"no ciphertexts":        {"k.csv", "id,dek\n1,AAAA\n", "found id, dek"},
 	"an ambiguous name":     {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" appears twice`},
 	"a flag of no column":   {"k.tsv --col-to target", "ciphertext\tkey\nAAAA\ta\n", "found ciphertext, key"},

@@ -1,0 +1,114 @@
+package usage
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"testing"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"meridian/crypto"
+	"meridian/store/boltfile"
+)
+
+// countKeys counts one call for every stride-th of a number of keys, and saves when the counter is half full.
+func (n *node) countKeys(tb testing.TB, keys, stride int, at time.Time) {
+	must(tb, n.runExclusive(tb.Context(), func() error {
+		for i := 0; i < keys; i += stride {
+			if len(n.unsaved) == MaxUnsaved/2 {
+				must(tb, n.save())
+			}
+			sum := sha256.Sum256(fmt.Append(nil, i))
+			name := counterKey{crypto.KeyID(sum[:]), v1, "application", dayOf(at)}
+			n.unsaved.add(name, useStats{1, at.Unix()})
+		}
+		return nil
+	}))
+}
+
+// wantCalls checks the total of the calls that countKeys has counted.
+func (n *node) wantCalls(t *testing.T, want uint64) {
+	t.Helper()
+	var got uint64
+	must(t, n.view(func(tx *fileTx) error {
+		return tx.versions.scan(nil, func(_ []byte, stats useStats) bool {
+			got += stats.calls
+			return true
+		})
+	}))
+	for _, stats := range n.unsaved {
+		got += stats.calls
+	}
+	if got != want {
+		t.Errorf("got %d calls; want %d", got, want)
+	}
+}
+
+func (n *node) txID(t *testing.T) (id int) {
+	must(t, n.view(func(tx *fileTx) error {
+		id = tx.id
+		return nil
+	}))
+	return id
+}
+
+func TestSaveTakesBoundedSteps(t *testing.T) {
+	for counters, want := range map[int]int{countersPerStep: 1, countersPerStep + 1: 2, 3 * countersPerStep: 3} {
+		n := newRegion(t, 1).nodes[0]
+		must(t, n.save())
+		before := n.txID(t)
+		n.countKeys(t, counters, 1, began)
+		must(t, n.save())
+		if got := n.txID(t) - before; got != want || len(n.unsaved) > 0 {
+			t.Errorf("%d counters: got %d commits, and %d unsaved; want %d and none", counters, got, len(n.unsaved), want)
+		}
+		n.wantCalls(t, uint64(counters))
+	}
+}
+
+func TestCommitWhoseLastSyncFailsIsCountedOnce(t *testing.T) {
+	n := newRegion(t, 1).nodes[0]
+	n.countKeys(t, 10, 1, began)
+	counters := maps.Clone(n.unsaved)
+	must(t, n.save())
+	n.failedStep = &saveStep{txID: n.txID(t), counters: counters}
+	n.unsaved = maps.Clone(counters)
+	n.countKeys(t, 3, 1, began)
+	must(t, n.save())
+	n.wantCalls(t, 13)
+}
+
+func TestLargeDayExpiresInSteps(t *testing.T) {
+	n := newRegion(t, 1).nodes[0]
+	n.countKeys(t, rowsPerStep/2+1, 1, began) // a counter has two rows
+	must(t, n.save())
+	before := n.txID(t)
+	must(t, n.deleteDay(t.Context(), dayBucketName(dayOf(began))))
+	batch, err := n.nextSweepBatch()
+	must(t, err)
+	if commits := n.txID(t) - before; commits != 2 || batch.oldestDay != nil {
+		t.Errorf("got %d commits and the day %v; want 2 and none", commits, batch.oldestDay)
+	}
+	must(t, boltfile.Inspect(n.cfg.Path, func(_ *bbolt.Tx, pages *boltfile.Pages) error { return pages.Check(t.Context()) }))
+}
+
+func TestVerifyFindsDamageThatNoSaveTouches(t *testing.T) {
+	n := newRegion(t, 1).nodes[0]
+	n.countKeys(t, rowsPerStep/2, 1, began)
+	n.Count(key, v1, "last user", 1, began)
+	must(t, n.runExclusive(t.Context(), n.save))
+	must(t, n.verify(t.Context()))
+	text, err := os.ReadFile(n.cfg.Path)
+	must(t, err)
+	must(t, os.WriteFile(n.cfg.Path, bytes.ReplaceAll(text, []byte("ulast user"), []byte("ulast uses")), 0o600))
+	n.countKeys(t, 10, 1, began.Add(day))
+	must(t, n.save())
+	if err := n.verify(t.Context()); !errors.Is(err, errCorrupt) {
+		t.Errorf("got %v; want %v", err, errCorrupt)
+	}
+}
