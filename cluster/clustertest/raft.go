@@ -1,7 +1,9 @@
 package clustertest
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -47,8 +49,9 @@ func Configuration(voters ...settings.Voter) raft.Log {
 }
 
 // SendSnapshot sends the newest snapshot in dir to a node, imitating a delayed message from the leader of term. In
-// leader, Advertise must be the leader's address and Address a free one to listen on.
-func SendSnapshot(leader transport.Config, term uint64, dir string, to settings.Voter) error {
+// leader, Advertise must be the leader's address and Address a free one to listen on. With a delay, the transfer
+// takes that long, and its data cannot be installed.
+func SendSnapshot(leader transport.Config, term uint64, dir string, to settings.Voter, delay time.Duration) error {
 	snapshots, err := raftlog.OpenSnapshots(dir, disk.Limits{}, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -67,18 +70,33 @@ func SendSnapshot(leader transport.Config, term uint64, dir string, to settings.
 		return err
 	}
 	defer t.Close()
-	network := raft.NewNetworkTransportWithLogger(t.Raft(), 1, settleTimeout, hclog.NewNullLogger())
+	network := raft.NewNetworkTransportWithLogger(t.Raft(), 1, settleTimeout+delay, hclog.NewNullLogger())
 	defer network.Close()
+	size := meta.Size
+	stream := io.Reader(data)
+	padding := make([]byte, 1<<19) // more than Raft buffers, so that the stream is never silent
+	for range delay / time.Second {
+		size += int64(len(padding))
+		stream = io.MultiReader(bytes.NewReader(padding), pause(time.Second), stream)
+	}
 	var resp raft.InstallSnapshotResponse
 	err = network.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Address), &raft.InstallSnapshotRequest{
 		RPCHeader: raft.RPCHeader{
 			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.NodeID), Addr: []byte(leader.Advertise),
 		},
-		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: size,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
-	}, &resp, data)
+	}, &resp, stream)
 	if err == nil && !resp.Success {
 		err = errors.New("the snapshot was refused")
 	}
 	return err
+}
+
+// A pause is an empty reader that takes its time.
+type pause time.Duration
+
+func (p pause) Read([]byte) (int, error) {
+	time.Sleep(time.Duration(p))
+	return 0, io.EOF
 }

@@ -194,12 +194,13 @@ func (t *Transport) handleInstallSnapshot(ctx context.Context, rpc raft.RPC, m *
 	if errors.Is(err, ErrForked) {
 		return err
 	}
-	if err != nil || probe.Success {
-		// The sender reads the response only after it has sent all data. The goroutine ends with the stream.
-		go func() {
-			_, drainErr := io.Copy(io.Discard, rpc.Reader)
-			rpc.Respond(&raft.InstallSnapshotResponse{Term: m.Term, Success: err == nil}, errors.Join(err, drainErr))
-		}()
+	if err != nil {
+		go discardSnapshot(rpc, raft.InstallSnapshotResponse{Term: m.Term}, err)
+		return nil
+	}
+	// Raft would discard a deposed leader's snapshot too, but it could not vote meanwhile.
+	if probe.Success || probe.Term > m.Term {
+		go discardSnapshot(rpc, raft.InstallSnapshotResponse{Term: max(m.Term, probe.Term), Success: probe.Success}, nil)
 		return nil
 	}
 	t.snapshot.Store(&protocol.SnapshotStatus{Bytes: m.Size, Installed: t.installed})
@@ -214,4 +215,10 @@ func (t *Transport) handleInstallSnapshot(ctx context.Context, rpc raft.RPC, m *
 		return ErrLogReplaced
 	}
 	return nil
+}
+
+// discardSnapshot responds when the stream has ended, because the sender reads nothing until it has sent all data.
+func discardSnapshot(rpc raft.RPC, resp raft.InstallSnapshotResponse, err error) {
+	_, drainErr := io.Copy(io.Discard, rpc.Reader)
+	rpc.Respond(&resp, errors.Join(err, drainErr))
 }

@@ -92,6 +92,9 @@ func (t *Transport) InstallSnapshot(
 	if err != nil {
 		return err
 	}
+	if !t.cfg.Leading(args.Term) {
+		return raft.ErrLeadershipLost
+	}
 	return t.unpooled.InstallSnapshot(id, target, args, resp, data)
 }
 

@@ -71,7 +71,7 @@ func TestSnapshotBelowWhatWasAcknowledged(t *testing.T) {
 				r.write(leader)
 				late := leader.transport()
 				late.Address = "unused:1"
-				r.must(clustertest.SendSnapshot(late, leader.status().Term, away.dir, follower.voter()))
+				r.must(clustertest.SendSnapshot(late, leader.status().Term, away.dir, follower.voter(), 0))
 				r.must(follower.exitError())
 				r.kill(leader)
 				r.restart(follower, away)
@@ -79,6 +79,27 @@ func TestSnapshotBelowWhatWasAcknowledged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeposedLeadersSnapshotDelaysNoElection(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.shortenLogs()
+		leader, follower, deposed := r.leaderAndFollowers()
+		late := deposed.transport()
+		late.Address = "unused:1"
+		oldTerm := leader.status().Term - 1
+		sent := make(chan error, 1)
+		go func() { sent <- clustertest.SendSnapshot(late, oldTerm, deposed.dir, follower.voter(), 20*time.Second) }()
+		time.Sleep(time.Second) // of simulated time
+		r.kill(leader)
+		r.write(follower)
+		if len(sent) > 0 {
+			t.Error("the transfer ended before the region took a write")
+		}
+		if err := <-sent; err == nil || !strings.Contains(err.Error(), "refused") {
+			t.Errorf("got %v; want a refusal", err)
+		}
+	})
 }
 
 // lostLeader leaves a node down whose log runs far past the others' snapshots, with entries that were never committed.
