@@ -126,6 +126,7 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	n := r.node
 	left, lowWater := n.disk.FreeSpace()
 	s := protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
+	s.LacksInodes = n.disk.LacksInodes()
 	s.Full = n.headroom.IsUsedUp()
 	s.Problem = nodeerr.Message(n.disk.Problem())
 	s.SyncTime = n.disk.SyncTime()

@@ -39,8 +39,7 @@ func AllocateRange(f *os.File, offset, size int64) error {
 	if err := unix.Fstatfs(int(f.Fd()), &s); err != nil {
 		return err
 	}
-	const zfsMagic = 0x2fc12fc1
-	if s.Type == unix.BTRFS_SUPER_MAGIC || s.Type == zfsMagic { // they need new space to overwrite a page
+	if copyOnWriteName(&s) != "" {
 		return errors.ErrUnsupported
 	}
 	for {
@@ -48,4 +47,16 @@ func AllocateRange(f *os.File, offset, size int64) error {
 			return err
 		}
 	}
+}
+
+// copyOnWriteName returns the name of a file system that needs new space to overwrite a page, or "" for any other.
+func copyOnWriteName(s *unix.Statfs_t) string {
+	const zfsMagic = 0x2fc12fc1
+	switch s.Type {
+	case unix.BTRFS_SUPER_MAGIC:
+		return "Btrfs"
+	case zfsMagic:
+		return "ZFS"
+	}
+	return ""
 }

@@ -19,3 +19,5 @@ func Preallocate(f *os.File, size int64) error { return WriteZeros(f, size) }
 
 // AllocateRange returns errors.ErrUnsupported, because it needs fallocate(2).
 func AllocateRange(*os.File, int64, int64) error { return errors.ErrUnsupported }
+
+func copyOnWriteName(*unix.Statfs_t) string { return "" }

@@ -61,6 +61,7 @@ type Dir struct {
 
 	free           atomic.Uint64 // free bytes at the last check
 	low            atomic.Bool
+	lacksInodes    atomic.Bool
 	createdReserve atomic.Bool
 	lowChecks      atomic.Int64 // consecutive checks that found space low
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +20,33 @@ func FreeBytes(dir string) (uint64, error) {
 		return 0, err
 	}
 	return availableBytes(&s), nil
+}
+
+// minFreeInodes is the number of files that a start, a snapshot and some hours of the audit log may need.
+const minFreeInodes = 100
+
+// lacksInodes reports whether the volume of dir is known to have almost no free inodes. A file system that has no fixed
+// number of them reports none in total.
+func lacksInodes(dir string) bool {
+	var s unix.Statfs_t
+	return unix.Statfs(dir, &s) == nil && s.Files > 0 && s.Ffree < minFreeInodes
+}
+
+// FullVolumeWarning returns a warning if the file system of one of the directories cannot reserve space, or "". The
+// directories need not exist yet.
+func FullVolumeWarning(dirs ...string) string {
+	for _, dir := range dirs {
+		var s unix.Statfs_t
+		existing := dir
+		for unix.Statfs(existing, &s) != nil && existing != filepath.Dir(existing) {
+			existing = filepath.Dir(existing)
+		}
+		if name := copyOnWriteName(&s); name != "" {
+			return dir + " is on " + name + ", which cannot reserve space, so a full volume would stop Decrypt and " +
+				"revocations. Use XFS, or a volume that no other program fills"
+		}
+	}
+	return ""
 }
 
 // IsFull reports whether err means that the volume is full or a quota is exhausted.

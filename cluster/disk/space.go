@@ -27,6 +27,9 @@ func (d *Dir) FreeSpace() (free, minFree uint64) { return d.free.Load(), d.limit
 // Low reports whether the last check found free space below the threshold, so that writes must be rejected.
 func (d *Dir) Low() bool { return d.low.Load() }
 
+// LacksInodes reports whether the last check found that the volume can hold almost no further files.
+func (d *Dir) LacksInodes() bool { return d.lacksInodes.Load() }
+
 // StaysLow reports whether both of the last two checks found space low.
 func (d *Dir) StaysLow() bool { return d.lowChecks.Load() > 1 }
 
@@ -53,6 +56,7 @@ func (d *Dir) CheckSpace() {
 		return
 	}
 	d.free.Store(free)
+	d.lacksInodes.Store(lacksInodes(d.path))
 	low := free < d.limits.MinFree
 	if low {
 		d.lowChecks.Add(1)

@@ -192,6 +192,8 @@ type DiskStatus struct {
 	Low      bool   `json:"low"` // free space is so low that writes are rejected
 	// Full means that the space for revocations is used up too.
 	Full bool `json:"full,omitempty"`
+	// LacksInodes means that the volume can hold almost no further files.
+	LacksInodes bool `json:"lacks_inodes,omitempty"`
 	// Problem says why the disk can store neither a vote nor an entry now: it is stalled, or returns errors.
 	Problem string `json:"problem,omitempty"`
 	// SyncTime is how long the node's routine syncs of one page take.

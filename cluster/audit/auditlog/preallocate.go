@@ -50,13 +50,14 @@ func (s *preallocator) ensureLocked(kind Kind, allocate func(*os.File, int64) er
 	return s.create(kind, func(f *os.File) error { return allocate(f, s.fileBytes) })
 }
 
-// allocateWithoutSync is disk.Preallocate for a file that requests wait for. It allocates nothing on a file system where
-// that needs a sync, which may stall.
+// allocateWithoutSync is disk.Preallocate for a file that requests wait for. Where it must write zeros, it leaves
+// out their sync, which may stall.
 func allocateWithoutSync(f *os.File, size int64) error {
 	if err := disk.AllocateRange(f, 0, size); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	return nil
+	_, err := f.Write(make([]byte, size))
+	return err
 }
 
 // recycle turns the obsolete file at path into the spare file of a kind, by zeroing it. On a full disk this is safer

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,8 @@ type Headroom struct {
 
 	written chan struct{}
 	usedUp  atomic.Bool
+
+	warnUnsupported sync.Once
 }
 
 // NewHeadroom returns the Headroom of a data directory. log should be rate-limited.
@@ -97,6 +100,9 @@ func (h *Headroom) replenish(name string) (int64, error) {
 	}
 	switch err := disk.AllocateRange(file, used, wanted); {
 	case errors.Is(err, errors.ErrUnsupported):
+		h.warnUnsupported.Do(func() {
+			h.log.Warn("the file system cannot reserve space for revocations", "dir", h.dir)
+		})
 		return 0, nil
 	case err != nil:
 		return headroom, err

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/audit"
+	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -151,6 +152,9 @@ func (s *server) run(ctx context.Context) (err error) {
 	}
 	defer sealProvider.Close()
 
+	if warning := disk.FullVolumeWarning(s.cfg.Node.Data, s.cfg.AuditDir()); warning != "" {
+		s.log.Warn("The file system cannot reserve space.", "event", "space_not_reserved", "detail", warning)
+	}
 	s.audit = s.newAuditRecorder()
 	defer s.closeAuditLog()
 	s.node, err = cluster.Open(ctx, s.clusterConfig(sealProvider))

@@ -62,6 +62,10 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 			m.ID, d.Free>>20, d.LowWater>>20, d.Dir,
 		))
 	}
+	if m.Status != nil && m.Status.Disk.LacksInodes {
+		r.addProblem(runbookDiskLow, m.ID+" has almost no free inodes, without which it can neither restart nor begin an "+
+			"audit file. Delete other files on the volume of "+m.Status.Disk.Dir)
+	}
 	if m.Status != nil && m.Status.Certificates != nil && m.Status.Certificates.Error != "" {
 		r.addProblem(runbookCertificate, RenewalFailureText(m.ID, m.Status.Certificates.Error))
 	}

@@ -41,9 +41,13 @@ func BenchmarkOtherBuild(b *testing.B) {
 	r.WaitReady(r.Layout.Nodes()...)
 	other := newUser(r)
 	settle(r)
-	results := alternate(current.encryptOverTLS(client.V3), other.encryptOverTLS(client.V3))
-	reportRatio(b, "this/other", cpuMicroseconds, results[0], results[1])
-	results = alternate(current.encryptBatches, other.encryptBatches)
+	defer func(round loadgen.Config) { tlsRound = round }(tlsRound)
+	for _, callers := range []int{1, 16} {
+		tlsRound.Connections = callers
+		results := alternate(current.encryptOverTLS(client.V3), other.encryptOverTLS(client.V3))
+		reportRatio(b, fmt.Sprint(callers, "-callers-this/other"), cpuMicroseconds, results[0], results[1])
+	}
+	results := alternate(current.encryptBatches, other.encryptBatches)
 	reportRatio(b, "batch-this/other", cpuMicroseconds, results[0], results[1])
 }
 

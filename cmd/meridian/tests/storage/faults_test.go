@@ -4,6 +4,7 @@ package storage
 
 import (
 	"fmt"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,7 +15,8 @@ type fault struct {
 	name       string
 	inject     func(*region, *node) (end func())
 	intercepts []uint32
-	needsExt4  bool
+	fileSystem fileSystem
+	canPause   bool          // the volume needs a device that can pause
 	lasts      time.Duration // before the kill, if longer than recoveryLimit
 
 	decrypts    bool // before the kill, some node always decrypts and no process exits
@@ -30,6 +32,8 @@ func faults() []fault {
 		slowSyncs(120 * time.Millisecond),
 		slowSyncs(250 * time.Millisecond),
 		slowSyncs(500 * time.Millisecond),
+		pausedDevice(xfs),
+		pausedDevice(ext4),
 		frozen,
 		readOnly,
 		full,
@@ -60,10 +64,29 @@ func slowSyncs(delay time.Duration) fault {
 	}
 }
 
+// pausedDevice holds all writes of the block device, as a storage system does during its failover. The file system
+// itself is not frozen. On ext4, a write to the audit log then waits for the journal.
+func pausedDevice(fs fileSystem) fault {
+	return fault{
+		name:       "paused-" + string(fs),
+		inject:     func(_ *region, n *node) func() { return n.volume.backing.freeze() },
+		fileSystem: fs,
+		canPause:   true,
+		decrypts:   fs == xfs,
+	}
+}
+
+func (f fault) newVolume(t *testing.T, dir string) volume {
+	if f.canPause {
+		return newVolumeOn(newVolume(t, t.TempDir(), ext4), dir, f.fileSystem, volumeBytes*7/8)
+	}
+	return newVolume(t, dir, f.fileSystem)
+}
+
 var frozen = fault{
-	name:      "frozen",
-	inject:    func(_ *region, n *node) func() { return n.volume.freeze() },
-	needsExt4: true,
+	name:       "frozen",
+	inject:     func(_ *region, n *node) func() { return n.volume.freeze() },
+	fileSystem: ext4,
 }
 
 // readOnly fails system calls, because a volume cannot be remounted read-only while a file is open for writing.

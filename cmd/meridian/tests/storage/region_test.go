@@ -168,7 +168,7 @@ var settingUp sync.Mutex
 
 // newRegion creates three voters with init and join, on hosts that are prepared for a fault.
 func newRegion(t *testing.T, id string, f fault, initFlags ...string) *region {
-	r := &region{t: t, subnet: newSubnet(), logs: newVolume(t, t.TempDir(), false).dir}
+	r := &region{t: t, subnet: newSubnet(), logs: newVolume(t, t.TempDir(), tmpfs).dir}
 	t.Cleanup(func() { r.keepLogs(id) })
 	func() {
 		settingUp.Lock()
@@ -213,7 +213,7 @@ func (r *region) addNode(f fault, subcommand ...string) {
 		ConfigFile: filepath.Join(dir, id+".yaml"),
 		LogFile:    filepath.Join(r.logs, id+".log"),
 	}
-	n.volume = newVolume(t, filepath.Join(dir, "data"), f.needsExt4)
+	n.volume = f.newVolume(t, filepath.Join(dir, "data"))
 	n.syscalls = &interceptor{volume: n.volume, calls: f.intercepts}
 	flags := []string{"--name", id, "--address", n.address, "--no-start", "--set", "listen.ops.address=:9412"}
 	_, err := n.meridian(append(subcommand, flags...)...)

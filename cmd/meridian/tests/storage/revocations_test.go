@@ -15,16 +15,16 @@ import (
 // the audit log first, and long ones the state, which keeps the result of each recent command.
 func TestRevocationsUntilTheSpaceIsUsedUp(t *testing.T) {
 	for name, test := range map[string]struct {
-		ext4             bool
+		fileSystem       fileSystem
 		descriptionBytes int
 		minDone          int64
 	}{
-		"small records on tmpfs": {false, 0, 2000},
-		"large records on ext4":  {true, 8000, 200},
+		"small records on tmpfs": {tmpfs, 0, 2000},
+		"large records on ext4":  {ext4, 8000, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := full
-			f.needsExt4 = test.ext4
+			f.fileSystem = test.fileSystem
 			r := newRegion(t, "east", f)
 			first := r.nodes[0]
 			kept := first.newKey()

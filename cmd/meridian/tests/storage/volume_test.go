@@ -22,26 +22,48 @@ const volumeBytes = 768 << 20
 
 // volume is a file system in memory, so that the machine's own disk delays no sync.
 type volume struct {
-	t      *testing.T
-	dir    string
-	device uint64
+	t       *testing.T
+	dir     string
+	device  uint64
+	backing *volume // holds the image of the loop device; nil for tmpfs
 }
 
-// newVolume mounts a tmpfs or, because that cannot be frozen, ext4 on a loop device.
-func newVolume(t *testing.T, dir string, ext4 bool) volume {
-	must(t, os.MkdirAll(dir, 0o700))
-	if ext4 {
-		image := filepath.Join(newVolume(t, t.TempDir(), false).dir, "image")
-		run(t, "mkfs.ext4", "-q", "-b", "4096", image, fmt.Sprint(volumeBytes/4096))
-		run(t, "mount", "-o", "loop", image, dir)
-	} else {
-		must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", volumeBytes)))
+type fileSystem string
+
+const (
+	tmpfs fileSystem = ""     // cannot be frozen
+	ext3  fileSystem = "ext3" // rejects fallocate
+	btrfs fileSystem = "btrfs"
+	ext4  fileSystem = "ext4"
+	xfs   fileSystem = "xfs"
+)
+
+// newVolume mounts a tmpfs, or another file system on a loop device.
+func newVolume(t *testing.T, dir string, fs fileSystem) volume {
+	if fs != tmpfs {
+		return newVolumeOn(newVolume(t, t.TempDir(), tmpfs), dir, fs, volumeBytes)
 	}
+	must(t, os.MkdirAll(dir, 0o700))
+	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", volumeBytes)))
+	return mountedVolume(t, dir, nil)
+}
+
+// newVolumeOn mounts a loop device whose image is on another volume.
+func newVolumeOn(backing volume, dir string, fs fileSystem, size int64) volume {
+	t := backing.t
+	image := filepath.Join(backing.dir, "image")
+	must(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
+	run(t, "mkfs."+string(fs), "-q", image)
+	run(t, "mount", "-o", "loop", image, dir)
+	return mountedVolume(t, dir, &backing)
+}
+
+func mountedVolume(t *testing.T, dir string, backing *volume) volume {
 	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 	must(t, os.Chmod(dir, 0o700))
 	var stat unix.Stat_t
 	must(t, unix.Stat(dir, &stat))
-	return volume{t, dir, stat.Dev}
+	return volume{t, dir, stat.Dev, backing}
 }
 
 func (v volume) contains(path string) bool {

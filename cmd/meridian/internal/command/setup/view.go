@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
@@ -29,6 +30,7 @@ type nodeView struct {
 	FormerData      string   `json:"former_data,omitempty"` // where the old node's data is kept
 	Replaces        string   `json:"replaces,omitempty"`    // the member that start has replaced
 	Problems        []string `json:"problems,omitempty"`
+	DiskWarning     string   `json:"disk_warning,omitempty"`
 }
 
 // Results returns an example of each command's JSON output, keyed by command names, for generating the schema.
@@ -53,6 +55,7 @@ func (h *host) view() nodeView {
 		SecretFile:  strings.TrimPrefix(string(c.Access.Root.Secret), "file://"),
 		RootKeyFile: c.Seal.Path,
 		FormerData:  h.oldDataDir,
+		DiskWarning: disk.FullVolumeWarning(c.Node.Data, c.AuditDir()),
 	}
 	if !install.Exists(c.Seal.Path) && c.Seal.HasNodeKey() {
 		v.RootKeyFile = ""
@@ -82,6 +85,9 @@ func (v *nodeView) write(w io.Writer, dir string) {
 		"old data", v.FormerData,
 		"for other commands", shell,
 	)
+	if v.DiskWarning != "" {
+		fmt.Fprintf(w, "\n! %s.\n", v.DiskWarning)
+	}
 }
 
 // writeKeyAdvice tells the operator of a new region which key to keep outside its hosts.

@@ -1,0 +1,57 @@
+//go:build faults
+
+package storage
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"meridian/cluster/disk"
+)
+
+func TestFileSystemThatCannotReserveSpaceIsNamed(t *testing.T) {
+	for fs, want := range map[fileSystem]bool{btrfs: true, xfs: false, ext4: false} {
+		warning := disk.FullVolumeWarning(filepath.Join(newVolume(t, t.TempDir(), fs).dir, "not", "created"))
+		if (warning != "") != want || strings.Contains(warning, "Btrfs") != want {
+			t.Errorf("%s: got the warning %q", fs, warning)
+		}
+	}
+}
+
+func TestNewNodeDecryptsOnAFullVolumeWithoutFallocate(t *testing.T) {
+	n := newRegion(t, "east", fault{fileSystem: ext3}).nodes[0]
+	k := n.newKey()
+	filler, err := os.Create(filepath.Join(n.volume.dir, "filler"))
+	must(t, err)
+	defer filler.Close()
+	block := make([]byte, 1<<20)
+	for range 100 {
+		var err error
+		for err == nil {
+			_, err = filler.Write(block)
+		}
+		if !disk.IsFull(err) {
+			t.Fatal(err)
+		}
+		must(t, n.decrypt(k))
+	}
+}
+
+func TestStatusReportsExhaustedInodes(t *testing.T) {
+	r := newRegion(t, "east", fault{})
+	v := r.nodes[0].volume
+	v.requireMounted()
+	must(t, unix.Mount("", v.dir, "", unix.MS_REMOUNT, "nr_inodes=100"))
+	must(t, eventually(func() error {
+		status, err := r.status()
+		if err == nil && !strings.Contains(describe(status), "no free inodes") {
+			err = errors.New(describe(status))
+		}
+		return err
+	}))
+}
