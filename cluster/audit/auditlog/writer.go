@@ -25,6 +25,9 @@ const (
 	maxFileAge = 24 * time.Hour
 	// busyInterval is the time between two records below which more records are likely to follow soon.
 	busyInterval = 250 * time.Microsecond
+	// After loneGroups groups of one record in a row, there is probably only one caller. The writer then yields only
+	// once in so many groups, to notice others.
+	loneGroups = 32
 )
 
 // ErrClosed is returned for a write to a closed log.
@@ -197,22 +200,28 @@ func (w *writer) enqueue(body Fields, mode writeMode) (ticket uint64) {
 
 // run writes the pending group whenever a caller waits for it, until ctx is done.
 func (w *writer) run(ctx context.Context) {
+	singles := 0 // groups of one record in a row
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.flushDue:
 		}
-		if w.busy.Load() {
+		if w.busy.Load() && (singles < loneGroups || singles%loneGroups == 0) {
 			// A write to the page cache does not block, so groups would rarely form on their own. Yielding lets the
 			// requests that are ready to run add their records, which then share one system call and one hash.
 			runtime.Gosched()
 		}
+		before := w.written.Load()
 		w.writeMu.Lock()
 		if w.failure.Load() == nil {
 			_ = w.fail(w.flushAll()) // await returns the failure
 		}
 		w.writeMu.Unlock()
+		singles++
+		if w.written.Load() > before+1 {
+			singles = 0
+		}
 	}
 }
 
