@@ -130,7 +130,7 @@ func updateFile(path string, f func(*bbolt.Tx) error) error {
 // isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean
 // that the file is corrupt, so the file is kept.
 //
-// The function compares messages because errors.Is cannot see the cause. When bbolt (as of v1.5.0) fails to grow or map
+// The function compares messages because errors.Is cannot see the cause. When bbolt (as of v1.5.1) fails to grow or map
 // its file, which is where ENOSPC, EDQUOT, EFBIG and ENOMEM can arise, it formats the errno with %s and does not wrap
 // it: see DB.grow and DB.allocate.
 func isTransient(err error) bool {
