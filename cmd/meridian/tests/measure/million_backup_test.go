@@ -17,7 +17,7 @@ import (
 )
 
 // BenchmarkMillionBackup saves a million keys from a node under load, has it make scheduled backups, and then checks, restores and
-// drills. It fails when a process needs more memory than docs/reference/performance.md promises.
+// drills. It fails when a process needs more memory than doc_test.go allows.
 func BenchmarkMillionBackup(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1)
 	node, region, dir := r.Layout.Nodes()[0], r.Layout.Regions[0], b.TempDir()

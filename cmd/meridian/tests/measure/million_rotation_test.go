@@ -16,7 +16,7 @@ import (
 var rotationKeys = flag.Int("rotation.keys", manyKeys, "the number of keys in BenchmarkMillionRotation")
 
 // BenchmarkMillionRotation rotates the keyring of a node with a million keys under load. It compares the calls during
-// the rotation with those before and after it, and fails beyond the limits of docs/reference/performance.md.
+// the rotation with those before and after it, and fails beyond the limits of doc_test.go.
 func BenchmarkMillionRotation(b *testing.B) {
 	const usual = 20 * time.Second
 	r := harness.StartRegions(b, 1, 1)

@@ -36,7 +36,7 @@ const (
 //
 //	go test -tags measure -run '^$' -bench MillionKeys -benchtime 1x -timeout 30m ./cmd/meridian
 //
-// It fails when memory or disk exceed what docs/reference/performance.md promises. Times
+// It fails when memory or disk exceed what doc_test.go allows. Times
 // are reported only.
 func BenchmarkMillionKeys(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1)
