@@ -32,22 +32,20 @@ continues() { eventually has_more "$1" "$2" "$(wc -l <"$1")"; }
 
 # pair_behind_balancers creates and pairs two regions of three nodes, and resolves the shared name to lb-1.
 pair_behind_balancers() {
-  local name
   fresh_hosts hz-{1,2,3} sh-{1,2,3}
   start_hosts lb-1 lb-2
-  for name in sh-{1,2,3}; do
-    on "$name" "useradd --create-home --user-group kms"
-  done
   echo "checkout=$HOME/meridian" >shell
   echo "${address[lb-1]} kms.example.internal" >"$folder/etc-hosts"
   typed docs/operations/production.md form
-  login=kms typed docs/operations/production.md second
+  typed docs/operations/second-region.md second
   voters hz-{1,2,3}
-  login=kms voters sh-{1,2,3}
+  voters sh-{1,2,3}
+  eventually on hz-1 "meridian status --check"
+  follow docs/operations/second-region.md proxies
   follow "$setup" root
   follow "$setup" intermediates
   refuses '*503' curl -fsS http://10.0.1.11:9412/readyz/pair
-  follow docs/operations/production.md pair
+  follow docs/operations/second-region.md pair
   follow "$setup" balancers
   balancers cn-hangzhou-self UP UP
 }

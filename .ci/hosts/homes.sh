@@ -3,7 +3,7 @@
 declare -gA address
 
 in_hangzhou() { on hz-1 "$1"; }
-in_shanghai() { login=kms on sh-1 "$1"; }
+in_shanghai() { on sh-1 "$1"; }
 
 # homes COMMAND prints the homes in a region's status, which has none until the region has heard of a handover's end.
 homes() {

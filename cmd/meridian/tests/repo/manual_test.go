@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"os"
 	"path"
 	"regexp"
 	"strings"
@@ -10,12 +11,22 @@ import (
 // maxPathWords limits the pages that a new user has to read before going to production.
 const maxPathWords = 6000
 
+func TestPrintedCommandsHaveNoReadyFile(t *testing.T) {
+	for name, page := range readPages(t, os.DirFS(repoRoot)) {
+		blocks := strings.Join(codeBlock.FindAllString(page, -1), "\n")
+		if name != "docs/reference/commands.md" && strings.Contains(blocks, "--ready-file") {
+			t.Errorf("%s passes --ready-file, which writes root's secrets to a file; let .ci/docs/walk add it", name)
+		}
+	}
+}
+
 var numberedStep = regexp.MustCompile(`(?m)^\d+\. .*(?:\n +.*)*`)
 
-// The path is the numbered list of the index. Each page that it links to counts in full, with its code blocks.
+// The path is the first numbered list of the index. Each page that it links to counts in full, with its code blocks.
 func TestThePathToProductionIsShort(t *testing.T) {
+	index, _, _ := strings.Cut(readFile(t, "docs/README.md"), "## The path to a second region")
 	words := map[string]int{}
-	for _, step := range numberedStep.FindAllString(readFile(t, "docs/README.md"), -1) {
+	for _, step := range numberedStep.FindAllString(index, -1) {
 		links := link.FindAllStringSubmatch(step, -1)
 		if len(links) == 0 {
 			t.Errorf("the step %q links to no page", step)
@@ -28,6 +39,9 @@ func TestThePathToProductionIsShort(t *testing.T) {
 	}
 	if words["docs/operations/production.md"] == 0 {
 		t.Fatalf("the numbered steps of docs/README.md do not lead to production.md: %v", words)
+	}
+	if words["docs/operations/second-region.md"] != 0 {
+		t.Error("the path to production leads to a second region, want it to end at one")
 	}
 	total := 0
 	for _, count := range words {

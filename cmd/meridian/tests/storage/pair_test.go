@@ -35,7 +35,7 @@ const (
 	sharedName   = "kms.example.internal"
 )
 
-// pair runs the commands of docs/operations/production.md, and waits until all nodes are ready for a balancer.
+// pair runs the commands of docs/operations/second-region.md, and waits until all nodes are ready for a balancer.
 func pair(t *testing.T, first, second *region) {
 	for _, command := range []string{"region pair - --dry-run", "region pair -"} {
 		description, err := second.nodes[0].meridian("region", "describe", "--with-access-key")
