@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,19 @@ func TestIndexListsEveryRunbook(t *testing.T) {
 	for _, name := range runbookNames(t) {
 		if !strings.Contains(index, "]("+name+")") {
 			t.Errorf("%s/%s has no link to %s", runbooksDir, runbooksIndex, name)
+		}
+	}
+}
+
+func TestIndexMarksTheRunbooksThatPage(t *testing.T) {
+	index := readFile(t, path.Join(runbooksDir, runbooksIndex))
+	alerts := strings.Split(readFile(t, "deploy/alerts/meridian.rules.yml"), "- alert:")
+	for _, name := range runbookNames(t) {
+		pages := slices.ContainsFunc(alerts, func(alert string) bool {
+			return strings.Contains(alert, "severity: page") && strings.Contains(alert, path.Join(runbooksDir, name))
+		})
+		if isBold := strings.Contains(index, "]("+name+")**"); isBold != pages {
+			t.Errorf("%s: its link in the index is bold: %t, but one of its alerts pages: %t", name, isBold, pages)
 		}
 	}
 }
