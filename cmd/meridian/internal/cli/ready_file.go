@@ -12,9 +12,9 @@ import (
 	"syscall"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/store/bounded"
-	"meridian/store/outfile"
 	"meridian/store/textfile"
 )
 

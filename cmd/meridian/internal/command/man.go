@@ -16,7 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 func newManCommand() *cobra.Command {

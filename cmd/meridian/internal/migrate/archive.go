@@ -9,8 +9,8 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/runfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
-	"meridian/store/outfile"
 )
 
 // ArchiveRun renames the files of an earlier run so that a new run can start from the beginning. The journal, its undo

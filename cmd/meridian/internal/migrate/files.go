@@ -14,8 +14,8 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
-	"meridian/store/outfile"
 )
 
 // Files is a [RowStore] that reads one file and writes another.

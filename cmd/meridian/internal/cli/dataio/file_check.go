@@ -11,7 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // Write writes data to the file of --out, or to stdout.

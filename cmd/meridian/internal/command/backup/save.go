@@ -16,8 +16,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store"
-	"meridian/store/outfile"
 )
 
 func newSaveCommand() *cobra.Command {

@@ -15,8 +15,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
-	"meridian/store/outfile"
 )
 
 // batchHelp ends the help of each command that has --batch.

@@ -12,8 +12,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
-	"meridian/store/outfile"
 )
 
 // datakeyFlags are the flags of `meridian datakey`.

@@ -19,7 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // signalDelay is how long an interrupt may take to arrive after it has killed the program that feeds a pipe.

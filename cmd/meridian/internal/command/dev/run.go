@@ -17,7 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // defaultDevPort is the first of the consecutive ports that `meridian dev` uses.

@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto/seal"
-	"meridian/store/outfile"
 )
 
 const newKeyAdvice = "It opens nothing until you add it to a region with meridian seal add, or create a region with " +

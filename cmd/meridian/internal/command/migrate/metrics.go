@@ -12,7 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // metricsFlag names the Prometheus textfile for a run's metrics.

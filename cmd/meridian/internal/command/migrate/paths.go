@@ -17,7 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // namedFile is a path from the command line with the flag or argument that it belongs to.

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/undo"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 func newReportCommand() *cobra.Command {

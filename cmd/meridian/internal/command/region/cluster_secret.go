@@ -15,7 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // secretView is the result of the subcommands of `meridian cluster secret`.

@@ -22,9 +22,9 @@ import (
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/crypto/seal"
-	"meridian/store/outfile"
 )
 
 const defaultAccount = "100000000000001"

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 const maxSettingsBytes = 1 << 20

@@ -14,7 +14,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/store/outfile"
+	"meridian/cmd/meridian/internal/outfile"
 )
 
 // Journal is the on-disk record that makes a run resumable. It is a file of lines:

@@ -18,10 +18,10 @@ import (
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/durable"
-	"meridian/store/outfile"
 )
 
 // Config selects the files to migrate and says where their new versions go.

@@ -14,8 +14,8 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
-	"meridian/store/outfile"
 )
 
 // Log records the blobs that a run replaces in place, in a table or a directory, so that a rollback can restore them.
