@@ -124,3 +124,32 @@ func (r *Reader) entries(closing byte, entry func() error) error {
 	r.depth--
 	return nil
 }
+
+// SplitObject calls field with the decoded name of each field of the only object in text, and with the offsets at which
+// its value starts and ends. It accepts the same objects as encoding/json, and reports whether text is one. Unlike Read,
+// it includes null fields, and wipes nothing.
+func SplitObject(text []byte, field func(name []byte, from, to int)) bool {
+	r := Reader{s: scanner{text: text, lenient: true}}
+	r.s.skipWhitespace()
+	if !r.s.consume('{') {
+		return false
+	}
+	err := r.entries('}', func() error {
+		name, invalid := r.s.scanName()
+		if invalid != nil {
+			return describe(invalid)
+		}
+		if !utf8.Valid(name) {
+			name = replaceInvalidUTF8(name)
+		}
+		r.s.skipWhitespace()
+		from := r.s.pos
+		if err := r.Skip(); err != nil {
+			return err
+		}
+		field(name, from, r.s.pos)
+		return nil
+	})
+	r.s.skipWhitespace()
+	return err == nil && r.s.pos == len(text)
+}

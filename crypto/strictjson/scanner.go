@@ -41,7 +41,7 @@ type scanner struct {
 	// unescaped holds the decoded form of every string that had escapes, back to back. Decoding never lengthens a
 	// string, so the buffer is allocated once and earlier strings never move.
 	unescaped []byte
-	lenient   bool // set only by Read
+	lenient   bool // accept what encoding/json accepts
 }
 
 func (s *scanner) fail(reason string) *Error { return &Error{reason, s.pos} }

@@ -34,12 +34,11 @@ type Field struct {
 	Text  []byte // the name, the colon and the value, as they appear in the line
 	Value []byte // raw JSON
 
-	plain bool
 }
 
 // Unquote returns the decoded value, and whether it is a string.
 func (f Field) Unquote() (text []byte, ok bool) {
-	return jsonField{value: f.Value, plain: f.plain}.text()
+	return jsonField{value: f.Value}.text()
 }
 
 // IsNull reports whether the value is null.
@@ -113,7 +112,7 @@ func (r *ObjectReader) parse(text []byte) *Object {
 	end := 0 // of the previous field
 	for i, m := range split.fields {
 		start := end + bytes.IndexByte(o.text[end:], '"')
-		o.Fields[i] = Field{Name: string(m.name), Text: o.text[start:m.to], Value: m.value, plain: m.plain}
+		o.Fields[i] = Field{Name: string(m.name), Text: o.text[start:m.to], Value: m.value}
 		end = m.to
 	}
 	return o

@@ -39,6 +39,7 @@ func FuzzSplitObject(f *testing.F) {
 }
 
 func TestSplitObjectRefuses(t *testing.T) {
+	const maxDepth = 10_000 // of encoding/json
 	deep := func(n int) string { return `{"a":` + strings.Repeat("[", n) + strings.Repeat("]", n) + "}" }
 	for text, reason := range map[string]string{
 		deep(maxDepth - 1): "", deep(maxDepth): "the row is not valid JSON",
@@ -64,10 +65,10 @@ func TestEveryByteOfAText(t *testing.T) {
 				} else if !valid {
 					continue
 				}
-				m, ascii := o.fields[0], b < 0x80 && other < 0x80 && b != '\\'
-				if got := m.to - m.from; m.plain != ascii && b != '"' || got != 22 && b != '"' {
-					t.Fatalf("%q: got plain = %v and %d bytes; "+
-						"want plain exactly for ASCII, and the whole string of 22 bytes", text, m.plain, got)
+				var want struct{ N string }
+				err := json.Unmarshal(text, &want)
+				if got, ok := o.fields[0].text(); err != nil || !ok || string(got) != want.N {
+					t.Fatalf("%q: got %q; want %q (%v)", text, got, want.N, err)
 				}
 			}
 		}
