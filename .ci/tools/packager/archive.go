@@ -54,6 +54,7 @@ func writeArchive(w io.Writer, b *build) error {
 	for _, shell := range shells {
 		list = append(list, file{path: "completions/meridian." + shell, mode: 0o644, content: b.completions[shell]})
 	}
+	list = append(list, b.manual...)
 	list = append(list, below("man1/", b.manPages)...)
 	compressed := gzip.NewWriter(w)
 	return errors.Join(writeTar(compressed, below(b.name()+"/", list), b.date), compressed.Close())

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,6 +26,7 @@ type source struct {
 	date    time.Time // the commit's time, which every packed file gets
 	license []byte
 
+	manual      []file // README.md and docs/
 	manPages    []file
 	completions map[string][]byte // by shell
 }
@@ -89,6 +91,10 @@ func describeSource(ctx context.Context, root, work string) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
+	src.manual, err = readManual(os.DirFS(root))
+	if err != nil {
+		return nil, err
+	}
 	src.completions = map[string][]byte{}
 	for _, shell := range shells {
 		src.completions[shell], err = output(ctx, root, nil, program, "completion", shell)
@@ -98,6 +104,25 @@ func describeSource(ctx context.Context, root, work string) (*source, error) {
 	}
 	src.license, err = os.ReadFile(filepath.Join(root, "LICENSE"))
 	return src, err
+}
+
+// readManual returns the pages under the paths by which error messages cite them, with their directories.
+func readManual(checkout fs.FS) ([]file, error) {
+	var list []file
+	add := func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			list = append(list, file{path: path + "/", mode: 0o755})
+			return nil
+		}
+		content, err := fs.ReadFile(checkout, path)
+		list = append(list, file{path: path, mode: 0o644, content: content})
+		return err
+	}
+	err := errors.Join(fs.WalkDir(checkout, "README.md", add), fs.WalkDir(checkout, "docs", add))
+	return list, err
 }
 
 // manPages has the program write its manual to dir, and returns the compressed pages, sorted by name.

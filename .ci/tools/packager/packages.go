@@ -80,6 +80,7 @@ func packageFiles(b *build) ([]file, error) {
 	list := []file{
 		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
 		{path: "usr/bin/" + agePlugin, mode: 0o777, link: "meridian"},
+		{path: "usr/share/doc/meridian/", mode: 0o755},
 		{path: "usr/share/meridian/", mode: 0o755},
 		{path: "usr/share/meridian/meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 		{path: "usr/share/bash-completion/completions/meridian", mode: 0o644, content: b.completions["bash"]},
@@ -92,6 +93,7 @@ func packageFiles(b *build) ([]file, error) {
 		}
 		list = append(list, file{path: "usr/lib/systemd/system/" + name, mode: 0o644, content: withPackagedBinary(unit)})
 	}
+	list = append(list, below("usr/share/doc/meridian/", b.manual)...)
 	return append(list, below("usr/share/man/man1/", b.manPages)...), nil
 }
 
