@@ -1,5 +1,8 @@
 // Package crypto implements a region's cryptography. It does not depend on storage, the network or the clock.
 //
+// Start with [SealBlob] to encrypt, and with [ParseBlob] and [Blob.Open] to decrypt. [NewCipher] makes their cipher from
+// key material, which [Keyring.Wrap] protects at rest.
+//
 // Keys form a hierarchy. A root key, which a provider in package seal keeps outside the region's data, wraps the
 // region's [Keyring] of key-encryption keys (KEKs). A KEK wraps the material of each key version, and a [Binding] ties
 // the wrapped material to that version. Depending on the version's [Algorithm], the material becomes a [Cipher], which

@@ -3,7 +3,8 @@
 // recent commands. It knows neither Raft nor HTTP. Outside its own subpackages, the only project package that it may
 // import is crypto.
 //
-// A [Store] owns the file. A [View] is an immutable snapshot of the state at one log index.
+// Start with [Open], which returns the [Store] that owns the file. [Store.Apply] changes the state, and [Store.View]
+// returns a [View], which is an immutable snapshot of it at one log index.
 //
 // Commands change the state only through [Store.Apply], which takes entries of the replicated log in order. Applying is
 // a pure function of (state, command): it uses no clock, no randomness and no map iteration. The index and term of the

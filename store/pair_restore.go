@@ -258,10 +258,16 @@ func (a *applier) restorePairRevocations(r KeyRevocation) {
 
 // withRevocationAfterUnpair takes the entry of a key from a newer state without a partner. If the key is still paired in
 // the restored state, it makes a later disable or deletion count in both regions, as a rejoin would without the restore.
+//
+// For example, a region is backed up on Monday, unpaired on Tuesday, and disables a key on Wednesday. Monday's backup
+// pairs it again, and the partner must then disable the key too.
 func (a *applier) withRevocationAfterUnpair(r KeyRevocation) KeyRevocation {
 	k := a.findPairedKey(r.Key[:])
 	isAlone := r.Regions == a.regionID()
-	if k == nil || !isAlone || r.State == "" || r.Revoked != "" || r.Since.UnixMilli() <= k.StateChangedMs {
+	isOutOfUse := r.State != ""
+	hasPairRevocations := r.Revoked != ""
+	isAfterBackup := k != nil && r.Since.UnixMilli() > k.StateChangedMs
+	if !isAlone || !isOutOfUse || hasPairRevocations || !isAfterBackup {
 		return r
 	}
 	env := a.replicaEnv()

@@ -66,6 +66,8 @@ func (r *Replica) updateTimeouts(change func(*timeouts)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	change(t)
+	// An election takes the candidate's own vote, and then that of a voter, whose disk is assumed to be no faster. The
+	// factor 4/3 gives a voter's measured time the margin that syncsPerVote has: eight syncs for six.
 	ownVote := syncsPerVote * min(r.cfg.SyncTime(), maxSyncTime)
 	otherVote := min(t.slowestVoter, maxVoterTime) * 4 / 3
 	t.election = ownVote + max(ownVote, otherVote)

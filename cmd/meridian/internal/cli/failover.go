@@ -84,7 +84,7 @@ func (r resolver) failoverFromHost(own *Target, id string) (*Target, error) {
 	if err == nil && isCallersOwn && own.AccessKeyID != t.AccessKeyID {
 		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the
 		// caller's user.
-		t.signLike(own)
+		t.copyCredentials(own)
 	}
 	return t, err
 }

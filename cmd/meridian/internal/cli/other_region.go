@@ -27,7 +27,7 @@ func (v *APICommand) OtherRegionAsCaller(ctx context.Context, s *Session, id str
 	if err != nil {
 		return nil, err
 	}
-	t.signLike(s.Target)
+	t.copyCredentials(s.Target)
 	return s.WithTarget(t)
 }
 

@@ -86,7 +86,7 @@ func (t *Target) IsInPair(region string) bool {
 // partnerTarget returns a target in which t and its partner have changed places. It keeps t's credentials.
 func (t *Target) partnerTarget() *Target {
 	other := &Target{Config: t.Config, EndpointSource: t.EndpointSource, locatedBy: t.locatedBy}
-	other.signLike(t)
+	other.copyCredentials(t)
 	other.Partner = &PartnerRegion{ID: t.Region, Endpoints: t.Endpoints}
 	other.Region = t.Partner.ID
 	other.Endpoints = t.Partner.Endpoints

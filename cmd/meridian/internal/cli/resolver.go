@@ -44,7 +44,7 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 	case t.IsHostNode() && r.Region != "" && r.Region != t.Known.ID:
 		t, err = r.ownThroughTrust(ctx, t)
 	default:
-		err = r.sign(ctx, t)
+		err = r.addCredentials(ctx, t)
 	}
 	if err != nil {
 		return nil, err
@@ -53,8 +53,8 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 	return t, r.checkNamedLogin(t)
 }
 
-// sign gives a located target its credentials.
-func (r resolver) sign(ctx context.Context, t *Target) error {
+// addCredentials gives a located target its credentials.
+func (r resolver) addCredentials(ctx context.Context, t *Target) error {
 	switch err := r.findCredentials(t, r.in); {
 	case errors.Is(err, ErrNoAccessKey) && t.File != nil:
 		return clierr.UsageError("%w for region %s: set access_key_id and access_key_secret in the regions file, set "+
@@ -92,7 +92,7 @@ func (r resolver) other(ctx context.Context, own *Target, id string, use regionU
 	case t == nil || !r.hasKeyFlags():
 		return t, err
 	case errors.Is(err, ErrNoAccessKey), err == nil && use == asCaller:
-		t.signLike(own)
+		t.copyCredentials(own)
 		return t, nil
 	case err == nil:
 		r.preferNamedKey(ctx, t, own)
@@ -115,13 +115,13 @@ func (r resolver) otherInFile(ctx context.Context, own *Target, id string, use r
 	}
 	lacksKey := t.AccessKeyID == "" && use != asFailover && own.KeySource != "" && own.Login == nil
 	if lacksKey {
-		t.signLike(own)
+		t.copyCredentials(own)
 		return t, t.readCA()
 	}
-	return t, other.sign(ctx, t)
+	return t, other.addCredentials(ctx, t)
 }
 
-// otherByID returns the target for a region that a login describes, or that the command's home region trusts.
+// otherByID returns the target for a region that a login describes, or that the command's own region trusts.
 func (r resolver) otherByID(ctx context.Context, own *Target, id string, use regionUse) (*Target, error) {
 	other := r.forOtherRegion()
 	if own.hasLogin() {
@@ -134,7 +134,7 @@ func (r resolver) otherByID(ctx context.Context, own *Target, id string, use reg
 			return nil, err
 		case l != nil:
 			t.useLogin(l, id)
-			return t, other.signWithKnownKeyOrLogin(ctx, t)
+			return t, other.addKnownKeyOrLogin(ctx, t)
 		}
 	}
 	if use == asFailover {
@@ -149,7 +149,7 @@ func (r resolver) preferNamedKey(ctx context.Context, t, own *Target) {
 		return
 	}
 	named := *t
-	named.signLike(own)
+	named.copyCredentials(own)
 	if !r.isOffline {
 		ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
 		defer cancel()
@@ -161,10 +161,10 @@ func (r resolver) preferNamedKey(ctx context.Context, t, own *Target) {
 	*t = named
 }
 
-// signWithKnownKeyOrLogin is sign for a target from a login, in a command that calls several deployments. The
-// environment holds only one access key, so the login signs wherever that key is unknown.
-func (r resolver) signWithKnownKeyOrLogin(ctx context.Context, t *Target) error {
-	if err := r.sign(ctx, t); err != nil || t.KeySource != keySourceEnv || r.isOffline {
+// addKnownKeyOrLogin is addCredentials for a target from a login, in a command that calls several deployments.
+// The environment holds only one access key, so the login signs wherever that key is unknown.
+func (r resolver) addKnownKeyOrLogin(ctx context.Context, t *Target) error {
+	if err := r.addCredentials(ctx, t); err != nil || t.KeySource != keySourceEnv || r.isOffline {
 		return err
 	}
 	if err := t.checkAccessKeyKnown(ctx); err != nil {
@@ -178,23 +178,14 @@ func (r resolver) signWithKnownKeyOrLogin(ctx context.Context, t *Target) error 
 // come from a file, it asks each region for its current endpoints.
 func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) ([]*Target, error) {
 	r := resolver{ClientFlags: f, in: in}
-	home, err := r.locate(firstWithLogin(ids))
-	switch {
-	case err != nil:
-	case home.File != nil: // no region inherits the credentials of the first
-		home = &Target{File: home.File}
-	case home.locatedBy != nil && len(ids) > 1:
-		err = r.signWithKnownKeyOrLogin(ctx, home)
-	default:
-		err = cmp.Or(r.sign(ctx, home), home.leaveKeyToOthers(ids))
-	}
+	start, err := r.startingPoint(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
-		targets[i], err = r.other(ctx, home, id, asDestination)
-		if err == nil && home.File == nil {
+		targets[i], err = r.other(ctx, start, id, asDestination)
+		if err == nil && start.File == nil {
 			err = targets[i].refreshEndpoints(ctx)
 		}
 		if err != nil {
@@ -203,6 +194,26 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		targets[i].warnIfLeavingDev(warnOnStderr)
 	}
 	return targets, nil
+}
+
+// startingPoint returns the target from which Targets looks up the named regions. It need not be one of them.
+func (r resolver) startingPoint(ctx context.Context, ids []string) (*Target, error) {
+	start, err := r.locate(firstWithLogin(ids))
+	if err != nil {
+		return nil, err
+	}
+	// A regions file describes each region completely. Keep only the file, so that no region inherits the credentials of
+	// the first.
+	if start.File != nil {
+		return &Target{File: start.File}, nil
+	}
+	// With a login and several regions, an access key in the environment may be meant for another deployment.
+	isFromLogin := start.locatedBy != nil
+	if isFromLogin && len(ids) > 1 {
+		return start, r.addKnownKeyOrLogin(ctx, start)
+	}
+	// Otherwise the region is asked for those that it trusts, with the usual credentials.
+	return start, cmp.Or(r.addCredentials(ctx, start), start.leaveKeyToOthers(ids))
 }
 
 // refreshEndpoints replaces the endpoints with the region's current ones. If that request fails, the known endpoints
@@ -219,8 +230,8 @@ func (t *Target) refreshEndpoints(ctx context.Context) error {
 	return nil
 }
 
-// signLike gives t the credentials of another target.
-func (t *Target) signLike(other *Target) {
+// copyCredentials gives t the credentials of another target.
+func (t *Target) copyCredentials(other *Target) {
 	t.useAccessKey(other.AccessKeyID, slices.Clone(other.Secret), other.KeySource)
 	t.Workload = other.Workload
 	t.Session = other.Session

@@ -29,8 +29,9 @@ func (r *Region) WasRebuilt() bool {
 	return r.status.State == protocol.PairNone && r.status.Restored.IsZero()
 }
 
-// HasTakenOver reports whether the region had taken over when Inspect asked it.
-func (r *Region) HasTakenOver() bool {
+// IsSurvivor reports whether the region acted for both regions when Inspect asked it. Unlike PairStatus.TookOver, it is
+// false again after a restore or an unpair.
+func (r *Region) IsSurvivor() bool {
 	return r.status.State == protocol.PairSurvivor || r.status.State == protocol.PairMerging
 }
 

@@ -39,9 +39,9 @@ func (rs Regions) CheckSurvivor() error {
 	here := rs.Here.status
 	there := rs.There.status
 	switch {
-	case rs.Here.HasTakenOver(), !rs.There.canSurvive():
+	case rs.Here.IsSurvivor(), !rs.There.canSurvive():
 		return nil
-	case rs.There.HasTakenOver():
+	case rs.There.IsSurvivor():
 	case there.TookOver() && !here.TookOver() && there.Generation >= here.Generation:
 	case rs.There.isActive() && !rs.Here.isActive() && (!here.TookOver() || here.Generation < there.Generation):
 	default:
@@ -55,7 +55,10 @@ func (rs Regions) CheckSurvivor() error {
 // the choice is clear, which saves a second pass over all objects.
 func (rs Regions) CompareChoices(ctx context.Context, review Review) ([]Choice, error) {
 	here := rs.Here.choice(review)
-	isChosen := rs.Here.HasTakenOver() && !rs.There.status.TookOver()
+	// An operator has chosen this region if only it took over.
+	isChosen := rs.Here.IsSurvivor() && !rs.There.status.TookOver()
+	// Nobody needs to compare if the choice is made or loses nothing, unless the other region may have newer data. After a
+	// restore, the review does not show every loss.
 	isClear := !here.Restored && (isChosen || len(here.Losses) == 0) && rs.CheckSurvivor() == nil
 	if isClear || !rs.There.canSurvive() {
 		return nil, nil

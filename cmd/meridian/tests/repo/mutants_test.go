@@ -29,7 +29,7 @@ var lifecycleMutants = []struct {
 		"cmd/meridian/tests/e2e", "TestScripts/region_restored_survivor",
 		mutant.Edit{
 			Path: "cmd/meridian/internal/pairing",
-			Old:  "case rs.Here.HasTakenOver(), !rs.There.canSurvive():",
+			Old:  "case rs.Here.IsSurvivor(), !rs.There.canSurvive():",
 			New:  "case true:",
 		},
 	},

@@ -177,7 +177,7 @@ func (f *rejoinFlags) review(ctx context.Context, p *pairSession, view *rejoinVi
 	}
 	review, err := p.ReviewRejoin(ctx)
 	view.Review = &review
-	view.TakesOver = !p.Here.HasTakenOver()
+	view.TakesOver = !p.Here.IsSurvivor()
 	view.DefaultKey = p.FormerDefaultKey()
 	if err != nil || p.here.Explain {
 		return err
