@@ -5,10 +5,10 @@ package measure
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -57,15 +57,18 @@ func BenchmarkSizing(b *testing.B) {
 		f.await("the nonces are loaded", func() bool { return f.metric("nonces") >= nonces })
 	})
 	measure("connections", connections, func() {
-		caller := f.honest(habit{HTTP2: true})
+		template := f.honest(habit{HTTP2: true})
+		template.transport.TLSClientConfig.CurvePreferences = []tls.CurveID{tls.X25519} // the cheapest handshake
 		for range connections {
-			caller.transport = &http.Transport{
-				TLSClientConfig:   caller.transport.TLSClientConfig,
-				DialContext:       caller.transport.DialContext,
-				ForceAttemptHTTP2: true,
-			}
+			caller := *template
+			caller.transport = template.transport.Clone()
 			b.Cleanup(caller.transport.CloseIdleConnections)
 			f.check(caller.ask(f.encryption(smallSize)))
+			crowd(b, 1, 40*time.Second, func(context.Context) { // An idle connection would be closed.
+				if err := caller.ask(f.encryption(smallSize)); err != nil {
+					b.Error(err)
+				}
+			})
 		}
 	})
 	measure("batches", connections, func() {
