@@ -2,18 +2,26 @@ package cli
 
 import (
 	"context"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // newHelpCommand replaces cobra's help command, which succeeds for an unknown command.
 func newHelpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "help [COMMAND...]",
-		Short:             "Help about any command",
+		Short:             `Help about any command, or about the topic "connection"`,
 		ValidArgsFunction: CompleteCommands,
 		RunE: func(c *cobra.Command, args []string) error {
+			if slices.Equal(args, []string{connectionTopic}) {
+				return writeConnectionHelp(c.OutOrStdout())
+			}
 			topic, err := findCommand(c.Root(), args)
 			if err != nil {
 				return err
@@ -23,6 +31,22 @@ func newHelpCommand() *cobra.Command {
 			return topic.Help()
 		},
 	}
+}
+
+const connectionTopic = "connection"
+
+func writeConnectionHelp(w io.Writer) error {
+	var withAPI, withOutput cobra.Command
+	new(APICommand).AddTo(&withAPI)
+	new(cliout.PrinterFlags).AddTo(&withOutput)
+	withAPI.LocalFlags().VisitAll(func(flag *pflag.Flag) { flag.Hidden = withOutput.Flag(flag.Name) != nil })
+	_, err := io.WriteString(w, `These flags say which region a command calls, and as whom. After "meridian login",
+on a node's host, or beside "meridian dev", you need none of them. In scripts, pass
+--region. "meridian whoami" shows the result, and docs/guides/deployments.md the rules.
+
+Connection flags:
+`+withAPI.LocalFlags().FlagUsages())
+	return err
 }
 
 // findCommand returns the command that words name below c, or the usage error for the first unknown word.

@@ -86,7 +86,7 @@ func PreviewKey(w io.Writer, k kms.Key, ref string, lines ...string) {
 		aliases = strings.Join(k.Aliases, ", ")
 	}
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
-	pairs = append(pairs, "  regions", k.MultiRegion.String())
+	pairs = append(pairs, "  regions", k.RegionsText())
 	if k.Use != nil {
 		pairs = append(pairs, usageFields(k.Use)...)
 	}
@@ -146,7 +146,7 @@ func regionFields(k kms.Key) []string {
 		pending = r.PendingVersion + ", used once every region has it"
 	}
 	return []string{
-		"regions", r.String(),
+		"regions", k.RegionsText(),
 		"primary region", primary,
 		"this copy", removed,
 		"last global change", order,

@@ -76,15 +76,32 @@ func NewRoot() *cobra.Command {
 		Long: `Meridian is a self-hosted key management service with the Alibaba Cloud KMS API.
 This binary is both the server and its command-line client.
 
+For every day:
+
+    meridian status         Show the health of a region
+    meridian login          Sign in with your company account
+    meridian encrypt        Encrypt a short plaintext under a key
+    meridian decrypt        Decrypt a ciphertext
+    meridian key create     Create a key
+    meridian key list       List keys
+    meridian key rotate     Rotate a key now or on a schedule
+    meridian key disable    Disable a key until it is enabled again
+    meridian user create    Give an application its own user
+    meridian audit search   Find out who did what
+    meridian explain        Explain why a request was denied
+    meridian backup drill   Check that a backup can be restored
+
+To try it without any setup, run "meridian demo" or "meridian dev".
+
+Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
+5 unavailable or sealed, 6 verification failed, 7 some rows failed,
+130 interrupted (run the same command again to resume).
+
 Other users of a host can read a command's arguments, so pass real secrets on
 stdin or in a file.
 
 An empty flag or argument is an error, unless it clears a field. A list flag also
-takes one value per line. Outputs follow the symbolic links that you or root own.
-
-Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
-5 unavailable or sealed, 6 verification failed, 7 some rows failed,
-130 interrupted (run the same command again to resume).`,
+takes one value per line. Outputs follow the symbolic links that you or root own.`,
 		Example: `  meridian demo
   meridian dev
   meridian encrypt alias/demo hello`,
@@ -110,14 +127,14 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		kubernetes.NewPluginCommand(),
 	)
 	addGroup(root, "Manage keys",
-		key.NewCommand(crypt.NewExportPublicCommand, migrate.NewCensusCommand, migrate.NewRetireCommand),
+		newKeyCommand(),
 		key.NewAliasCommand(user.RetargetWarnings),
 	)
 	addGroup(root, "Control and audit access",
 		login.NewCommand(),
 		login.NewLogoutCommand(),
 		login.NewCredentialsCommand(),
-		user.NewCommand(),
+		newUserCommand(),
 		user.NewAccessKeyCommand(),
 		user.NewIssuerCommand(),
 		user.NewPolicyCommand(),
@@ -154,4 +171,23 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 	root.SetUsageFunc(printUsage)
 	cli.ApplySharedRules(root)
 	return root
+}
+
+func newKeyCommand() *cobra.Command {
+	c := key.NewCommand(crypt.NewExportPublicCommand, migrate.NewCensusCommand, migrate.NewRetireCommand)
+	groupByName(c, "Common commands", "create", "describe", "disable", "enable", "list", "rotate")
+	groupByName(c, "Properties", "export-public", "policy", "protect", "tag", "update", "versions")
+	groupByName(c, "Retire and delete", "census", "delete", "deleted", "retire", "undelete")
+	groupByName(c, "Imported material", "delete-material", "import")
+	groupByName(c, "Several regions", "promote", "replica")
+	return c
+}
+
+func newUserCommand() *cobra.Command {
+	c := user.NewCommand()
+	groupByName(c, "Common commands", "allow", "create", "delete", "describe", "disable", "enable", "list")
+	groupByName(c, "Settings", "env", "limit")
+	groupByName(c, "Workloads and people", "end-sessions", "grant", "login-settings", "trust")
+	groupByName(c, "Several regions", "export", "import")
+	return c
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -19,6 +20,16 @@ func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
 	for _, c := range commands {
 		c.GroupID = title
 		parent.AddCommand(c)
+	}
+}
+
+// groupByName makes the help list some of the existing subcommands under one title.
+func groupByName(parent *cobra.Command, title string, names ...string) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range parent.Commands() {
+		if slices.Contains(names, c.Name()) {
+			c.GroupID = title
+		}
 	}
 }
 
@@ -79,12 +90,23 @@ func printUsage(c *cobra.Command) error {
 	flags := SplitFlags(c)
 	section("Flags", flags.Own.FlagUsages())
 	section("Output flags", flags.Output.FlagUsages())
-	section("Connection flags", flags.Connection.FlagUsages())
+	section("Connection flags", connectionSummary(flags.Connection))
 	if c.HasAvailableSubCommands() {
 		fmt.Fprintf(&text, "Run \"%s COMMAND --help\" for the details of a command.\n", c.CommandPath())
 	}
 	_, err := io.WriteString(c.OutOrStderr(), strings.TrimRight(text.String(), "\n")+"\n")
 	return err
+}
+
+// connectionSummary lists --region, and points to the help topic for the other flags. A command that has only some of
+// them lists those, because the topic would not apply to it.
+func connectionSummary(flags *pflag.FlagSet) string {
+	if flags.Lookup("region") == nil || flags.Lookup("endpoint") == nil {
+		return flags.FlagUsages()
+	}
+	region := pflag.NewFlagSet("", pflag.ContinueOnError)
+	region.AddFlag(flags.Lookup("region"))
+	return region.FlagUsages() + `  Run "meridian help connection" for the others.`
 }
 
 func usageLines(c *cobra.Command) string {

@@ -141,6 +141,15 @@ func (r *KeyRegions) String() string {
 	return strings.Join(names, ", ")
 }
 
+// RegionsText lists the key's regions. For a key that is only in a pair, it calls the primary region its home.
+func (k Key) RegionsText() string {
+	text := k.MultiRegion.String()
+	if k.Pairing.IsPaired() && k.MultiRegion != nil && len(k.MultiRegion.Regions) <= 2 {
+		return strings.Replace(text, "(primary)", "(home)", 1)
+	}
+	return text
+}
+
 // IsShared reports whether the key is in the region that described it, and in at least one more. That is not so for the
 // copy that a removed region keeps.
 func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.MultiRegion.Regions) > 1 }

@@ -217,7 +217,7 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 			fmt.Fprintf(w, "         %s\n", cliout.Printable(line))
 		}
 	}
-	if r.Replication != nil {
+	if r.Replication != nil && !r.isPlainPair() {
 		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.Summary()))
 	}
 	if r.Root != nil {
@@ -344,4 +344,9 @@ func (r *Status) CheckSummary(short bool) string {
 		text += ". Not checked: " + r.unknownText()
 	}
 	return cliout.Printable(text)
+}
+
+// isPlainPair reports whether the line about replicas would only name the partner again.
+func (r *Status) isPlainPair() bool {
+	return r.Pair != nil && r.Replication.Pending == 0 && slices.Equal(r.Replication.Linked, []string{r.Pair.Partner})
 }

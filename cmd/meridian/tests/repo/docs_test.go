@@ -189,7 +189,7 @@ func TestHelpListsOwnFlagsFirst(t *testing.T) {
 	if err := root.Execute(); err != nil {
 		t.Fatal(err)
 	}
-	order := regexp.MustCompile(`(?s)\nFlags:.*--version.*\nOutput flags:.*--quiet.*\nConnection flags:.*--access-key-id`)
+	order := regexp.MustCompile(`(?s)\nFlags:.*--version.*\nOutput flags:.*--quiet.*\nConnection flags:.*--region`)
 	if !order.MatchString(help.String()) {
 		t.Errorf("the help does not match %s:\n%s", order, &help)
 	}

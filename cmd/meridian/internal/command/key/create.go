@@ -1,9 +1,11 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -164,7 +166,7 @@ func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.Cre
 	}
 	r.Description = f.description
 	r.Local = f.local
-	r.KeySpec, err = cli.ParseAPIName("--spec", f.spec, crypto.KeySpecs())
+	r.KeySpec, err = parseKeySpec(f.spec)
 	if err != nil {
 		return r, err
 	}
@@ -189,6 +191,20 @@ func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.Cre
 		r.Policy, err = readPolicy(s, f.policy)
 	}
 	return r, err
+}
+
+// curveSynonyms maps the other vendor's name of each curve to the name in the API.
+var curveSynonyms = map[string]string{
+	"ECC_NIST_P256":   "EC_P256",
+	"ECC_SECG_P256K1": "EC_P256K",
+	"EC_P384":         "ECC_NIST_P384",
+	"EC_P521":         "ECC_NIST_P521",
+}
+
+func parseKeySpec(text string) (string, error) {
+	names := slices.Concat(crypto.KeySpecs(), slices.Sorted(maps.Keys(curveSynonyms)))
+	name, err := cli.ParseAPIName("--spec", text, names)
+	return cmp.Or(curveSynonyms[name], name), err
 }
 
 // checkKeySpec rejects combinations of spec, usage, origin and rotation that no key can have. The check is local so

@@ -191,16 +191,17 @@ func keyTableRow(k kms.Key) []string {
 		cmp.Or(cliout.FormatDate(k.Created), "?"),
 		joinShort(k.Aliases, 3),
 		cliout.Printable(truncate(k.Description, 40)),
-		regionsCell(k.MultiRegion),
+		regionsCell(k),
 	}
 }
 
 // regionsCell describes a key's regions in a table, with its last global change and whether a version is pending.
-func regionsCell(r *kms.KeyRegions) string {
+func regionsCell(k kms.Key) string {
+	r := k.MultiRegion
 	if r == nil {
 		return ""
 	}
-	text := r.String()
+	text := k.RegionsText()
 	if r.Primary == "" {
 		text += "; no primary"
 	}

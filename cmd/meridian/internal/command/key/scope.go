@@ -178,7 +178,7 @@ func warnRegional(ctx context.Context, s *cli.Session, k kms.Key, reason string)
 	}
 	if k.IsShared() {
 		s.WarnAlways("%s: this command affects only %s. Repeat it in the key's other regions (%s).",
-			reason, affected, k.MultiRegion)
+			reason, affected, k.RegionsText())
 	}
 }
 
