@@ -11,6 +11,9 @@ import (
 // once. Unlike bbolt's own check, it can run beside a writer. It returns ErrCorrupt or the context's error.
 func (p *Pages) Check(ctx context.Context) error { return p.walk(ctx, allPages) }
 
+// CheckBranches verifies the branch pages, and that no page is used twice or is both used and free.
+func (p *Pages) CheckBranches() error { return p.walk(context.Background(), branchPages) }
+
 // CheckRoot verifies the pages that every transaction uses: the tree of buckets with its inline buckets, and the header
 // of the free list.
 func (p *Pages) CheckRoot() error {

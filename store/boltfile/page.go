@@ -51,6 +51,8 @@ type Pages struct {
 	pageSize uint64
 	root     uint64 // the root page of the tree of buckets
 	freelist uint64 // the free list's page, or noFreelist
+
+	validBranches map[uint64]bool // nil without CheckWholeBranches
 }
 
 // PagesOf returns the pages of a transaction that has written nothing yet. If later commits have overwritten the
@@ -78,6 +80,10 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 	}
 	return p
 }
+
+// CheckWholeBranches makes later checks verify every element of the branch pages on their paths, which [InspectRoot] has
+// not done. p is then no longer safe for concurrent use.
+func (p *Pages) CheckWholeBranches() { p.validBranches = map[uint64]bool{} }
 
 // HasFreelist reports whether the file stores its free list.
 func (p *Pages) HasFreelist() bool { return p.freelist != noFreelist }
@@ -165,6 +171,12 @@ func (p *Pages) treePage(id uint64, first []byte) (page, error) {
 	isBranch := page.kind() == branchType && page.count() > 0
 	if !isBranch && page.kind() != leafType || !page.hasSize(p.pageSize-1) || !isBranch && !page.hasValidElements() {
 		return nil, corruptf("page %d is not a valid branch or leaf page", id)
+	}
+	if isBranch && p.validBranches != nil && !p.validBranches[id] {
+		if !page.hasValidElements() || !page.isOrdered(nil) {
+			return nil, corruptf("page %d has invalid keys", id)
+		}
+		p.validBranches[id] = true
 	}
 	if first != nil && (page.count() == 0 || !bytes.Equal(page.key(0), first)) {
 		return nil, corruptf("page %d does not match its parent", id)

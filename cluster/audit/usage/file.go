@@ -173,12 +173,15 @@ func (c *Counter) view(f func(*fileTx) error) error {
 // rowsPerStep is the number of adjacent rows that one transaction verifies or deletes: about 700 pages.
 const rowsPerStep = 20_000
 
-// runSteps repeats step, each time in a new transaction and under runExclusive, until it reports that nothing is left or
-// the file is gone. It also returns nil when ctx is done.
+// runSteps repeats step, each time in a new transaction and under runExclusive, until it reports that nothing is left
+// or the file is gone. It also returns nil when ctx is done.
 func (c *Counter) runSteps(ctx context.Context, write bool, step func(*fileTx) (more bool, err error)) error {
 	for more := true; more && ctx.Err() == nil; {
 		more = false
 		err := c.runExclusive(context.WithoutCancel(ctx), func() error {
+			if len(c.unsaved) >= MaxUnsaved/2 { // Count cannot tell, because each step takes its counts
+				c.logError(c.save())
+			}
 			if c.savedMeta == nil {
 				return nil
 			}

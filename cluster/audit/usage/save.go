@@ -18,6 +18,7 @@ const countersPerStep = 1000
 // A saveStep is the counters of one transaction.
 type saveStep struct {
 	txID     int
+	meta     metadata
 	counters statsByCounter
 }
 
@@ -31,7 +32,9 @@ func (c *Counter) save() error {
 		return nil
 	}
 	// Neighbours in this order share pages.
-	rest := slices.SortedFunc(maps.Keys(c.unsaved), func(a, b counterKey) int { return bytes.Compare(a.key[:], b.key[:]) })
+	rest := slices.SortedFunc(maps.Keys(c.unsaved), func(a, b counterKey) int {
+		return bytes.Compare(a.key[:], b.key[:])
+	})
 	incomplete := c.meta
 	incomplete.closedBy = 0
 	for ; len(rest) > countersPerStep; rest = rest[countersPerStep:] {
@@ -44,7 +47,7 @@ func (c *Counter) save() error {
 
 // saveCounters moves some unsaved counts to the file, in one transaction.
 func (c *Counter) saveCounters(names []counterKey, meta metadata) error {
-	step := &saveStep{counters: make(statsByCounter, len(names))}
+	step := &saveStep{meta: meta, counters: make(statsByCounter, len(names))}
 	for _, name := range names {
 		step.counters[name] = c.unsaved[name]
 	}
@@ -70,6 +73,7 @@ func (c *Counter) resolveFailedStep() error {
 	}
 	err := boltfile.InspectRoot(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error {
 		if tx.ID() == c.failedStep.txID {
+			c.savedMeta = &c.failedStep.meta
 			c.unsaved.subtract(c.failedStep.counters)
 		}
 		return nil

@@ -48,7 +48,8 @@ func usedDaily(b *testing.B, keys, days int) *node {
 // and with 3 days stored. The budget is 1.5.
 func BenchmarkSaveAfterAMonth(b *testing.B) {
 	const keys = 100_000
-	nodes := []*node{usedDaily(b, keys, 3), usedDaily(b, keys, 31)}
+	nodes := []*node{usedDaily(b, keys, 3), usedDaily(b, keys, 32)}
+	must(b, nodes[1].deleteDay(b.Context(), dayBucketName(dayOf(began)-31))) // which leaves a long free list
 	var spent [2]time.Duration
 	for b.Loop() {
 		for i, n := range nodes {

@@ -14,6 +14,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/boltfile"
+	"meridian/store/storetest/tier"
 )
 
 // countKeys counts one call for every stride-th of a number of keys, and saves when the counter is half full.
@@ -110,5 +111,32 @@ func TestVerifyFindsDamageThatNoSaveTouches(t *testing.T) {
 	must(t, n.save())
 	if err := n.verify(t.Context()); !errors.Is(err, errCorrupt) {
 		t.Errorf("got %v; want %v", err, errCorrupt)
+	}
+}
+
+func TestLongVerificationSavesBetweenItsSteps(t *testing.T) {
+	tier.Slow(t)
+	n := newRegion(t, 1).nodes[0]
+	n.countKeys(t, MaxUnsaved/2, 1, began)
+	must(t, n.verify(t.Context()))
+	if len(n.unsaved) > 0 {
+		t.Errorf("got %d unsaved counters; want none", len(n.unsaved))
+	}
+}
+
+func TestBranchThatHidesRowsIsFound(t *testing.T) {
+	n := newRegion(t, 1).nodes[0]
+	n.countKeys(t, 500, 1, began)
+	must(t, n.save())
+	text, err := os.ReadFile(n.cfg.Path)
+	must(t, err)
+	must(t, n.view(func(tx *fileTx) error {
+		const countOffset = 10
+		text[int(tx.versions.bucket.Root())*os.Getpagesize()+countOffset]--
+		return nil
+	}))
+	must(t, os.WriteFile(n.cfg.Path, text, 0o600))
+	if _, err := n.nextSweepBatch(); !errors.Is(err, boltfile.ErrCorrupt) {
+		t.Errorf("got %v; want %v", err, boltfile.ErrCorrupt)
 	}
 }

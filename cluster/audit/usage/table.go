@@ -19,6 +19,7 @@ type fileTx struct {
 // openTables finds or creates the file's buckets, and verifies the pages of the two that stay small.
 func openTables(tx *bbolt.Tx, create bool) (*fileTx, error) {
 	pages := boltfile.PagesOf(tx)
+	pages.CheckWholeBranches()
 	var tables []table
 	for _, name := range [][]byte{metaBucket, versionsBucket, daysBucket} {
 		if create {
@@ -33,7 +34,15 @@ func openTables(tx *bbolt.Tx, create bool) (*fileTx, error) {
 		tables = append(tables, table{bucket, pages})
 	}
 	f := &fileTx{id: tx.ID(), meta: tables[0], versions: tables[1], days: tables[2]}
-	return f, errors.Join(pages.CheckBucket(f.meta.bucket), pages.CheckBucket(f.days.bucket))
+	if err := errors.Join(pages.CheckBucket(f.meta.bucket), pages.CheckBucket(f.days.bucket)); err != nil {
+		return nil, err
+	}
+	return f, f.days.bucket.ForEach(func(_, value []byte) error {
+		if value != nil { // a day is a bucket
+			return errCorrupt
+		}
+		return nil
+	})
 }
 
 func dayBucketName(day uint32) []byte { return binary.BigEndian.AppendUint32(nil, day) }

@@ -7,6 +7,9 @@ import "context"
 func (c *Counter) verify(ctx context.Context) error {
 	var days []uint32
 	err := c.runSteps(ctx, false, func(tx *fileTx) (bool, error) {
+		if err := tx.days.pages.CheckBranches(); err != nil {
+			return false, err
+		}
 		return false, tx.forEachDay(0, func(day uint32, _ table) error {
 			days = append(days, day)
 			return nil

@@ -101,7 +101,9 @@ func (h *Headroom) replenish(name string) (int64, error) {
 	switch err := disk.AllocateRange(file, used, wanted); {
 	case errors.Is(err, errors.ErrUnsupported):
 		h.warnUnsupported.Do(func() {
-			h.log.Warn("the file system cannot reserve space for revocations", "dir", h.dir)
+			if disk.FullVolumeWarning(h.dir) == "" { // the server logs that one
+				h.log.Warn("the file system cannot reserve space for revocations", "dir", h.dir)
+			}
 		})
 		return 0, nil
 	case err != nil:
