@@ -1,8 +1,9 @@
 // Package cluster runs one node of a region. A [Node] replicates the region's state with Raft, applies it to the store,
 // and serves reads and writes.
 //
-// Start with [Open], which takes a [Config]. Then call [Node.Propose] to write, [Node.Read] to read, and [Node.Shutdown]
-// to stop. Names that are marked as deprecated remain only for programs that were written against earlier releases.
+// Start with [Open], which takes a [Config]. Then call [Node.Propose] to write, [Node.Read] to read, and
+// [Node.Shutdown] to stop. Names that are marked as deprecated remain only for programs that were written against
+// earlier releases.
 //
 // # Writes
 //

@@ -1,7 +1,7 @@
 // Package crypto implements a region's cryptography. It does not depend on storage, the network or the clock.
 //
-// Start with [SealBlob] to encrypt, and with [ParseBlob] and [Blob.Open] to decrypt. [NewCipher] makes their cipher from
-// key material, which [Keyring.Wrap] protects at rest.
+// Start with [SealBlob] to encrypt, and with [ParseBlob] and [Blob.Open] to decrypt. [NewCipher] makes their cipher
+// from key material, which [Keyring.Wrap] protects at rest.
 //
 // Keys form a hierarchy. A root key, which a provider in package seal keeps outside the region's data, wraps the
 // region's [Keyring] of key-encryption keys (KEKs). A KEK wraps the material of each key version, and a [Binding] ties

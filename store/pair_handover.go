@@ -211,8 +211,8 @@ func (v *View) CountHomes() (here, there HomeCounts, _ error) {
 	return here, there, cmp.Or(errUsers, errPolicies, errKeys)
 }
 
-// CountDueUnfinished counts the keys that a takeover has left without a home here, and whose rotation or deletion would be
-// due at now. In a region that has taken over, it scans all keys.
+// CountDueUnfinished counts the keys that a takeover has left without a home here, and whose rotation or deletion would
+// be due at now. In a region that has taken over, it scans all keys.
 func (v *View) CountDueUnfinished(now time.Time) (count int, _ error) {
 	p, err := v.Pair()
 	if err != nil || p.GetState() != storepb.Pair_SURVIVOR {

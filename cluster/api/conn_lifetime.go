@@ -27,7 +27,8 @@ type connOrigin struct {
 
 type connOriginKey struct{}
 
-// newConnOrigin varies the maximum age by a fifth either way, so that clients that came together do not return together.
+// newConnOrigin varies the maximum age by a fifth either way, so that clients that came together do not return
+// together.
 func (s *Server) newConnOrigin() *connOrigin {
 	now := s.cfg.Now()
 	age := cmp.Or(s.cfg.Limits.ConnectionAge, protocol.DefaultConnectionAge)
@@ -62,8 +63,8 @@ func (x *exchange) endsConnection(r *http.Request, out *requestResult) bool {
 		s.pairOutage.allowsReconnect(x.origin, now, s.HandshakeQueue())
 }
 
-// predatesHandover reports whether a paired user's connection is older than the start or the end of a handover from this
-// region. The name that the client has called should lead to the partner by now.
+// predatesHandover reports whether a paired user's connection is older than the start or the end of a handover from
+// this region. The name that the client has called should lead to the partner by now.
 func (x *exchange) predatesHandover() bool {
 	if x.origin == nil || !x.isPairedUser {
 		return false
@@ -120,9 +121,9 @@ func (o *outage) isOngoing(now time.Time, mustCheck bool) bool {
 }
 
 // allowsReconnect reports whether to end a connection during the outage. If all nodes fail, its client comes straight
-// back, and a handshake for each retry would take the CPU that the region needs to recover. But the client may also have
-// come back by chance. So it backs off: a connection that was opened during the outage ends once that has lasted three
-// times as long. A few may end earlier.
+// back, and a handshake for each retry would take the CPU that the region needs to recover. But the client may also
+// have come back by chance. So it backs off: a connection that was opened during the outage ends once that has lasted
+// three times as long. A few may end earlier.
 func (o *outage) allowsReconnect(c *connOrigin, now time.Time, queue protocol.HandshakeQueue) bool {
 	outageAtOpening := c.opened.Sub(time.Unix(0, o.lastReady.Load()))
 	isDue := outageAtOpening <= 0 || now.Sub(c.opened) >= max(minReconnectAge, 2*outageAtOpening)

@@ -32,9 +32,9 @@ func newHeldPool(l Limits) *fairshare.Pool {
 	}
 }
 
-// holdPaused delays the response to a change that a handover has paused, until a retry can succeed or a few seconds have
-// passed. The change itself cannot wait, because the new home treats a write that is dated before the handover as a
-// replay. By now the request has left all queues, and its audit record is written.
+// holdPaused delays the response to a change that a handover has paused, until a retry can succeed or a few seconds
+// have passed. The change itself cannot wait, because the new home treats a write that is dated before the handover as
+// a replay. By now the request has left all queues, and its audit record is written.
 func (x *exchange) holdPaused(r *http.Request, start, dated time.Time) {
 	s := x.server
 	var claim fairshare.Claim

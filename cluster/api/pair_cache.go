@@ -10,8 +10,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// pairCache has this node's record of the pair, and reads the state only once after each write. It needs no lease, so it
-// decides where and when a client should retry, but never what the client may do.
+// pairCache has this node's record of the pair, and reads the state only once after each write. It needs no lease, so
+// it decides where and when a client should retry, but never what the client may do.
 type pairCache struct {
 	backend actions.Backend
 	last    atomic.Pointer[cachedPair]

@@ -23,8 +23,8 @@ type Queue struct {
 	// MaxBatch is how many tasks of one owner may run back to back before their callers are woken. Waking a thread
 	// after each millisecond of RSA would add an eighth to its cost.
 	MaxBatch int
-	// NewestTurns is how many of the newest tasks run after each regular turn. In a long queue, the callers of the oldest
-	// tasks are about to give up, so serving only those would waste all the work.
+	// NewestTurns is how many of the newest tasks run after each regular turn. In a long queue, the callers of the
+	// oldest tasks are about to give up, so serving only those would waste all the work.
 	NewestTurns int
 
 	mu               sync.Mutex

@@ -65,7 +65,8 @@ type PeerStatus struct {
 	// Evidence is the reason why the region must have existed before, followed by what the operator should do. If any
 	// host has such a reason, no host founds a region.
 	Evidence string `json:"evidence,omitempty"`
-	// JoinOnly makes a host with Evidence wait for the region, even if it is the first host, which would otherwise fail.
+	// JoinOnly makes a host with Evidence wait for the region, even if it is the first host, which would otherwise
+	// fail.
 	JoinOnly bool `json:"-"`
 }
 

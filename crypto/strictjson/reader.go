@@ -126,8 +126,8 @@ func (r *Reader) entries(closing byte, entry func() error) error {
 }
 
 // SplitObject calls field with the decoded name of each field of the only object in text, and with the offsets at which
-// its value starts and ends. It accepts the same objects as encoding/json, and reports whether text is one. Unlike Read,
-// it includes null fields, and wipes nothing.
+// its value starts and ends. It accepts the same objects as encoding/json, and reports whether text is one. Unlike
+// Read, it includes null fields, and wipes nothing.
 func SplitObject(text []byte, field func(name []byte, from, to int)) bool {
 	r := Reader{s: scanner{text: text, lenient: true}}
 	r.s.skipWhitespace()

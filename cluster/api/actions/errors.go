@@ -146,8 +146,8 @@ func errHandover(paused *replicate.HandoverError) *wire.Error {
 	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonHandover, HomeRegion: paused.HomeRegion})
 }
 
-// errPredatesHandover rejects a change on a connection that still leads to the former home. It has no HomeRegion, because
-// the change may concern a local object.
+// errPredatesHandover rejects a change on a connection that still leads to the former home. It has no HomeRegion,
+// because the change may concern a local object.
 func errPredatesHandover(newHome string) *wire.Error {
 	e := errHandover(new(replicate.HandoverError))
 	e.Message = "This connection is older than the handover to " + newHome + ", so the change was not made."

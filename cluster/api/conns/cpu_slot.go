@@ -14,8 +14,8 @@ import (
 // maxCPUSlice is how long a connection may hold a CPU slot. It limits connections that send a lot or that block.
 const maxCPUSlice = 5 * time.Millisecond
 
-// hangUpInterval is how often a waiting handshake checks that its client is still there. The connections of clients that
-// have left would otherwise fill the limits, and keep those clients' retries out.
+// hangUpInterval is how often a waiting handshake checks that its client is still there. The connections of clients
+// that have left would otherwise fill the limits, and keep those clients' retries out.
 const hangUpInterval = time.Second
 
 // acquireCPU waits for a CPU slot after bytes were read from an unauthenticated connection and before they are

@@ -200,7 +200,8 @@ func (t *Transport) handleInstallSnapshot(ctx context.Context, rpc raft.RPC, m *
 	}
 	// Raft would discard a deposed leader's snapshot too, but it could not vote meanwhile.
 	if probe.Success || probe.Term > m.Term {
-		go discardSnapshot(rpc, raft.InstallSnapshotResponse{Term: max(m.Term, probe.Term), Success: probe.Success}, nil)
+		resp := raft.InstallSnapshotResponse{Term: max(m.Term, probe.Term), Success: probe.Success}
+		go discardSnapshot(rpc, resp, nil)
 		return nil
 	}
 	t.snapshot.Store(&protocol.SnapshotStatus{Bytes: m.Size, Installed: t.installed})

@@ -202,8 +202,8 @@ func (r resolver) startingPoint(ctx context.Context, ids []string) (*Target, err
 	if err != nil {
 		return nil, err
 	}
-	// A regions file describes each region completely. Keep only the file, so that no region inherits the credentials of
-	// the first.
+	// A regions file describes each region completely. Keep only the file, so that no region inherits the credentials
+	// of the first.
 	if start.File != nil {
 		return &Target{File: start.File}, nil
 	}

@@ -57,8 +57,8 @@ func (rs Regions) CompareChoices(ctx context.Context, review Review) ([]Choice, 
 	here := rs.Here.choice(review)
 	// An operator has chosen this region if only it took over.
 	isChosen := rs.Here.IsSurvivor() && !rs.There.status.TookOver()
-	// Nobody needs to compare if the choice is made or loses nothing, unless the other region may have newer data. After a
-	// restore, the review does not show every loss.
+	// Nobody needs to compare if the choice is made or loses nothing, unless the other region may have newer data.
+	// After a restore, the review does not show every loss.
 	isClear := !here.Restored && (isChosen || len(here.Losses) == 0) && rs.CheckSurvivor() == nil
 	if isClear || !rs.There.canSurvive() {
 		return nil, nil

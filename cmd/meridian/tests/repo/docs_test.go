@@ -151,6 +151,7 @@ var (
 
 // unknownCommandsAndFlags checks the calls of the binary in a text against the command tree.
 func unknownCommandsAndFlags(root *cobra.Command, text string) (problems []string) {
+	root.InitDefaultHelpCmd()
 	for _, match := range invocation.FindAllStringSubmatch(text, -1) {
 		line, _, _ := strings.Cut(match[1], " -- ")
 		c, rest, err := root.Find(strings.Fields(line))

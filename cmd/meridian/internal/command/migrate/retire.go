@@ -164,7 +164,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err := f.count(c, s.Printer, r); err != nil {
 		return err
 	}
-	if err := f.refusal(r); err != nil {
+	if err := f.checkUnneeded(r); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
 	r.Use, err = s.KeyUsage(ctx, k, false)

@@ -43,6 +43,9 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 			return err
 		}
 		source := "table " + f.table.spec.Table
+		if f.table.spec.Where != "" {
+			source += " where " + f.table.spec.Where
+		}
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
 		r.add(&census, source)
@@ -58,9 +61,9 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 	return nil
 }
 
-// refusal returns an error if the census has found a ciphertext, a source is empty, or a row or a place is unknown
+// checkUnneeded fails if the census has found a ciphertext, a source is empty, or a row or a place is unknown
 // without --allow-unreadable.
-func (f *retireFlags) refusal(r *retirement) error {
+func (f *retireFlags) checkUnneeded(r *retirement) error {
 	subject := "key " + r.Key
 	if r.Version != "" {
 		subject = fmt.Sprintf("version %d of %s", r.Number, subject)

@@ -29,7 +29,7 @@ func (forgotten forgottenReplicas) write(w io.Writer) {
 // partner to which it has handed over. It then prints the commands that keep them.
 func (view *unpairView) checkReplicas(
 	ctx context.Context, s *cli.Session, status protocol.PairStatus, isAccepted bool,
-) (refusal error) {
+) (rejection error) {
 	if s.Explain {
 		return nil
 	}
@@ -59,8 +59,8 @@ func (view *unpairView) checkReplicas(
 			fmt.Fprintf(s.Err, "If %s is lost, keep them by running this as root in %s, while the third regions run:\n"+
 				"    meridian region takeover --lost %[1]s\n", move.From, move.To)
 		}
-		refusal = errors.New("replicas in third regions would keep serving after key disable --everywhere, so nothing " +
+		rejection = errors.New("replicas in third regions would keep serving after key disable --everywhere, so nothing " +
 			"was changed: keep them with the commands above, or pass --forget-replicas")
 	}
-	return refusal
+	return rejection
 }

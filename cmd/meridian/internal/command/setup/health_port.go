@@ -11,9 +11,9 @@ import (
 
 const opsAddress = "listen.ops.address"
 
-// withHealthPort adds the address of the health port to the result of listenSettings. If the host's old node or else the
-// region exposes that port, so does the new node, because balancers cannot use it otherwise. inherited is the address on
-// the node that has sent the region's settings, or "".
+// withHealthPort adds the address of the health port to the result of listenSettings. If the host's old node or else
+// the region exposes that port, so does the new node, because balancers cannot use it otherwise. inherited is the
+// address on the node that has sent the region's settings, or "".
 func (h *host) withHealthPort(listen []string, inherited string) []string {
 	own := lastValue(listen, opsAddress)
 	if h.node != nil {

@@ -32,7 +32,8 @@ func retryConflicts(ctx context.Context, attempt func() error) error {
 }
 
 func isConflict(err error) bool {
-	return errors.Is(err, kms.ErrPolicyChanged) || errors.Is(err, errDirectoryLocked) || errors.Is(err, errBeingCreated) ||
+	return errors.Is(err, kms.ErrPolicyChanged) || errors.Is(err, errDirectoryLocked) ||
+		errors.Is(err, errBeingCreated) ||
 		kms.HasErrorCode(err, protocol.CodeEntityAlreadyExistsUser) ||
 		kms.HasErrorCode(err, protocol.CodeEntityAlreadyExistsPolicy) ||
 		kms.HasErrorCode(err, protocol.CodeEntityAlreadyExistsUserPolicy)

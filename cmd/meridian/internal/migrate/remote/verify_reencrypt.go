@@ -80,7 +80,10 @@ func sendDecrypt(ctx context.Context, c *client.Client, items []*batchItem) (str
 	var request client.BatchDecryptRequest
 	for _, item := range items {
 		request.Items = append(request.Items,
-			client.DecryptRequest{CiphertextBlob: item.row.Blob, EncryptionContext: rowfile.ContextMap(item.row.Context)})
+			client.DecryptRequest{
+				CiphertextBlob:    item.row.Blob,
+				EncryptionContext: rowfile.ContextMap(item.row.Context),
+			})
 	}
 	resp, err := c.BatchDecrypt(ctx, request)
 	if err != nil {
