@@ -271,13 +271,9 @@ func TestKeyOfAnUnfinishedTakeoverBecomesOverdue(t *testing.T) {
 	due := s.a.findKey(s.key).NextRotation
 	check := func(at time.Time, want int) {
 		t.Helper()
-		got := 0
-		err := s.b.Read(t.Context(), func(v *store.View) (err error) {
-			got, err = v.CountDueUnfinished(at)
-			return err
-		})
-		if got != want || err != nil {
-			t.Errorf("got %d keys and %v; want %d", got, err, want)
+		got := read(s.b, func(v *store.View) (int, error) { return v.CountDueUnfinished(at) })
+		if got != want {
+			t.Errorf("got %d keys; want %d", got, want)
 		}
 	}
 	check(due, 0)

@@ -46,7 +46,7 @@ func sendLateSnapshot(r *run) {
 			r.must(clustertest.SendSnapshot(transport.Config{
 				Region: regionID, NodeID: leader.id, Address: "127.0.0.1:0", Advertise: leader.cluster,
 				CertFile: file(leader.id + ".crt"), KeyFile: file(leader.id + ".key"), CAFile: file("ca.pem"),
-			}, uint64(term), away.data, follower.voter()))
+			}, uint64(term), away.data, follower.voter(), 0))
 			r.region.kill(follower)
 			r.back(follower, away)
 			r.back(leader)
