@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"meridian/cluster"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
@@ -41,6 +43,7 @@ func Example() {
 		Transport: network,
 		Seal:      rootKey,
 		Disk:      cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		Metrics:   prometheus.NewRegistry(), // Raft's metrics are per process, so this replaces those of earlier nodes.
 		Logger:    slog.New(slog.DiscardHandler),
 	})
 	panicOn(err)

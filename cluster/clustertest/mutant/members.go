@@ -52,7 +52,7 @@ var Members = Set{
 		{"cluster/internal/recovery/source_state.go", "entry.Type == raft.LogCommand", "false"},
 	},
 	"every snapshot is installed": {
-		{"cluster/internal/raftnet", "err != nil || probe.Success", "err != nil"},
+		{"cluster/internal/raftnet", "probe.Success || probe.Term", "probe.Term"},
 		{"cluster/internal/raftnet", "return ErrLogReplaced", "return nil"},
 	},
 }

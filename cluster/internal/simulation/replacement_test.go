@@ -28,27 +28,30 @@ func TestEachVolumeIsLostOnceThePreviousReplacementIsReady(t *testing.T) {
 }
 
 func TestReplacementIsNotReadyUntilItVotes(t *testing.T) {
-	for _, isLost := range []bool{true, false} {
-		simulate(t, byInit, func(r *region) {
-			n1, _, n3 := r.grownToThree()
-			r.grow(n1, "n4")
-			if isLost { // Three voters remain, so the promotion raises the quorum and must wait.
-				r.forget(n3)
-			} else {
-				r.grow(n1, "n5")
-			}
-			added := r.joinAndStart(r.newHost("new"), r.token(n1), replacing(n3))
-			r.advance(time.Second)
-			r.kill(added)
-			r.start(added)
-			r.awaitService(added)
-			if r.isReady(added) || added.open.Load().IsServing() || len(n1.status().AwaitingPromotion) != 1 {
-				r.Errorf("the replacement counts as ready in the configuration %s", added.configuration())
-			}
-			r.await("the replacement is ready", func() bool { return r.isReady(added) })
-			if strings.Contains(added.configuration(), "(new)") {
-				r.Errorf("the replacement is ready in the configuration %s", added.configuration())
-			}
+	t.Parallel()
+	for name, isLost := range map[string]bool{"lost": true, "running": false} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				n1, _, n3 := r.grownToThree()
+				r.grow(n1, "n4")
+				if isLost { // Three voters remain, so the promotion raises the quorum and must wait.
+					r.forget(n3)
+				} else {
+					r.grow(n1, "n5")
+				}
+				added := r.joinAndStart(r.newHost("new"), r.token(n1), replacing(n3))
+				r.advance(time.Second)
+				r.kill(added)
+				r.start(added)
+				r.awaitService(added)
+				if r.isReady(added) || added.open.Load().IsServing() || len(n1.status().AwaitingPromotion) != 1 {
+					r.Errorf("the replacement counts as ready in the configuration %s", added.configuration())
+				}
+				r.await("the replacement is ready", func() bool { return r.isReady(added) })
+				if strings.Contains(added.configuration(), "(new)") {
+					r.Errorf("the replacement is ready in the configuration %s", added.configuration())
+				}
+			})
 		})
 	}
 }
