@@ -1,7 +1,6 @@
 package key
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -202,9 +201,10 @@ var curveSynonyms = map[string]string{
 }
 
 func parseKeySpec(text string) (string, error) {
-	names := slices.Concat(crypto.KeySpecs(), slices.Sorted(maps.Keys(curveSynonyms)))
-	name, err := cli.ParseAPIName("--spec", text, names)
-	return cmp.Or(curveSynonyms[name], name), err
+	if name, err := cli.ParseAPIName("--spec", text, slices.Collect(maps.Keys(curveSynonyms))); err == nil {
+		return curveSynonyms[name], nil
+	}
+	return cli.ParseAPIName("--spec", text, crypto.KeySpecs())
 }
 
 // checkKeySpec rejects combinations of spec, usage, origin and rotation that no key can have. The check is local so
