@@ -1,10 +1,12 @@
 package simulation
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/roster"
 )
 
@@ -50,6 +52,10 @@ func TestReplacementIsNotReadyUntilItVotes(t *testing.T) {
 				r.await("the replacement is ready", func() bool { return r.isReady(added) })
 				if strings.Contains(added.configuration(), "(new)") {
 					r.Errorf("the replacement is ready in the configuration %s", added.configuration())
+				}
+				if !isLost {
+					r.await("the replaced node has ended", func() bool { return errors.Is(n3.exitError(), cluster.ErrRemoved) })
+					r.forget(n3)
 				}
 			})
 		})
