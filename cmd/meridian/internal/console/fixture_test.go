@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/clustertest"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 const (
@@ -72,7 +73,7 @@ func startRegion(t *testing.T) *testRegion {
 	check(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(address)
 	proxy.ModifyResponse = r.countAndEdit
-	r.proxy = httptest.NewServer(proxy)
+	r.proxy = httptest.NewServer(sockettest.BufferRequests(proxy))
 	t.Cleanup(r.proxy.Close)
 	cfg := client.Config{Endpoints: []string{r.proxy.URL}, AccessKeyID: "root", Secret: []byte(rootSecret)}
 	r.Session, err = new(cli.Session).WithTarget(&cli.Target{Config: cfg})

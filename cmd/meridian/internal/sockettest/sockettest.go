@@ -1,4 +1,5 @@
-// Package sockettest gives tests directories for Unix sockets, whose paths may have only about 100 bytes.
+// Package sockettest gives tests directories for Unix sockets, whose paths may have only about 100 bytes, and makes
+// their reverse proxies reliable.
 package sockettest
 
 import (

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/sockettest"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -53,7 +54,7 @@ func keyListWithout(t *testing.T, region cli.ReadyRegion, actions ...string) (st
 			http.Error(w, `{"Code":"InvalidAction.NotFound"}`, http.StatusNotFound)
 			return
 		}
-		node.ServeHTTP(w, r)
+		sockettest.BufferRequests(node).ServeHTTP(w, r)
 	}))
 	defer front.Close()
 	region.Endpoints, region.HTTPEndpoints = nil, []string{front.URL}

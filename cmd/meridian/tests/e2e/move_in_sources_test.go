@@ -21,6 +21,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/sockettest"
 )
 
 func must(t testing.TB, err error) {
@@ -152,7 +153,7 @@ func startAWSProxy(t testing.TB, region cli.ReadyRegion) *awsProxy {
 			p.throttled.Add(1)
 			http.Error(w, `{"__type":"ThrottlingException","message":"Rate exceeded"}`, http.StatusBadRequest)
 		default:
-			forward.ServeHTTP(w, r)
+			sockettest.BufferRequests(forward).ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(server.Close)
