@@ -58,7 +58,7 @@ func Inspect(path string, read func(*bbolt.Tx, *Pages) error) error {
 }
 
 // InspectRoot is like [Inspect], but verifies no page below the root of a bucket, so that its cost does not grow with
-// the records. The caller must verify those that it uses.
+// the records. The caller must verify those that it uses. It reads pages as [Pages.Prefault] describes.
 func InspectRoot(path string, read func(*bbolt.Tx, *Pages) error) error {
 	return inspect(path, rootPages, read)
 }
@@ -70,6 +70,9 @@ func inspect(path string, s scope, read func(*bbolt.Tx, *Pages) error) error {
 	}
 	if info.Size() < minFileBytes {
 		return corruptf("the file is truncated to %d bytes", info.Size())
+	}
+	if err := readMetaPages(path); err != nil {
+		return err
 	}
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: LockTimeout, NoStatistics: true})
 	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) ||
@@ -89,6 +92,17 @@ func inspect(path string, s scope, read func(*bbolt.Tx, *Pages) error) error {
 	return errors.Join(Guard(func() error { return db.View(verifyAndRead) }), db.Close())
 }
 
+// readMetaPages brings the pages that bbolt.Open accesses into the page cache.
+func readMetaPages(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = file.Read(make([]byte, metaPages*os.Getpagesize()))
+	return err
+}
+
 // verifyForOpen does the checks of Inspect on a transaction of the file at path.
 func verifyForOpen(path string, tx *bbolt.Tx, s scope) (*Pages, error) {
 	file, err := os.Open(path)
@@ -104,6 +118,9 @@ func verifyForOpen(path string, tx *bbolt.Tx, s scope) (*Pages, error) {
 		return nil, corruptf("the file is truncated to %d of %d bytes", info.Size(), tx.Size())
 	}
 	pages := PagesOf(tx)
+	if s == rootPages {
+		pages.Prefault()
+	}
 	if pages.HasFreelist() {
 		return pages, pages.walk(context.Background(), s)
 	}

@@ -53,6 +53,7 @@ type Pages struct {
 	freelist uint64 // the free list's page, or noFreelist
 
 	validBranches map[uint64]bool // nil without CheckWholeBranches
+	prefaulted    map[uint64]bool // nil without Prefault
 }
 
 // PagesOf returns the pages of a transaction that has written nothing yet. If later commits have overwritten the
@@ -84,6 +85,19 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 // CheckWholeBranches makes later checks verify every element of the branch pages on their paths, which [InspectRoot] has
 // not done. p is then no longer safe for concurrent use.
 func (p *Pages) CheckWholeBranches() { p.validBranches = map[uint64]bool{} }
+
+// Prefault makes later checks read each page in a system call before they access it. A page fault that waits for a paused
+// device stops the whole process at the next garbage collection, but a system call blocks only its goroutine. p is then
+// no longer safe for concurrent use.
+func (p *Pages) Prefault() { p.prefaulted = map[uint64]bool{} }
+
+// load prefaults the pages from id up to end, if Prefault was called.
+func (p *Pages) load(id, end uint64) {
+	if p.prefaulted != nil && id < end && !p.prefaulted[id] {
+		p.prefaulted[id] = true
+		prefault(p.data[id*p.pageSize : end*p.pageSize])
+	}
+}
 
 // HasFreelist reports whether the file stores its free list.
 func (p *Pages) HasFreelist() bool { return p.freelist != noFreelist }
@@ -152,11 +166,13 @@ func (p *Pages) page(id uint64) (page, error) {
 	if id < metaPages || id >= p.count() {
 		return nil, corruptf("a reference to page %d, but the file has %d pages", id, p.count())
 	}
+	p.load(id, id+1)
 	header := p.data[id*p.pageSize:]
 	end := id + 1 + u32(header[12:])
 	if u64(header) != id || end > p.count() {
 		return nil, corruptf("page %d has an invalid header", id)
 	}
+	p.load(id+1, end)
 	return p.data[id*p.pageSize : end*p.pageSize : end*p.pageSize], nil
 }
 

@@ -20,6 +20,7 @@ type fileTx struct {
 func openTables(tx *bbolt.Tx, create bool) (*fileTx, error) {
 	pages := boltfile.PagesOf(tx)
 	pages.CheckWholeBranches()
+	pages.Prefault() // the file is too large to stay in memory
 	var tables []table
 	for _, name := range [][]byte{metaBucket, versionsBucket, daysBucket} {
 		if create {

@@ -1,7 +1,13 @@
 package daemon
 
 import (
+	"context"
+	"path/filepath"
+
+	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/pagecache"
 	"meridian/crypto"
 )
 
@@ -43,4 +49,12 @@ func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 			"(LimitMEMLOCK=, ulimit -l).",
 			"event", event)
 	}
+}
+
+// keepFilesLocked keeps the state and the Raft log in memory until ctx is done. They get an eighth of the memory, which is
+// half of the part that the heap's default limit leaves.
+func (s *server) keepFilesLocked(ctx context.Context) {
+	dir := s.cfg.Node.Data
+	limit := process.MachineMemory() / 8
+	pagecache.KeepLocked(ctx, s.log, limit, filepath.Join(dir, settings.StateFile), filepath.Join(dir, raftlog.File))
 }

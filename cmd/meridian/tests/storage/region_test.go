@@ -181,23 +181,29 @@ func newRegion(t *testing.T, id string, f fault, initFlags ...string) *region {
 	}()
 	must(t, eventually(r.checkHealthy))
 
-	dir := harness.HostDir(r.nodes[0].Node)
-	secret, err := os.ReadFile(filepath.Join(dir, "root.secret"))
+	ca, err := os.ReadFile(filepath.Join(harness.HostDir(r.nodes[0].Node), "ca.crt"))
 	must(t, err)
-	r.ca, err = os.ReadFile(filepath.Join(dir, "ca.crt"))
-	must(t, err)
+	r.ca = ca
 	for _, n := range r.nodes {
-		n.client, err = client.New(client.Config{
-			Endpoints:   []string{n.Endpoint()},
-			AccessKeyID: "root",
-			Secret:      crypto.Secret(strings.TrimSpace(string(secret))),
-			CA:          r.ca,
-			OnlyCA:      true,
-		})
-		must(t, err)
-		t.Cleanup(n.client.Close)
+		n.client = r.newClient(n)
 	}
 	return r
+}
+
+// newClient returns a client of root that calls only one node.
+func (r *region) newClient(n *node) *client.Client {
+	secret, err := os.ReadFile(filepath.Join(harness.HostDir(r.nodes[0].Node), "root.secret"))
+	must(r.t, err)
+	c, err := client.New(client.Config{
+		Endpoints:   []string{n.Endpoint()},
+		AccessKeyID: "root",
+		Secret:      crypto.Secret(strings.TrimSpace(string(secret))),
+		CA:          r.ca,
+		OnlyCA:      true,
+	})
+	must(r.t, err)
+	r.t.Cleanup(c.Close)
+	return c
 }
 
 // addNode sets up a new host with a subcommand, starts its node, and waits until that is ready.

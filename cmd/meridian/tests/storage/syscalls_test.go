@@ -29,6 +29,7 @@ type interceptor struct {
 	volume volume
 	calls  []uint32 // each has a file descriptor as its first argument
 	fault  atomic.Pointer[callFault]
+	pid    atomic.Int64 // of the last command
 }
 
 type callFault struct {
@@ -66,7 +67,10 @@ func (i *interceptor) run(c *exec.Cmd) error {
 			return
 		}
 		running.Go(func() { i.serve(ctx, listener) })
-		err = c.Run()
+		if err = c.Start(); err == nil {
+			i.pid.Store(int64(c.Process.Pid))
+			err = c.Wait()
+		}
 	})
 	running.Wait()
 	return err

@@ -19,7 +19,7 @@ func TuneMemory(m config.Memory) {
 	}
 	limit := int64(m.Limit)
 	if limit == 0 {
-		limit = machineMemory() / 4 * 3
+		limit = MachineMemory() / 4 * 3
 	}
 	if limit > 0 {
 		debug.SetMemoryLimit(limit)

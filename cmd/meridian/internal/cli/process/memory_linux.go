@@ -13,9 +13,9 @@ import (
 	"meridian/store/bounded"
 )
 
-// machineMemory returns the memory available to the process in bytes: its cgroup's limit, or else the machine's RAM. It
+// MachineMemory returns the memory available to the process in bytes: its cgroup's limit, or else the machine's RAM. It
 // returns 0 if that is unknown.
-func machineMemory() int64 {
+func MachineMemory() int64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return 0

@@ -2,5 +2,5 @@
 
 package process
 
-// machineMemory returns 0, which means unknown, outside Linux.
-func machineMemory() int64 { return 0 }
+// MachineMemory returns 0, which means unknown, outside Linux.
+func MachineMemory() int64 { return 0 }

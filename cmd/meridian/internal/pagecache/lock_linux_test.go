@@ -1,0 +1,91 @@
+package pagecache
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// block is a multiple of the page size and the record size of common systems.
+const block = 128 << 10
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func writeBlocks(t *testing.T, path string, count int) {
+	t.Helper()
+	must(t, os.WriteFile(path, bytes.Repeat([]byte{1}, count*block), 0o600))
+}
+
+// wantLocked compares the number of blocks that the kernel reports as locked.
+func wantLocked(t *testing.T, want int) {
+	t.Helper()
+	status, err := os.ReadFile("/proc/self/status")
+	must(t, err)
+	_, rest, _ := strings.Cut(string(status), "VmLck:")
+	var kilobytes int
+	_, err = fmt.Sscan(rest, &kilobytes)
+	must(t, err)
+	if kilobytes<<10 != want*block {
+		t.Fatalf("%d KiB are locked, want %d", kilobytes, want*block>>10)
+	}
+}
+
+func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
+	left := int64(4 * block)
+	if allowedBytes() < left {
+		t.Skip("RLIMIT_MEMLOCK is too low")
+	}
+	newFile := func() *lockedFile {
+		f := &lockedFile{path: filepath.Join(t.TempDir(), "file"), limit: 4 * block, left: &left}
+		t.Cleanup(f.release)
+		writeBlocks(t, f.path, 1)
+		must(t, f.lockMore())
+		return f
+	}
+	first := newFile()
+	second := newFile()
+	wantLocked(t, 2)
+
+	writeBlocks(t, first.path, 3)
+	must(t, first.lockMore())
+	wantLocked(t, 4)
+
+	writeBlocks(t, second.path, 2)
+	if err := second.lockMore(); !errors.Is(err, errLimit) {
+		t.Fatalf("past the limit, got the error %v", err)
+	}
+	wantLocked(t, 4)
+
+	writeBlocks(t, first.path+".new", 1)
+	must(t, os.Rename(first.path+".new", first.path))
+	must(t, first.lockMore())
+	must(t, second.lockMore())
+	wantLocked(t, 3)
+}
+
+func TestKeepLockedNamesAFileThatDoesNotFit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state.db")
+	writeBlocks(t, path, 2)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, limit := range []int64{0, 2*block - 1, 2 * block} {
+		var log bytes.Buffer
+		KeepLocked(ctx, slog.New(slog.NewTextHandler(&log, nil)), limit, path)
+		fits := min(limit, allowedBytes()) >= 2*block
+		if strings.Contains(log.String(), "state.db") == fits {
+			t.Errorf("with the limit %d, got the log %q", limit, &log)
+		}
+		wantLocked(t, 0)
+	}
+}

@@ -1,0 +1,108 @@
+//go:build faults
+
+package storage
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"meridian/cluster/api/protocol"
+)
+
+// A page fault on a paused device stops the whole process at the next garbage collection.
+func TestPausedDeviceWithAColdPageCache(t *testing.T) {
+	for _, file := range []string{"state.db", "raft.db", "usage.db"} {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			f := pausedDevice(xfs)
+			r := newRegion(t, "east", f, "--set", "memory.gogc=10")
+			n := r.nodes[0]
+			var keys []key
+			for range 300 {
+				keys = append(keys, n.newKey())
+			}
+			must(t, eventually(func() error { // usage.db appears after a minute
+				_, err := os.Stat(filepath.Join(n.volume.dir, n.ID, "usage.db"))
+				return err
+			}))
+			n.readAll(t.Context(), keys) // waits for that save
+
+			l := startLoad(r, keys[0])
+			end := f.apply(r, r.nodes)
+			began := time.Now()
+			l.every(time.Second, func() { n.evict(file) })
+			if _, err := n.write(); err == nil {
+				t.Error("a write succeeded on paused devices")
+			}
+			l.every(time.Second, func() { n.readAll(l.ctx, keys) })
+			time.Sleep(recoveryLimit)
+			gap := l.longestGap("Decrypt", since(began))
+			end()
+			l.stop()
+			if gap > gapLimit {
+				t.Errorf("no node decrypted for %v; want at most %v", gap, gapLimit)
+			}
+			l.checkHealthResponds()
+		})
+	}
+}
+
+// readAll asks for the keys' records and usage. Such a call may fail or wait for the device.
+func (n *node) readAll(ctx context.Context, keys []key) {
+	for _, k := range keys {
+		params := map[string]string{"KeyId": k.id}
+		_, _ = n.client.Call(ctx, "ListKeyVersions", params, nil)
+		_, _ = n.client.CallMeridian(ctx, protocol.ActionDescribeKeyUse, params, nil)
+	}
+}
+
+// evict asks the kernel to drop one of the node's files from memory.
+func (n *node) evict(name string) {
+	path := filepath.Join(n.volume.dir, n.ID, name)
+	must(n.t, n.pageOut(path))
+	file, err := os.Open(path)
+	must(n.t, err)
+	defer file.Close()
+	// The first pages stay, as they would on a real node, because each transaction reads them.
+	must(n.t, unix.Fadvise(int(file.Fd()), 16<<10, 0, unix.FADV_DONTNEED))
+}
+
+// pageOut reclaims the pages of the node's mappings of a file, except those that are locked.
+func (n *node) pageOut(path string) error {
+	pid := int(n.syscalls.pid.Load())
+	maps, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/maps")
+	if err != nil {
+		return err
+	}
+	process, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(process)
+	for line := range strings.Lines(string(maps)) {
+		if !strings.HasSuffix(line, path+"\n") {
+			continue
+		}
+		var start, end uintptr
+		if _, err := fmt.Sscanf(line, "%x-%x", &start, &end); err != nil {
+			return err
+		}
+		area := unix.RemoteIovec{Base: start, Len: int(min(end-start, volumeBytes))}
+		_, _, errno := unix.Syscall6(unix.SYS_PROCESS_MADVISE,
+			uintptr(process), uintptr(unsafe.Pointer(&area)), 1, unix.MADV_PAGEOUT, 0, 0)
+		isLockedOrGone := errno == unix.EINVAL || errno == unix.ENOMEM
+		if errno != 0 && !isLockedOrGone {
+			return errno
+		}
+	}
+	return nil
+}

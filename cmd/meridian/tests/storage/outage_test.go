@@ -1,0 +1,97 @@
+//go:build faults
+
+package storage
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptrace"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// An unready node ends connections, which must not turn each retry into a handshake when no node is ready.
+func TestOutageOfAllNodesCausesFewHandshakes(t *testing.T) {
+	const clients, outage, maxPerClient = 150, 20 * time.Second, 10
+	r := newRegion(t, "east", frozen)
+	k := r.nodes[0].newKey()
+	var handshakes, rejected atomic.Int64
+	trace := &httptrace.ClientTrace{TLSHandshakeStart: func() { handshakes.Add(1) }}
+	decrypt := func(c *client.Client) error {
+		ctx := httptrace.WithClientTrace(t.Context(), trace)
+		_, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": k.blob}, nil)
+		return err
+	}
+	var fleet []*client.Client
+	for i := range clients {
+		fleet = append(fleet, r.newClient(r.nodes[i%len(r.nodes)]))
+		must(t, decrypt(fleet[i]))
+	}
+	handshakes.Store(0)
+
+	thaw := frozen.apply(r, r.nodes)
+	ctx, cancel := context.WithTimeout(t.Context(), noticeLimit+outage)
+	defer cancel()
+	var callers sync.WaitGroup
+	for _, c := range fleet {
+		callers.Go(func() {
+			repeat(ctx, 250*time.Millisecond, func() {
+				if errorResponse(decrypt(c)).Status == http.StatusServiceUnavailable {
+					rejected.Add(1)
+				}
+			})
+		})
+	}
+	callers.Wait()
+	thaw()
+	got := handshakes.Load()
+	t.Logf("summary: outage of all nodes: %d clients, %d calls with 503, %d handshakes", clients, rejected.Load(), got)
+	if got < clients || got > maxPerClient*clients || rejected.Load() < 2*got {
+		t.Errorf("want 1 to %d handshakes for each client, and far more calls", maxPerClient)
+	}
+	for _, c := range fleet {
+		must(t, eventually(func() error { return decrypt(c) }))
+	}
+}
+
+func TestHandoverToAFullRegionIsRefused(t *testing.T) {
+	t.Parallel()
+	first := newRegion(t, firstRegion, fault{})
+	second := newRegion(t, secondRegion, full)
+	pair(t, first, second)
+	k := first.nodes[0].newKey()
+	awaitReadyPair(first)
+	description, err := second.nodes[0].meridian("region", "describe", "--with-access-key")
+	must(t, err)
+	handOver := func(flags string) error {
+		n := first.nodes[0]
+		pipe := n.command("sh", "-c", `printf %s "$0" | "$@"`, description)
+		args := strings.Fields("region handover - --to " + secondRegion + " " + flags)
+		_, err := harness.RunContext(t.Context(), pipe, n.Node, args...)
+		return err
+	}
+
+	free := full.apply(second, second.nodes)
+	must(t, eventually(func() error {
+		status, err := second.status()
+		if err == nil && status.Writes == "taken" {
+			err = errors.New(describe(status))
+		}
+		return err
+	}))
+	for _, flags := range []string{"--dry-run", "--yes --reason test"} {
+		if err := handOver(flags); err == nil || !strings.Contains(err.Error(), "rejects writes") {
+			t.Errorf("with %s, got the error %v", flags, err)
+		}
+	}
+	free()
+	must(t, eventually(func() error { return handOver("--yes --reason test") }))
+	must(t, second.nodes[0].callOnKey("EnableKey", k.id))
+}
