@@ -147,9 +147,9 @@ func (r *retirement) add(census *censusView, source string) {
 
 // censusSummary describes the census in one line.
 func (r *retirement) censusSummary() string {
-	noun := "files"
+	noun := "file"
 	if r.hasNonFiles {
-		noun = "places"
+		noun = "place"
 	}
 	unit := "version"
 	if r.Version == "" {
@@ -168,7 +168,8 @@ func (r *retirement) censusSummary() string {
 	if r.Unmatched > 0 {
 		finding += "; the pattern left out " + formatFiles(r.Unmatched)
 	}
-	return fmt.Sprintf("%d %s, %s rows: %s", len(r.Census), noun, cliout.FormatNumber(uint64(r.Rows)), finding)
+	sources := cliout.FormatCount(uint64(len(r.Census)), noun, noun+"s")
+	return fmt.Sprintf("%s, %s: %s", sources, formatRows(r.Rows), finding)
 }
 
 // describeFound counts the ciphertexts of the version. An envelope can have several in one row.
