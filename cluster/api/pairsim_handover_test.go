@@ -294,13 +294,13 @@ func TestGiverReportsThatADisableMayHaveMissedANewReplica(t *testing.T) {
 	for name, prepare := range map[string]func(s *pairScene){
 		"the giver has not heard of the replica": func(s *pairScene) {
 			s.setCut(true)
-			s.b.addReplica(s.key)
+			s.b.addReplica(s.key, "WithoutPartner", "true")
 			s.setCut(false)
 		},
 		"the replica is added during the call": func(s *pairScene) {
 			s.meanwhile = func() {
 				s.meanwhile = nil
-				s.b.addReplica(s.key)
+				s.b.addReplica(s.key, "WithoutPartner", "true")
 			}
 		},
 	} {

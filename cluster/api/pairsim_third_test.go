@@ -50,8 +50,9 @@ func (r *simRegion) scopeOf(k *simKey) params {
 	return nil
 }
 
-func (r *simRegion) addReplica(k *simKey) {
-	r.write(protocol.ActionReplicateKey, params{"KeyId": k.id, "Region": regionC, "KeepAliasConflicts": "true"})
+func (r *simRegion) addReplica(k *simKey, more ...string) {
+	addition := params{"KeyId": k.id, "Region": regionC, "KeepAliasConflicts": "true"}
+	r.write(protocol.ActionReplicateKey, with(addition, more...))
 	k.hasReplica = k.hasReplica || r.listsThird(k)
 }
 
@@ -107,11 +108,44 @@ func (w *pairWorld) requireReplicaCovered(k *simKey) {
 	}
 }
 
+func TestThirdRegionGetsAKeyOnceThePartnerKnows(t *testing.T) {
+	for name, proceed := range map[string]func(*pairScene){
+		"the partner returns":          func(s *pairScene) { s.setCut(false) },
+		"the partner is declared lost": func(s *pairScene) { s.a.takeOver() },
+		"the risk is accepted":         func(s *pairScene) { s.a.addReplica(s.key, "WithoutPartner", "true") },
+		"the partner takes over, and the home rejoins": func(s *pairScene) {
+			s.b.takeOver()
+			s.setCut(false)
+			s.settle()
+			if s.third.findKey(s.key) != nil {
+				s.violate(replicaForgotten, "the lost region has sent %s to %s", s.key.id, regionC)
+			}
+			s.rejoinSaying("keeps its replica in " + regionC)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.addThirdRegion()
+			s.setCut(true)
+			s.a.addReplica(s.key)
+			s.settle()
+			if s.third.findKey(s.key) != nil {
+				t.Fatal("the third region has a copy that the partner does not know of")
+			}
+			proceed(s)
+			s.settle()
+			if !s.third.serves(simCall{nil, s.key}) {
+				t.Error("the third region does not serve the key")
+			}
+		})
+	}
+}
+
 func TestRejoinKeepsReplicaThatTheSurvivorNeverKnew(t *testing.T) {
 	s := newPairScene(t, 0)
 	s.addThirdRegion()
 	s.setCut(true)
-	s.a.addReplica(s.key)
+	s.a.addReplica(s.key, "WithoutPartner", "true")
 	s.b.takeOver()
 	s.succeeds(s.b.rotate(s.key))
 	s.rejoinSaying("keeps its replica in " + regionC)

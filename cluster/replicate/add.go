@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,7 +21,9 @@ type AddRequest struct {
 	Region string
 	// KeepConflicts adds the replica even if some of the key's aliases name other keys in that region. They stay so.
 	KeepConflicts bool
-	DryRun        bool
+	// WithoutPartner sends a paired key even if the partner does not know of the replica yet.
+	WithoutPartner bool
+	DryRun         bool
 }
 
 // Added is the result of adding a replica.
@@ -184,6 +187,9 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	if err != nil {
 		return nil, &IncompleteError{r.Region + " is listed, but the key could not be sent: " + oneLine(err)}
 	}
+	if r.WithoutPartner {
+		k.withoutPartner = r.Region
+	}
 	outcomes := s.ask(ctx, s.others(k), k, modeConfirm)
 	i := slices.IndexFunc(outcomes, func(o Outcome) bool { return o.Region == r.Region })
 	if i < 0 {
@@ -192,7 +198,9 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	isAcknowledged := func(o *Outcome) bool {
 		return o.knowsRevision() && (o.Region != r.Region || o.holdsAllVersions())
 	}
-	if reason := firstReason(outcomes, isAcknowledged); reason != "" {
+	// The new region's reason comes first, because it says whether that region has the key.
+	reason := cmp.Or(firstReason(outcomes[i:i+1], isAcknowledged), firstReason(outcomes, isAcknowledged))
+	if reason != "" {
 		return nil, &IncompleteError{r.Region + " is listed, but the replica is not confirmed yet: " + reason}
 	}
 	added := outcomes[i]

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/replica"
@@ -180,4 +181,24 @@ func (s *Service) prepareForPartner(ctx context.Context, peer string, keys []*sn
 		_, err = s.flush(ctx, false, nil)
 	}
 	return prepared, err
+}
+
+// announceReplica returns an error unless the partner has the key's last change, and with it the list of its regions.
+// Otherwise the partner could take over, and disable the key "everywhere" while the replica serves.
+func (s *Service) announceReplica(ctx context.Context, id crypto.KeyID, third string) error {
+	item := store.KeyItem(id)
+	var undelivered *storepb.OutboxEntry
+	err := s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		undelivered, err = v.OutboxEntry(item)
+		return err
+	})
+	if err != nil || undelivered == nil {
+		return err
+	}
+	pendingIn, err := s.Deliver(ctx, []*storepb.PairItem{item})
+	if err != nil || pendingIn == "" {
+		return err
+	}
+	return reject("%s gets the key once the partner %s knows of that replica; if you accept that --everywhere misses it "+
+		"after a takeover by %[2]s, run meridian key replica add %s --to %[1]s --without-partner", third, pendingIn, id)
 }

@@ -61,6 +61,11 @@ var replicateKeyAction = actions.Action{
 			Note: "add the replica even if an alias of the key names another key in that region; " +
 				"that alias stays as it is",
 		},
+		{
+			Name: "WithoutPartner", Type: actions.TypeBoolean, Default: "false",
+			Note: "send a paired key even if the partner does not know of the replica yet; the call still reports " +
+				"the partner as pending",
+		},
 		actions.DryRunParam,
 	},
 	States: actions.StateRule{
@@ -93,10 +98,11 @@ func handleReplicateKey(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	added, err := c.Config().Replicas.Add(ctx, replicate.AddRequest{
-		Key:           id,
-		Region:        c.Param("Region"),
-		KeepConflicts: actions.IsTrue(c.Param("KeepAliasConflicts")),
-		DryRun:        c.IsDryRun(),
+		Key:            id,
+		Region:         c.Param("Region"),
+		KeepConflicts:  actions.IsTrue(c.Param("KeepAliasConflicts")),
+		WithoutPartner: actions.IsTrue(c.Param("WithoutPartner")),
+		DryRun:         c.IsDryRun(),
 	}, c.Proposer(actions.WriteSubject{Key: id}))
 	if stateErr, ok := errors.AsType[*replicate.StateError](err); ok {
 		return cmp.Or(c.CheckKeyState(stateErr.Key), err)

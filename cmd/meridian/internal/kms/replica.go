@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"meridian/cluster/api/protocol"
@@ -91,10 +90,16 @@ type NewReplica struct {
 	Returned       *bool // the region had the key before; nil from an earlier release, which revokes nothing
 }
 
-// ReplicateKey adds a region to a key. With keepAliases, an alias that names another key there is not an error.
-func (c *Client) ReplicateKey(ctx context.Context, r ReplicaChange, keepAliases bool) (NewReplica, ResponseInfo, error) {
-	p := encode(r).set("KeepAliasConflicts", strconv.FormatBool(keepAliases))
-	replica, info, err := call[NewReplica](ctx, c, protocol.ActionReplicateKey, p)
+// ReplicaAddition is the input of ReplicateKey.
+type ReplicaAddition struct {
+	ReplicaChange
+	KeepAliasConflicts bool // an alias that names another key in that region is not an error
+	WithoutPartner     bool `param:"optional"`
+}
+
+// ReplicateKey adds a region to a key.
+func (c *Client) ReplicateKey(ctx context.Context, r ReplicaAddition) (NewReplica, ResponseInfo, error) {
+	replica, info, err := call[NewReplica](ctx, c, protocol.ActionReplicateKey, encode(r))
 	return replica, info, ignorePassedDryRun(err)
 }
 

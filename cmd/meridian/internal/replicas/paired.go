@@ -115,6 +115,9 @@ func (p *Promotion) updateFrom(ctx context.Context, s *cli.Session, others *Sess
 		return err
 	}
 	// This also adds the survivor again, if the lost region had taken over before.
-	_, _, err = source.ReplicateKey(ctx, kms.ReplicaChange{KeyID: there.ID, Region: survivor}, true)
+	_, _, err = source.ReplicateKey(ctx, kms.ReplicaAddition{
+		ReplicaChange:      kms.ReplicaChange{KeyID: there.ID, Region: survivor},
+		KeepAliasConflicts: true,
+	})
 	return err
 }

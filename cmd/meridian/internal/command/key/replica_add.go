@@ -40,8 +40,8 @@ type addedReplica struct {
 }
 
 type replicaAddFlags struct {
-	to                                                  string
-	all, keepAliases, keepDifferences, takeOver, dryRun bool
+	to                                                                  string
+	all, keepAliases, keepDifferences, takeOver, withoutPartner, dryRun bool
 }
 
 func newReplicaAddCommand(v *cli.APICommand) *cobra.Command {
@@ -81,6 +81,8 @@ serves a key that was deleted here, or has another key policy for it.`,
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
 		"continue if an alias of the key names another key in that region, and leave that alias as it is")
 	fl.BoolVar(&f.takeOver, "take-over", false, "if that region already has the key, make its copy follow this region")
+	fl.BoolVar(&f.withoutPartner, "without-partner", false,
+		"send a paired key while the partner is away, although --everywhere would miss the replica after a takeover there")
 	addKeepDifferencesFlag(c, &f.keepDifferences)
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("to", v.Complete(otherRegions)) // fails only for an unknown flag
@@ -149,6 +151,11 @@ func (f *replicaAddFlags) add(
 		return nil, err
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}
+	addition := kms.ReplicaAddition{
+		ReplicaChange:      kms.ReplicaChange{KeyID: k.ID, Region: f.to},
+		KeepAliasConflicts: f.keepAliases,
+		WithoutPartner:     f.withoutPartner,
+	}
 	if f.takeOver {
 		there, err := others.Follow(ctx, f.to, k, f.dryRun)
 		if err != nil {
@@ -160,14 +167,14 @@ func (f *replicaAddFlags) add(
 			return nil, nil // there is nothing to send, and nothing to revoke
 		}
 		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it rejects a dry run
-			change := kms.ReplicaChange{KeyID: k.ID, Region: f.to}
-			if _, _, err := s.CheckOnlyIf(true).ReplicateKey(ctx, change, f.keepAliases); err != nil {
+			if _, _, err := s.CheckOnlyIf(true).ReplicateKey(ctx, addition); err != nil {
 				return nil, err
 			}
 			return result, nil
 		}
 	}
-	body, info, err := s.ReplicateKey(ctx, kms.ReplicaChange{KeyID: k.ID, Region: f.to, DryRun: f.dryRun}, f.keepAliases)
+	addition.DryRun = f.dryRun
+	body, info, err := s.ReplicateKey(ctx, addition)
 	switch {
 	case err != nil && result.TakenOver:
 		return nil, clierr.Wrap(err, "the copy in %s now follows %s, but is not a confirmed replica: ", f.to, k.Region)

@@ -55,8 +55,9 @@ declared lost serves none of the pair's users until you unpair it too.
 The command lists the deleted keys that the region has held for its partner. They
 are destroyed as soon as the pair has ended.
 
-A replica in a third region stays with its key's home. The command refuses while
-that home is the partner, or has handed over, unless you pass --forget-replicas.
+A replica in a third region stays with its key's home. The command needs
+--forget-replicas, unless this region is that home, and has taken over or received
+the last handover.
 
 The pair ends even if a revocation cannot be delivered. The command then names it,
 and exits with code 5.`,

@@ -25,8 +25,8 @@ func (forgotten forgottenReplicas) write(w io.Writer) {
 	}
 }
 
-// checkReplicas sets view.Replicas. Unless their loss is accepted, it fails if this region would lose replicas, or the
-// partner to which it has handed over. It then prints the commands that keep them.
+// checkReplicas sets view.Replicas. Unless their loss is accepted, it fails if this region would lose replicas, or a
+// partner that has neither handed over nor been declared lost. It then prints the commands that keep them.
 func (view *unpairView) checkReplicas(
 	ctx context.Context, s *cli.Session, status protocol.PairStatus, isAccepted bool,
 ) (rejection error) {
@@ -34,8 +34,12 @@ func (view *unpairView) checkReplicas(
 		return nil
 	}
 	view.Replicas = forgottenReplicas{}
-	hasHandedOver := status.State == protocol.PairActive && status.Handover.Phase == protocol.HandoverDone &&
-		status.Handover.To == view.Partner
+	isActive := status.State == protocol.PairActive
+	handedTo := ""
+	if isActive && status.Handover.Phase == protocol.HandoverDone {
+		handedTo = status.Handover.To
+	}
+	partnerStaysInUse := isActive && handedTo != view.Region
 	for _, move := range []handoverView{{From: view.Partner, To: view.Region}, {From: view.Region, To: view.Partner}} {
 		keys, err := findStayingKeys(ctx, s, move.From, move.To)
 		if err != nil {
@@ -45,19 +49,22 @@ func (view *unpairView) checkReplicas(
 			continue
 		}
 		view.Replicas[move.To] = keys
-		if isAccepted || move.To == view.Partner && !hasHandedOver {
+		if isAccepted || move.To == view.Partner && !partnerStaysInUse {
 			continue
 		}
 		forgottenReplicas{move.To: keys}.write(s.Err)
 		switch {
-		case hasHandedOver && move.To == view.Region:
+		case !isActive || status.Unreachable:
+			fmt.Fprintf(s.Err, "If %s is lost, keep them by running this as root in %s, while the third regions run:\n"+
+				"    meridian region takeover --lost %[1]s\n", view.Partner, view.Region)
+		case handedTo == view.Partner && move.From == view.Partner:
 			fmt.Fprintf(s.Err, "%s keeps them, so unpair there:\n    meridian region unpair --region %[1]s\n", view.Partner)
-		case status.State == protocol.PairActive && !status.Unreachable:
+		case handedTo == "" && move.From == view.Region:
+			fmt.Fprintf(s.Err, "%s keeps them. If you are retiring %s, hand over first:\n"+
+				"    meridian region handover --to %[1]s    # root adds the other region's FILE\n", view.Region, view.Partner)
+		default:
 			move.StayingKeys = keys
 			move.writeStaying(s.Err)
-		default:
-			fmt.Fprintf(s.Err, "If %s is lost, keep them by running this as root in %s, while the third regions run:\n"+
-				"    meridian region takeover --lost %[1]s\n", move.From, move.To)
 		}
 		rejection = errors.New("replicas in third regions would keep serving after key disable --everywhere, so nothing " +
 			"was changed: keep them with the commands above, or pass --forget-replicas")
