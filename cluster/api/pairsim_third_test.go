@@ -141,6 +141,37 @@ func TestThirdRegionGetsAKeyOnceThePartnerKnows(t *testing.T) {
 	}
 }
 
+func TestRemovedRegionGetsNewVersionsOnceThePartnerKnows(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.addReplica(s.key)
+	s.a.removeReplica(s.key)
+	s.succeeds(s.a.rotate(s.key))
+	for i, isCut := range []bool{true, false} {
+		s.setCut(isCut)
+		s.a.addReplica(s.key)
+		s.settle()
+		if got := s.third.findKey(s.key).Versions; got != i+1 {
+			t.Errorf("cut = %t: the third region has %d versions, want %d", isCut, got, i+1)
+		}
+	}
+}
+
+func TestThirdRegionGetsNoKeyWhileThePartnerRejectsTheChange(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.a.clock.advance(48 * time.Hour)
+	s.third.clock.advance(48 * time.Hour)
+	s.a.addReplica(s.key)
+	s.settle()
+	if !s.a.listsThird(s.key) || s.b.listsThird(s.key) {
+		t.Fatal("the partner has not rejected a change from the future")
+	}
+	if s.third.findKey(s.key) != nil {
+		t.Error("the third region has a copy that the partner does not know of")
+	}
+}
+
 func TestRejoinKeepsReplicaThatTheSurvivorNeverKnew(t *testing.T) {
 	s := newPairScene(t, 0)
 	s.addThirdRegion()

@@ -187,18 +187,20 @@ func (s *Service) prepareForPartner(ctx context.Context, peer string, keys []*sn
 // Otherwise the partner could take over, and disable the key "everywhere" while the replica serves.
 func (s *Service) announceReplica(ctx context.Context, id crypto.KeyID, third string) error {
 	item := store.KeyItem(id)
-	var undelivered *storepb.OutboxEntry
-	err := s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
-		undelivered, err = v.OutboxEntry(item)
-		return err
+	var isAccepted bool
+	err := s.cfg.Region.Read(ctx, func(v *store.View) error {
+		p, errPair := v.Pair()
+		entry, errEntry := v.OutboxEntry(item)
+		isAccepted = entry == nil && !p.GetPartnerLacksKeys() // a rejected change also leaves the outbox
+		return errors.Join(errPair, errEntry)
 	})
-	if err != nil || undelivered == nil {
+	if err != nil || isAccepted {
 		return err
 	}
 	pendingIn, err := s.Deliver(ctx, []*storepb.PairItem{item})
 	if err != nil || pendingIn == "" {
 		return err
 	}
-	return reject("%s gets the key once the partner %s knows of that replica; if you accept that --everywhere misses it "+
-		"after a takeover by %[2]s, run meridian key replica add %s --to %[1]s --without-partner", third, pendingIn, id)
+	return reject("%s gets the key's material once the partner %s has its latest change; see --without-partner in "+
+		"meridian key replica add --help", third, pendingIn)
 }

@@ -26,7 +26,7 @@ type snapshot struct {
 	share   *storepb.KeyShare
 	initial *storepb.InitialProperties
 	partner string // set if the key is paired
-	// withoutPartner names a third region that gets its first copy even if the partner does not know of it.
+	// withoutPartner names a third region that gets the key even if the partner does not know of it.
 	withoutPartner string
 }
 
@@ -330,12 +330,13 @@ func (d *delivery) collectMaterial(
 // readMissingVersions returns the versions of the share that the peer lacks, the primary one first, because a replica
 // cannot be created without it. It reads the current state, so that a region gets nothing once it has been removed.
 func (d *delivery) readMissingVersions(ctx context.Context, o *Outcome) (versions []*store.Version, err error) {
-	if o.isThirdRegionOfHome() && !o.hasKey() && o.Region != o.key.withoutPartner {
+	missing := idSet(o.Report.MissingVersions)
+	isJoining := !o.hasKey() || missing[string(o.key.share.PrimaryVersion)] // a replica lacks only pending versions
+	if isJoining && o.isThirdRegionOfHome() && o.Region != o.key.withoutPartner {
 		if err := d.announceReplica(ctx, o.key.ID, o.Region); err != nil {
 			return nil, err
 		}
 	}
-	missing := idSet(o.Report.MissingVersions)
 	err = d.cfg.Region.Read(ctx, func(v *store.View) error {
 		versions = nil
 		k, err := v.Key(o.key.ID)
