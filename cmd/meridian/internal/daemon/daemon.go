@@ -161,6 +161,8 @@ func (s *server) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
+	unlockFiles := s.lockFiles(ctx)
+	defer unlockFiles() // after stop, because it may wait for the disk
 	defer func() { err = errors.Join(err, s.stop()) }()
 	if err := s.waitUntilFormed(ctx); err != nil {
 		return err
@@ -191,7 +193,6 @@ func (s *server) serve(ctx context.Context) error {
 	}
 	s.serving.Store(true)
 	background.Go(func() { s.checkJoinSecret(ctx) })
-	background.Go(func() { s.keepFilesLocked(ctx) })
 	if s.certificate != nil {
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"path/filepath"
+	"sync"
 
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
@@ -51,10 +52,16 @@ func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 	}
 }
 
-// keepFilesLocked keeps the state and the Raft log in memory until ctx is done. They get an eighth of the memory, which is
-// half of the part that the heap's default limit leaves.
-func (s *server) keepFilesLocked(ctx context.Context) {
-	dir := s.cfg.Node.Data
-	limit := process.MachineMemory() / 8
-	pagecache.KeepLocked(ctx, s.log, limit, filepath.Join(dir, settings.StateFile), filepath.Join(dir, raftlog.File))
+// lockFiles keeps the state and the Raft log in memory. They get an eighth of the memory, which is half of the part that
+// the heap's default limit leaves.
+func (s *server) lockFiles(ctx context.Context) (unlock func()) {
+	state := filepath.Join(s.cfg.Node.Data, settings.StateFile)
+	raftLog := filepath.Join(s.cfg.Node.Data, raftlog.File)
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { pagecache.KeepLocked(ctx, s.log, process.MachineMemory()/8, state, raftLog) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
