@@ -125,6 +125,10 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 // run starts the server's parts in order, serves until ctx is done, and stops the parts in reverse order.
 func (s *server) run(ctx context.Context) (err error) {
 	s.prepareProcess()
+	stopLimiting := startTask(context.WithoutCancel(ctx), func(ctx context.Context) {
+		limitHeapGrowth(ctx, s.cfg.Memory.GOGC)
+	})
+	defer stopLimiting()
 	ctx = s.watchParent(ctx)
 	defer s.limitShutdown(ctx)()
 

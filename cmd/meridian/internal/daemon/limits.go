@@ -2,17 +2,19 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -27,6 +29,8 @@ const (
 	// maxHeapGrowth is how many bytes the heap may grow between two garbage collections. A large heap may grow by a
 	// quarter instead, if that is more.
 	maxHeapGrowth = 64 << 20
+	// heapCheckInterval is about the time in which a flood can allocate maxHeapGrowth.
+	heapCheckInterval = 50 * time.Millisecond
 )
 
 // connectionsForFileLimit returns how many API connections fit into an open-file limit. The API gets all descriptors
@@ -35,18 +39,26 @@ func connectionsForFileLimit(files int) int {
 	return conns.MaxForFileLimit(max(files-reservedFiles, files/4))
 }
 
-// limitHeapGrowth recomputes the GC percentage now and after every collection, so that the heap grows by about
+// limitHeapGrowth recomputes the GC percentage until ctx is done, so that the heap grows by about
 // maxHeapGrowth or a quarter, whichever is more. The percentage that suits a small heap would let callers occupy five
 // times the memory that they are charged for. It does nothing if the operator has set GOGC, or memory.gogc above its
 // default.
-func limitHeapGrowth(gogc int) {
+//
+// It polls, because under load a runtime cleanup runs up to two collections late.
+func limitHeapGrowth(ctx context.Context, gogc int) {
 	if os.Getenv("GOGC") != "" || gogc > config.Defaults().Memory.GOGC {
 		return
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(growthPercent(gogc, live[0].Value.Uint64()+live[1].Value.Uint64()))
-	runtime.AddCleanup(new(*byte), limitHeapGrowth, gogc)
+	current := gogc
+	for wait.Sleep(ctx, heapCheckInterval, nil) == nil {
+		metrics.Read(live)
+		percent := growthPercent(gogc, live[0].Value.Uint64()+live[1].Value.Uint64())
+		if percent != current {
+			debug.SetGCPercent(percent)
+			current = percent
+		}
+	}
 }
 
 // growthPercent returns the GC percentage that lets a heap of live bytes grow by maxHeapGrowth, raised to at least 25

@@ -36,7 +36,6 @@ func (s *server) prepareProcess() {
 	}
 	s.warnIfKeyMemoryUnlocked(keyMemoryLocked())
 	process.TuneMemory(s.cfg.Memory)
-	limitHeapGrowth(s.cfg.Memory.GOGC)
 }
 
 // warnIfKeyMemoryUnlocked logs a warning if the result of keyMemoryLocked is an error or false.
@@ -57,9 +56,16 @@ func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 func (s *server) lockFiles(ctx context.Context) (unlock func()) {
 	state := filepath.Join(s.cfg.Node.Data, settings.StateFile)
 	raftLog := filepath.Join(s.cfg.Node.Data, raftlog.File)
+	return startTask(ctx, func(ctx context.Context) {
+		pagecache.KeepLocked(ctx, s.log, process.MachineMemory()/8, state, raftLog)
+	})
+}
+
+// startTask runs task in the background. stop cancels the task's context, and waits for it to return.
+func startTask(ctx context.Context, task func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { pagecache.KeepLocked(ctx, s.log, process.MachineMemory()/8, state, raftLog) })
+	running.Go(func() { task(ctx) })
 	return func() {
 		cancel()
 		running.Wait()
