@@ -17,7 +17,7 @@ func newHelpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "help [COMMAND...]",
 		Short:             `Help about any command, or about the topic "connection"`,
-		ValidArgsFunction: CompleteCommands,
+		ValidArgsFunction: completeHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			if slices.Equal(args, []string{connectionTopic}) {
 				return writeConnectionHelp(c.OutOrStdout())
@@ -34,6 +34,14 @@ func newHelpCommand() *cobra.Command {
 }
 
 const connectionTopic = "connection"
+
+func completeHelp(c *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	found, directive := CompleteCommands(c, args, prefix)
+	if len(args) == 0 && strings.HasPrefix(connectionTopic, prefix) {
+		found = append(found, cobra.CompletionWithDesc(connectionTopic, "Flags that choose the region and the user"))
+	}
+	return found, directive
+}
 
 func writeConnectionHelp(w io.Writer) error {
 	var withAPI, withOutput cobra.Command
