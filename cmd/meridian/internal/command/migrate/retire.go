@@ -333,8 +333,13 @@ func (r *retirement) statement(w io.Writer) {
 		fmt.Fprint(w, "\nNothing was done.\n")
 	default:
 		fmt.Fprintln(w, "\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.")
-		if len(r.Needed) > 0 {
-			fmt.Fprintln(w, "Keep the key: the census has found ciphertexts under its other versions.")
-		}
+	}
+	switch {
+	case r.deletesKey:
+	case len(r.Needed) > 0:
+		fmt.Fprintf(w, "Keep the key: the census has found other ciphertexts (%s). Its newest version is %d.\n",
+			r.describeNeeded(), len(r.versions))
+	default:
+		fmt.Fprintln(w, "The census has found no ciphertext of this key at all. Check that you named the right key and places.")
 	}
 }

@@ -94,6 +94,32 @@ func (f *retireFlags) checkUnneeded(r *retirement) error {
 // list, so a deletion covers every id.
 func (r *retirement) covers(version string) bool { return r.deletesKey || version == r.Version }
 
+// versionName returns the number of a version, or its id if the key does not list it.
+func (r *retirement) versionName(id string) string {
+	i := slices.IndexFunc(r.versions, func(v kms.KeyVersion) bool { return v.ID == id })
+	if i < 0 {
+		return id
+	}
+	return strconv.Itoa(len(r.versions) - i)
+}
+
+// describeNeeded counts the ciphertexts under each version of the key, in all places together.
+func (r *retirement) describeNeeded() string {
+	var ids []string
+	counts := map[string]int64{}
+	for _, n := range r.Needed {
+		if _, seen := counts[n.Version]; !seen {
+			ids = append(ids, n.Version)
+		}
+		counts[n.Version] += n.Blobs
+	}
+	var parts []string
+	for _, id := range ids {
+		parts = append(parts, formatNumber(counts[id])+" under version "+r.versionName(id))
+	}
+	return strings.Join(parts, ", ")
+}
+
 // describePlaces names the first rows that need each retired version.
 func (r *retirement) describePlaces() string {
 	const maxNames = 3
@@ -102,10 +128,7 @@ func (r *retirement) describePlaces() string {
 		if !r.covers(n.Version) {
 			continue
 		}
-		version := n.Version
-		if i := slices.IndexFunc(r.versions, func(v kms.KeyVersion) bool { return v.ID == n.Version }); i >= 0 {
-			version = strconv.Itoa(len(r.versions) - i)
-		}
+		version := r.versionName(n.Version)
 		names := strings.Join(n.Rows.Names[:min(maxNames, len(n.Rows.Names))], ", ")
 		parts = append(parts, fmt.Sprintf("%s under version %s, first in %s", formatNumber(n.Blobs), version, names))
 		undoFiles = append(undoFiles, n.UndoFiles...)
