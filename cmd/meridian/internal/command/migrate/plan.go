@@ -209,7 +209,10 @@ func (v planView) table(w io.Writer) {
 	var cells [][]string
 	for _, g := range v.Groups {
 		check := "ok"
-		if g.Source == "" && remote.IsExternal(v.from) {
+		switch {
+		case g.Rows == 0: // the failures below count its rows
+			check = "every row would fail"
+		case g.Source == "" && remote.IsExternal(v.from):
 			check = "not checked: only a sample was decrypted, and nothing else reveals a row's key"
 		}
 		cells = append(cells, []string{
