@@ -1,7 +1,11 @@
 package daemon
 
 import (
+	"runtime"
+	"runtime/debug"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
@@ -21,6 +25,25 @@ func TestLargeHeapsGrowLess(t *testing.T) {
 			t.Errorf("%d bytes: %d %%, want %d", live, got, want)
 		}
 	}
+}
+
+func TestOneCollectionIsEnoughToLimitTheHeapsGrowth(t *testing.T) {
+	t.Setenv("GOGC", "")
+	gogc := config.Defaults().Memory.GOGC
+	previous := debug.SetGCPercent(gogc)
+	defer debug.SetGCPercent(previous)
+	synctest.Test(t, func(t *testing.T) {
+		go limitHeapGrowth(t.Context(), gogc)
+		time.Sleep(time.Second)
+		flood := make([]byte, 2*maxHeapGrowth)
+		runtime.GC()
+		time.Sleep(100 * time.Millisecond)
+		synctest.Wait()
+		if got := debug.SetGCPercent(gogc); got > 50 {
+			t.Errorf("the GC percentage is %d, want at most 50", got)
+		}
+		runtime.KeepAlive(flood)
+	})
 }
 
 func TestEachAccessKeyHasItsLeastSignature(t *testing.T) {
