@@ -82,13 +82,13 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 	return p
 }
 
-// CheckWholeBranches makes later checks verify every element of the branch pages on their paths, which [InspectRoot] has
-// not done. p is then no longer safe for concurrent use.
+// CheckWholeBranches makes later checks verify every element of the branch pages on their paths, which [InspectRoot]
+// has not done. p is then no longer safe for concurrent use.
 func (p *Pages) CheckWholeBranches() { p.validBranches = map[uint64]bool{} }
 
-// Prefault makes later checks read each page in a system call before they access it. A page fault that waits for a paused
-// device stops the whole process at the next garbage collection, but a system call blocks only its goroutine. p is then
-// no longer safe for concurrent use.
+// Prefault makes later checks read each page in a system call before they access it. A page fault that waits for a
+// paused device stops the whole process at the next garbage collection, but a system call blocks only its goroutine.
+// p is then no longer safe for concurrent use.
 func (p *Pages) Prefault() { p.prefaulted = map[uint64]bool{} }
 
 // load prefaults the pages from id up to end, if Prefault was called.

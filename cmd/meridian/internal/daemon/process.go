@@ -51,8 +51,8 @@ func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 	}
 }
 
-// lockFiles keeps the state and the Raft log in memory. They get an eighth of the memory, which is half of the part that
-// the heap's default limit leaves.
+// lockFiles keeps the state and the Raft log in memory. They get an eighth of the memory, which is half of the part
+// that the heap's default limit leaves.
 func (s *server) lockFiles(ctx context.Context) (unlock func()) {
 	state := filepath.Join(s.cfg.Node.Data, settings.StateFile)
 	raftLog := filepath.Join(s.cfg.Node.Data, raftlog.File)

@@ -7,8 +7,8 @@ import (
 )
 
 // BufferRequests reads each request's body before it calls proxy, which should be an httputil.ReverseProxy. A server
-// closes the body when the response begins. If the proxy's transport has not yet seen its end, the transport then closes
-// the connection in the middle of the response.
+// closes the body when the response begins. If the proxy's transport has not yet seen its end, the transport then
+// closes the connection in the middle of the response.
 func BufferRequests(proxy http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)

@@ -58,9 +58,9 @@ must pass --open, and both regions must allow exports to any key
 (export.allow: any).
 
 For a table, pass --db and the run's --journal. The old ciphertexts in
-JOURNAL.undo are compared with the current rows. A row that another writer has
-changed since cannot be compared, but its ciphertext must open. The table and
-columns come from the journal, and flags that contradict it are rejected. The
+JOURNAL.undo are compared with the current rows. A row that another writer or a
+later run has changed cannot be compared, but its ciphertext must open. The table
+and columns come from the journal, and flags that contradict it are rejected. The
 journal does not store the values of --context, so pass these again.
 
 For a directory, pass the same --dir, --glob, --context and --out as for the
