@@ -10,6 +10,8 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -175,6 +177,8 @@ func countAll(
 
 // count adds the rows of a file to the census.
 func (f *rowFlags) count(c *cobra.Command, census *censusView, path string) error {
+	// A run's memory limit does not suit a census, which keeps a counter for each key version.
+	process.TuneMemory(config.Memory{GOGC: runMemory().GOGC})
 	file, err := openInput(c.Context(), c, path)
 	if err != nil {
 		return err

@@ -248,7 +248,12 @@ func (c *Census) countBlob(h crypto.Header) {
 		return
 	}
 	n.lastRow = c.Rows
-	n.Rows.add(c.name(), c.limit(maxNamedRows))
+	if n.Rows.Omitted == 0 {
+		n.Rows.add(c.name(), c.limit(maxNamedRows))
+	} else { // the list is full, and a name would cost an allocation for each row
+		n.Rows.Count++
+		n.Rows.Omitted++
+	}
 	if undo.IsLog(c.values.Start()) {
 		n.UndoFiles = append(n.UndoFiles, c.name())
 	}

@@ -87,6 +87,18 @@ func TestCensusNamesArchivesApartFromText(t *testing.T) {
 	}
 }
 
+func TestCensusCountsTheRowsThatItDoesNotName(t *testing.T) {
+	files := fstest.MapFS{}
+	for count := 1; count <= maxNamedRows+3; count++ {
+		files[fmt.Sprint(count)] = &fstest.MapFile{Data: readEnvelope(t, "tink-envelope.bin")}
+		got := censusOf(t, files, false).Counts[0].Rows
+		named := min(count, maxNamedRows)
+		if int(got.Count) != count || len(got.Names) != named || int(got.Omitted) != count-named {
+			t.Errorf("%d files give %+v; want %d names, and the others omitted", count, got, named)
+		}
+	}
+}
+
 func TestCensusLimitsExpansion(t *testing.T) {
 	tier.Slow(t)
 	blob := readEnvelope(t, "tink-envelope.bin")
