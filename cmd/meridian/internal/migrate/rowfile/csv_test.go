@@ -184,6 +184,8 @@ func TestCSVColumnsOfOtherNames(t *testing.T) {
 
 func FuzzCSV(f *testing.F) {
 	fuzztest.AddSeeds(f)
+	f.Add("Ciphertext\r0")
+	f.Add("title\rciphertext,note\rAAAA,\"a\nb\"\rAAAA,c")
 	f.Add("ciphertext,id\nAAAA,\"a \"\"b\"\"\"\r\n\n\"x\n\",2\n")
 	f.Add("ciphertext,context_to\nAAAA,\"{\"\"a\"\":\"\"b,\"\"}\"\n")
 	f.Add("ciphertext\tcontext\tcontext_to\nAAAA\t{\"a\":\"b\"}\t{\"a\":\"\\t\\\"\"}\nAAAA\t\"{\"\"a\"\":\"\"b\"\"}\"\t{}\n")
@@ -226,7 +228,12 @@ func comesOutAsItWas(t *testing.T, text string, separator byte) {
 		if separator == tab && slices.ContainsFunc(rec.fields, func(f field) bool { return string(rec.text[f.from:f.to]) == "\"" }) {
 			continue // a ditto mark, of which the library makes the beginning of a value
 		}
-		library := csv.NewReader(strings.NewReader(strings.TrimPrefix(out, string(c.above)))) // which knows no titles
+		// The library knows neither titles nor the line endings of the Macintosh format.
+		standard := strings.TrimPrefix(out, string(c.above))
+		if strings.HasSuffix(string(c.Header()), "\r") {
+			standard = strings.ReplaceAll(standard, "\r", "\n")
+		}
+		library := csv.NewReader(strings.NewReader(standard))
 		library.Comma, library.LazyQuotes = rune(separator), separator == tab
 		again, err := library.ReadAll()
 		if err != nil || len(again) != 2 || !opensAs(again[1][matchName(again[0], "ciphertext")], moves) || !slices.Contains(again[1], from) {
