@@ -1,6 +1,6 @@
 //go:build ignore
 
-// This file completes the Go example of docs/operations/one-name.md. The program encrypts and decrypts in a loop,
+// This file completes the recipe go-alibaba of docs/guides/clients.md. The program encrypts and decrypts in a loop,
 // and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
 package main
 

@@ -1,4 +1,4 @@
-# This file continues the boto3 example of docs/operations/one-name.md, which defines the client kms. The program encrypts
+# This file continues the boto3 recipe of docs/guides/python-java.md, which defines the client kms. The program encrypts
 # and decrypts in a loop, and prints one line for each round trip: "ok MILLISECONDS" or "failed MILLISECONDS ERROR".
 import argparse
 import time

@@ -1,6 +1,6 @@
 //go:build ignore
 
-// This file completes the Go example of docs/operations/one-name.md. The program changes a key's description with the
+// This file completes the recipe go-alibaba of docs/guides/clients.md. The program changes a key's description with the
 // SDK's own retries, and prints the status of each attempt: change KEY DESCRIPTION GATE
 package main
 
@@ -34,11 +34,10 @@ func (g gate) GetDelayTime(attempt *dara.RetryPolicyContext) (milliseconds int) 
 }
 
 func main() {
-	client, err := newClient()
+	client, err := newChangeClient()
 	if err != nil {
 		log.Fatal(err)
 	}
-	client.ReadTimeout = dara.Int(10_000) // A write can wait for the partner.
 	client.RetryOptions = &dara.RetryOptions{
 		Retryable: true,
 		RetryCondition: []*dara.RetryCondition{

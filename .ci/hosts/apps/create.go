@@ -1,6 +1,6 @@
 //go:build ignore
 
-// This file completes the Go example of docs/operations/one-name.md. The program creates and changes keys in a loop.
+// This file completes the recipe go-alibaba of docs/guides/clients.md. The program creates and changes keys in a loop.
 // Its output is that of ../busy.
 package main
 
@@ -23,11 +23,10 @@ func create(client *kms.Client) (string, error) {
 }
 
 func main() {
-	client, err := newClient()
+	client, err := newChangeClient()
 	if err != nil {
 		log.Fatal(err)
 	}
-	client.ReadTimeout = new(10_000) // A write can wait for the partner.
 	for range time.Tick(200 * time.Millisecond) {
 		started := time.Now()
 		if key, err := create(client); err != nil {

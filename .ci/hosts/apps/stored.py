@@ -1,4 +1,4 @@
-# This file continues the boto3 example of docs/operations/one-name.md, which defines the client kms. The arguments are
+# This file continues the boto3 recipe of docs/guides/python-java.md, which defines the client kms. The arguments are
 # aliases and ARNs. The program encrypts under each of them, keeps every ciphertext, and decrypts it by the same name, as
 # SOPS does. It prints "ok MILLISECONDS" for each round, and exits at the first failure. Once the file "finish" exists,
 # it decrypts all of its ciphertexts, and exits with code 0.
