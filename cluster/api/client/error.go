@@ -14,8 +14,8 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// ErrOutcomeUnknown matches the error of a write that was sent but got no response. The write may or may not have been
-// applied, so check before repeating it.
+// ErrOutcomeUnknown matches the error of a write that was sent but got no response, or only a gateway's own 5xx. The
+// write may or may not have been applied, so check before repeating it.
 var ErrOutcomeUnknown = errors.New("no response was received, so the outcome of the write is unknown")
 
 // Error is an error response from the API.
@@ -84,6 +84,16 @@ func parseErrorResponse(resp *Response, httpResp *http.Response, signed *signedR
 		e.Signed = string(signed.stringToSign)
 	}
 	return e
+}
+
+// isGatewayFailure reports whether err is a 5xx response that did not come from the API. A gateway may have passed the
+// request on before it failed. Some gateways respond with JSON and a code of their own.
+func isGatewayFailure(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Status < http.StatusInternalServerError {
+		return false
+	}
+	return e.Code != CodeServiceUnavailableTemporary && e.Code != CodeInternalFailure
 }
 
 // wrongEndpointReason explains a response that did not come from the API, or returns "".

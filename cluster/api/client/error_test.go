@@ -107,3 +107,27 @@ func TestTransportError(t *testing.T) {
 		t.Errorf("the error response %v is a *TransportError", err)
 	}
 }
+
+func TestWriteIsNotRepeatedAfterAGatewaysFailure(t *testing.T) {
+	for _, body := range []string{"", "upstream reset", "<html>", `{"message":"x"}`, `{"code":"UpstreamReset"}`} {
+		for _, status := range []int{499, 500, 502, 503, 504, 599} {
+			gateway := newFakeNode(t, respondWith(status, body))
+			next := newFakeNode(t, respondWith(200, "{}"))
+			c := newClient(t, nil, gateway.URL, next.URL)
+			_, err := c.Call(t.Context(), "CreateKey", nil, nil)
+			if next.requests.Load() != 0 {
+				t.Errorf("%d %q: the write was repeated", status, body)
+			}
+			if want := status >= 500; errors.Is(err, ErrOutcomeUnknown) != want {
+				t.Errorf("%d %q: got %v; want an unknown outcome: %t", status, body, err, want)
+			}
+			if e, ok := errors.AsType[*Error](err); !ok || e.Status != status {
+				t.Errorf("%d %q: got %v; want an *Error with that status", status, body, err)
+			}
+			_, err = c.Call(t.Context(), "Decrypt", nil, nil)
+			if want := 502 <= status && status <= 504; (err == nil) != want {
+				t.Errorf("%d %q: Decrypt returned %v; want a failover: %t", status, body, err, want)
+			}
+		}
+	}
+}

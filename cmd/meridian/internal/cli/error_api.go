@@ -35,6 +35,8 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		}
 		text := apiErrorText(apiErr, node, keySource, now)
 		switch {
+		case errors.Is(err, client.ErrOutcomeUnknown):
+			text += ". The outcome is unknown: check whether the change was applied before you retry"
 		case apiErr.RequestID == "":
 		case kms.IsPermissionCode(apiErr.Code), apiErr.Code == protocol.CodeForbiddenAccessKey,
 			apiErr.Code == protocol.CodeExchangeDenied:
