@@ -1,0 +1,32 @@
+package api
+
+import "testing"
+
+// Elixir's ExAws sends JSON 1.0, and repeats the operation and the API's version in the body.
+func TestAWSBodyMayRepeatTheTarget(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	for _, tc := range []struct {
+		jsonVersion, extra string
+		isAccepted         bool
+	}{
+		{"1.0", `"Action":"Encrypt","Version":"2014-11-01",`, true},
+		{"1.0; charset=utf-8", ``, true},
+		{"1.1", `"Action":"Encrypt",`, true},
+		{"1.2", ``, false},
+		{"1.0", `"Action":"Decrypt",`, false},
+		{"1.0", `"Action":"",`, false},
+		{"1.0", `"Action":1,`, false},
+		{"1.0", `"Action":"Encrypt","Action":"Decrypt",`, false},
+		{"1.0", `"Version":"2016-01-20",`, false},
+		{"1.0", `"Action":"Encrypt","EncryptionContxt":{"a":"b"},`, false},
+	} {
+		body := `{` + tc.extra + `"KeyId":"` + key + `","Plaintext":"aGk="}`
+		request := h.newAWSRequest("Encrypt", body)
+		request.Header.Set("Content-Type", "application/x-amz-json-"+tc.jsonVersion)
+		got := h.sendAWS(t, h.signV4(request, body, h.id, "kms"))
+		if (got.code == "") != tc.isAccepted {
+			t.Errorf("JSON %s with %s: got %s; want it accepted: %t", tc.jsonVersion, body, got.raw, tc.isAccepted)
+		}
+	}
+}
