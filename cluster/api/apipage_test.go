@@ -245,7 +245,9 @@ func codeList(codes []string) string { return "`" + strings.Join(codes, "`, `") 
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
 func documentSpecs(b *strings.Builder) {
-	b.WriteString("\n## Key specs\n\n| KeySpec | usages | algorithms | in FIPS-only mode |\n| --- | --- | --- | --- |\n")
+	b.WriteString("\n## Key specs\n\nOAEP uses the algorithm's hash for MGF1 too, and an empty label. " +
+		"An SM2PKE ciphertext has the order C1C3C2. [Java's defaults differ](reference/sdks.md) for both.\n")
+	b.WriteString("\n| KeySpec | usages | algorithms | in FIPS-only mode |\n| --- | --- | --- | --- |\n")
 	for _, spec := range crypto.KeySpecs() {
 		a := crypto.AlgorithmOf(spec)
 		var algorithms []string

@@ -79,10 +79,10 @@ func TestHeaderLimit(t *testing.T) {
 
 func TestHTTPServerLimits(t *testing.T) {
 	server := newBareServer(t, bareServerNow, nil).HTTPServer()
-	if server.ReadHeaderTimeout != 5*time.Second || server.ReadTimeout != 15*time.Second || server.IdleTimeout != time.Minute || server.HTTP2.MaxConcurrentStreams != 100 {
+	if server.ReadHeaderTimeout != 5*time.Second || server.ReadTimeout != 15*time.Second || server.IdleTimeout != 107*time.Second || server.HTTP2.MaxConcurrentStreams != 100 {
 		t.Errorf("HTTPServer returned %+v; "+
 			"want ReadHeaderTimeout = %v, ReadTimeout = %v, IdleTimeout = %v and HTTP2.MaxConcurrentStreams = 100",
-			server, 5*time.Second, 15*time.Second, time.Minute)
+			server, 5*time.Second, 15*time.Second, 107*time.Second)
 	}
 }
 

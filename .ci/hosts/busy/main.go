@@ -81,7 +81,7 @@ func awsEncrypt() roundTrip {
 		if err != nil {
 			return "", err
 		}
-		if raw := middleware.GetRawResponse(encrypted.ResultMetadata).(*smithyhttp.Response); raw.ProtoMajor != 2 {
+		if raw := middleware.GetRawResponse(encrypted.ResultMetadata).(*smithyhttp.Response); raw.ProtoMajor != 1 {
 			return "", errors.New("the SDK uses " + raw.Proto)
 		}
 		_, err = c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob})
@@ -118,7 +118,7 @@ func newMeridian() *client.Client {
 	return c
 }
 
-// call is the loop of docs/operations/one-name.md, with the errors that docs/guides/go.md retries.
+// call is the loop of docs/guides/clients.md, with the errors that docs/guides/go.md retries.
 func call(ctx context.Context, c *client.Client, action string, params map[string]string, out any) error {
 	for attempt := 1; ; attempt++ {
 		_, err := c.Call(ctx, action, params, out)

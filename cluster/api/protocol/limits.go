@@ -86,5 +86,5 @@ const (
 	DefaultConnections           = 10_000
 	DefaultConnectionAge         = 10 * time.Minute
 	DefaultRequestMemory         = 96 << 20
-	DefaultConnectionsPerAddress = 1024
+	DefaultConnectionsPerAddress = 4096
 )

@@ -39,6 +39,7 @@ limits.users: integer
 limits.version_interval: duration
 listen.api.address: string
 listen.api.advertise: string
+listen.api.prefer_http2: boolean
 listen.api.proxies: list
 listen.api.tls.ca: string
 listen.api.tls.cert: string

@@ -85,6 +85,8 @@ type APIListener struct {
 	Advertise string   `key:"advertise" help:"host:port at which clients reach this node's API from outside, such as a published port; defaults to the address"`
 	TLS       TLS      `key:"tls"`
 	Proxies   []string `key:"proxies" help:"networks of load balancers, such as 10.0.0.0/24; connections from these networks, and only these, must use the PROXY protocol"`
+
+	PreferHTTP2 bool `key:"prefer_http2" help:"choose HTTP/2 for clients that also offer HTTP/1.1; they need fewer connections, but can stay with a dead node for minutes"`
 }
 
 // TLS names the PEM files of a certificate, its key and its CA.

@@ -29,7 +29,8 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 // SharedSettings returns, as PATH=VALUE, the settings that should be the same on all nodes of a region and that differ
 // from the defaults. Secret references are left out, and so are the backup settings if backups.to is empty.
 func (c *Config) SharedSettings() ([]string, error) {
-	paths := []string{"region", "listen.names", "listen.api.proxies", "limits", "export", "peers", "raft", "aws",
+	paths := []string{"region", "listen.names", "listen.api.proxies", "listen.api.prefer_http2",
+		"limits", "export", "peers", "raft", "aws",
 		"access.root.id", "access.root.min_signature", "access.root.previous.id", "access.root.previous.min_signature"}
 	if c.Backups.To != "" {
 		paths = append(paths, "backups")

@@ -109,7 +109,8 @@ func (s *server) openAPI() (err error) {
 	}
 	s.waitForAPIReady()
 	if l := s.sockets.api; l != nil {
-		if err := s.listen("api", l, s.certificate.TLSConfig(), cfg.Listen.API.Proxies); err != nil {
+		tlsConfig := s.certificate.TLSConfig(cfg.Listen.API.PreferHTTP2)
+		if err := s.listen("api", l, tlsConfig, cfg.Listen.API.Proxies); err != nil {
 			return err
 		}
 	}

@@ -119,7 +119,7 @@ func TestCertificateIsReloaded(t *testing.T) {
 					if err != nil {
 						return
 					}
-					_, _ = io.Copy(io.Discard, tls.Server(conn, c.TLSConfig())) // until the client goes
+					_, _ = io.Copy(io.Discard, tls.Server(conn, c.TLSConfig(false))) // until the client goes
 					conn.Close()
 				}
 			})

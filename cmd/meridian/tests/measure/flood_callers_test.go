@@ -79,8 +79,11 @@ func (f *flooded) honest(h habit) *honest {
 	signer, cfg := f.clientOf(devregion.AccessKeyID, signature)
 	trust, err := cfg.TLS()
 	f.check(err)
+	var protocols http.Protocols
+	protocols.SetHTTP1(!h.HTTP2) // A node chooses HTTP/2 only if the client offers nothing else.
+	protocols.SetHTTP2(true)
 	transport := &http.Transport{
-		TLSClientConfig: trust, ForceAttemptHTTP2: h.HTTP2, DisableKeepAlives: h.Reconnects, MaxIdleConnsPerHost: floodSize,
+		TLSClientConfig: trust, Protocols: &protocols, DisableKeepAlives: h.Reconnects, MaxIdleConnsPerHost: floodSize,
 		DialContext: func(ctx context.Context, _, to string) (net.Conn, error) { return f.dial(ctx, from, to) },
 	}
 	f.T.Cleanup(transport.CloseIdleConnections)

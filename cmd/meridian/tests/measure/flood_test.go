@@ -139,7 +139,7 @@ func TestFloodOfOneKey(t *testing.T) {
 }
 
 func TestFloodOfWritesIsAnswered(t *testing.T) {
-	for callers, limit := range map[int]int{1000: 100, 3000: protocol.DefaultConnectionsPerAddress} {
+	for callers, limit := range map[int]int{1000: 100, 3000: 1024} {
 		t.Run(fmt.Sprint(callers), func(t *testing.T) {
 			inShortForm(t, callers == 1000)
 			f := startFlooded(t, 1, fmt.Sprint("limits.connections_per_address=", limit))
@@ -192,7 +192,7 @@ func TestFloodOfHonestCallsIsServed(t *testing.T) {
 		})
 	}
 	for _, query := range []bool{false, true} {
-		run(habit{Query: query}, 1000, 1)
+		run(habit{Query: query}, 2000, 1)
 		run(habit{Query: query, HTTP2: true}, 1000, 1)
 		run(habit{Query: query, HTTP2: true}, 10, 100)
 	}

@@ -36,7 +36,7 @@ var limitFigures = []struct{ phrase, file, constant string }{
 	{"# for the whole request", "cluster/api/http.go", "ReadTimeout"},
 	{"# to read the response", "cluster/api/http.go", "responseTimeout"},
 	{"a second per #", "cluster/api/http.go", "minResponseRate"},
-	{"is closed after #", "cluster/api/http.go", "IdleTimeout"},
+	{"is closed after #", "cluster/api/http.go", "idleTimeout"},
 	{"# concurrent streams", "cluster/api/http.go", "maxStreams"},
 	{"(`limits.keys`) | #", "cluster/api/protocol/limits.go", "DefaultMaxKeys"},
 	{"(`limits.aliases`) | #", "cluster/api/protocol/limits.go", "DefaultMaxAliases"},
@@ -112,7 +112,7 @@ var limitFigures = []struct{ phrase, file, constant string }{
 
 // otherNumbers has the numbers of that page that no constant defines: names, status codes and estimates.
 var otherNumbers = []string{
-	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "its /64", "version 1 or 2", "port 9412",
+	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "prefer_http2", "its /64", "version 1 or 2", "port 9412",
 	"UTF-8", "UTF-16", "4,096 bits",
 	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
 	"40 to 130 KB", "a nonce 24 bytes", "less than 2 GB",
