@@ -272,13 +272,13 @@ func (b *Backups) manifest(v *store.View, ring keys.Ring, now time.Time, stale b
 // write streams a backup to w, throttled while the node serves requests, and closes w with the result.
 func (b *Backups) write(w *io.PipeWriter, m *backup.Manifest, v *store.View, ring keys.Ring) {
 	err := backup.Write(wait.Throttle(b.node.life.Ctx, w, backup.ThrottleBytes, b.node.life.IsIdle), m, v, ring)
-	w.CloseWithError(b.failIfCorrupt(err))
+	w.CloseWithError(b.reportIfCorrupt(err))
 }
 
-// failIfCorrupt stops the node if err shows that the state is corrupt. It returns the error for the caller.
-func (b *Backups) failIfCorrupt(err error) error {
+// reportIfCorrupt has the state checked if err shows that it is corrupt. It returns err.
+func (b *Backups) reportIfCorrupt(err error) error {
 	if errors.Is(err, store.ErrCorrupt) {
-		return b.node.reader.handleStoreError(err)
+		return b.node.data.ReportDamage(err)
 	}
 	return err
 }
@@ -298,6 +298,9 @@ func (b *Backups) origin(ctx context.Context) (o backup.Origin, err error) {
 // listRevocations builds the list of destroyed keys. Only the time comes from a read under a lease: building the list
 // takes so long that concurrent writes would outdate such a read.
 func (b *Backups) listRevocations(ctx context.Context) (*backup.RevocationList, error) {
+	if err := b.node.data.Damage(); err != nil { // the list could lack revocations that the stored one has
+		return nil, err
+	}
 	fresh, err := b.origin(ctx)
 	if err != nil {
 		return nil, err
@@ -312,7 +315,7 @@ func (b *Backups) listRevocations(ctx context.Context) (*backup.RevocationList, 
 			return nil, ErrSealed
 		}
 		l.KeyHolders = custody.DescribeHolders(content)
-		return l, b.failIfCorrupt(err)
+		return l, b.reportIfCorrupt(err)
 	})
 }
 
@@ -324,7 +327,7 @@ func (b *Backups) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 		if m.Status == nil {
 			continue
 		}
-		if peers.UnhealthyReason(m.Status) != "" {
+		if peers.UnhealthyReason(m.Status) != "" || m.Status.Disk.Corruption != "" {
 			m.Status.Backups.Every = 0
 		}
 		all[m.ID] = m.Status.Backups

@@ -27,6 +27,7 @@ import (
 // fsm is Raft's state machine, a thin adapter around the store. Raft calls it from one goroutine.
 type fsm struct {
 	store    *store.Store
+	data     *datadir.Dir // knows whether the state is damaged
 	watchdog *disk.Watchdog
 	fail     func(error) // stops the node after a fatal error
 
@@ -258,10 +259,13 @@ func (m *fsm) dropCiphers(results []*storepb.Result) {
 }
 
 // Snapshot opens a read transaction on the state. The data is copied later, in Persist. Snapshot fails until Raft has
-// replayed the log up to the state's index.
+// replayed the log up to the state's index, and while the state is known to be damaged.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if m.failed.Load() {
 		return nil, errFSMFailed
+	}
+	if err := m.data.Damage(); err != nil {
+		return nil, err
 	}
 	// After a start, Raft replays entries that the state has already applied. A snapshot taken during the replay would
 	// carry a lower index than its content, and the start-up checks rely on that index.
@@ -272,7 +276,7 @@ func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.lastSnapshot = snapshot.NewCancelable(m.ctx, sn, m.idle)
+	m.lastSnapshot = snapshot.NewCancelable(m.ctx, sn, m.idle, m.data.ReportDamage)
 	return m.lastSnapshot, nil
 }
 

@@ -41,7 +41,8 @@ func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &fsm{backups: newBackups(new(Node)), ctx: t.Context(), store: s, watchdog: disk.NewWatchdog(time.Second, nil), fail: fail,
+	return &fsm{data: datadir.New(cfg, datadir.Env{}),
+		backups: newBackups(new(Node)), ctx: t.Context(), store: s, watchdog: disk.NewWatchdog(time.Second, nil), fail: fail,
 		bindCluster: func([]byte, []byte) error { return nil }, invalidateKeys: func(...crypto.KeyID) {},
 		refreshKeyring:     func() {},
 		onMembershipChange: func() {}, onApplied: func() {}, members: book, onCommit: func(uint64, uint64) {}, idle: func() bool { return true }}

@@ -88,6 +88,7 @@ type Node struct {
 	queryHandlers     sync.Map      // Topic to PeerQueryHandler
 	purgeConfirmer    atomic.Pointer[PurgeConfirmer]
 	snapshots         *snapshot.Service
+	scrubber          *datadir.Scrubber
 
 	accessKeyExpiries accessKeyExpiries
 }

@@ -77,7 +77,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.start(ctx); err != nil {
 		if errors.Is(err, store.ErrCorrupt) { // without the marker, every start would fail in the same way
 			err = errors.Join(
-				fmt.Errorf("%w; start the node again, and it rebuilds its state", err),
+				fmt.Errorf("%w; start the node again, and it rebuilds its state. If it cannot, restore a backup", err),
 				n.disk.CreateMarkerWithTimeout(datadir.CorruptMarker))
 		}
 		n.close()
@@ -143,9 +143,11 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.keys.CheckRegion()
-	if err := n.data.CheckAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
+	crashed, err := n.data.MarkRunning()
+	if err != nil {
 		return err
 	}
+	n.life.Go(func() { n.scrubber.Run(n.life.Ctx, crashed) })
 	n.custody.AllowLogin() // the operator may have restarted the node after correcting its PIN
 	n.goOrFail(n.keys.Run)
 	n.goOrFail(n.gate.Load().Maintain)

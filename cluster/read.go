@@ -42,7 +42,8 @@ const maxReadAttempts = 4
 // lease, Read waits for up to Timing.LeaseWait and then fails with ErrUnavailable.
 //
 // f may run up to four times and must have no side effects. If the view was outdated every time, Read fails with
-// ErrUnavailable. The error of f is returned unchanged, except that store.ErrCorrupt stops the node. The view is valid
+// ErrUnavailable. The error of f is returned unchanged, except that store.ErrCorrupt stops the node, or becomes
+// ErrUnavailable if the node is known to be unable to rebuild its state. The view is valid
 // only while f runs.
 func (n *Node) Read(ctx context.Context, f func(v *store.View) error) error {
 	return n.ReadWith(ctx, ReadOptions{}, f)
@@ -129,6 +130,9 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		}
 		index := view.Index()
 		if err = runAndClose(view, f); errors.Is(err, store.ErrCorrupt) {
+			if n.data.Unrepaired() != nil { // a restart would repair nothing, and fail the calls for intact records
+				return &nodeerr.UnavailableError{Reason: "the node's copy of this data is corrupt"}
+			}
 			return r.handleStoreError(err)
 		}
 		if fresh.isFresh(index) {

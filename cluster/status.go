@@ -110,16 +110,19 @@ func (r statusReporter) logEnd() protocol.LogPosition {
 		return n.endAtStart
 	}
 	stats := n.raft.Stats()
-	// Raft exposes these numbers only as strings.
-	last := func(prefix string) (p protocol.LogPosition) {
-		p.Term, _ = strconv.ParseUint(stats[prefix+"_term"], 10, 64)
-		p.Index, _ = strconv.ParseUint(stats[prefix+"_index"], 10, 64)
-		return p
-	}
-	if entry := last("last_log"); entry.Index > last("last_snapshot").Index {
+	entry := positionIn(stats, "last_log")
+	snapshot := positionIn(stats, "last_snapshot")
+	if entry.Index > snapshot.Index {
 		return entry
 	}
-	return last("last_snapshot")
+	return snapshot
+}
+
+// positionIn reads a position from Raft's statistics, which expose these numbers only as strings.
+func positionIn(stats map[string]string, prefix string) (p protocol.LogPosition) {
+	p.Term, _ = strconv.ParseUint(stats[prefix+"_term"], 10, 64)
+	p.Index, _ = strconv.ParseUint(stats[prefix+"_index"], 10, 64)
+	return p
 }
 
 func (r statusReporter) diskStatus() protocol.DiskStatus {
@@ -132,6 +135,8 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	s.SyncTime = n.disk.SyncTime()
 	if n.life.Running.Load() {
 		s.WriteTime = n.raftLog.AppendTime()
+		s.Corruption = nodeerr.Message(n.data.Unrepaired())
+		s.SnapshotError = nodeerr.Message(n.scrubber.SnapshotError())
 	}
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
@@ -69,12 +70,22 @@ func (n *Node) wireParts() {
 	n.snapshots = snapshot.NewService(snapshot.Config{
 		MaxAge:       n.cfg.Timing.SnapshotMaxAge,
 		TakeSnapshot: n.raft.TakeSnapshot,
+		OnDamage:     n.data.ReportDamage,
 		Applied:      func() uint64 { return n.fsm.applied.Load() },
 		Life:         &n.life,
 		Log:          n.raftLog,
 		Store:        n.store,
 		Logger:       n.log,
 	})
+	n.scrubber = &datadir.Scrubber{
+		Dir:          n.data,
+		Peers:        n.peers,
+		Interval:     min(n.cfg.Timing.SnapshotMaxAge, 24*time.Hour),
+		CrashDelay:   n.cfg.Timing.CheckDelay,
+		LastSnapshot: func() protocol.LogPosition { return positionIn(n.raft.Stats(), "last_snapshot") },
+		// An open view delays the leader's snapshot, and makes the state file grow.
+		Hurry: func() bool { return n.life.IsIdle() || n.raft.Net.IncomingSnapshot() != nil || n.disk.Low() },
+	}
 	n.stateCheck = statecheck.New(statecheck.Config{
 		NodeID:        n.cfg.NodeID,
 		Interval:      n.cfg.Timing.StateCheck,
@@ -192,6 +203,7 @@ func newCustody(n *Node) *custody.Custody {
 func newFSM(n *Node) *fsm {
 	m := &fsm{
 		store:          n.store,
+		data:           n.data,
 		watchdog:       n.disk.Watchdog,
 		fail:           n.fail,
 		lastDelivered:  n.data.SnapshotApplied(),

@@ -2,8 +2,10 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
@@ -12,7 +14,10 @@ import (
 // Check verifies the whole state: every record's checksum, the state hash, the counters, and bbolt's page structure. It
 // takes seconds for a million keys and runs concurrently with reads and writes. It returns ErrCorrupt or the context's
 // error.
-func (s *Store) Check(ctx context.Context) error {
+func (s *Store) Check(ctx context.Context) error { return s.CheckPaced(ctx, io.Discard) }
+
+// CheckPaced is like Check, and writes the keys and values that it reads to pace, which can slow it down.
+func (s *Store) CheckPaced(ctx context.Context, pace io.Writer) error {
 	s.writeMu.Lock() // a view knows its free list only if no write commits while it is opened
 	v, err := s.Snapshot()
 	s.writeMu.Unlock()
@@ -20,7 +25,7 @@ func (s *Store) Check(ctx context.Context) error {
 		return err
 	}
 	defer v.Close()
-	return v.check(ctx)
+	return v.check(ctx, pace)
 }
 
 // CheckRecords verifies the checksums, the state hash and the counters. Unlike Check, it skips bbolt's page structure.
@@ -44,11 +49,16 @@ func (s *Store) Size() (int64, error) {
 }
 
 // check verifies the page structure and the records.
-func (v *View) check(ctx context.Context) error {
-	if err := v.pages.Check(ctx); err != nil {
+func (v *View) check(ctx context.Context, pace io.Writer) error {
+	progress := func(key, value []byte) error {
+		_, errKey := pace.Write(key)
+		_, errValue := pace.Write(value)
+		return cmp.Or(errKey, errValue, ctx.Err())
+	}
+	if err := v.pages.Walk(ctx, func(_, key, value []byte) error { return progress(key, value) }); err != nil {
 		return asCorrupt(err)
 	}
-	return v.checkRecords(ctx)
+	return v.forEachRecord(func(r Record) error { return progress(r.key, r.value) })
 }
 
 // checkRecords verifies every record, and stops early if ctx is canceled.

@@ -60,7 +60,7 @@ func (s *Store) Space() (Space, error) {
 // Compact replaces the state file with a copy that has no unused pages. The copy needs about Space.UsedBytes on the
 // disk. Writes wait meanwhile, and Compact returns only after all views of the old file are closed.
 //
-// The old file stays intact until the copy is complete and synced, even after a crash. An error before the files are
+// The old file stays intact until the copy is synced and verified, even after a crash. An error before the files are
 // swapped leaves the store unchanged: ErrCorrupt, the context's error or an I/O error. An error during the swap leaves
 // the store unusable.
 func (s *Store) Compact(ctx context.Context) error {
@@ -73,6 +73,9 @@ func (s *Store) Compact(ctx context.Context) error {
 	next, stop := v.pullRecords(ctx)
 	err = s.loadIntoNewFile(next)
 	stop()
+	if err == nil {
+		err = s.checkNewFile(v.trailer(0))
+	}
 	v.Close()
 	if err != nil {
 		return errors.Join(err, s.discardNewFile())

@@ -119,7 +119,7 @@ func checkDatabase(db *bbolt.DB, t *storepb.SnapshotTrailer) error {
 	if !sameState || !sameRegion {
 		return fmt.Errorf("%w: the trailer does not match the state", ErrSnapshot)
 	}
-	return v.check(context.Background())
+	return v.check(context.Background(), io.Discard)
 }
 
 // swapInNewFile renames the file at newPath over the state file, switches the store to it, and waits until all views of

@@ -150,7 +150,7 @@ func TestSnapshotWithDamagedMetadataIsNotListed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		errClose := sink.Close()
+		errClose := closeDamaged(t, sink)
 		path := filepath.Join(s.Path(sink.ID()), "meta.json")
 		text, err := os.ReadFile(path)
 		if err := errors.Join(errClose, err); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -29,11 +30,14 @@ const (
 )
 
 // Snapshots is Raft's snapshot store on disk. It aborts a snapshot, including one received from the leader, before it
-// fills the volume.
+// fills the volume. It verifies each new snapshot before that can displace an older one, or let Raft truncate the log.
 type Snapshots struct {
 	*raft.FileSnapshotStore
 	dir    string
 	limits disk.Limits
+
+	verified atomic.Value // the id of the snapshot that has last passed a check
+	suspect  atomic.Bool  // see NeedsCheck
 
 	removing sync.Mutex   // a local snapshot and one from the leader may finish concurrently
 	reading  sync.RWMutex // held for reading while a snapshot is open
@@ -74,6 +78,9 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.reading.RLock()
 	meta, file, err := s.FileSnapshotStore.Open(id)
+	if err != nil || s.verified.Load() != id {
+		s.suspect.Store(true)
+	}
 	if err != nil {
 		s.reading.RUnlock()
 		return nil, nil, err
@@ -91,16 +98,27 @@ func (s *openSnapshot) Close() error {
 	return s.ReadCloser.Close()
 }
 
-// removeOld removes all but the newest retainedSnapshots snapshots.
-func (s *Snapshots) removeOld() error {
+// removeOld removes the snapshots before a new one at index, except for the newest retainedSnapshots. That includes
+// those that List leaves out, which would otherwise keep the material of destroyed keys.
+func (s *Snapshots) removeOld(newID string, index uint64) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
-	list, err := s.List()
-	if err != nil {
+	entries, errDir := os.ReadDir(s.Path(""))
+	list, errList := s.List()
+	if err := errors.Join(errDir, errList); err != nil {
 		return err
 	}
-	for _, old := range list[min(retainedSnapshots, len(list)):] {
-		path := s.Path(old.ID)
+	isRetained := map[string]bool{newID: true}
+	for _, meta := range list[:min(retainedSnapshots, len(list))] {
+		isRetained[meta.ID] = true
+	}
+	for _, old := range entries {
+		var oldTerm, oldIndex, created uint64
+		_, err := fmt.Sscanf(old.Name(), "%d-%d-%d\n", &oldTerm, &oldIndex, &created) // fails for a temporary one
+		if err != nil || oldIndex > index || isRetained[old.Name()] {
+			continue
+		}
+		path := s.Path(old.Name())
 		// Rename first, so that a partly deleted snapshot is never listed, even after a crash.
 		if err := os.Rename(path, path+".tmp"); err != nil {
 			return err
@@ -122,6 +140,9 @@ func (s *Snapshots) removeOld() error {
 func truncateGradually(path string) error {
 	const step = 8 << 20 // takes the file system a few milliseconds
 	f, err := os.Stat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -135,7 +156,7 @@ func truncateGradually(path string) error {
 func (s *Snapshots) Path(id string) string { return filepath.Join(s.dir, snapshotsDir, id) }
 
 // Newest returns the newest snapshot and the applied index of the state inside it, or nil if there is no snapshot. If
-// it returns both a snapshot and an error, that snapshot is unreadable.
+// it returns both a snapshot and an error, that snapshot is unreadable, or its metadata is damaged.
 func (s *Snapshots) Newest() (meta *raft.SnapshotMeta, stateIndex uint64, err error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
@@ -147,6 +168,9 @@ func (s *Snapshots) Newest() (meta *raft.SnapshotMeta, stateIndex uint64, err er
 	}
 	defer f.Close()
 	stateIndex, err = store.SnapshotIndex(f)
+	if err == nil {
+		err = checkMetadata(list[0], f)
+	}
 	if err != nil {
 		return list[0], 0, fmt.Errorf("snapshot %s: %w", list[0].ID, err)
 	}
@@ -167,8 +191,8 @@ func (s *Snapshots) termAt(index uint64) (term uint64, ok bool) {
 	return 0, false
 }
 
-// Create implements [raft.SnapshotStore]. It fails if the disk is short of space. Closing the sink removes old
-// snapshots.
+// Create implements [raft.SnapshotStore]. It fails if the disk is short of space. Closing the sink verifies the
+// snapshot, and removes old ones.
 func (s *Snapshots) Create(
 	version raft.SnapshotVersion,
 	index, term uint64,
@@ -183,11 +207,14 @@ func (s *Snapshots) Create(
 	if err != nil {
 		return nil, err
 	}
-	file, err := os.Open(filepath.Join(s.Path(sink.ID()+".tmp"), snapshotState))
+	file, err := os.OpenFile(filepath.Join(s.Path(sink.ID()+".tmp"), snapshotState), os.O_RDWR, 0)
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return &spaceCheckingSink{SnapshotSink: sink, snapshots: s, file: file}, nil
+	meta := raft.SnapshotMeta{
+		ID: sink.ID(), Version: version, Index: index, Configuration: configuration, ConfigurationIndex: configurationIndex,
+	}
+	return &checkingSink{SnapshotSink: sink, snapshots: s, meta: meta, file: file}, nil
 }
 
 // checkSpace fails if less than half of the limit for writes is free, or if the writes up to the next check could leave
@@ -209,59 +236,4 @@ func (s *Snapshots) checkSpace(reserve uint64) error {
 	}
 	return fmt.Errorf("cluster: not enough space for a snapshot: %d MiB are free, and it must leave %d MiB free (%s): "+
 		"free up space on the volume of %s", free>>20, needed>>20, setting, s.dir)
-}
-
-// LeaveReserve makes a sink from [Snapshots.Create] fail before it takes the disk below the reserve. It is meant for
-// routine snapshots, which can wait. A node cannot work without a snapshot that it receives or needs for a repair.
-// Other sinks are left unchanged.
-func LeaveReserve(sink raft.SnapshotSink) error {
-	s, ok := sink.(*spaceCheckingSink)
-	if !ok {
-		return nil
-	}
-	free, err := s.snapshots.limits.Free(s.snapshots.dir)
-	if err != nil {
-		return err
-	}
-	s.reserve = s.snapshots.limits.ReserveToLeave(s.snapshots.dir, free)
-	return s.snapshots.checkSpace(s.reserve)
-}
-
-// spaceCheckingSink is a snapshot sink that checks the free space and syncs every syncIntervalBytes, and removes old
-// snapshots when it is closed.
-type spaceCheckingSink struct {
-	raft.SnapshotSink
-	snapshots *Snapshots
-	file      *os.File // a second handle on the sink's file, used only to sync it
-	reserve   uint64   // bytes to leave free; set by LeaveReserve
-	unsynced  int
-}
-
-// Write passes p on. After every syncIntervalBytes it first syncs the file, or fails if the disk is short of space.
-func (s *spaceCheckingSink) Write(p []byte) (int, error) {
-	s.unsynced += len(p)
-	if s.unsynced >= syncIntervalBytes {
-		s.unsynced = 0
-		if err := s.snapshots.checkSpace(s.reserve); err != nil {
-			return 0, err
-		}
-		if err := s.file.Sync(); err != nil {
-			return 0, err
-		}
-	}
-	return s.SnapshotSink.Write(p)
-}
-
-// Close completes the snapshot and then removes the snapshots that are no longer retained.
-func (s *spaceCheckingSink) Close() error {
-	_ = s.file.Close() // nothing was written through it
-	if err := s.SnapshotSink.Close(); err != nil {
-		return err
-	}
-	return s.snapshots.removeOld()
-}
-
-func (s *spaceCheckingSink) Cancel() error {
-	_ = s.file.Close() // nothing was written through it
-	return s.SnapshotSink.Cancel()
 }

@@ -119,7 +119,7 @@ func TestOldSnapshotsAreRemoved(t *testing.T) {
 		if _, err := sink.Write(content); err != nil {
 			t.Fatal(err)
 		}
-		if err := sink.Close(); err != nil {
+		if err := closeDamaged(t, sink); err != nil {
 			t.Fatal(err)
 		}
 		return sink.ID()

@@ -1145,3 +1145,17 @@ tests:
               summary: "n1 uses 80 % or more of limits.nonces_per_key: at the limit, it throttles a user for minutes"
               runbook_url: docs/runbooks/callers-throttled.md
       - { alertname: MeridianNoncesHigh, eval_time: 5m, exp_alerts: [] }
+
+  - name: corruption pages only if the node cannot repair it
+    interval: 1m
+    input_series:
+      - { series: 'meridian_state_corrupt{job="meridian", instance="n1"}', values: "0 1x4" }
+      - { series: 'meridian_state_corrupt{job="meridian", instance="n2"}', values: "0x2 1 1 0" }
+    alert_rule_test:
+      - alertname: MeridianStateCorrupt
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian, instance: n1 }
+            exp_annotations:
+              summary: "n1 cannot repair its corrupt state or snapshot"
+              runbook_url: docs/runbooks/state-corrupt.md

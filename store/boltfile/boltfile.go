@@ -122,7 +122,7 @@ func verifyForOpen(path string, tx *bbolt.Tx, s scope) (*Pages, error) {
 		pages.Prefault()
 	}
 	if pages.HasFreelist() {
-		return pages, pages.walk(context.Background(), s)
+		return pages, pages.walk(context.Background(), s, nil)
 	}
 	// bbolt turns readahead off, so fill the page cache with one sequential read. A failure does not matter here: the
 	// walk reports an unreadable page if that page is in use.

@@ -9,10 +9,23 @@ import (
 
 // Check verifies all pages: their layout, the order of the keys, and that each page is either free or used exactly
 // once. Unlike bbolt's own check, it can run beside a writer. It returns ErrCorrupt or the context's error.
-func (p *Pages) Check(ctx context.Context) error { return p.walk(ctx, allPages) }
+func (p *Pages) Check(ctx context.Context) error { return p.walk(ctx, allPages, nil) }
+
+// A Visitor gets the records of each bucket in key order. Before that, it gets the bucket itself, with a nil key.
+type Visitor func(bucket, key, value []byte) error
+
+// Walk is like Check, and passes all records to visit, whose error it returns.
+func (p *Pages) Walk(ctx context.Context, visit Visitor) error { return p.walk(ctx, allPages, visit) }
+
+// WalkBucket is like Walk for one bucket.
+func (p *Pages) WalkBucket(name string, visit Visitor) error {
+	w := &walker{Pages: p, ctx: context.Background(), scope: allPages, visit: visit, only: name}
+	w.used = make([]bool, p.count())
+	return Guard(func() error { return w.tree(p.root, nil) })
+}
 
 // CheckBranches verifies the branch pages, and that no page is used twice or is both used and free.
-func (p *Pages) CheckBranches() error { return p.walk(context.Background(), branchPages) }
+func (p *Pages) CheckBranches() error { return p.walk(context.Background(), branchPages, nil) }
 
 // CheckRoot verifies the pages that every transaction uses: the tree of buckets with its inline buckets, and the header
 // of the free list.
@@ -21,7 +34,7 @@ func (p *Pages) CheckRoot() error {
 		if _, err := p.freelistPage(); err != nil {
 			return err
 		}
-		return (&walker{Pages: p, ctx: context.Background(), scope: rootPages}).tree(p.root)
+		return (&walker{Pages: p, ctx: context.Background(), scope: rootPages}).tree(p.root, nil)
 	})
 }
 
@@ -31,7 +44,7 @@ func (p *Pages) CheckBucket(b *bbolt.Bucket) error {
 		return nil
 	}
 	w := &walker{Pages: p, ctx: context.Background(), scope: rootPages}
-	return Guard(func() error { return w.tree(uint64(b.Root())) })
+	return Guard(func() error { return w.tree(uint64(b.Root()), nil) })
 }
 
 // freelistPage returns the page of the free list, or nil if the file stores none.
@@ -60,14 +73,16 @@ type walker struct {
 	*Pages
 	ctx   context.Context
 	scope scope
-	used  []bool // by page id; nil if a page that is used twice need not be found
+	used  []bool  // by page id; nil if a page that is used twice need not be found
+	visit Visitor // may be nil
+	only  string  // if set, all other buckets are skipped
 }
 
 // walk verifies the free list and the trees of all buckets.
-func (p *Pages) walk(ctx context.Context, s scope) error {
-	w := &walker{Pages: p, ctx: ctx, scope: s, used: make([]bool, p.count())}
+func (p *Pages) walk(ctx context.Context, s scope, visit Visitor) error {
+	w := &walker{Pages: p, ctx: ctx, scope: s, visit: visit, used: make([]bool, p.count())}
 	return Guard(func() error {
-		if err := w.tree(p.root); err != nil || !p.HasFreelist() {
+		if err := w.tree(p.root, nil); err != nil || !p.HasFreelist() {
 			return err
 		}
 		if err := w.freePages(); err != nil || s != allPages {
@@ -117,16 +132,17 @@ func (w *walker) freePages() error {
 }
 
 // tree verifies the tree of one bucket, and the buckets in it.
-func (w *walker) tree(root uint64) error {
-	t := treeWalk{walker: w, leafDepth: -1}
+func (w *walker) tree(root uint64, name []byte) error {
+	t := treeWalk{walker: w, name: name, leafDepth: -1}
 	return t.subtree(root, 0, nil, nil)
 }
 
 // A treeWalk is the state of a walker in one bucket.
 type treeWalk struct {
 	*walker
-	leafDepth  int  // the depth of all leaves; -1 until the first one is read
-	skipLeaves bool // the first leaf has shown that the others need not be read
+	name       []byte // of the bucket
+	leafDepth  int    // the depth of all leaves; -1 until the first one is read
+	skipLeaves bool   // the first leaf has shown that the others need not be read
 }
 
 // subtree verifies a page and the pages below it. Their keys must begin with low and be less than high. Either may be
@@ -163,7 +179,7 @@ func (t *treeWalk) subtree(id uint64, depth int, low, high []byte) error {
 	return nil
 }
 
-// leaf verifies the buckets in a leaf page.
+// leaf verifies the depth and the elements of a leaf page.
 func (t *treeWalk) leaf(id uint64, leaf page, depth int) error {
 	if t.leafDepth < 0 {
 		t.leafDepth = depth
@@ -173,20 +189,40 @@ func (t *treeWalk) leaf(id uint64, leaf page, depth int) error {
 	if depth != t.leafDepth {
 		return corruptf("page %d is a leaf at the wrong depth", id)
 	}
-	for i := range leaf.count() {
-		value := leaf.value(i)
-		switch {
-		case leaf.flags(i) != bucketFlag:
-		case len(value) == bucketBytes && t.scope == rootPages && u64(value) != 0:
-		case len(value) == bucketBytes:
-			if err := t.tree(u64(value)); err != nil {
-				return err
-			}
-		case len(value) < bucketBytes+headerBytes || u64(value) != 0 || !page(value[bucketBytes:]).isInlineLeaf():
-			return corruptf("page %d has an invalid bucket", id)
+	return t.elements(id, leaf, t.name)
+}
+
+// elements visits the records of a leaf page of the named bucket, and verifies the buckets in it.
+func (w *walker) elements(id uint64, leaf page, name []byte) (err error) {
+	for i := 0; i < leaf.count() && err == nil; i++ {
+		if leaf.flags(i) == bucketFlag {
+			err = w.bucket(id, leaf.key(i), leaf.value(i))
+		} else if w.visit != nil {
+			err = w.visit(name, leaf.key(i), leaf.value(i))
 		}
 	}
-	return nil
+	return err
+}
+
+// bucket verifies a bucket that page id holds or refers to.
+func (w *walker) bucket(id uint64, name, value []byte) error {
+	if w.only != "" && w.only != string(name) {
+		return nil
+	}
+	if w.visit != nil {
+		if err := w.visit(name, nil, nil); err != nil {
+			return err
+		}
+	}
+	switch {
+	case len(value) == bucketBytes && w.scope == rootPages && u64(value) != 0:
+		return nil
+	case len(value) == bucketBytes:
+		return w.tree(u64(value), name)
+	case len(value) < bucketBytes+headerBytes || u64(value) != 0 || !page(value[bucketBytes:]).isInlineLeaf():
+		return corruptf("page %d has an invalid bucket", id)
+	}
+	return w.elements(id, value[bucketBytes:], name)
 }
 
 // isInlineLeaf reports whether p is valid as the page of an inline bucket, which cannot hold further buckets.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/fnv"
+	"io"
 	"unsafe"
 
 	"go.etcd.io/bbolt"
@@ -32,6 +33,7 @@ const (
 
 	metaPages       = 2
 	metaPageSizeAt  = 8 // offsets in a meta page's content
+	metaRootAt      = 16
 	metaFreelistAt  = 32
 	metaPageCountAt = 40
 	metaTxIDAt      = 48
@@ -47,7 +49,8 @@ func u64(b []byte) uint64 { return binary.NativeEndian.Uint64(b) }
 // Pages gives access to the committed pages that a transaction sees. It is valid until the transaction ends or begins
 // to commit, and is safe for concurrent use.
 type Pages struct {
-	data     []byte // bbolt's mapping of the file, up to the last page
+	data     []byte            // bbolt's mapping of the file, up to the last page
+	file     *io.SectionReader // replaces data, after ReadPages
 	pageSize uint64
 	root     uint64 // the root page of the tree of buckets
 	freelist uint64 // the free list's page, or noFreelist
@@ -73,13 +76,39 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 	for id := range uint64(metaPages) {
 		// A commit may rewrite the page at any time, so read it only once. A torn copy fails the checksum.
 		meta := [metaBytes]byte(p.data[id*p.pageSize+headerBytes:])
-		sum := fnv.New64a()
-		sum.Write(meta[:metaChecksumAt])
-		if u64(meta[metaTxIDAt:]) == committed && u64(meta[metaChecksumAt:]) == sum.Sum64() {
+		if u64(meta[metaTxIDAt:]) == committed && isValidMeta(meta[:]) {
 			p.freelist = u64(meta[metaFreelistAt:])
 		}
 	}
 	return p
+}
+
+func isValidMeta(meta []byte) bool {
+	sum := fnv.New64a()
+	sum.Write(meta[:metaChecksumAt])
+	return u64(meta[metaChecksumAt:]) == sum.Sum64()
+}
+
+// ReadPages returns the pages of a copy that bbolt's Tx.WriteTo has written. The copy may be part of a larger file, which
+// bbolt itself could not open.
+func ReadPages(file *io.SectionReader) (*Pages, error) {
+	if file.Size() < minFileBytes {
+		return nil, corruptf("the copy is truncated to %d bytes", file.Size())
+	}
+	meta := make([]byte, metaBytes)
+	if _, err := file.ReadAt(meta, headerBytes); err != nil { // in a copy, the first meta page is the newer one
+		return nil, err
+	}
+	p := &Pages{
+		file:     file,
+		pageSize: u32(meta[metaPageSizeAt:]),
+		root:     u64(meta[metaRootAt:]),
+		freelist: u64(meta[metaFreelistAt:]),
+	}
+	if !isValidMeta(meta) || p.pageSize < minFileBytes/metaPages || p.count() != u64(meta[metaPageCountAt:]) {
+		return nil, corruptf("no valid meta page")
+	}
+	return p, nil
 }
 
 // CheckWholeBranches makes later checks verify every element of the branch pages on their paths, which [InspectRoot]
@@ -102,7 +131,12 @@ func (p *Pages) load(id, end uint64) {
 // HasFreelist reports whether the file stores its free list.
 func (p *Pages) HasFreelist() bool { return p.freelist != noFreelist }
 
-func (p *Pages) count() uint64 { return uint64(len(p.data)) / p.pageSize }
+func (p *Pages) count() uint64 {
+	if p.file != nil {
+		return uint64(p.file.Size()) / p.pageSize
+	}
+	return uint64(len(p.data)) / p.pageSize
+}
 
 // A page is the bytes of a page and its overflow pages, or of an inline page.
 type page []byte
@@ -167,14 +201,37 @@ func (p *Pages) page(id uint64) (page, error) {
 		return nil, corruptf("a reference to page %d, but the file has %d pages", id, p.count())
 	}
 	p.load(id, id+1)
-	header := p.data[id*p.pageSize:]
-	end := id + 1 + u32(header[12:])
-	if u64(header) != id || end > p.count() {
+	first, err := p.read(id, id+1)
+	if err != nil {
+		return nil, err
+	}
+	end := id + 1 + u32(first[12:])
+	if u64(first) != id || end > p.count() {
 		return nil, corruptf("page %d has an invalid header", id)
 	}
+	if end == id+1 {
+		return first, nil
+	}
 	p.load(id+1, end)
-	return p.data[id*p.pageSize : end*p.pageSize : end*p.pageSize], nil
+	return p.read(id, end)
 }
+
+// read returns the pages from id up to end.
+func (p *Pages) read(id, end uint64) (page, error) {
+	if p.file == nil {
+		return p.data[id*p.pageSize : end*p.pageSize : end*p.pageSize], nil
+	}
+	size := (end - id) * p.pageSize
+	if size > maxReadBytes {
+		return nil, corruptf("page %d has an invalid header", id)
+	}
+	content := make(page, size)
+	_, err := p.file.ReadAt(content, int64(id*p.pageSize))
+	return content, err
+}
+
+// maxReadBytes keeps a damaged overflow count from exhausting the memory. It allows for a free list of 32 GiB.
+const maxReadBytes = 64 << 20
 
 // treePage returns a branch or leaf page whose overflow count matches its content. It verifies the elements of a leaf
 // only, so that a lookup stays cheap. first is the page's key in its parent, or nil for a root. It must be the page's

@@ -1,7 +1,6 @@
 package boltfile
 
 import (
-	"hash/fnv"
 	"io"
 	"os"
 )
@@ -16,9 +15,7 @@ func UsedSize(file io.ReaderAt) (int64, error) {
 		if _, err := file.ReadAt(meta, id*pageSize+headerBytes); err != nil {
 			return 0, err
 		}
-		checksum := fnv.New64a()
-		checksum.Write(meta[:metaChecksumAt])
-		if checksum.Sum64() == u64(meta[metaChecksumAt:]) {
+		if isValidMeta(meta) {
 			pageSize = int64(u32(meta[metaPageSizeAt:]))
 			size = max(size, int64(u64(meta[metaPageCountAt:]))*pageSize)
 		}

@@ -196,6 +196,10 @@ type DiskStatus struct {
 	LacksInodes bool `json:"lacks_inodes,omitempty"`
 	// Problem says why the disk can store neither a vote nor an entry now: it is stalled, or returns errors.
 	Problem string `json:"problem,omitempty"`
+	// Corruption describes damage to the state, from which the node serves until it can rebuild it.
+	Corruption string `json:"corruption,omitempty"`
+	// SnapshotError says why the node cannot replace a corrupt or missing snapshot.
+	SnapshotError string `json:"snapshot_error,omitempty"`
 	// SyncTime is how long the node's routine syncs of one page take.
 	SyncTime time.Duration `json:"sync_ns,omitempty"`
 	// WriteTime is the duration of the last append to the Raft log, or of the current one if that is longer.

@@ -1,38 +1,85 @@
 package datadir
 
 import (
+	"context"
 	"errors"
-	"time"
+	"fmt"
 
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
-	"meridian/store"
 )
 
-// CheckAfterCrash creates the marker of a running node. If the marker still exists, the last run did not stop cleanly,
-// and the whole state is checked in the background. The check starts after delay, so that serving requests comes first,
-// and it stops the node if the state is corrupt.
-func (d *Dir) CheckAfterCrash(delay time.Duration) error {
-	crashed, err := d.env.Disk.HasMarker(RunningMarker)
-	if err != nil {
-		return err
+// MarkRunning creates the marker of a running node. If the marker still exists, the last run did not stop cleanly.
+func (d *Dir) MarkRunning() (crashed bool, err error) {
+	crashed, err = d.env.Disk.HasMarker(RunningMarker)
+	if err != nil || crashed {
+		return crashed, err
 	}
-	if !crashed {
-		return d.env.Disk.CreateMarker(RunningMarker)
+	return false, d.env.Disk.CreateMarker(RunningMarker)
+}
+
+// ReportDamage records that background work has found the state corrupt, and returns err. It does not stop the node:
+// the [Scrubber] checks the state, and decides.
+func (d *Dir) ReportDamage(err error) error {
+	if d.damage.CompareAndSwap(nil, &err) {
+		wait.Signal(d.damageReported)
 	}
-	d.env.Life.Go(func() {
-		if wait.Sleep(d.env.Life.Ctx, delay, nil) != nil {
-			return
-		}
-		started := time.Now()
-		switch err := d.Store.Check(d.env.Life.Ctx); {
-		case d.env.Life.Ctx.Err() != nil:
-		case errors.Is(err, store.ErrCorrupt):
-			d.env.Fail(err)
-		case err != nil:
-			d.cfg.Logger.Warn("failed to check the state after an unclean shutdown", "error", err)
-		default:
-			d.cfg.Logger.Info("checked the state after an unclean shutdown", "took", time.Since(started))
-		}
-	})
+	return err
+}
+
+// Damage returns the corruption that was found in the state, or nil.
+func (d *Dir) Damage() error {
+	if err := d.damage.Load(); err != nil {
+		return *err
+	}
 	return nil
+}
+
+// Unrepaired is like Damage, but returns nil until a search for a source to rebuild from has failed.
+func (d *Dir) Unrepaired() error {
+	if !d.lacksSource.Load() {
+		return nil
+	}
+	return d.Damage()
+}
+
+// keepDamaged records that the node serves from a corrupt state, because it has no source.
+func (d *Dir) keepDamaged(damage, errSource error) error {
+	d.cfg.Logger.Error("the state is corrupt and cannot be rebuilt: see docs/runbooks/state-corrupt.md",
+		"error", errors.Join(damage, errSource))
+	d.lacksSource.Store(true)
+	return d.env.Disk.CreateMarker(unrepairedMarker)
+}
+
+func (d *Dir) clearDamage() error {
+	d.lacksSource.Store(false)
+	d.damage.Store(nil)
+	return d.env.Disk.RemoveMarker(unrepairedMarker)
+}
+
+// checkLocalSource returns nil if the node's own snapshots and log can rebuild the state.
+func (d *Dir) checkLocalSource(ctx context.Context) error {
+	applied, _ := d.Store.Applied()
+	return d.Log.CheckSource(ctx, applied, d.env.Life.IsIdle)
+}
+
+// checkPeerSource returns nil if another node sends an intact snapshot at or after this node's last one. A peer's
+// status would not do, because the peer may have the same damage without knowing it.
+func (d *Dir) checkPeerSource(ctx context.Context, clients *peers.Clients, lastSnapshot uint64) error {
+	needed := contents{logCluster: d.logCluster, snapshotFloor: max(d.snapshotFloor, lastSnapshot)}
+	verify := func(sink raft.SnapshotSink) error {
+		return errors.Join(raftlog.Verify(ctx, sink, d.env.Life.IsIdle), sink.Cancel())
+	}
+	failures := errors.New("no other node provides the state")
+	for _, peer := range d.Members.Others(d.cfg.NodeID) {
+		err := d.fetchFrom(ctx, clients.Client(peer.ID), &needed, verify)
+		if err == nil {
+			return nil
+		}
+		failures = fmt.Errorf("%w; %s: %v", failures, peer.ID, err)
+	}
+	return failures
 }

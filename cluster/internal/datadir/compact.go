@@ -37,8 +37,11 @@ func (d *Dir) compactIfSwollen(ctx context.Context) error {
 		d.env.Disk.CheckSpace()
 		return nil
 	}
-	if _, errStore := d.Store.Space(); errStore != nil || errors.Is(err, store.ErrCorrupt) || ctx.Err() != nil {
+	if _, errStore := d.Store.Space(); errStore != nil || ctx.Err() != nil {
 		return err
+	}
+	if errors.Is(err, store.ErrCorrupt) {
+		err = d.ReportDamage(err)
 	}
 	log.Warn("failed to compact the state file: keeping it as it is", "error", err)
 	return nil

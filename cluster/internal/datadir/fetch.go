@@ -54,7 +54,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 		reasons := make(map[string]error) // by node id
 		for _, i := range mathrand.Perm(len(others)) {
 			v := others[i]
-			err := d.fetchFrom(ctx, clients.Client(v.ID))
+			err := d.fetchFrom(ctx, clients.Client(v.ID), &d.contents, raft.SnapshotSink.Close)
 			if err == nil {
 				d.cfg.Logger.Info("fetched the state from another node", "from", v.ID)
 				return nil
@@ -75,14 +75,16 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	}
 }
 
-// fetchFrom downloads the snapshot of one peer into the local snapshot store, and permanently binds the Raft log to
-// that peer's cluster. The content is verified later, when it is restored.
-func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
+// fetchFrom downloads a snapshot that fits needed from one peer, and permanently binds the Raft log to that peer's
+// cluster. finish must close or cancel the complete snapshot.
+func (d *Dir) fetchFrom(
+	ctx context.Context, peer clusterpb.InternodeClient, needed *contents, finish func(raft.SnapshotSink) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(fetchStallTimeout, func() { cancel(errors.New("the transfer stalled")) })
 	defer stall.Stop()
-	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: d.minSnapshotIndex()})
+	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: needed.minSnapshotIndex()})
 	if err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) err
 		return errors.Join(err, context.Cause(ctx))
 	}
 	h := first.GetHeader()
-	configuration, err := checkHeader(h, &d.contents)
+	configuration, err := checkHeader(h, needed)
 	if err != nil {
 		return err
 	}
@@ -107,7 +109,7 @@ func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) err
 	if err := receiveState(stream, sink, h.Size, func() { stall.Reset(fetchStallTimeout) }); err != nil {
 		return errors.Join(err, context.Cause(ctx), sink.Cancel())
 	}
-	return sink.Close()
+	return finish(sink)
 }
 
 // checkHeader checks that an offered snapshot belongs to this cluster and is recent enough, and returns its Raft

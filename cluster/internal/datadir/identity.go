@@ -26,6 +26,9 @@ const (
 	SuspectMarker = "state.suspect" // the state must be checked
 	DiffersMarker = "state.differs" // the state and its snapshots must be quarantined
 
+	// unrepairedMarker exists while the node serves from a corrupt state that it cannot rebuild.
+	unrepairedMarker = "state.unrepaired"
+
 	// readingMarker was left by versions up to 0.3.0 if they died while reading the state. The state must be checked.
 	readingMarker = "state.reading"
 )

@@ -10,9 +10,10 @@ import (
 
 // Metrics reports rebuilds of the state.
 type Metrics struct {
-	fetching  prometheus.Gauge
-	rebuilds  *prometheus.CounterVec
-	rebuiltAt prometheus.Gauge
+	fetching   prometheus.Gauge
+	rebuilds   *prometheus.CounterVec
+	unrepaired prometheus.Gauge
+	rebuiltAt  prometheus.Gauge
 }
 
 // NewMetrics creates the metrics and adds them to r.
@@ -28,6 +29,9 @@ func NewMetrics(r metrics.Registry) *Metrics {
 				"snapshot was taken of it), peer.",
 			"source",
 			rebuildSources,
+		),
+		unrepaired: r.Gauge(
+			"meridian_state_corrupt", "1 while the state or the newest snapshot is corrupt, and the node cannot repair it.",
 		),
 		rebuiltAt: r.Gauge(
 			"meridian_state_rebuilt_timestamp_seconds",

@@ -9,6 +9,7 @@
 package datadir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,10 @@ type Dir struct {
 	cfg *Config
 	env Env
 	contents
+
+	damage         atomic.Pointer[error]
+	lacksSource    atomic.Bool   // a search has found no source from which to repair the damage
+	damageReported chan struct{} // wakes the Scrubber
 }
 
 // Config holds the settings of a data directory.
@@ -70,7 +75,9 @@ type Env struct {
 }
 
 // New returns a Dir without touching the disk.
-func New(cfg *Config, env Env) *Dir { return &Dir{cfg: cfg, env: env} }
+func New(cfg *Config, env Env) *Dir {
+	return &Dir{cfg: cfg, env: env, damageReported: make(chan struct{}, 1)}
+}
 
 // SnapshotApplied returns the applied index of the state in the newest snapshot, as of the end of Repair.
 func (d *Dir) SnapshotApplied() uint64 { return d.snapshotApplied }
@@ -174,10 +181,10 @@ func (d *Dir) openLog() error {
 }
 
 // openState opens the state file. If the file is corrupt, or an earlier run marked it so, it is quarantined and
-// replaced by an empty state. If it is swollen, it is compacted.
+// replaced by an empty state, unless it is the only copy. If it is swollen, it is compacted.
 func (d *Dir) openState(ctx context.Context) (err error) {
 	path := filepath.Join(d.cfg.DataDir, settings.StateFile)
-	if err := d.applyMarkers(path); err != nil {
+	if err := d.quarantineIfDiffering(path); err != nil {
 		return err
 	}
 	suspect := Exists(d.cfg.DataDir, SuspectMarker) || Exists(d.cfg.DataDir, readingMarker)
@@ -189,7 +196,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err == nil {
 		err = d.verifyState(ctx, suspect)
 	}
-	if err == nil {
+	if err == nil && d.Damage() == nil {
 		err = d.compactIfSwollen(ctx)
 	}
 	if errors.Is(err, store.ErrCorrupt) {
@@ -206,12 +213,37 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.env.Disk.RemoveMarker(SuspectMarker), d.env.Disk.RemoveMarker(readingMarker))
+	if d.stateLost {
+		err = d.clearDamage()
+	} else if Exists(d.cfg.DataDir, unrepairedMarker) && d.Damage() == nil {
+		err = d.keepDamaged(d.ReportDamage(errMarked), nil)
+	}
+	return errors.Join(
+		err,
+		d.env.Disk.RemoveMarker(CorruptMarker),
+		d.env.Disk.RemoveMarker(SuspectMarker),
+		d.env.Disk.RemoveMarker(readingMarker),
+	)
 }
 
-// applyMarkers quarantines the state if an earlier run marked it as corrupt or as different from the majority's. In the
-// second case it quarantines the snapshots too.
-func (d *Dir) applyMarkers(path string) error {
+var errMarked = fmt.Errorf("%w, as an earlier run has found", store.ErrCorrupt)
+
+// keepIfOnlyCopy returns err, unless that is corruption in a state that may be the only copy. Such a state is kept,
+// because its other records still serve. Peers count as a source only if trustPeers is set.
+func (d *Dir) keepIfOnlyCopy(ctx context.Context, err error, trustPeers bool) error {
+	if !errors.Is(err, store.ErrCorrupt) || trustPeers && len(d.Members.Others(d.cfg.NodeID)) > 0 {
+		return err
+	}
+	errSource := d.checkLocalSource(ctx)
+	if errSource == nil || ctx.Err() != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return d.keepDamaged(d.ReportDamage(err), errSource)
+}
+
+// quarantineIfDiffering quarantines the state and its snapshots if an earlier run found that it differs from the
+// majority's.
+func (d *Dir) quarantineIfDiffering(path string) error {
 	differs, err := d.env.Disk.HasMarker(DiffersMarker)
 	if err != nil {
 		return err
@@ -225,23 +257,25 @@ func (d *Dir) applyMarkers(path string) error {
 		}
 		return d.quarantineAllSnapshots()
 	}
-	corrupt, err := d.env.Disk.HasMarker(CorruptMarker)
-	if err != nil || !corrupt {
-		return err
-	}
-	d.cfg.Logger.Error("the state file was found to be corrupt: quarantining and rebuilding it")
-	d.stateLost = true
-	return errors.Join(d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()), d.env.Disk.RemoveMarker(CorruptMarker))
+	return nil
 }
 
 // verifyState reads the records that the start needs. If suspect is set, it first checks the whole state: the last run
 // died while it used the state, and a corrupt page would make bbolt panic again at every start.
 func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
-	if suspect {
+	isMarked, err := d.env.Disk.HasMarker(CorruptMarker)
+	switch {
+	case err != nil || d.stateLost:
+	case isMarked:
+		d.cfg.Logger.Error("the state file was found to be corrupt: rebuilding it if possible")
+		err = errMarked
+	case suspect:
 		d.cfg.Logger.Warn("the last run crashed while applying an entry or reading the state: checking the whole state")
-		if err := d.Store.Check(ctx); err != nil {
-			return err
-		}
+		err = d.Store.Check(ctx)
+	}
+	trustPeers := isMarked && !Exists(d.cfg.DataDir, unrepairedMarker)
+	if err := d.keepIfOnlyCopy(ctx, err, trustPeers); err != nil {
+		return err
 	}
 	v, err := d.Store.View()
 	if err != nil {

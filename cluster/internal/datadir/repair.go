@@ -16,6 +16,10 @@ import (
 // itself, a local snapshot, or a snapshot from another node, for which it waits until ctx is done. Raft's term and vote
 // are not changed. Repair must run after Open and before Raft starts.
 func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
+	// The node may meet the damage again before the Scrubber has asked the peers. This error makes the next start rebuild.
+	if damage := d.Unrepaired(); damage != nil && d.checkPeerSource(ctx, clients, d.snapshot) == nil {
+		return errors.Join(damage, d.env.Disk.RemoveMarker(unrepairedMarker))
+	}
 	var last repairStep
 	for {
 		step, err := d.nextStep()
@@ -32,7 +36,8 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 				"no snapshot connects the log to the state: taking a snapshot of the state",
 				"applied", d.applied, "log_begins", d.first,
 			)
-			err = snapshot.Create(d.env.Life.Ctx, d.Store, d.Log.Snapshots, d.env.Life.IsIdle)
+			options := snapshot.Options{Idle: d.env.Life.IsIdle, OnDamage: d.keepDamagedSnapshot}
+			err = snapshot.Create(d.env.Life.Ctx, d.Store, d.Log.Snapshots, options)
 		case fetchState:
 			if err = d.fetchSnapshot(ctx, clients); err == nil {
 				d.distrusted = false
@@ -46,6 +51,12 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 			return err
 		}
 	}
+}
+
+// keepDamagedSnapshot lets a node start with a damaged state. Raft needs a snapshot, and no other one is of use.
+func (d *Dir) keepDamagedSnapshot(damage error) error {
+	d.cfg.Logger.Error("the state is corrupt, and so is its snapshot", "error", d.ReportDamage(damage))
+	return nil
 }
 
 // finishRepair reports from which source the state was rebuilt, if it was, and removes DiffersMarker. last is the most

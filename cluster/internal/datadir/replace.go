@@ -113,7 +113,7 @@ func (f Lock) InstallStaged() error {
 		names = append(names, e.Name())
 	}
 	replaced := append(
-		names, RunningMarker, CorruptMarker, SuspectMarker, readingMarker, RolledBackMarker, membersFile,
+		names, RunningMarker, CorruptMarker, unrepairedMarker, SuspectMarker, readingMarker, RolledBackMarker, membersFile,
 	)
 	if err := moveAll(replaced, f.Name(), staged); err != nil {
 		return err

@@ -316,7 +316,10 @@ func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Stor
 	); err != nil {
 		return err
 	}
-	return snapshot.Create(ctx, state, log.Snapshots, func() bool { return true })
+	return snapshot.Create(ctx, state, log.Snapshots, snapshot.Options{
+		Idle:     func() bool { return true },
+		OnDamage: func(err error) error { return err },
+	})
 }
 
 // checkClock returns an error if now is more than a day before the time of the data. Once such a clock was corrected,

@@ -24,6 +24,10 @@ import (
 // chunkSize is the size of one message of a transfer, in bytes.
 const chunkSize = 256 << 10
 
+// refreshTimeout is how long a transfer waits for a newer snapshot than a usable one. The receiver would give up
+// before a large state is written and verified.
+const refreshTimeout = 10 * time.Second
+
 // Service takes periodic snapshots on a running node, and sends snapshots to nodes that have lost their state.
 type Service struct {
 	cfg     Config
@@ -35,6 +39,7 @@ type Config struct {
 	MaxAge       time.Duration               // longest time between snapshots of a state that changes
 	TakeSnapshot func(context.Context) error // has Raft take a snapshot
 	Applied      func() uint64               // returns the applied index of the FSM
+	OnDamage     func(error) error           // see Options
 	Life         *lifecycle.State
 	Log          *raftlog.Log
 	Store        *store.Store
@@ -139,7 +144,13 @@ func (s *Service) send(stream grpc.ServerStreamingServer[clusterpb.FetchStateRes
 // least index. It writes a new snapshot if the newest one is outdated.
 func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
 	meta, applied, err := s.cfg.Log.Snapshots.Newest()
-	if err != nil || meta == nil || meta.Index < index || applied < s.cfg.Applied() {
+	isUsable := err == nil && meta != nil && meta.Index >= index
+	if isUsable {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+	}
+	if !isUsable || applied < s.cfg.Applied() {
 		if err := s.cfg.TakeSnapshot(ctx); err != nil {
 			s.cfg.Logger.Info("raft did not take a snapshot", "error", err)
 		}
@@ -148,7 +159,8 @@ func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.Sna
 	if err != nil || meta == nil || meta.Index < index {
 		// Raft takes no snapshot until it has replayed its log, which needs a leader. There may be no leader until the
 		// requesting node is back, so the snapshot is created directly.
-		errCreate := Create(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
+		options := Options{Idle: s.cfg.Life.IsIdle, OnDamage: s.cfg.OnDamage}
+		errCreate := Create(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, options)
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 		if err != nil || meta == nil {
 			return nil, errors.Join(errors.New("this node has no snapshot to send"), errCreate, err)

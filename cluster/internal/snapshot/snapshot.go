@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
@@ -20,15 +21,26 @@ import (
 
 // stateSnapshot writes a view of the state to a Raft snapshot sink.
 type stateSnapshot struct {
-	view *store.View
-	ctx  context.Context // aborts the write
-	idle func() bool     // turns throttling off while it returns true
+	view      *store.View
+	closeView func()          // may be called repeatedly
+	ctx       context.Context // aborts the write
+	idle      func() bool     // turns throttling off while it returns true
+	// onDamage is called if the copy is corrupt. The copy is kept only if it returns nil.
+	onDamage func(error) error
 }
 
-// Persist writes the view to sink, throttled unless the node is idle. It closes the sink on success and cancels it on
-// failure.
+// Persist writes the view to sink and verifies the copy, throttled unless the node is idle. It closes the sink on
+// success and cancels it on failure.
 func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.view.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle)); err != nil {
+	err := s.view.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle))
+	s.closeView() // an open view makes the state file grow
+	if err == nil {
+		err = raftlog.Verify(s.ctx, sink, s.idle)
+	}
+	if errors.Is(err, store.ErrCorrupt) {
+		err = s.onDamage(err)
+	}
+	if err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
@@ -53,9 +65,12 @@ type Cancelable struct {
 var ErrSuperseded = errors.New("cluster: superseded by the leader's snapshot")
 
 // NewCancelable returns a snapshot that owns view. Writing stops when ctx is done, and is throttled unless idle returns
-// true.
-func NewCancelable(ctx context.Context, view *store.View, idle func() bool) *Cancelable {
-	l := &Cancelable{stateSnapshot: stateSnapshot{view: view, idle: idle}, released: make(chan struct{})}
+// true. If the copy is corrupt, the snapshot fails with the result of onDamage.
+func NewCancelable(ctx context.Context, view *store.View, idle func() bool, onDamage func(error) error) *Cancelable {
+	l := &Cancelable{
+		stateSnapshot: stateSnapshot{view: view, closeView: sync.OnceFunc(view.Close), idle: idle, onDamage: onDamage},
+		released:      make(chan struct{}),
+	}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	return l
 }
@@ -101,18 +116,29 @@ func (l *Cancelable) releaseLocked() {
 	default:
 	}
 	l.cancel(nil)
-	l.view.Close()
+	l.closeView()
 	close(l.released)
 }
 
-// Create writes a snapshot of the current state without going through Raft. Its index and term are those of the last
-// applied entry.
-func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle func() bool) error {
+// Options configure Create.
+type Options struct {
+	Idle func() bool // turns throttling off while it returns true
+	// OnDamage is called if the copy is corrupt. The copy is kept only if it returns nil.
+	OnDamage func(error) error
+	// Replaces is the position of an earlier snapshot of this state. It can exceed the last applied entry, by entries
+	// that do not reach the state.
+	Replaces protocol.LogPosition
+}
+
+// Create writes a snapshot of the current state without going through Raft. Its position is that of the last applied
+// entry, or o.Replaces if that is later.
+func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, o Options) error {
 	sn, err := s.Snapshot()
 	if err != nil {
 		return err
 	}
-	defer sn.Close()
+	closeView := sync.OnceFunc(sn.Close)
+	defer closeView()
 	index, configuration, err := sn.Configuration()
 	if err != nil {
 		return err
@@ -120,13 +146,17 @@ func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle fun
 	if len(configuration) == 0 {
 		return fmt.Errorf("%w: the state at index %d lists no members", nodeerr.ErrLogGap, sn.Index())
 	}
+	last := protocol.LogPosition{Term: sn.Term(), Index: sn.Index()}
+	if o.Replaces.Index > last.Index {
+		last = o.Replaces
+	}
 	sink, err := to.Create(
-		raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, PeerEncoder,
+		raft.SnapshotVersionMax, last.Index, last.Term, raft.DecodeConfiguration(configuration), index, PeerEncoder,
 	)
 	if err != nil {
 		return err
 	}
-	return stateSnapshot{sn, ctx, idle}.Persist(sink)
+	return stateSnapshot{view: sn, closeView: closeView, ctx: ctx, idle: o.Idle, onDamage: o.OnDamage}.Persist(sink)
 }
 
 // PeerEncoder encodes addresses unchanged. Creating a snapshot or bootstrapping Raft takes a transport, but uses it for

@@ -40,6 +40,9 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 			m.ID, cliout.Printable(m.Status.Disk.Problem), m.Status.Disk.Dir,
 		))
 	}
+	if m.Status != nil {
+		r.addCorruption(m.ID, m.Status.Disk)
+	}
 	// A member that seems down may be running at another address. Advice to start it would then be wrong.
 	runsElsewhere := m.Status == nil && slices.ContainsFunc(duplicates, m.hasMovedTo)
 	text := m.notServingProblem(summary.hasLeader())
@@ -69,6 +72,27 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 	if m.Status != nil && m.Status.Certificates != nil && m.Status.Certificates.Error != "" {
 		r.addProblem(runbookCertificate, RenewalFailureText(m.ID, m.Status.Certificates.Error))
 	}
+}
+
+// addCorruption reports damage that a member has not repaired.
+func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
+	switch {
+	case d.Corruption != "":
+		r.addProblem(runbookCorrupt, fmt.Sprintf(
+			"%s has a corrupt state (%s), and no intact copy to rebuild it from yet. It serves on, but revocations may "+
+				"be missing from its state and its revocation list. Start a healthy node, or else restore a backup "+
+				"(meridian backup restore). Without a backup, move the data keys to another region now (meridian migrate)",
+			id, cliout.Printable(d.Corruption),
+		))
+	case d.SnapshotError != "":
+		r.addProblem(runbookCorrupt, fmt.Sprintf(
+			"%s cannot replace its corrupt or missing snapshot, which other nodes need to join or catch up: %s",
+			id, cliout.Printable(d.SnapshotError),
+		))
+	default:
+		return
+	}
+	r.degrade()
 }
 
 // notServingProblem explains why a member does not serve, as a sentence without its subject, or returns "". A missing

@@ -25,6 +25,7 @@ const (
 	runbookBackups        Runbook = "backups-fail"
 	runbookCertificate    Runbook = "certificate-ends"
 	runbookDiskFailing    Runbook = "disk-failing"
+	runbookCorrupt        Runbook = "state-corrupt"
 	runbookDiskLow        Runbook = "disk-low"
 	runbookExpiry         Runbook = "expiry-near"
 	runbookExtraVersion   Runbook = "primary-lacks-version"

@@ -1,0 +1,87 @@
+//go:build measure
+
+package measure
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cmd/meridian/tests/harness"
+)
+
+const comparedKeys = 100_000
+
+// startBothBuilds starts a one-node region of this build, and one of the build that -other.binary names.
+func startBothBuilds(b *testing.B, settings ...string) (both [2]*harness.Regions) {
+	if *otherBinary == "" {
+		b.Skip("needs -other.binary")
+	}
+	both[0] = harness.StartRegions(b, 1, 1, settings...)
+	other := harness.PrepareRegions(b, 1, 1, settings...)
+	other.Launcher.Binary = *otherBinary
+	other.Start(other.Layout.Nodes()...)
+	other.WaitReady(other.Layout.Nodes()...)
+	both[1] = other
+	return both
+}
+
+// BenchmarkSnapshotOtherBuild compares by what factor a snapshot of 100,000 keys raises the p99 of Encrypt.
+func BenchmarkSnapshotOtherBuild(b *testing.B) {
+	var rounds []func() measured
+	for _, r := range startBothBuilds(b, "raft.snapshot_interval=1s", "raft.snapshot_threshold=150") {
+		region := r.Layout.Regions[0]
+		node := region.Nodes[0]
+		key := harness.CreateKey(b, r.Client(region))
+		r.Stop(node)
+		fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"), comparedKeys)
+		r.Start(node)
+		r.WaitReady(node)
+		snapshot := func() []span { return awaitLogged(b, node, 1, "starting snapshot up to", "snapshot complete up to") }
+		rounds = append(rounds, func() measured { return measured{rate: compareCalls(r, b, key, "snapshot", snapshot)} })
+	}
+	results := alternate(rounds...)
+	reportRatio(b, "p99-rise-this/other", func(m measured) float64 { return 100 * m.rate }, results[0], results[1])
+}
+
+// BenchmarkBulkLoadOtherBuild creates 100,000 keys in each build, in alternating steps, and compares the CPU and the
+// bytes written. Snapshots are due four times as often as by default, so that the load includes several.
+func BenchmarkBulkLoadOtherBuild(b *testing.B) {
+	const steps = 50
+	both := startBothBuilds(b, "limits.keys=200000", "limits.key_versions=200000", "raft.snapshot_interval=30s")
+	for step := range 2 * steps {
+		r := both[step%2]
+		c := r.Client(r.Layout.Regions[0])
+		var group errgroup.Group
+		group.SetLimit(64)
+		for range comparedKeys / steps {
+			group.Go(func() error {
+				_, err := c.Call(b.Context(), "CreateKey", nil, nil)
+				return err
+			})
+		}
+		if err := group.Wait(); err != nil {
+			b.Fatal(err)
+		}
+		c.Close()
+	}
+	var seconds, written [2]float64
+	for i, r := range both {
+		node := r.Layout.Nodes()[0]
+		seconds[i] = cpu(r, node).Seconds()
+		counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", r.Running[node].PID()))
+		if err != nil {
+			b.Fatal(err)
+		}
+		_, count, _ := strings.Cut(string(counters), "\nwrite_bytes:")
+		if _, err := fmt.Sscan(count, &written[i]); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(seconds[0]/seconds[1], "cpu-this/other")
+	b.ReportMetric(written[0]/written[1], "disk-this/other")
+}

@@ -1,0 +1,80 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+
+	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
+)
+
+// splitSnapshot returns the database and the trailer of a small region's snapshot.
+func splitSnapshot(t *testing.T) ([]byte, *storepb.SnapshotTrailer) {
+	r := newRegion(t)
+	for n := range sweptKeys {
+		r.mustApply(createKey(n))
+		r.mustApply(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
+	}
+	var database bytes.Buffer
+	trailer, err := readSnapshot(bytes.NewReader(r.snapshot()), &database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return database.Bytes(), trailer
+}
+
+// checkBothWays checks that CheckSnapshot passes no snapshot that cannot be restored, and reports whether it passed.
+func checkBothWays(t *testing.T, snapshot []byte) bool {
+	err := CheckSnapshot(t.Context(), bytes.NewReader(snapshot))
+	if err != nil {
+		if !errors.Is(err, ErrCorrupt) {
+			t.Errorf("CheckSnapshot returned %v; want ErrCorrupt or no error", err)
+		}
+		return false
+	}
+	s, err := Open(Config{Path: filepath.Join(memdir.New(t), "state.db"), InitialMmapSize: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.Restore(bytes.NewReader(snapshot)), s.Close()); err != nil {
+		t.Errorf("a snapshot that passed its check cannot be restored: %v", err)
+	}
+	return true
+}
+
+func TestCheckedSnapshotCanBeRestored(t *testing.T) {
+	database, trailer := splitSnapshot(t)
+	if !checkBothWays(t, assemble(t, database, trailer)) {
+		t.Fatal("an intact snapshot fails its check")
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	found := 0
+	for range tier.Size(100, 5000) {
+		damaged := bytes.Clone(database)
+		damaged[random.IntN(len(damaged))] ^= 1 << random.IntN(8)
+		if !checkBothWays(t, assemble(t, damaged, trailer)) {
+			found++
+		}
+	}
+	if found == 0 {
+		t.Error("no damage was found")
+	}
+}
+
+func FuzzCheckSnapshot(f *testing.F) {
+	f.Add(uint(2*4096+overflowAt), []byte{0xff, 0xff})
+	var database []byte
+	var trailer *storepb.SnapshotTrailer
+	f.Fuzz(func(t *testing.T, offset uint, patch []byte) {
+		if database == nil {
+			database, trailer = splitSnapshot(t)
+		}
+		damaged := bytes.Clone(database)
+		copy(damaged[offset%uint(len(damaged)):], patch)
+		checkBothWays(t, assemble(t, damaged, trailer))
+	})
+}
