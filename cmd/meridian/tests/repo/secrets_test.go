@@ -15,10 +15,11 @@ const fileArgument = `"?([a-z$~/][\w$./{}-]*)`
 // secretWriters match the commands that write a secret, and capture the file's name.
 var secretWriters = []*regexp.Regexp{
 	regexp.MustCompile(`(?:seal keygen|secret generate|-keyout|--plaintext-out|init .*--recovery-key) +` + fileArgument),
-	regexp.MustCompile(`meridian decrypt .*--out +` + fileArgument),
+	regexp.MustCompile(`meridian (?:decrypt|user create) .*--out +` + fileArgument),
+	regexp.MustCompile(`access_key_secret.*\n\} *> *` + fileArgument),
 	regexp.MustCompile(`(?:cp \S+:\S*|for file in[\w. ]*)\b(root\.key|root\.secret|join\.secret)`),
 	regexp.MustCompile(`(?:(?:user|ak|token) create|user export|cluster token|--with-access-key|access_key_secret|` +
-		`operator init|openssl rand|/dev/urandom|get secret )[^>\n` + "`" + `]*> *` + fileArgument),
+		`operator init|openssl rand|/dev/urandom|get secret |-keyout - )[^>\n` + "`" + `]*> *` + fileArgument),
 }
 
 // sensitiveWriters match the commands that write a backup, which is encrypted, or the public access key of a dev region.

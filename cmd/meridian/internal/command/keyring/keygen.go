@@ -31,7 +31,7 @@ The key opens nothing until you add it to a region with "meridian seal add", or
 create a region with it as the root key or recovery key. Keep a copy in a safe
 place, separate from the backups.`,
 		Example: `  meridian seal keygen /etc/meridian/root.key
-  meridian seal keygen - | age -p > recovery.key.age`,
+  (set -C; { meridian seal keygen - | age -p; } > recovery.key.age)`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := output.Check(c); err != nil {

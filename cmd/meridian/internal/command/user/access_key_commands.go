@@ -77,9 +77,8 @@ func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 		Use:   "create [USER]",
 		Short: "Create an access key for a user or for yourself",
 		Long:  envFileHelp,
-		Example: `  umask 077
-  meridian ak create payments-app > next.env
-  meridian ak create payments-app --for 1h --min-signature v3 > job.env`,
+		Example: `  (umask 077; set -C; meridian ak create payments-app > next.env)
+  (umask 077; set -C; meridian ak create payments-app --for 1h --min-signature v3 > job.env)`,
 	}
 	f.addTo(c)
 	cli.AddDryRun(c, &dryRun)

@@ -48,13 +48,12 @@ back. An alias is resolved to its key when the policy is created, so the policy
 does not follow the alias if it is retargeted: see "meridian user allow".
 
 ` + ifMissingHelp + "\n\n" + envFileHelp + "\n\n" + workloadHelp + "\n\n" + allowFlagHelp(),
-		Example: `  umask 077
-  meridian user create payments-app --key alias/payments --allow encrypt,decrypt --out app.env --if-missing
-  meridian user create refunds --key alias/payments --allow decrypt --context app=refunds > refunds.env
-  meridian user create sops --key alias/payments --allow encrypt,decrypt --aws > sops.env
-  meridian user create auditor --policy AliyunKMSReadOnlyAccess > auditor.env
+		Example: `  meridian user create payments-app --key alias/payments --allow encrypt,decrypt --out app.env --if-missing
+  meridian user create refunds --key alias/payments --allow decrypt --context app=refunds --out refunds.env
+  meridian user create sops --key alias/payments --allow encrypt,decrypt --aws --out sops.env
+  meridian user create auditor --policy AliyunKMSReadOnlyAccess --out auditor.env
   meridian user create api --key alias/payments --allow encrypt,decrypt \
-    --issuer prod --subject system:serviceaccount:payments:api > api.env`,
+    --issuer prod --subject system:serviceaccount:payments:api --out api.env`,
 	}
 	uc.grant.addTo(c, v)
 	uc.accessKey.addTo(c)

@@ -1,0 +1,63 @@
+package repo
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	// secretRedirect matches a > that follows a command that prints a secret, or that leads to a file named like a secret.
+	secretRedirect = regexp.MustCompile(`(?:(?:user|ak|token) create|cluster token|--with-access-key|seal keygen|` +
+		`secret generate|backup save|operator init|openssl rand|/dev/urandom|get secrets?|-keyout - -out)\b[^` + "`" +
+		`]* >[^>&]| > *[^\s>]*(?:\.(?:env|key|secret|token|backup)|region\.json)\b`)
+	// harmlessRedirect matches output that is discarded, and the settings of a workload, which hold no secret.
+	harmlessRedirect = regexp.MustCompile(`> */dev/null|user env .*--issuer .*`)
+	// noclobberScope matches from set -C to the end of its subshell, which is the next line that ends in a parenthesis.
+	noclobberScope = regexp.MustCompile("(?m)set -[a-z]*C[^`]*?\\)(?: <<\\w+)?$")
+	// keyoutFile matches the flag with which openssl overwrites a key in spite of set -C.
+	keyoutFile = regexp.MustCompile(`-keyout +[^- ]`)
+)
+
+// overwritingCommands returns the commands of a page that would empty or replace a secret's file in a second run.
+func overwritingCommands(page string) (commands []string) {
+	page = strings.NewReplacer("\\\n", "", "|\n  ", "| ").Replace(page)
+	for line := range strings.Lines(page) {
+		if keyoutFile.MatchString(line) {
+			commands = append(commands, line)
+		}
+	}
+	for line := range strings.Lines(noclobberScope.ReplaceAllString(page, "")) {
+		if secretRedirect.MatchString(harmlessRedirect.ReplaceAllString(line, "")) {
+			commands = append(commands, line)
+		}
+	}
+	return commands
+}
+
+// The pages include the command reference, and so the examples of every command's help.
+func TestNoRepeatedStepOverwritesASecret(t *testing.T) {
+	pages := readPages(t, os.DirFS(repoRoot))
+	pages["deploy/helm/templates/NOTES.txt"] = readFile(t, "deploy/helm/templates/NOTES.txt")
+	for name, page := range pages {
+		for _, command := range overwritingCommands(page) {
+			t.Errorf("%s overwrites a secret; use user create --out, or (set -C; COMMAND >FILE): %s", name, command)
+		}
+	}
+}
+
+func TestOverwrittenSecretsAreFound(t *testing.T) {
+	for page, want := range map[string]int{
+		"meridian user create a \\\n  --key k > settings":   1,
+		"meridian ak create a -o json |\n  jq . >a.json":    1,
+		"(set -C; true)\nssh host cat root.key >root.key":   1,
+		"(set -C; openssl req -keyout ca.key)":              1,
+		"(\n  set -eC\n  openssl rand -hex 16 >pin\n)":      0,
+		"meridian user env payments-app >>payments-app.env": 0,
+	} {
+		if got := overwritingCommands(page); len(got) != want {
+			t.Errorf("%q: got %q, want %d commands", page, got, want)
+		}
+	}
+}
