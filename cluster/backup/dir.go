@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/store"
+	"meridian/store/durable"
 )
 
 const (
@@ -94,7 +95,7 @@ func (d Dir) prune(created Origin, schedule Schedule) error {
 
 // createPartial creates the directory if necessary, and a partial file whose name is unique to the node.
 func (d Dir) createPartial(region, node, suffix string) (*PartialFile, error) {
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
+	if err := durable.MkdirAll(string(d), 0o700); err != nil {
 		return nil, err
 	}
 	return CreatePartial(d.path(region + "." + node + suffix))

@@ -18,14 +18,49 @@ var Sync = (*os.File).Sync
 // SyncDir flushes a directory to disk, which makes the creation, renaming and removal of its files durable.
 func SyncDir(dir string) error {
 	f, err := os.Open(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		// A write-only directory cannot be opened, but a file in it gives access to its file system.
+		if inside, createErr := os.CreateTemp(dir, ".sync-"); createErr == nil {
+			return errors.Join(os.Remove(inside.Name()), syncFileSystem(inside), inside.Close())
+		}
+	}
 	if err != nil {
 		return err
 	}
 	return errors.Join(Sync(f), f.Close())
 }
 
-// WriteFile writes a file atomically and durably, except that it does not sync a directory that it may not read. A new
-// file gets mode, regardless of the umask. If WriteFile replaces a file, the new file keeps the old file's mode.
+// SyncFileSystems flushes the file systems that contain the paths, including the changes of other programs.
+func SyncFileSystems(paths ...string) error {
+	for _, path := range paths {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(syncFileSystem(f), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MkdirAll is like os.MkdirAll, but the directories that it creates are durable.
+func MkdirAll(dir string, mode os.FileMode) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return os.MkdirAll(dir, mode)
+	}
+	if err := MkdirAll(parent, mode); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, mode); err != nil {
+		return err
+	}
+	return SyncDir(parent)
+}
+
+// WriteFile writes a file atomically and durably. A new file gets mode, regardless of the umask. If WriteFile replaces
+// a file, the new file keeps the old file's mode.
 func WriteFile(path string, content []byte, mode os.FileMode) error {
 	return replace(path, writing(content), renameio.WithPermissions(mode), renameio.WithExistingPermissions())
 }
@@ -40,26 +75,6 @@ func StreamSecret(path string, write func(io.Writer) error) error {
 	return replace(path, write, renameio.WithPermissions(0o600))
 }
 
-// StreamLargeSecret is StreamSecret if it replaces a file. It does not sync a new file, which a power failure may
-// therefore lose or truncate.
-func StreamLargeSecret(path string, write func(io.Writer) error) error {
-	file, err := fillTempFile(path, write, renameio.WithPermissions(0o600))
-	if err != nil {
-		return err
-	}
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return commit(file, path)
-	}
-	err = file.Close()
-	if err == nil {
-		err = os.Rename(file.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return nil
-}
-
 // writing returns a function that writes content.
 func writing(content []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
@@ -68,41 +83,21 @@ func writing(content []byte) func(io.Writer) error {
 	}
 }
 
-// replace replaces the file at path with the content that write produces.
+// replace replaces the file at path with the content that write produces. It ignores the umask.
 func replace(path string, write func(io.Writer) error, mode ...renameio.Option) error {
-	file, err := fillTempFile(path, write, mode...)
-	if err != nil {
-		return err
-	}
-	return commit(file, path)
-}
-
-// fillTempFile lets write fill a temporary file beside path, and removes that file if write fails. It ignores the
-// umask.
-func fillTempFile(path string, write func(io.Writer) error, mode ...renameio.Option) (*renameio.PendingFile, error) {
 	options := append(mode, renameio.WithTempDir(filepath.Dir(path)), renameio.IgnoreUmask())
 	file, err := renameio.NewPendingFile(path, options...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := write(file); err != nil {
-		_ = file.Cleanup() // The error of write is the one that matters.
-		return nil, err
-	}
-	return file, nil
-}
-
-// commit syncs a temporary file, renames it over path, and syncs the directory if it has permission to.
-func commit(file *renameio.PendingFile, path string) error {
 	defer file.Cleanup() // It does nothing after a successful rename.
+	if err := write(file); err != nil {
+		return err
+	}
 	if err := file.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
-	// A user may write to a directory that they cannot read, such as a drop box. Such a directory cannot be synced.
-	if err := SyncDir(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	return nil
+	return SyncDir(filepath.Dir(path))
 }
 
 // tempFileName matches the temporary files of renameio: a dot, the target's name, and a random 63-bit number. No date

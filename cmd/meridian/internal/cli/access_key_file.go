@@ -85,7 +85,7 @@ func (k AccessKeyFile) Write(key StoredAccessKey) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(string(k)), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(string(k)), 0o700); err != nil {
 		return err
 	}
 	return durable.WriteSecret(string(k), append(text, '\n'))

@@ -31,7 +31,7 @@ func SaveTrustedRegion(home string, d kms.RegionDescriptor) error {
 		return err
 	}
 	path := savedRegionPath(home, d.ID)
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return durable.WriteSecret(path, append(text, '\n'))

@@ -130,14 +130,15 @@ func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config,
 	if err != nil {
 		return err
 	}
-	chown := []string{"chown", "-hR", unitUser + ":" + unitUser, configDir + "/", cfg.Node.Data + "/"}
+	owned := []string{configDir + "/", cfg.Node.Data + "/"}
 	for _, path := range []string{cfg.Seal.NodeKey, cfg.Seal.NodeKey + seal.PendingSuffix} { // may be outside both
 		if Exists(path) {
-			chown = append(chown, path)
+			owned = append(owned, path)
 		}
 	}
 	return errors.Join(
-		runCommand(ctx, chown...),
+		runCommand(ctx, append([]string{"chown", "-hR", unitUser + ":" + unitUser}, owned...)...),
+		durable.SyncFileSystems(append(owned, filepath.Dir(unitFile))...),
 		runCommand(ctx, "systemctl", "daemon-reload"),
 	)
 }
@@ -168,7 +169,11 @@ func (u Unit) allowBackups(ctx context.Context, dir string, onDirError func(erro
 		return nil
 	}
 	if !Exists(dir) {
-		if err := runCommand(ctx, "install", "-d", "-m", "0700", "-o", unitUser, "-g", unitUser, dir); err != nil {
+		err := runCommand(ctx, "install", "-d", "-m", "0700", "-o", unitUser, "-g", unitUser, dir)
+		if err == nil {
+			err = durable.SyncFileSystems(dir)
+		}
+		if err != nil {
 			onDirError(err)
 		}
 	}
@@ -183,7 +188,10 @@ func (u Unit) allowBackups(ctx context.Context, dir string, onDirError func(erro
 
 // Enable starts the unit now and at every boot.
 func (u Unit) Enable(ctx context.Context) error {
-	return runCommand(ctx, "systemctl", "enable", "--now", string(u))
+	if err := runCommand(ctx, "systemctl", "enable", "--now", string(u)); err != nil {
+		return err
+	}
+	return durable.SyncFileSystems(filepath.Dir(unitFile))
 }
 
 // Stop stops the unit and leaves it enabled.

@@ -61,16 +61,16 @@ func (o Output) StreamSecret(write func(io.Writer) error) error {
 	if err != nil {
 		return writeError(o.name, err)
 	}
-	return errors.Join(write(file), file.Close())
+	return errors.Join(write(file), syncIfStored(file), file.Close())
 }
 
-// StreamLargeSecret is like StreamSecret, but waits for the disk only if it replaces a file. A sync would double the
-// time for a large file.
-func (o Output) StreamLargeSecret(write func(io.Writer) error) error {
-	if o.kind == regular {
-		return o.hideTempFile(durable.StreamLargeSecret(o.path, write))
+// syncIfStored syncs a stream that leads to a regular file or a block device.
+func syncIfStored(file *os.File) error {
+	info, err := file.Stat()
+	if err == nil && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeDevice) {
+		return durable.Sync(file)
 	}
-	return o.StreamSecret(write)
+	return err
 }
 
 // WriteSecret is StreamSecret for content that is complete.
@@ -121,7 +121,7 @@ func MkdirAll(name string, mode os.FileMode) error {
 	if err != nil {
 		return err
 	}
-	return os.MkdirAll(o.path, mode)
+	return durable.MkdirAll(o.path, mode)
 }
 
 // open opens an output that is written in place.

@@ -6,9 +6,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"meridian/store/durable/durabletest"
 )
 
 func must(t *testing.T, err error) {
@@ -180,5 +183,22 @@ func TestDescriptorIsWrittenInPlace(t *testing.T) {
 		fmt.Fprint(file, " after")
 		wantContent(t, "file", want)
 		wantType(t, "link", fs.ModeSymlink)
+	}
+}
+
+func TestOutputsAreSynced(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	must(t, err)
+	file := filepath.Join(dir, "file")
+	syncs := durabletest.Syncs(t, dir, func() error {
+		return errors.Join(
+			WriteSecret(file, nil),
+			Output{path: file, kind: otherDescriptor}.WriteSecret(nil),
+			MkdirAll(filepath.Join(dir, "a", "b"), 0o700),
+		)
+	})
+	const want = ". with file, file with file, . with a file, a with a file"
+	if got := strings.Join(syncs, ", "); got != want {
+		t.Errorf("got the syncs %q; want %q", got, want)
 	}
 }

@@ -31,7 +31,7 @@ type hourlyFiles struct {
 // openHourlyFiles locks a directory, and returns the cursor of its last record, or "" if it has none. It removes an
 // incomplete record that a crash or a full disk has left.
 func openHourlyFiles(dir string, now func() time.Time) (_ *hourlyFiles, cursor string, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return nil, "", err
 	}
 	f := &hourlyFiles{dir: dir, now: now}

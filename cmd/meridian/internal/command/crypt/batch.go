@@ -175,7 +175,7 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	existing, err := os.Stat(f.Out)
 	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular() && !dataio.IsStream(f.Out)
 	var noSuccess error
-	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamSecret, func(out io.Writer) error {
+	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error {
 		if err := run.Stream(ctx, input, f.In, out); err != nil {
 			return err
 		}
@@ -234,10 +234,8 @@ func (f *dataFlags) showsProgress(s *cli.Session, readsStdin bool) bool {
 }
 
 // streamOutput is dataio.WriteOutput for data that write produces piece by piece. isAtomic says that the output is a
-// regular file, which is replaced only if write succeeds. stream is the method that writes --out.
-func (f *dataFlags) streamOutput(
-	stdout io.Writer, stream func(outfile.Output, func(io.Writer) error) error, write func(io.Writer) error,
-) (isAtomic bool, err error) {
+// regular file, which is replaced only if write succeeds.
+func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) (isAtomic bool, err error) {
 	if f.writesStdout() {
 		return false, write(stdout)
 	}
@@ -245,7 +243,7 @@ func (f *dataFlags) streamOutput(
 	if err != nil {
 		return false, err
 	}
-	return !out.IsStream(), stream(out, write)
+	return !out.IsStream(), out.StreamSecret(write)
 }
 
 // regularFile describes the regular file behind a reader or writer. It returns nil for any other stream.

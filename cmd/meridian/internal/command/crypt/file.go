@@ -49,10 +49,8 @@ never sent to the region.
 
 The file does not contain --context, so decryption needs the same pairs again.
 
-The file at --out appears only when it is complete. The command waits for the
-disk only if it replaces a file, so run sync before you delete the input. With
---out, a structured --output prints the key, its version and the size of the
-plaintext.`,
+The file at --out appears only when it is complete and on disk. With --out, a
+structured --output prints the key, its version and the size of the plaintext.`,
 		Example: `  meridian file encrypt alias/backups --in db.tar --out db.tar.age
   pg_dump orders | meridian file encrypt alias/backups --context db=orders > orders.age`,
 		Args:              argsWithoutFile(1),

@@ -58,7 +58,7 @@ func (f *dataFlags) streamFile(ctx context.Context, s *cli.Session, op fileOpera
 		stream.input = pipeInput{ctx: ctx, pipe: input}
 	}
 	write := func(out io.Writer) error { return stream.run(ctx, out) }
-	isAtomic, err := f.streamOutput(s.Out, outfile.Output.StreamLargeSecret, write)
+	isAtomic, err := f.streamOutput(s.Out, write)
 	switch {
 	case err == nil:
 		return stream.printResult()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -24,7 +23,7 @@ func (h *host) stagingPath(name ...string) string {
 
 // lockStaging creates the staging directory and locks out other setup commands until release is called.
 func (h *host) lockStaging() (release func() error, err error) {
-	if err := os.MkdirAll(h.stagingPath(), 0o700); err != nil {
+	if err := durable.MkdirAll(h.stagingPath(), 0o700); err != nil {
 		return nil, fmt.Errorf(
 			"%w: run this command as a user with write access there, or choose another directory with --dir", err)
 	}
