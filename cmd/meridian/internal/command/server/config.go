@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/daemon"
+	"meridian/cmd/meridian/internal/install"
 )
 
 // NewConfigCommand returns the `meridian config` command.
@@ -60,6 +61,9 @@ configuration of this host's node, which may be the environment alone.`,
 			}
 			if err := daemon.CheckFiles(l); err != nil {
 				return err
+			}
+			if err := install.CheckBackupDir(&l.Config); err != nil {
+				fmt.Fprintln(c.ErrOrStderr(), "Warning:", err)
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", cmp.Or(flags.File, "environment"))
 			return nil

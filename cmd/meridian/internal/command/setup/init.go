@@ -33,8 +33,9 @@ const defaultAccount = "100000000000001"
 type bootstrapper struct {
 	host
 	regionFlags
-	neverStarted bool // an earlier init has written the files, but no node has run on them
-	changed      bool // this init has changed the configuration of an earlier one
+	ignoreBackups bool
+	neverStarted  bool // an earlier init has written the files, but no node has run on them
+	changed       bool // this init has changed the configuration of an earlier one
 }
 
 // regionFlags are the flags that describe a new region. Each is empty unless the operator has set it.
@@ -95,6 +96,8 @@ that file offline afterwards. An existing key in FILE is used as it is.
 	b.addRegionFlags(c)
 	c.Flags().StringVar(&b.recoveryKey, "recovery-key", "",
 		"write a recovery key to `FILE`, outside the node's directories, instead of putting a root key on every host")
+	c.Flags().BoolVar(&b.ignoreBackups, "ignore-backups", false,
+		"proceed although backups.to has files of a region with this id, which can then record no revocations there")
 	return c
 }
 
@@ -115,6 +118,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	if err == nil {
 		err = cmp.Or(
 			cluster.CheckUnused(l.Config.Node.Data),
+			b.checkNoBackups(&l.Config),
 			b.checkNewRecoveryKey(&l.Config),
 			b.checkStartable(&l.Config),
 		)
@@ -136,6 +140,23 @@ func (b *bootstrapper) write(ctx context.Context) error {
 		}
 	}
 	return b.bootstrap(ctx, l, cluster.Bootstrap)
+}
+
+// checkNoBackups fails if backups.to has files of a region with this id, whose revocation list the node would replace.
+func (b *bootstrapper) checkNoBackups(cfg *config.Config) error {
+	evidence, err := evidenceInBackups(cfg.Backups.To, cfg.Region.ID)
+	if err != nil {
+		b.WarnAlways("cannot check backups.to for another region's backups: %v", err)
+	}
+	switch {
+	case evidence == "" || b.ignoreBackups:
+		return nil
+	case b.node != nil && !b.neverStarted:
+		return fmt.Errorf("%s. If that file is this region's own, set backups.to in %s. Otherwise choose another "+
+			"directory", evidence, b.configFile)
+	}
+	return fmt.Errorf("%s. If it still runs, use `meridian join`. If it is lost, use `meridian backup restore`. "+
+		"To start anew, choose another directory for backups.to", evidence)
 }
 
 // resolveRecoveryKey follows the symbolic links to a recovery key that init has yet to write. A file that exists,
@@ -168,6 +189,13 @@ func (b *bootstrapper) repeat(sameFlags bool) error {
 		changed = slices.DeleteFunc(changed, func(path string) bool {
 			return path != "seal.path" && path != "access.root.secret"
 		})
+	}
+	switch {
+	case err != nil:
+	case slices.Contains(changed, "backups.to"):
+		err = b.checkNoBackups(&l.Config)
+	case b.neverStarted:
+		err = b.checkNoBackups(node)
 	}
 	if err != nil || len(changed) == 0 {
 		return err
@@ -291,8 +319,8 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 	view := b.view()
 	if s != nil {
 		if err := b.finish(ctx, s, &view); err != nil {
-			return clierr.Wrap(err,
-				"the region was created; run the same command again to create its first key and join token: ")
+			return clierr.Wrap(ownNodeError(err),
+				"the region was created; fix this and run init again to create its first key and join token: ")
 		}
 	}
 	return b.Value(view, func(w io.Writer) {

@@ -258,7 +258,7 @@ func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role string, problems []string) {
 	members, err := s.Members(ctx)
 	if err != nil {
-		return "", []string{"CLI commands on this host cannot reach the node's API: " + err.Error()}
+		return "", []string{"CLI commands on this host cannot reach the node's API: " + ownNodeError(err).Error()}
 	}
 	self := members.Find(j.node.Node.ID)
 	for _, m := range members.Nodes {

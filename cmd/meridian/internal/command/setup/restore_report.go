@@ -54,7 +54,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 		view.Token, err = createJoinToken(ctx, s)
 		if err != nil {
 			// not an error: that would stop a node that is serving
-			view.Problems = []string{"Could not create a join token: " + err.Error()}
+			view.Problems = []string{"Could not create a join token: " + ownNodeError(err).Error()}
 			next = "! " + cliout.Printable(view.Problems[0]) + "\nFix the cause, then run: " +
 				"meridian cluster token --uses 2"
 		} else {

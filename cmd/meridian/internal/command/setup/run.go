@@ -22,6 +22,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/install"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/textfile"
@@ -77,16 +78,23 @@ func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// finishInstall renames the configuration file after its node and, under systemd, installs the unit.
+// finishInstall renames the configuration file after its node and, under systemd, installs the unit. It warns if
+// the node will be unable to write backups.
 func (h *host) finishInstall(ctx context.Context) error {
 	if err := errors.Join(os.Rename(h.configFile, h.nodeConfigPath()), durable.SyncDir(h.dir)); err != nil {
 		return err
 	}
 	h.configFile = h.nodeConfigPath()
 	if h.systemd {
-		return h.unit().Install(ctx, h.dir, h.node, func(err error) {
+		err := h.unit().Install(ctx, h.dir, h.node, func(err error) {
 			fmt.Fprintln(h.Err, "! scheduled backups will not work on this host:", err)
 		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := install.CheckBackupDir(h.node); err != nil {
+		h.WarnAlways("%v", err)
 	}
 	return nil
 }
@@ -154,6 +162,16 @@ func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
 	}
 	defer s.Client.Close()
 	return report(ctx, s)
+}
+
+// ownNodeError replaces the advice for a call that did not reach this host's node: setup commands have no --endpoint.
+func ownNodeError(err error) error {
+	failed, ok := errors.AsType[*client.TransportError](err)
+	if !ok {
+		return err
+	}
+	return clierr.Fail(clierr.ExitCode(err),
+		fmt.Errorf("%w. Check that --address names this host, and that the port is open", failed))
 }
 
 // waitUntilReady polls the node's status until it can decrypt. It fails once the node has been unreachable or blocked

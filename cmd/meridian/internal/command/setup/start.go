@@ -341,14 +341,12 @@ func (s *starter) newSearch(cfg *config.Config, req *joinRequest) (search *join.
 // nothing on this host shows that. A backup directory that cannot be read counts as evidence, which prevents founding
 // but not joining.
 func (s *starter) evidenceOfRegion(cfg *config.Config) string {
-	if cfg.Backups.To != "" {
-		switch file, err := backup.Dir(cfg.Backups.To).FindBackup(s.region); {
-		case err != nil:
-			return fmt.Sprintf("backups.to may hold backups of the region, but cannot be read: %v", err)
-		case file != "":
-			return file + " shows that the region has existed. Restore it with `meridian backup restore`, or move the " +
-				"region's files out of that directory to start anew"
-		}
+	switch evidence, err := evidenceInBackups(cfg.Backups.To, s.region); {
+	case err != nil:
+		return fmt.Sprintf("backups.to may hold backups of the region, but cannot be read: %v", err)
+	case evidence != "":
+		return evidence + ". Restore it with `meridian backup restore`, or move the region's files out of that " +
+			"directory to start anew"
 	}
 	if s.node != nil {
 		return fmt.Sprintf("%s describes a node of region %s, whose data is missing from %s. Mount the data, restore "+
@@ -359,6 +357,18 @@ func (s *starter) evidenceOfRegion(cfg *config.Config) string {
 		return s.describeOrphanedData(dir)
 	}
 	return ""
+}
+
+// evidenceInBackups returns a sentence that names a file of the region in dir, or "" if there is no such file.
+func evidenceInBackups(dir, region string) (string, error) {
+	if dir == "" {
+		return "", nil
+	}
+	file, err := backup.Dir(dir).FindBackup(region)
+	if file == "" {
+		return "", err
+	}
+	return file + " shows that the region has existed", err
 }
 
 // findRegion runs the search. Meanwhile it responds to health checks, and prints each new reason for waiting.
