@@ -84,6 +84,7 @@ type Counter struct {
 	unsaved     statsByCounter
 	meta        metadata
 	savedMeta   *metadata // the metadata in the file; nil if there is no file
+	lastCommit  int       // the latest transaction that the file is known to have
 	failedStep  *saveStep // see resolveFailedStep
 	sweepCursor []byte    // the version at which the search for destroyed versions continues
 

@@ -1,10 +1,12 @@
 package usage
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"testing"
 
+	"meridian/crypto"
 	"meridian/store/storetest/damage"
 	"meridian/store/storetest/tier"
 )
@@ -23,9 +25,11 @@ func TestCountingContinuesAfterADamagedPage(t *testing.T) {
 	good, err := os.ReadFile(n.cfg.Path)
 	must(t, err)
 	lost := 0
+	goodCommit := n.lastCommit
 	for seed := range uint64(tier.Size(1, 5)) {
 		for d := range damage.Sweep(good, seed, 1) {
 			damage.Replace(t, n.cfg.Path, good)
+			n.lastCommit = goodCommit
 			d.Apply(t, n.cfg.Path)
 			r.gather(Query{Key: &key})
 			count()
@@ -39,5 +43,52 @@ func TestCountingContinuesAfterADamagedPage(t *testing.T) {
 	}
 	if lost == 0 {
 		t.Error("no damage was found")
+	}
+}
+
+func TestDamageNeverMakesAUsedKeyLookUnused(t *testing.T) {
+	used := crypto.KeyID{8, 8, 8, 8}
+	flipInMetaPage := func(page int) func([]byte) []byte {
+		return func(file []byte) []byte {
+			file[page*os.Getpagesize()+40] ^= 1
+			return file
+		}
+	}
+	changeKey := func(to crypto.KeyID) func([]byte) []byte {
+		return func(file []byte) []byte { return bytes.ReplaceAll(file, used[:], to[:]) }
+	}
+	for name, change := range map[string]func([]byte) []byte{
+		"first meta page":  flipInMetaPage(0),
+		"second meta page": flipInMetaPage(1),
+		"smaller key":      changeKey(crypto.KeyID{0, 8, 8, 8}),
+		"larger key":       changeKey(crypto.KeyID{24, 8, 8, 8}),
+	} {
+		for _, next := range []string{"query", "save", "start"} {
+			t.Run(name+" before a "+next, func(t *testing.T) {
+				r := newRegion(t, 1)
+				n := r.nodes[0]
+				must(t, n.save())
+				n.Count(used, v1, "app", 1, r.now)
+				if next == "start" {
+					n.Close()
+				} else {
+					must(t, n.runExclusive(t.Context(), n.save))
+				}
+				file, err := os.ReadFile(n.cfg.Path)
+				must(t, err)
+				must(t, os.WriteFile(n.cfg.Path, change(file), 0o600))
+				switch next {
+				case "start":
+					r.restart(n, 1)
+				case "save": // puts good rows between the damaged row and its right place
+					n.Count(crypto.KeyID{7}, v1, "app", 1, r.now)
+					n.Count(crypto.KeyID{9}, v1, "app", 1, r.now)
+					t.Log("save:", n.runExclusive(t.Context(), n.save))
+				}
+				if report := r.gather(Query{Key: &used}); report.Last.IsZero() && report.Since.IsZero() {
+					t.Error("got neither a use nor a gap in the counts; want one of them")
+				}
+			})
+		}
 	}
 }

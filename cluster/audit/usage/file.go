@@ -68,10 +68,7 @@ func decodeStats(key, value []byte) (useStats, error) {
 }
 
 func readMetadata(tx *fileTx) (*metadata, error) {
-	value, err := tx.meta.get(metaKey)
-	if err != nil {
-		return nil, err
-	}
+	value := tx.meta.bucket.Get(metaKey) // openTables has verified the pages
 	var n [4]uint64
 	if err := decodeValue(metaKey, value, n[:]); err != nil {
 		return nil, err
@@ -85,7 +82,13 @@ func (c *Counter) transact(write bool, f func(*fileTx) error) error {
 	if err := c.resolveFailedStep(); err != nil {
 		return err
 	}
+	var id int
 	checked := func(raw *bbolt.Tx) error {
+		// If the newer meta page is damaged, bbolt silently returns to the commit before.
+		id = raw.ID()
+		if id < c.lastCommit || write && id == c.lastCommit {
+			return errCorrupt
+		}
 		tx, err := openTables(raw, write && c.savedMeta == nil)
 		if err != nil {
 			return err
@@ -103,9 +106,14 @@ func (c *Counter) transact(write bool, f func(*fileTx) error) error {
 	} else {
 		err = boltfile.InspectRoot(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error { return checked(tx) })
 	}
-	if err == nil || isTransient(err) {
+	if err == nil {
+		c.lastCommit = id
+		return nil
+	}
+	if isTransient(err) {
 		return err
 	}
+	c.lastCommit = 0
 	c.savedMeta = nil
 	c.markGap()
 	if removeErr := os.Remove(c.cfg.Path); !errors.Is(removeErr, fs.ErrNotExist) {

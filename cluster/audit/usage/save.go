@@ -73,6 +73,7 @@ func (c *Counter) resolveFailedStep() error {
 	}
 	err := boltfile.InspectRoot(c.cfg.Path, func(tx *bbolt.Tx, _ *boltfile.Pages) error {
 		if tx.ID() == c.failedStep.txID {
+			c.lastCommit = tx.ID()
 			c.savedMeta = &c.failedStep.meta
 			c.unsaved.subtract(c.failedStep.counters)
 		}

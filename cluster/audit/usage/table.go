@@ -2,6 +2,7 @@ package usage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 
@@ -67,9 +68,29 @@ type table struct {
 	pages  *boltfile.Pages
 }
 
+// checkAround verifies the pages that lead to key, and the rows on both sides of its position: a row whose key is
+// damaged would otherwise just seem to be missing. It returns the last key of the leaf.
+func (t table) checkAround(key []byte) (leafEnd []byte, err error) {
+	leafEnd, err = t.pages.CheckPath(t.bucket, key, false)
+	if err != nil {
+		return nil, err
+	}
+	cursor := t.bucket.Cursor()
+	return leafEnd, cmp.Or(checkRow(cursor.Seek(key)), checkRow(cursor.Prev()))
+}
+
+// checkRow verifies the statistics that a cursor has returned, if any.
+func checkRow(key, value []byte) error {
+	if key == nil {
+		return nil
+	}
+	_, err := decodeStats(key, value)
+	return err
+}
+
 // get returns the value of key, or nil. It also verifies the pages that a Put of that key changes.
 func (t table) get(key []byte) ([]byte, error) {
-	if _, err := t.pages.CheckPath(t.bucket, key, false); err != nil {
+	if _, err := t.checkAround(key); err != nil {
 		return nil, err
 	}
 	return t.bucket.Get(key), nil
@@ -89,7 +110,7 @@ func (t table) delete(keys [][]byte) error {
 
 // scan calls f for each row from a key on, until f returns false.
 func (t table) scan(from []byte, f func(key []byte, stats useStats) (more bool)) error {
-	leafEnd, err := t.pages.CheckPath(t.bucket, from, false)
+	leafEnd, err := t.checkAround(from)
 	if err != nil {
 		return err
 	}
