@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/store/boltfile"
 )
 
 const (
@@ -21,10 +22,10 @@ const (
 
 var errLimit = errors.New("the limit is reached")
 
-// KeepLocked locks up to limit bytes of the files in memory until ctx is done, and follows them as they grow or are
+// KeepLocked locks up to limit bytes of bbolt files in memory until ctx is done, and follows them as they grow or are
 // replaced. It logs the first failure of each file.
 func KeepLocked(ctx context.Context, log *slog.Logger, limit int64, paths ...string) {
-	limit = min(limit, allowedBytes())
+	limit = allowedBytes(limit)
 	left := limit
 	var files []*lockedFile
 	for _, path := range paths {
@@ -51,13 +52,23 @@ func KeepLocked(ctx context.Context, log *slog.Logger, limit int64, paths ...str
 	}
 }
 
-// allowedBytes returns the part of RLIMIT_MEMLOCK that files may use, or 0 if that is unknown.
-func allowedBytes() int64 {
+// allowedBytes returns how many of the wanted bytes files may lock, or 0 if that is unknown.
+func allowedBytes(wanted int64) int64 {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || limit.Cur < keyBytes {
+	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 		return 0
 	}
-	return int64(min(limit.Cur-keyBytes, math.MaxInt))
+	if limit.Cur >= uint64(wanted)+keyBytes || canLock(int(limit.Cur)+1) {
+		return wanted
+	}
+	return max(int64(limit.Cur)-keyBytes, 0)
+}
+
+// canLock tries to lock an inaccessible mapping, which takes no memory. CAP_IPC_LOCK lifts RLIMIT_MEMLOCK, but not in a
+// user namespace, so the process's capabilities would not tell.
+func canLock(size int) bool {
+	mapping, err := unix.Mmap(-1, 0, size, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_LOCKED)
+	return err == nil && unix.Munmap(mapping) == nil
 }
 
 // A lockedFile is a file whose data is locked up to an offset.
@@ -72,13 +83,14 @@ type lockedFile struct {
 	offset  int64
 }
 
-// lockMore locks the next data of the file. It stops at the last data, because bbolt extends a file in large steps.
+// lockMore locks the next data of the file. It stops at the used size, because bbolt extends a file in large steps.
 func (f *lockedFile) lockMore() error {
 	if err := f.mapCurrentFile(); err != nil {
 		return err
 	}
-	end, err := f.dataEnd(f.offset + stepBytes)
-	if err != nil || end == f.offset {
+	used, err := boltfile.UsedSize(f.file)
+	end := min(used, f.offset+stepBytes)
+	if err != nil || end <= f.offset {
 		return err
 	}
 	if end-f.offset > *f.left {
@@ -90,24 +102,6 @@ func (f *lockedFile) lockMore() error {
 	*f.left -= end - f.offset
 	f.offset = end
 	return nil
-}
-
-// dataEnd returns where the file's last data ends, but no less than f.offset, and no more than bound.
-func (f *lockedFile) dataEnd(bound int64) (int64, error) {
-	end := f.offset
-	for end < bound {
-		start, err := f.file.Seek(end, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) {
-			break
-		}
-		if err == nil {
-			end, err = f.file.Seek(start, unix.SEEK_HOLE)
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
-	return min(end, bound), nil
 }
 
 // mapCurrentFile maps the file at the path, unless it is mapped already. A restore or a compaction replaces the file.
@@ -132,7 +126,7 @@ func (f *lockedFile) mapCurrentFile() error {
 		return errors.Join(err, file.Close())
 	}
 	f.file = file
-	return unix.Madvise(f.mapping, unix.MADV_RANDOM) // readahead would make reserved space look like data
+	return unix.Madvise(f.mapping, unix.MADV_RANDOM) // readahead would fill the cache with reserved space
 }
 
 func (f *lockedFile) release() {

@@ -3,13 +3,17 @@ package pagecache
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // block is a multiple of the page size and the record size of common systems.
@@ -22,9 +26,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// writeBlocks writes a file whose bbolt meta page says that count blocks are used. One more block is reserved.
 func writeBlocks(t *testing.T, path string, count int) {
 	t.Helper()
-	must(t, os.WriteFile(path, bytes.Repeat([]byte{1}, count*block), 0o600))
+	file := bytes.Repeat([]byte{1}, (count+1)*block)
+	meta := file[16:]
+	binary.NativeEndian.PutUint32(meta[8:], block)
+	binary.NativeEndian.PutUint64(meta[40:], uint64(count))
+	sum := fnv.New64a()
+	sum.Write(meta[:56])
+	binary.NativeEndian.PutUint64(meta[56:], sum.Sum64())
+	must(t, os.WriteFile(path, file, 0o600))
 }
 
 // wantLocked compares the number of blocks that the kernel reports as locked.
@@ -43,7 +55,7 @@ func wantLocked(t *testing.T, want int) {
 
 func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
 	left := int64(4 * block)
-	if allowedBytes() < left {
+	if allowedBytes(left) < left {
 		t.Skip("RLIMIT_MEMLOCK is too low")
 	}
 	newFile := func() *lockedFile {
@@ -82,10 +94,31 @@ func TestKeepLockedNamesAFileThatDoesNotFit(t *testing.T) {
 	for _, limit := range []int64{0, 2*block - 1, 2 * block} {
 		var log bytes.Buffer
 		KeepLocked(ctx, slog.New(slog.NewTextHandler(&log, nil)), limit, path)
-		fits := min(limit, allowedBytes()) >= 2*block
+		fits := allowedBytes(limit) >= 2*block
 		if strings.Contains(log.String(), "state.db") == fits {
 			t.Errorf("with the limit %d, got the log %q", limit, &log)
 		}
 		wantLocked(t, 0)
+	}
+}
+
+func TestLimitAppliesOnlyIfTheKernelEnforcesIt(t *testing.T) {
+	const wanted = 2 * keyBytes
+	var original unix.Rlimit
+	must(t, unix.Getrlimit(unix.RLIMIT_MEMLOCK, &original))
+	if original.Max < keyBytes+block {
+		t.Skip("RLIMIT_MEMLOCK is too low")
+	}
+	must(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: keyBytes + block, Max: original.Max}))
+	t.Cleanup(func() { must(t, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &original)) })
+	want := int64(block)
+	memory := make([]byte, wanted)
+	if unix.Mlock(memory) == nil {
+		t.Log("the process has CAP_IPC_LOCK")
+		must(t, unix.Munlock(memory))
+		want = wanted
+	}
+	if got := allowedBytes(wanted); got != want {
+		t.Errorf("got %d bytes; want %d", got, want)
 	}
 }
