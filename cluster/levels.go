@@ -122,7 +122,7 @@ func (n *Node) raiseLevelIfSettled(ctx context.Context) error {
 	}
 	n.log.Info(
 		"raised the region's feature level: older builds can no longer participate",
-		"level", l.Common, "before", l.Region,
+		"feature_level", l.Common, "before", l.Region,
 	)
 	return nil
 }

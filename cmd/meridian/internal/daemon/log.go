@@ -18,57 +18,55 @@ func newLogger(w io.Writer, format string, level slog.Leveler, identity ...strin
 	if format == "text" {
 		inner = slog.NewTextHandler(w, options)
 	}
-	h := &eventHandler{Handler: inner}
+	logger := slog.New(&eventHandler{Handler: inner, keys: usedKeys{slog.TimeKey, slog.LevelKey, slog.MessageKey}})
 	for i := 0; i+1 < len(identity); i += 2 {
-		h.reservedKeys = append(h.reservedKeys, identity[i])
-		h.Handler = h.Handler.WithAttrs([]slog.Attr{slog.String(identity[i], identity[i+1])})
+		logger = logger.With(identity[i], identity[i+1])
 	}
-	return slog.New(h)
+	return logger
 }
 
 // eventHandler is a slog.Handler that makes the records of libraries follow the server's conventions: it derives a
-// missing "event" attribute from the message, and keeps identity keys from appearing twice.
+// missing "event" attribute from the message, and keeps any key from appearing twice.
 type eventHandler struct {
 	slog.Handler
-	reservedKeys []string // the identity keys, which every record already has
-	hasEvent     bool     // an "event" attribute was added with With
+	keys usedKeys // those that every record already has
 }
 
 func (h *eventHandler) Handle(ctx context.Context, r slog.Record) error {
 	record := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
-	hasEvent := h.hasEvent
-	r.Attrs(func(a slog.Attr) bool {
-		hasEvent = hasEvent || a.Key == "event"
-		record.AddAttrs(h.normalize(a))
-		return true
-	})
-	if !hasEvent {
+	keys := slices.Clone(h.keys)
+	for a := range r.Attrs {
+		record.AddAttrs(keys.normalize(a))
+	}
+	if !slices.Contains(keys, "event") {
 		record.AddAttrs(slog.String("event", eventName(r.Message)))
 	}
 	return h.Handler.Handle(ctx, record)
 }
 
 func (h *eventHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	next := &eventHandler{reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
+	keys := slices.Clone(h.keys)
 	normalized := make([]slog.Attr, len(attrs))
 	for i, a := range attrs {
-		next.hasEvent = next.hasEvent || a.Key == "event"
-		normalized[i] = h.normalize(a)
+		normalized[i] = keys.normalize(a)
 	}
-	next.Handler = h.Handler.WithAttrs(normalized)
-	return next
+	return &eventHandler{Handler: h.Handler.WithAttrs(normalized), keys: keys}
 }
 
 func (h *eventHandler) WithGroup(name string) slog.Handler {
-	return &eventHandler{Handler: h.Handler.WithGroup(name), reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
+	return &eventHandler{Handler: h.Handler.WithGroup(name), keys: h.keys}
 }
 
-// normalize prefixes the key with "about_" if it collides with an identity key. It also replaces a fmt.Stringer value
-// by its string, because such values would often be encoded as empty JSON objects.
-func (h *eventHandler) normalize(a slog.Attr) slog.Attr {
-	if slices.Contains(h.reservedKeys, a.Key) {
+// usedKeys lists the keys of a record.
+type usedKeys []string
+
+// normalize prefixes the key with "about_" until it is unused, and adds it to the list. It also replaces a fmt.Stringer
+// value by its string, because such values would often be encoded as empty JSON objects.
+func (k *usedKeys) normalize(a slog.Attr) slog.Attr {
+	for slices.Contains(*k, a.Key) {
 		a.Key = "about_" + a.Key
 	}
+	*k = append(*k, a.Key)
 	if a.Value.Kind() == slog.KindAny {
 		if s, ok := a.Value.Any().(fmt.Stringer); ok {
 			a.Value = slog.StringValue(s.String())

@@ -35,6 +35,10 @@ func TestLogLines(t *testing.T) {
 			map[string]any{"msg": "oops", "event": "oops", "key": "[redacted]"}},
 		{"a key of every line", func(l *slog.Logger) { l.With("region", "r2").Info("seen") },
 			map[string]any{"msg": "seen", "event": "seen", "about_region": "r2"}},
+		{"the keys of slog", func(l *slog.Logger) { l.Info("seen", "level", "a", "msg", "b", "time", "c") },
+			map[string]any{"msg": "seen", "event": "seen", "about_level": "a", "about_msg": "b", "about_time": "c"}},
+		{"a repeated key", func(l *slog.Logger) { l.With("id", "a").Info("seen", "id", "b", "id", "c") },
+			map[string]any{"msg": "seen", "event": "seen", "id": "a", "about_id": "b", "about_about_id": "c"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
