@@ -27,13 +27,15 @@ func wrongPortText(err error) (string, bool) {
 	var wrongName x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	endpoint := failedEndpoint(err)
-	if errors.As(err, &wrongName) { // on either listener, the name has to be fixed first
+	node := clusterListenerNode(err)
+	// A node certificate with host names may serve the API too.
+	if errors.As(err, &wrongName) && (node == "" || hasHostNames(wrongName.Certificate)) {
 		return fmt.Sprintf(
 			"The certificate of %s is for other host names: %s. Use one of those names in the endpoint, "+
 				"or give the node a certificate for this name",
 			endpoint, wrongName.Error()), true
 	}
-	if node := clusterListenerNode(err); node != "" {
+	if node != "" {
 		text := fmt.Sprintf("%s is the cluster listener of node %s (listen.cluster), which only serves other nodes. "+
 			"The API is on listen.api, port %s by default", endpoint, node, apiPort)
 		if errors.As(err, &unknownCA) {
@@ -67,6 +69,8 @@ func wrongPortText(err error) (string, bool) {
 		"(listen.http), use http://%s",
 		endpoint, apiPort, strings.TrimPrefix(endpoint, "https://")), true
 }
+
+func hasHostNames(c *x509.Certificate) bool { return len(c.DNSNames)+len(c.IPAddresses) > 0 }
 
 // probeTimeout limits the TLS probe of wasResetByTLSServer.
 const probeTimeout = 2 * time.Second

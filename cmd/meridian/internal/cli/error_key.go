@@ -60,13 +60,14 @@ func keyErrorText(e *client.Error) (string, bool) {
 	return text, true
 }
 
-// migrationHint suggests a migration if a ciphertext belongs to another region. It returns "" if the wrong-region error
-// is about a key's name instead.
-func migrationHint(e *client.Error) string {
+// wrongRegionHint says how to use a ciphertext of another region. It returns "" if the wrong-region error is about a
+// key's name instead.
+func wrongRegionHint(e *client.Error) string {
 	if !isCiphertextRejected(e) {
 		return ""
 	}
-	return "; to migrate all stored ciphertexts: meridian migrate plan INPUT --from " + e.Details.OwnerRegion +
+	return "; to ask that region: --region " + e.Details.OwnerRegion +
+		"; to migrate all stored ciphertexts: meridian migrate plan INPUT --from " + e.Details.OwnerRegion +
 		" --to " + e.Details.Region
 }
 
