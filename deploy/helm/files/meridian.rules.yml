@@ -257,6 +257,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost its state and cannot fetch it from the other nodes"
           runbook_url: docs/runbooks/state-seeding.md
+      - alert: MeridianStateCorrupt
+        expr: meridian_state_corrupt == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair its corrupt state or snapshot"
+          runbook_url: docs/runbooks/state-corrupt.md
       - alert: MeridianStateRebuilt
         expr: time() - meridian_state_rebuilt_timestamp_seconds < 3600
         labels: { severity: ticket }
