@@ -2,7 +2,6 @@
 # These functions set up and check boto3, Alibaba Cloud's Go SDK and OpenTofu behind the balancers of balancers.sh.
 # The section provides tofu, a python3 with boto3, and the provider's directory in PROVIDER_MIRROR.
 declare -g ci root
-declare -gA address
 revision=0
 apps=(python-app go-app) # Each application writes to NAME.log.
 # Calls may fail while a story stalls a region. These are the lengths of each log before and after that.
@@ -47,10 +46,9 @@ report_round_trips() {
 
 # try_revoked HOST [--once] tries the revoked key and user from a machine that resolves the shared name to this host.
 try_revoked() {
-  echo "${address[$1]} kms.example.internal" >"$1.hosts"
-  as python-app env REVOKED_ID="$(grep -oP '^AWS_ACCESS_KEY_ID=\K.*' leaver.env)" \
+  through "$1" python-app env REVOKED_ID="$(grep -oP '^AWS_ACCESS_KEY_ID=\K.*' leaver.env)" \
     REVOKED_SECRET="$(grep -oP '^AWS_SECRET_ACCESS_KEY=\K.*' leaver.env)" \
-    unshare --mount sh -c "mount --bind $1.hosts /etc/hosts && exec python3 $ci/hosts/apps/revoked.py ${2:-}"
+    python3 "$ci/hosts/apps/revoked.py" "${@:2}"
 }
 
 tofu_runs() { as admin tofu "$@" >tofu.log 2>&1 || fail "failed: tofu $*" "$(<tofu.log)"; }

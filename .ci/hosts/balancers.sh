@@ -24,6 +24,23 @@ balancers() {
   balancer lb-2 "$@"
 }
 
+# chooses HOST REGION checks that a balancer sends a new connection to a region, which the certificate's issuer names.
+chooses() {
+  says "$2" issuer_behind "$1"
+}
+
+issuer_behind() {
+  timeout 5 openssl s_client -connect "${address[$1]}:9410" </dev/null 2>&1 | sed -n 's/^issuer=CN *= *//p'
+}
+
+# through HOST USER COMMAND... runs a command with a user's settings, and resolves the shared name to this host.
+through() {
+  local hosts
+  hosts=$(mktemp "$1.hosts.XXXXXX")
+  echo "${address[$1]} kms.example.internal" >"$hosts"
+  as "$2" unshare --mount sh -c "mount --bind $hosts /etc/hosts && exec \"\$@\"" sh "${@:3}"
+}
+
 # has_more LOG PATTERN LENGTH succeeds if three lines after the first LENGTH lines of a log match a pattern.
 has_more() { (($(tail -n "+$(($3 + 1))" "$1" | grep -c "$2") >= 3)) || fail "$(tail -n 5 "$1")"; }
 

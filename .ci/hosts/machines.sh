@@ -104,6 +104,16 @@ move_host() {
   address[$1]=$2
 }
 
+# cut_off NETWORKS HOST... makes hosts drop all packets from and to these networks, in place of earlier ones.
+cut_off() {
+  local name
+  for name in "${@:2}"; do
+    ip netns exec "$name" nft "flush ruleset; table ip outage {
+      chain in { type filter hook input priority 0; ip saddr { $1 } drop; }
+      chain out { type filter hook output priority 0; ip daddr { $1 } drop; }; }"
+  done
+}
+
 # reconnect HOST... removes the packet filters of hosts.
 reconnect() {
   local name
