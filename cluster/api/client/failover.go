@@ -79,6 +79,9 @@ func (c *Client) callWithFailover(ctx context.Context, call *apiCall, out any) (
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
+	if errors.Is(firstErr, errLostAttempt) { // a silent second region must leave time for another attempt here
+		return c.callSecondRegionFirst(ctx, call, out)
+	}
 	return c.callSecondRegion(ctx, call, firstErr, out)
 }
 

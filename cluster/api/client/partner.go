@@ -88,6 +88,9 @@ func (c *Client) callPair(ctx context.Context, call *apiCall, out any) (Response
 	if !errors.Is(firstErr, ErrUnreachable) {
 		return resp, firstErr
 	}
+	if errors.Is(firstErr, errLostAttempt) { // a silent second region must leave time for another attempt here
+		return c.callSecondRegionFirst(ctx, call, out)
+	}
 	return c.callSecondRegion(ctx, call, firstErr, out)
 }
 

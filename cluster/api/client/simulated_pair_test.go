@@ -34,6 +34,7 @@ type simNode struct {
 	refusing        atomic.Bool           // new connections are refused
 	dialError       atomic.Pointer[error] // new connections fail with it at once
 	forgotten       atomic.Int32          // a NAT drops the packets of the connections up to this number
+	lostDials       atomic.Int32          // connection attempts up to this number get no response
 	latency         atomic.Int64          // of a new connection
 	dials, requests atomic.Int32
 	open            atomic.Int32 // connections that the client has not closed
@@ -85,7 +86,7 @@ func (n *simNode) dial(ctx context.Context) (net.Conn, error) {
 	switch {
 	case n.dialError.Load() != nil:
 		failure = *n.dialError.Load()
-	case n.silent.Load():
+	case n.silent.Load(), number <= n.lostDials.Load():
 		wait = dialTimeout
 		failure = os.ErrDeadlineExceeded
 	case n.refusing.Load():

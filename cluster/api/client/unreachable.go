@@ -76,5 +76,8 @@ func joinFailures(failures []error) error {
 	if !areOutages(failures) {
 		return joined
 	}
+	if mayBeLostAttempt(failures) {
+		joined = &taggedError{errLostAttempt, joined}
+	}
 	return &taggedError{ErrUnreachable, joined}
 }
