@@ -71,6 +71,15 @@ func (n *Node) QueryPeer(ctx context.Context, id string, topic Topic, query []by
 	return r.GetAnswer(), err
 }
 
+// QueryLeader is QueryPeer for the member that this node regards as the leader. It returns ErrUnavailable without one.
+func (n *Node) QueryLeader(ctx context.Context, topic Topic, query []byte) ([]byte, error) {
+	_, id := n.raft.LeaderWithID()
+	if id == "" {
+		return nil, fmt.Errorf("%w: there is no leader", ErrUnavailable)
+	}
+	return n.QueryPeer(ctx, string(id), topic, query)
+}
+
 func errNoHandler(id string, topic Topic) error {
 	return fmt.Errorf("cluster: node %s is starting, or has no handler for %q", id, topic)
 }

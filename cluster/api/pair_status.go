@@ -38,7 +38,15 @@ func (s *Server) CheckServesPair(ctx context.Context) error {
 	})
 }
 
+// CheckFailback returns an error unless a load balancer may return to this region from its partner. Call it on the
+// leader.
+func (s *Server) CheckFailback(ctx context.Context) error {
+	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, s.replication.service.CheckFailback)
+}
+
 var (
+	pairMisdirectedDesc = prometheus.NewDesc("meridian_pair_misdirected_changes_total",
+		"Changes that this node has rejected because they name the reachable partner, or have their home there.", nil, nil)
 	pairReadyDesc = prometheus.NewDesc("meridian_pair_ready",
 		"1 if either region of the pair could be lost now, and the other would lack nothing. Only on the leader.", nil, nil)
 	pairReachableDesc = prometheus.NewDesc("meridian_pair_partner_reachable",
@@ -65,6 +73,7 @@ type pairCollector struct{ server *Server }
 
 // Describe implements prometheus.Collector.
 func (pairCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- pairMisdirectedDesc
 	out <- pairReadyDesc
 	out <- pairReachableDesc
 	out <- pairStateDesc
@@ -75,6 +84,8 @@ func (pairCollector) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c pairCollector) Collect(out chan<- prometheus.Metric) {
+	misdirected := float64(c.server.misdirected.total.Load())
+	out <- prometheus.MustNewConstMetric(pairMisdirectedDesc, prometheus.CounterValue, misdirected)
 	if c.server.cfg.Backend.LeaderTerm() == nil {
 		return
 	}

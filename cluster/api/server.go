@@ -26,6 +26,7 @@ type Server struct {
 	nodeOutage    *outage // of /readyz
 	pairOutage    *outage // of a lost or restored region
 	pair          pairCache
+	misdirected   misdirectedChanges
 	held          *fairshare.Pool // the responses that wait for a handover, by connection
 	verifier      *auth.Verifier
 	nonces        *auth.Nonces

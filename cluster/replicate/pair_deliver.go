@@ -47,9 +47,7 @@ func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendi
 		return p.Partner, nil
 	}
 	isRejected := func(problem *storepb.PairProblem) bool {
-		// An alias, or the state of one copy, does not keep the change itself from being in force.
-		isHarmless := problem.Kind == storepb.PairProblem_ALIAS_TAKEN || store.IsOwnProblem(problem.Kind)
-		return !isHarmless && slices.ContainsFunc(items, func(item *storepb.PairItem) bool {
+		return blocksChange(problem) && slices.ContainsFunc(items, func(item *storepb.PairItem) bool {
 			return proto.Equal(item, problem.Item)
 		})
 	}
@@ -57,6 +55,12 @@ func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendi
 		return p.Partner, nil
 	}
 	return "", nil
+}
+
+// blocksChange reports whether a problem keeps an object's last change from being in force. An alias, or the state of
+// one copy, does not.
+func blocksChange(p *storepb.PairProblem) bool {
+	return p.Kind != storepb.PairProblem_ALIAS_TAKEN && !store.IsOwnProblem(p.Kind)
 }
 
 // joinDelivery adds items to the next delivery, runs that unless another write does, and returns it once it is done. It
@@ -138,6 +142,8 @@ func (s *Service) flush(
 			goal = &storepb.PairCursor{Access: x.request.AsOf, Keys: x.request.AsOf}
 		}
 		switch {
+		case idle == 0 && slices.ContainsFunc(x.report.Asked, s.isArriving): // another node's request is not finished
+			idle++
 		case goal != nil && pair.Reaches(x.report.Received, goal):
 			problems = append(problems, x.report.Asked...)
 			items = items[len(asked):]

@@ -14,8 +14,8 @@ import (
 
 // This file starts, cancels and drives a handover. Package pair has its rules.
 
-// maxHandoverBacklog is the age up to which pending changes allow a handover. A busy pair always has a few.
-const maxHandoverBacklog = 10 * time.Second
+// maxBacklogAge is the age up to which pending changes allow a handover or a failback. A busy pair always has a few.
+const maxBacklogAge = 10 * time.Second
 
 // HandoverError means that a handover has paused a change, which can be retried.
 type HandoverError struct {
@@ -48,7 +48,7 @@ func CheckHandover(status *protocol.PairStatus, to string) error {
 		return reject("a handover in the opposite direction is running: wait for it, or run meridian region handover --cancel")
 	case status.MissingHere.Problems+status.MissingThere.Problems > 0:
 		return reject(notReady, "a region has a problem with a key, user or policy")
-	case max(status.MissingHere.PendingAge, status.MissingThere.PendingAge) > maxHandoverBacklog:
+	case max(status.MissingHere.PendingAge, status.MissingThere.PendingAge) > maxBacklogAge:
 		return reject(notReady, "changes are still on their way")
 	case status.ExportOff || len(status.Unready) > 0:
 		return reject(notReady, "the settings keep one region from replacing the other")

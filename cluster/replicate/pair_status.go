@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -144,7 +145,7 @@ func (s *Service) describeMissingHere(
 	held, errHeld := v.HeldUsers()
 	status.HeldUsers = held
 	missing.Pending.Users = max(missing.Pending.Users, len(held))
-	problems, total, err := v.PairProblems(nil, maxExamples)
+	problems, total, err := v.PairProblems(nil, maxReportedProblems)
 	s.setProblems(missing, problems, total, s.cfg.RegionID, p.Partner)
 	return cmp.Or(errHeld, err)
 }
@@ -178,8 +179,19 @@ func setPending(b *protocol.PairBacklog, pending *storepb.PairPending) {
 // count converts a number that the partner may have sent, so that sums cannot overflow.
 func count(n uint64) int { return int(min(n, math.MaxInt32/4)) }
 
-func (s *Service) setProblems(b *protocol.PairBacklog, problems []*storepb.PairProblem, total uint64, in, other string) {
-	b.Problems = count(total)
+// isArriving reports whether a problem may only be the moment between the two commands of applyPair, through which each
+// new key version passes.
+func (s *Service) isArriving(p *storepb.PairProblem) bool {
+	return p.Kind == storepb.PairProblem_LACKS_MATERIAL && p.Item.Kind == storepb.PairItem_KEY &&
+		ageOf(p.SinceMs, s.cfg.Now()) < maxBacklogAge
+}
+
+// setProblems adds a page of problems to b. Keys that are still arriving count as pending instead.
+func (s *Service) setProblems(b *protocol.PairBacklog, page []*storepb.PairProblem, total uint64, in, other string) {
+	problems := slices.DeleteFunc(slices.Clone(page), s.isArriving)
+	arriving := len(page) - len(problems)
+	b.Pending.Keys = max(b.Pending.Keys, arriving)
+	b.Problems = max(0, count(total)-arriving)
 	for _, problem := range problems[:min(len(problems), maxExamples)] {
 		object := objectOf(problem.Item, problem.UserName)
 		b.Examples = append(b.Examples, protocol.PairProblem{

@@ -31,6 +31,11 @@ type clientWatch struct {
 
 // watch makes conn the current connection, and returns a connection that reports its reads.
 func (w *clientWatch) watch(conn *trackedConn) net.Conn {
+	// However the connection ends, it is reset. Otherwise the kernel would deliver a forwarded write once the network
+	// returns, and could undo a later one.
+	if tcp, ok := conn.raw.(interface{ SetLinger(seconds int) error }); ok {
+		_ = tcp.SetLinger(0) // fails only if the connection is closed
+	}
 	w.mu.Lock()
 	w.raw = conn.raw
 	w.mu.Unlock()

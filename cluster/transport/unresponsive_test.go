@@ -2,7 +2,9 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"net"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,5 +64,27 @@ func TestOnlyAConnectionThatReceivesNothingIsReplaced(t *testing.T) {
 				t.Errorf("%s: the connection was closed: %t", name, raw.closed)
 			}
 		})
+	}
+}
+
+func TestConnectionForWritesEndsWithAReset(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	follower, err := Dial(t.Context(), "tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer leader.Close()
+	new(clientWatch).watch(&trackedConn{raw: follower})
+	follower.Close()
+	if _, err := leader.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the leader read %v; want a reset, which discards unsent data", err)
 	}
 }

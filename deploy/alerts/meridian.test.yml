@@ -1159,3 +1159,18 @@ tests:
             exp_annotations:
               summary: "n1 cannot repair its corrupt state or snapshot"
               runbook_url: docs/runbooks/state-corrupt.md
+
+  - name: misdirected changes alert while they go on, but not after one command
+    interval: 1m
+    input_series:
+      - { series: 'meridian_pair_misdirected_changes_total{job="steady", instance="n1"}', values: "0+1x15 15x10" }
+      - { series: 'meridian_pair_misdirected_changes_total{job="once", instance="n1"}', values: "0 0 50x24" }
+    alert_rule_test:
+      - alertname: MeridianChangesMisdirected
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: steady }
+            exp_annotations:
+              summary: "steady keeps rejecting changes that belong to its partner: point the name back, or hand over"
+              runbook_url: docs/runbooks/changes-misdirected.md
+      - { alertname: MeridianChangesMisdirected, eval_time: 25m, exp_alerts: [] }

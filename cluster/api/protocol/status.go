@@ -131,7 +131,16 @@ type ListenerStatus struct {
 	Handshakes HandshakeQueue `json:"handshakes,omitzero"`
 	HasProxies bool           `json:"has_proxies,omitempty"` // listen.api.proxies is set
 	// PairCheckAge is the time since the last request for /readyz/pair, or since the node's start if there was none.
-	PairCheckAge time.Duration `json:"pair_check_age_ns,omitempty"`
+	PairCheckAge time.Duration      `json:"pair_check_age_ns,omitempty"`
+	Misdirected  MisdirectedChanges `json:"misdirected,omitzero"`
+}
+
+// MisdirectedChanges is a recent series of changes that a node has rejected, because they name the reachable partner or
+// have their home there.
+type MisdirectedChanges struct {
+	Count    int           `json:"count"`
+	FirstAge time.Duration `json:"first_age_ns"`
+	LastAge  time.Duration `json:"last_age_ns"`
 }
 
 // HandshakeQueue describes the connections that wait for their TLS handshake.

@@ -25,20 +25,22 @@ func NewRaftLogger(l *slog.Logger) hclog.Logger {
 	return logger
 }
 
-// unreachablePeerLevels lowers the level of messages about a peer that is down, which is not an error of this node.
+// loweredLevels lowers the level of messages that show no error of this node, such as those about a peer that is down.
 // Messages that raftnode.Replica.WatchPeers already covers become DEBUG.
-var unreachablePeerLevels = map[string]slog.Level{
+var loweredLevels = map[string]slog.Level{
 	"failed to heartbeat to":                    slog.LevelDebug,
 	"failed to contact":                         slog.LevelDebug,
 	"failed to appendEntries to":                slog.LevelWarn,
 	"failed to make requestVote RPC":            slog.LevelWarn,
 	"peer has newer term, stopping replication": slog.LevelWarn,
+	// In a healthy region, the announcement of a commit can overtake its entry.
+	"failed to get previous log": slog.LevelDebug,
 }
 
 // Accept implements hclog.SinkAdapter.
 func (l raftSink) Accept(name string, level hclog.Level, message string, args ...any) {
 	slogLevel := slog.Level(4 * (level - hclog.Info)) // slog's levels have the same order, four apart
-	if lower, ok := unreachablePeerLevels[message]; ok {
+	if lower, ok := loweredLevels[message]; ok {
 		slogLevel = lower
 	}
 	if l.logger.Enabled(context.Background(), slogLevel) {

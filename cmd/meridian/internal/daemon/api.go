@@ -107,6 +107,8 @@ func (s *server) openAPI() (err error) {
 	if err != nil {
 		return err
 	}
+	failback := newFailbackCheck(s.node, s.api.CheckFailback)
+	s.ops.checkFailback.Store(new(failback.check))
 	s.waitForAPIReady()
 	if l := s.sockets.api; l != nil {
 		tlsConfig := s.certificate.TLSConfig(cfg.Listen.API.PreferHTTP2)
@@ -189,6 +191,7 @@ func (s *server) listenerStatus() protocol.ListenerStatus {
 	}
 	return protocol.ListenerStatus{
 		Handshakes:   s.api.HandshakeQueue(),
+		Misdirected:  s.api.MisdirectedChanges(),
 		HasProxies:   len(s.cfg.Listen.API.Proxies) > 0,
 		PairCheckAge: time.Since(*s.ops.lastPairCheck.Load()),
 	}

@@ -197,6 +197,7 @@ func (s *server) serve(ctx context.Context) error {
 	}
 	s.serving.Store(true)
 	background.Go(func() { s.checkJoinSecret(ctx) })
+	background.Go(func() { s.logPairEvents(ctx) })
 	if s.certificate != nil {
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {

@@ -33,14 +33,15 @@ type opsNode interface {
 	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 }
 
-// opsServer serves /healthz, /readyz, /readyz/pair, /metrics and /status. It starts before the node opens and stops
-// after the node has closed.
+// opsServer serves /healthz, /readyz, /readyz/pair, /readyz/failback, /metrics and /status. It starts before the node
+// opens and stops after the node has closed.
 type opsServer struct {
 	node          atomic.Pointer[opsNode]                                 // nil until the node is open
 	statusNode    atomic.Pointer[opsNode]                                 // set earlier, once the node has a status
 	startupStatus atomic.Pointer[protocol.NodeStatus]                     // reported until statusNode is set
 	rootUse       atomic.Pointer[func(context.Context) *cli.RootKeyUsage] // nil until the node is open
 	checkPair     atomic.Pointer[func(context.Context) error]             // nil until the node is open
+	checkFailback atomic.Pointer[func(context.Context) error]             // nil until the API has started
 	lastPairCheck atomic.Pointer[time.Time]                               // the start, until /readyz/pair is requested
 	stopping      atomic.Bool
 	servers       []*http.Server
@@ -181,12 +182,20 @@ func (o *opsServer) checkReady(ctx context.Context) error {
 // checkReadyForPair is checkReady for a load balancer in front of both regions of a pair.
 func (o *opsServer) checkReadyForPair(ctx context.Context) error {
 	o.lastPairCheck.Store(new(time.Now()))
+	return o.checkReadyAnd(ctx, o.checkPair.Load())
+}
+
+// checkReadyForFailback is checkReady for such a balancer if it uses the partner, and prefers this region.
+func (o *opsServer) checkReadyForFailback(ctx context.Context) error {
+	return o.checkReadyAnd(ctx, o.checkFailback.Load())
+}
+
+func (o *opsServer) checkReadyAnd(ctx context.Context, check *func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := o.checkReady(ctx); err != nil {
 		return err
 	}
-	check := o.checkPair.Load()
 	if check == nil {
 		return errStarting
 	}
@@ -198,6 +207,7 @@ func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux.HandleFunc("GET /healthz", o.handleHealth)
 	mux.HandleFunc("GET /readyz", readinessProbe(o.checkReady))
 	mux.HandleFunc("GET /readyz/pair", readinessProbe(o.checkReadyForPair))
+	mux.HandleFunc("GET /readyz/failback", readinessProbe(o.checkReadyForFailback))
 	mux.HandleFunc("GET /status", o.handleStatus)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
@@ -218,11 +228,16 @@ func (o *opsServer) handleHealth(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, "healthy\n")
 }
 
-// readinessProbe returns a handler that succeeds only while check does.
+// readinessProbe returns a handler that succeeds only while check does. With the query stopping=404, a stopping node
+// returns that status, at which HAProxy sends no new connection, but lets calls finish.
 func readinessProbe(check func(context.Context) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r.Context()); err != nil {
-			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+			status := http.StatusServiceUnavailable
+			if errors.Is(err, errStopping) && r.URL.Query().Get("stopping") == "404" {
+				status = http.StatusNotFound
+			}
+			http.Error(w, "not ready: "+err.Error(), status)
 			return
 		}
 		writeText(w, "ready\n")

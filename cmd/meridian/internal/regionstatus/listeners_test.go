@@ -52,3 +52,31 @@ func TestStatusReportsALastingQueueOfHandshakes(t *testing.T) {
 		t.Errorf("got the state %s and the problems %v; want %s and %q", view.State, view.Problems, StateOK, want)
 	}
 }
+
+func TestStatusWarnsWhileChangesAreMisdirected(t *testing.T) {
+	series := func(count int, first, last time.Duration) protocol.MisdirectedChanges {
+		return protocol.MisdirectedChanges{Count: count, FirstAge: first * time.Second, LastAge: last * time.Second}
+	}
+	type reports = [3]protocol.MisdirectedChanges
+	for name, tc := range map[string]struct {
+		reports reports
+		warns   bool
+	}{
+		"none":                  {reports{}, false},
+		"one command":           {reports{series(500, 59, 0)}, false},
+		"two mistakes":          {reports{series(2, 300, 0)}, false},
+		"one on each node":      {reports{series(1, 60, 60), series(1, 30, 30), series(1, 0, 0)}, true},
+		"a pause of a minute":   {reports{series(100, 200, 60)}, true},
+		"healed":                {reports{series(100, 201, 61)}, false},
+		"one every ten minutes": {reports{series(3, 1799, 599)}, true},
+	} {
+		all := pairedMembers("leader")
+		for i, m := range all {
+			m.Status.Listeners.Misdirected = tc.reports[i]
+		}
+		view := statusFromFollower(all)
+		if text := view.CheckSummary(false); strings.Contains(text, "hand over") != tc.warns || view.State != StateOK {
+			t.Errorf("%s: want the state ok, and a warning: %t; got %s", name, tc.warns, text)
+		}
+	}
+}

@@ -208,6 +208,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addNonceLimits(members)
 	view.addHandshakeQueues(members)
 	view.addUncheckedPair(members)
+	view.addMisdirectedChanges(members)
 	view.addShortAuditLogs(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(

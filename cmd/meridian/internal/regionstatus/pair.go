@@ -21,6 +21,8 @@ type Pair struct {
 	ExportOffNodes []string `json:"export_off_nodes,omitempty"` // the nodes on which export.keys is off
 	// Unchecked is set if the region expects balancers, but none asks for /readyz/pair. It does not affect Ready.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Misdirected is set while the region keeps rejecting changes that belong to the partner. It does not affect Ready.
+	Misdirected bool `json:"misdirected,omitempty"`
 
 	region string
 }
@@ -98,6 +100,8 @@ func (p *Pair) condition() string {
 		return "NOT READY"
 	case !p.Compared:
 		return "not compared without a leader"
+	case p.Ready && p.Misdirected:
+		return "ready, but changes are sent to the wrong region"
 	case p.Ready && p.Unchecked:
 		return "ready, but no balancer checks " + p.region
 	case p.Ready:

@@ -57,6 +57,7 @@ const (
 	runbookSlowRotation   Runbook = "keyring-rotation-slow"
 	runbookStorageFault   Runbook = "storage-fault"
 	runbookThrottled      Runbook = "callers-throttled"
+	runbookMisdirected    Runbook = "changes-misdirected"
 	runbookUnchecked      Runbook = "region-unchecked"
 	runbookUnreachable    Runbook = "replica-unreachable"
 	runbookUnsafeTrust    Runbook = "unsafe-trust"
