@@ -34,7 +34,7 @@ func TestFailbackWaitsForThePartnersRevocations(t *testing.T) {
 	s.a.wantFailback("not reported recently")
 
 	s.setCut(true)
-	wantPending(t, s.b.disableKey(s.key), s.a.id)
+	wantPending(t, s.b.disableKey(s.key), s.a.id+"; revocation")
 	s.a.restart(Limits{})
 	s.a.stepPair()
 	s.a.wantFailback("not reported recently")
@@ -72,7 +72,7 @@ func TestNoFailbackToAGiverOrALostRegion(t *testing.T) {
 func TestMissingMaterialIsAProblemOnlyIfItLasts(t *testing.T) {
 	s := newPairScene(t, 0)
 	peers := s.a.peers
-	peers.ExportKeys = false
+	peers.ExportOff = true
 	s.a.server.SetPeers(peers)
 	s.a.ok(t, "CreateKey", nil)
 	s.advance(9 * time.Second)

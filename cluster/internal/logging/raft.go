@@ -33,6 +33,8 @@ var loweredLevels = map[string]slog.Level{
 	"failed to appendEntries to":                slog.LevelWarn,
 	"failed to make requestVote RPC":            slog.LevelWarn,
 	"peer has newer term, stopping replication": slog.LevelWarn,
+	// Raft warns whenever it lists the snapshots while one is being written.
+	"found temporary snapshot": slog.LevelDebug,
 	// In a healthy region, the announcement of a commit can overtake its entry.
 	"failed to get previous log": slog.LevelDebug,
 }

@@ -14,6 +14,8 @@ func TestRaftLogLinesReachSlog(t *testing.T) {
 	l := NewRaftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})))
 	l.Named("net").With("peer", "n2").Warn("retrying", "servers", hclog.Fmt("%+v", []int{1, 2}))
 	l.Debug("hidden")
+	l.Warn("found temporary snapshot", "name", "hidden")
+	l.Warn("failed to get previous log", "error", "hidden")
 	line := out.String()
 	for _, want := range []string{"level=WARN", "raft.net: retrying", "peer=n2", `servers="[1 2]"`} {
 		if !strings.Contains(line, want) {

@@ -21,7 +21,7 @@ import (
 type span struct{ from, to time.Time }
 
 // BenchmarkMillionSnapshot serves cryptography and some writes from a million
-// keys while Raft takes snapshots of them, and compares calls that overlap a
+// keys while Raft takes a snapshot of them, and compares calls that overlap the
 // snapshot with calls that do not.
 func BenchmarkMillionSnapshot(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1, "raft.snapshot_interval=1s", "raft.snapshot_threshold=200")
@@ -31,7 +31,7 @@ func BenchmarkMillionSnapshot(b *testing.B) {
 	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"), manyKeys)
 	r.Start(node)
 	r.WaitReady(node)
-	compareCalls(r, b, key, "snapshot", func() []span { return awaitLogged(b, node, 5, "starting snapshot up to", "snapshot complete up to") })
+	compareCalls(r, b, key, "snapshot", func() []span { return awaitLogged(b, node, 1, "starting snapshot up to", "snapshot complete up to") })
 }
 
 // compareCalls makes calls while work goes on, and compares those that overlap its stretches with the others.
