@@ -24,8 +24,8 @@ func (s *Service) CheckFailback(v *store.View) error {
 	memory := s.partner.recall(p)
 	status := &protocol.PairStatus{State: protocol.PairActive, Converting: p.ConvertFrom != nil}
 	s.describeContact(status, p, memory)
-	switch h := p.Handover; {
-	case h.GetTo() == p.Partner && h.Phase != storepb.Handover_CANCELLED:
+	switch {
+	case hasHandedOver(p, memory.homes.homesIn(p)):
 		return errors.New("the region has handed over to its partner")
 	case s.cfg.Now().Sub(memory.pendingAt) > maxReportAge:
 		return errors.New("the partner has not reported recently")
@@ -43,7 +43,8 @@ func (s *Service) CheckFailback(v *store.View) error {
 		return err
 	case len(status.HeldUsers) > 0, memory.report.HeldUsers > 0:
 		return errors.New("a region does not serve all users yet")
-	case here.PendingRevocations+there.PendingRevocations > 0:
+	// This region enforces its own revocations, so one that is still in flight does not count.
+	case here.PendingRevocations > 0, there.PendingRevocations > 0 && there.PendingAge > ReplyTimeout:
 		return errors.New("a revocation is pending")
 	case max(here.PendingAge, there.PendingAge) > maxBacklogAge:
 		return errors.New("changes are still on their way")
@@ -51,6 +52,15 @@ func (s *Service) CheckFailback(v *store.View) error {
 		return errors.New("a region lacks a key, user or policy")
 	}
 	return nil
+}
+
+// hasHandedOver reports whether the region gave the last handover. A cancelled handover has replaced the record of that
+// one, so the homes decide then. homes is nil until they are counted.
+func hasHandedOver(p *storepb.Pair, homes *protocol.PairHomes) bool {
+	if p.Handover != nil && p.Handover.Phase == storepb.Handover_CANCELLED {
+		return homes == nil || homes.Here.Total() == 0
+	}
+	return p.Handover.GetTo() == p.Partner
 }
 
 // mayLackChanges reports whether a region with this first page of problems may lack a change.

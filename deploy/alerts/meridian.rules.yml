@@ -461,9 +461,9 @@ groups:
           runbook_url: docs/runbooks/pair-incomplete.md
       - alert: MeridianChangesMisdirected
         expr: >-
-          sum by (job) (increase(meridian_pair_misdirected_changes_total[6m])) > 0
+          sum by (job) (increase(meridian_pair_misdirected_changes_total[12m])) > 0
           and sum by (job) (increase(meridian_pair_misdirected_changes_total[30m])) > 2.5
-        for: 10m
+        for: 15m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.job }} keeps rejecting changes that belong to its partner: point the name back, or hand over"

@@ -1163,14 +1163,14 @@ tests:
   - name: misdirected changes alert while they go on, but not after one command
     interval: 1m
     input_series:
-      - { series: 'meridian_pair_misdirected_changes_total{job="steady", instance="n1"}', values: "0+1x15 15x10" }
-      - { series: 'meridian_pair_misdirected_changes_total{job="once", instance="n1"}', values: "0 0 50x24" }
+      - { series: 'meridian_pair_misdirected_changes_total{job="steady", instance="n1"}', values: "0+1x20 20x15" }
+      - { series: 'meridian_pair_misdirected_changes_total{job="once", instance="n1"}', values: "0 0 50x34" }
     alert_rule_test:
       - alertname: MeridianChangesMisdirected
-        eval_time: 15m
+        eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: ticket, job: steady }
             exp_annotations:
               summary: "steady keeps rejecting changes that belong to its partner: point the name back, or hand over"
               runbook_url: docs/runbooks/changes-misdirected.md
-      - { alertname: MeridianChangesMisdirected, eval_time: 25m, exp_alerts: [] }
+      - { alertname: MeridianChangesMisdirected, eval_time: 35m, exp_alerts: [] }

@@ -460,6 +460,15 @@ groups:
         annotations:
           summary: "The pair of {{ $labels.job }} does not protect {{ $value }} of its keys, users and policies (missing: {{ $labels.in }})"
           runbook_url: docs/runbooks/pair-incomplete.md
+      - alert: MeridianChangesMisdirected
+        expr: >-
+          sum by (job) (increase(meridian_pair_misdirected_changes_total[12m])) > 0
+          and sum by (job) (increase(meridian_pair_misdirected_changes_total[30m])) > 2.5
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} keeps rejecting changes that belong to its partner: point the name back, or hand over"
+          runbook_url: docs/runbooks/changes-misdirected.md
       - alert: MeridianHandoverStuck
         expr: max by (job) (max_over_time(meridian_pair_handover_idle_seconds[1m])) > 60
         labels: { severity: page }

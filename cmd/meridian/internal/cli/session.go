@@ -114,6 +114,7 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	t.warnOfOverridden(warn)
 	s.alwaysNamesRegion = t.Named == "" && cliout.IsTerminal(s.Err)
 	t.excludesPartner = needsRegionItself(c)
+	t.HasOthers = c.Flags().Changed("failover") // the command turns to that region before it connects again
 	open := s.WithTarget
 	if failsOver(c) {
 		open = s.withPair

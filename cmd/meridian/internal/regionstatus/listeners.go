@@ -71,7 +71,8 @@ func (r *Status) addMisdirectedChanges(members []*member) {
 	}
 	r.Pair.Misdirected = true
 	r.addProblem(runbookMisdirected, fmt.Sprintf(
-		"%s has rejected %d changes in the last %s, because they name %s or have their home there. Point the shared "+
-			"name back (meridian-balancer use %[4]s, or DNS), or hand over: meridian region handover --to %[1]s",
+		"%s has rejected %d changes in the last %s, because they name %s or have their home there. If the shared "+
+			"name should lead here, hand over: meridian region handover --to %[1]s. Otherwise point the name back, in "+
+			"DNS or with meridian-balancer use %[4]s",
 		r.ID, total, duration(firstAge), r.Pair.Partner))
 }

@@ -56,6 +56,11 @@ func (r decryptRequest) sendWithFailover(
 		return result, firstErr
 	}
 	result, err := inReplica.send(ctx, failover.Session)
+	if err != nil && ctx.Err() == nil { // the first region may only have lost one connection attempt
+		if again, errAgain := r.send(ctx, s); !errors.Is(errAgain, client.ErrUnreachable) {
+			return again, errAgain
+		}
+	}
 	if err != nil {
 		return result, clierr.Wrap(err, "%s is unreachable (%v), and the failover region %s also failed: ",
 			failover.First, firstErr, failover.ID)
