@@ -152,7 +152,13 @@ func (u *KeyUse) appendTo(m auditlog.Fields) auditlog.Fields {
 
 // appendContexts appends the encryption contexts that are not empty.
 func (r *PendingRecord) appendContexts(m auditlog.Fields, digests *digestKey) auditlog.Fields {
+	start := len(m)
 	m = r.appendContext(m, "source_context", r.SourceContext, digests)
+	if !r.Context.Empty() && r.Context.Equal(r.SourceContext) { // the digests are a fifth of the cost of a batch
+		field := m[start:]
+		object := field[bytes.IndexByte(field, '{'):]
+		return append(m.Name("context"), object...)
+	}
 	return r.appendContext(m, "context", r.Context, digests)
 }
 

@@ -3,6 +3,8 @@ package client
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 )
 
@@ -67,7 +69,9 @@ func (b *batchCall) writeName(name string) {
 	if b.items[len(b.items)-1] != '{' {
 		b.write(",")
 	}
-	b.write(`"` + name + `":`)
+	b.write(`"`)
+	b.write(name)
+	b.write(`":`)
 }
 
 // setBytes sets a parameter of the last item to the Base64 encoding of data.
@@ -107,10 +111,39 @@ func (b *batchCall) setContext(name string, pairs map[string]string) {
 		b.err = b.defaults.setContext(name, pairs)
 		return
 	}
+	b.writeName(name)
+	if b.writePlainContext(pairs) {
+		return
+	}
 	encoded := parameters{name: "{}"}
 	if err := encoded.setContext(name, pairs); err != nil {
 		b.err = fmt.Errorf("%w (item %d)", err, b.added-1)
 	}
-	b.writeName(name)
 	b.write(encoded[name])
+}
+
+// writePlainContext writes a context that needs no escapes, and reports whether it did. For items that each have their
+// own context, encoding/json would be the client's largest cost.
+func (b *batchCall) writePlainContext(pairs map[string]string) bool {
+	sorted := make([][2]string, 0, 8)
+	for name, value := range pairs {
+		if name == "" || mayNeedEscapes(name) || mayNeedEscapes(value) {
+			return false
+		}
+		sorted = append(sorted, [2]string{name, value})
+	}
+	slices.SortFunc(sorted, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
+	b.write("{")
+	for _, pair := range sorted {
+		b.writeName(pair[0])
+		b.write(`"`)
+		b.write(pair[1])
+		b.write(`"`)
+	}
+	b.write("}")
+	return true
+}
+
+func mayNeedEscapes(text string) bool {
+	return strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c > '~' || c == '"' || c == '\\' })
 }

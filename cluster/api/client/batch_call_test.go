@@ -47,3 +47,21 @@ func TestEncodeParamsAllocatesTheExactSize(t *testing.T) {
 		t.Errorf("got %s with capacity %d, want %s with %d", form, cap(form), want, len(want+"&"))
 	}
 }
+
+func TestItemContextIsEncodedLikeThatOfASingleCall(t *testing.T) {
+	for _, text := range []string{"", "plain <&> {", `"`, `\`, "\n", "\x7f", "é\u2028"} {
+		for _, pairs := range []map[string]string{{"b": text, "a": "{", "c": ""}, {text: "value"}} {
+			single := parameters{}
+			if err := single.setContext("C", pairs); err != nil {
+				t.Fatal(err)
+			}
+			call := newBatchCall("")
+			call.addItem()
+			call.setContext("C", pairs)
+			want := `[{"C":` + single["C"] + `}]`
+			if got := string(call.finish()); got != want || call.err != nil {
+				t.Errorf("items = %s, %v; want %s", got, call.err, want)
+			}
+		}
+	}
+}

@@ -5,6 +5,7 @@ package measure
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
@@ -55,6 +57,34 @@ func writeMoreRows(r *harness.Regions, path string, rows int) {
 		r.T.Fatal(err)
 	}
 	if err := file.Close(); err != nil {
+		r.T.Fatal(err)
+	}
+}
+
+// writeRowsWithOwnContexts is writeMoreRows for rows whose encryption context names the row, as is usual in a table.
+func writeRowsWithOwnContexts(r *harness.Regions, path string, rows int) {
+	r.T.Helper()
+	c := r.Client(r.Layout.Regions[0])
+	var text []byte
+	for first := 0; first < rows; first += client.MaxBatchItems {
+		request := client.BatchGenerateDataKeyRequest{KeyID: "alias/pay"}
+		for id := first; id < min(rows, first+client.MaxBatchItems); id++ {
+			pairs := map[string]string{"app": "pay", "order": fmt.Sprint(id)}
+			request.Items = append(request.Items, client.GenerateDataKeyRequest{EncryptionContext: pairs})
+		}
+		made, err := c.BatchGenerateDataKey(r.T.Context(), request)
+		if err != nil {
+			r.T.Fatal(err)
+		}
+		for i, item := range made.Items {
+			if item.Err != nil {
+				r.T.Fatal(item.Err)
+			}
+			text = fmt.Appendf(text, `{"id":"%d","ciphertext":"%s","context":{"app":"pay","order":"%[1]d"}}`+"\n",
+				first+i, base64.StdEncoding.EncodeToString(item.Response.CiphertextBlob))
+		}
+	}
+	if err := os.WriteFile(path, text, 0o600); err != nil {
 		r.T.Fatal(err)
 	}
 }
@@ -173,6 +203,28 @@ func BenchmarkMigrateWithinRegion(b *testing.B) {
 	reportRatio(b, "within/native", cpuMicroseconds, all[1], all[0])
 	reportRatio(b, "large/small", cpuMicroseconds, all[2], all[1])
 	b.ReportMetric(float64(peak)/(1<<20), "MiB-client")
+}
+
+// BenchmarkMigrateOwnContexts compares the CPU of a row within one region with that of a native move, for rows that each
+// have their own encryption context. It counts the client and the nodes.
+func BenchmarkMigrateOwnContexts(b *testing.B) {
+	const rows = 100_000
+	r := harness.StartRegions(b, 2, 1, "export.allow=any")
+	input := filepath.Join(b.TempDir(), "rows.jsonl")
+	writeRows(r, input, 0)
+	writeRowsWithOwnContexts(r, input, rows)
+	region := r.Layout.Regions[0]
+	within := []string{"--to", region.ID, "--map", "alias/pay => " + harness.CreateKey(b, r.Client(region))}
+	settle(r)
+	load := func(flags ...string) func() measured {
+		return func() measured {
+			out := filepath.Join(b.TempDir(), "out")
+			m := migrate(r, rows, append(flags, input, "--regions", r.RegionsFile(), "--out", out)...)
+			return measured{cpu: (m.mover + m.from + m.to) / rows}
+		}
+	}
+	all := alternate(load(), load(within...))
+	reportRatio(b, "within/native", cpuMicroseconds, all[1], all[0])
 }
 
 // ceilingCall is the CPU time of one call to the ceiling, in microseconds.
