@@ -40,6 +40,15 @@ func (r resolver) throughTrust(ctx context.Context, home Target, id string) (*Ta
 		return nil, err
 	}
 	defer s.Client.Close()
+	if home.ID() == "" { // a settings file names only the endpoint, and its user may not list the trusted regions
+		_, info, err := s.RegionIDs(ctx)
+		if err != nil {
+			return nil, clierr.Wrap(err, "looking up region %s: ", id)
+		}
+		if info.Region == id {
+			return &home, nil
+		}
+	}
 	trust, err := s.Trust(ctx)
 	if clierr.ExitCode(err) == clierr.ExitUnavailable && home.IsHostNode() {
 		trust, err = savedTrust(home.Known.ID, []string{id}, err)

@@ -119,6 +119,17 @@ func (c *Client) addPartnerKeyUsage(ctx context.Context, u *KeyUsage, k Key, p p
 	}
 }
 
+// AddRegionalKeyUsage completes u with the uses in the client's region, which is one of u.OtherRegions.
+func (c *Client) AddRegionalKeyUsage(ctx context.Context, u *KeyUsage, k Key, region string) error {
+	other, err := c.regionalKeyUsage(ctx, k, params{"KeyId": k.ID})
+	if err != nil {
+		return err
+	}
+	u.add(other)
+	u.OtherRegions = slices.DeleteFunc(u.OtherRegions, func(id string) bool { return id == region })
+	return nil
+}
+
 func (u *KeyUsage) add(other *KeyUsage) {
 	u.LastUse.add(other.LastUse)
 	u.UsageCoverage.add(other.UsageCoverage)

@@ -14,18 +14,20 @@ import (
 )
 
 // key runs a subcommand of key in the source region, and requires an exit code.
-func (m *tableMigration) key(code int, args ...string) {
+func (m *tableMigration) key(code int, args ...string) string {
 	m.t.Helper()
 	args = slices.Concat([]string{"key"}, args, []string{"--regions", m.regions})
 	c := exec.CommandContext(m.t.Context(), harness.Binary, args...)
-	if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != code {
+	out, _ := c.CombinedOutput()
+	if c.ProcessState.ExitCode() != code {
 		m.t.Fatalf("%s: got %v; want the exit code %d\n%s", c, c.ProcessState, code, out)
 	}
+	return string(out)
 }
 
-func (m *tableMigration) retire(code int, flags string) {
+func (m *tableMigration) retire(code int, flags string) string {
 	m.t.Helper()
-	m.key(code, slices.Concat([]string{"retire", "alias/demo", "--db", m.server.url()}, m.columns, strings.Fields(flags))...)
+	return m.key(code, slices.Concat([]string{"retire", "alias/demo", "--db", m.server.url()}, m.columns, strings.Fields(flags))...)
 }
 
 // killRun starts a run, calls meanwhile once it has written its first row, and kills it.
@@ -93,6 +95,12 @@ func TestTableFinishesARotation(t *testing.T) {
 		m.key(clierr.ExitOK, "create", "--alias", "alias/next")
 		mapping := []string{"--map", "alias/demo => alias/next"}
 		before := app.read()[firstID]
+		m.key(clierr.ExitOK, "replica", "add", "alias/demo", "--to", "cn-local-2", "--keep-aliases")
+		out, err := exec.CommandContext(t.Context(), harness.Binary, m.command("run", "next", mapping...).Args[1:]...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "no row was moved") || app.read()[firstID] != before {
+			t.Fatalf("a run to a key without the replica: %v: %s; want a refusal", err, out)
+		}
+		m.key(clierr.ExitOK, "replica", "add", "alias/next", "--to", "cn-local-2")
 		unlock := m.lockRow(lastID)
 		run := m.command("run", "next", mapping...)
 		s.must(run.Start())
@@ -103,7 +111,9 @@ func TestTableFinishesARotation(t *testing.T) {
 		if rest := m.finish(m.command("run", "rest", mapping...), clierr.ExitOK); left == 0 || rest.Moved != left {
 			t.Errorf("the run has counted %d outdated rows, and the next one has moved %d", left, rest.Moved)
 		}
-		m.retire(clierr.ExitOK, "--yes --reason test")
+		if out := m.retire(clierr.ExitOK, "--yes --reason test"); !strings.Contains(out, "only column wrapped") {
+			t.Errorf("the statement does not name the column: %s", out)
+		}
 		app.checkPlaintexts(region)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/crypto"
 )
 
 // minBarBytes is the size of the smallest file that gets a progress bar of its own.
@@ -32,6 +33,7 @@ type fileMove struct {
 func newFileReencryptCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	m := &fileMove{fileRewrapper: fileRewrapper{command: v, routes: map[string]*rewrapRoute{}}}
+	m.compared = map[crypto.KeyID]bool{}
 	var contexts []string
 	var fromKey string
 	c := &cobra.Command{
@@ -40,7 +42,8 @@ func newFileReencryptCommand() *cobra.Command {
 		Long: `Wraps each file's own data key under the primary version of KEY, checks the new
 header, and replaces the file atomically and durably. The encrypted data, other
 recipients and the context stay the same. It needs the permissions to decrypt
-with the old key, and to encrypt and decrypt with KEY.
+with the old key, and to encrypt and decrypt with KEY. It warns if a replica or
+partner that has the old key cannot use KEY.
 
 The file's data key passes through this process, and is not changed. If it may
 have leaked, decrypt the file and encrypt it again instead.

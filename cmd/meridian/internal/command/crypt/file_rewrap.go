@@ -23,7 +23,8 @@ type fileRewrapper struct {
 	fromKey  *crypto.KeyID // nil without --from-key
 	context  string        // in JSON
 
-	routes map[string]*rewrapRoute // by source region
+	routes   map[string]*rewrapRoute // by source region
+	compared map[crypto.KeyID]bool   // the old keys that warnOfLostRegions has seen
 }
 
 // rewrapRoute leads from one source region to the destination key.
@@ -57,8 +58,12 @@ func (w *fileRewrapper) rewrap(ctx context.Context, file *agefile.File) (_ crypt
 		case w.hasMoved(key, r):
 			err = file.Check(key, r.to.identity(ctx))
 		default:
+			old := key.KeyID
 			err = file.Rewrap(key, r.from.identity(ctx), r.to.recipient(ctx, r.key), r.to.identity(ctx))
 			isChanged = true
+			if err == nil {
+				w.warnOfLostRegions(ctx, old, r)
+			}
 		}
 		if clierr.ExitCode(err) == clierr.ExitUnavailable {
 			r.err = err
@@ -68,6 +73,28 @@ func (w *fileRewrapper) rewrap(ctx context.Context, file *agefile.File) (_ crypt
 		}
 	}
 	return keys[0].Header, isChanged, nil
+}
+
+// warnOfLostRegions names the further regions of an old key that cannot decrypt under the destination key.
+func (w *fileRewrapper) warnOfLostRegions(ctx context.Context, old crypto.KeyID, r *rewrapRoute) {
+	if old == r.destination.KeyID || w.compared[old] {
+		return
+	}
+	w.compared[old] = true
+	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
+	defer cancel()
+	var lost []string
+	from, err := r.from.session.Probe().Describe(ctx, old.String())
+	if err == nil {
+		lost, err = r.to.session.Probe().LostRegions(ctx, from, r.destination.KeyID.String())
+	}
+	if err != nil {
+		w.session.WarnAlways("not checked: whether the new key is in all regions of key %s (%s)",
+			old, cli.PreviewErrorText(err))
+	}
+	for _, text := range lost {
+		w.session.WarnAlways("moved files may not open everywhere: %s", text)
+	}
 }
 
 // selectKeys returns the stanzas of the key to replace or, if an earlier run has replaced it, that of the destination.

@@ -37,7 +37,7 @@ func journalOf(t *testing.T, failed int) string {
 // migrateSays is what a verb of `meridian migrate` writes.
 func migrateSays(t *testing.T, args ...string) string {
 	t.Helper()
-	c := NewCommand()
+	c := NewCommand(nil)
 	var out bytes.Buffer
 	c.SetOut(&out)
 	c.SetArgs(args)
@@ -121,7 +121,7 @@ func TestFailedRowsThatCannotBeWritten(t *testing.T) {
 // Where rows are one object, they cannot be written one by one.
 func TestListFailedIsNoObject(t *testing.T) {
 	for _, format := range []string{"json", "yaml"} {
-		c := NewCommand()
+		c := NewCommand(nil)
 		c.SetOut(&bytes.Buffer{})
 		c.SetErr(&bytes.Buffer{})
 		c.SetArgs([]string{"status", journalOf(t, 1), "--list-failed", "--output", format})

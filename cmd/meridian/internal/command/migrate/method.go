@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -191,9 +192,18 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 	return w, nil
 }
 
+// awsARNPrefix matches the start of a rule whose source key is an AWS ARN.
+var awsARNPrefix = regexp.MustCompile(`^\s*arn:aws(-cn)?:kms:`)
+
 // parseMapping parses --map. Vault has no aliases, so by default each of its keys maps to the alias of its name.
 func (f *methodFlags) parseMapping() (remote.Mapping, error) {
-	rules := f.mapping
+	var rules []string
+	for _, rule := range f.mapping {
+		if !remote.IsExternal(f.regions.from) { // the keys of AWS KMS match by their whole ARNs
+			rule = awsARNPrefix.ReplaceAllString(rule, "acs:kms:")
+		}
+		rules = append(rules, rule)
+	}
 	if len(rules) == 0 && f.regions.isWithinRegion() {
 		return remote.Mapping{}, nil
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // NewCommand is `meridian migrate`.
-func NewCommand() *cobra.Command {
+func NewCommand(users UserCheck) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
 		Short: "Move wrapped data keys in bulk: within a region, or from another, Vault or AWS KMS",
@@ -37,7 +37,7 @@ the same command again to resume it. No row is lost or duplicated.` + externalHe
   meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2`,
 	}
 	c.AddCommand(
-		newPlanCommand(), newRunCommand(), newStatusCommand(), newVerifyCommand(), newRollbackCommand(),
+		newPlanCommand(users), newRunCommand(users), newStatusCommand(), newVerifyCommand(), newRollbackCommand(),
 		newReportCommand(),
 	)
 	return c
@@ -55,6 +55,7 @@ type regionFlags struct {
 	isCredential func(name, value string) bool
 	keySources   map[string]string // region id -> origin of its access key, for error messages
 	secrets      []crypto.Secret   // of both access keys, or the path of a token, to withhold them from a program
+	destination  *cli.Target       // set once that region is open
 	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
 }
 
@@ -153,6 +154,17 @@ func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*r
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {
 		return nil, clierr.UsageError("%w", err)
+	}
+	if id == f.to {
+		f.destination = t
+	}
+	r.NativeKeyRef = func(ctx context.Context, arn string) (string, error) {
+		s, err := (&cli.Session{Printer: p}).WithTarget(t)
+		if err != nil {
+			return "", err
+		}
+		defer s.Client.Close()
+		return s.NativeKeyRef(ctx, arn)
 	}
 	f.setUp(r.Service, p)
 	return r, nil

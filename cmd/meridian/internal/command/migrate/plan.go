@@ -38,10 +38,11 @@ type planFlags struct {
 	method methodFlags
 	sourceFlags
 	output  cliout.PrinterFlags
+	keys    keyComparison
 	listBad bool
 }
 
-func newPlanCommand() *cobra.Command {
+func newPlanCommand(users UserCheck) *cobra.Command {
 	f := &planFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "plan INPUT --from ID --to ID [--transport-key KEY]",
@@ -54,13 +55,14 @@ the source also decrypts a few rows of each key. Nothing is written.
 With --db it also checks that the table is writable, and that the new
 ciphertexts fit the column.
 
-Exits with code 7 if any row would fail.` + externalHelp,
+Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
 		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
 		Args: f.args,
 		RunE: f.run,
 	}
 	f.method.addTo(c)
+	f.keys.addTo(c, users)
 	f.output.AddTo(c)
 	f.sourceFlags.addTo(c)
 	f.program.addTo(c)
@@ -93,6 +95,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer transfer.Close()
+	if err := f.keys.attach(p, &f.method.regions, transfer); err != nil {
+		return err
+	}
 	rows, end, err := f.openRows(ctx, c, args, transfer)
 	if err != nil {
 		return err
@@ -156,8 +161,19 @@ func (f *planFlags) openRows(
 	if f.table.given() {
 		return f.table.openForPlan(ctx, f.output.Printer(c), w)
 	}
+	return f.readRows(ctx, c, f.output.Printer(c), f.input(args), &f.method.regions)
+}
+
+// readRows opens the rows for reading only. The caller must call end after reading them.
+func (f *sourceFlags) readRows(
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, path string, sides *regionFlags,
+) (rows rowfile.Format, end func() error, err error) {
+	if f.table.given() {
+		t, err := f.table.open(ctx, p)
+		return tableRows{ctx, t}, closer(t), err
+	}
 	if f.program.given() {
-		e, err := f.program.newStore(c, f.output.Printer(c), f.columns, &f.method.regions)
+		e, err := f.program.newStore(c, p, f.columns, sides)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -167,11 +183,11 @@ func (f *planFlags) openRows(
 	if f.dir.given() {
 		return f.openDir(ctx)
 	}
-	input, err := openInput(ctx, c, args[0])
+	input, err := openInput(ctx, c, path)
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err = f.rows(args[0], input)
+	rows, err = f.rows(path, input)
 	if err != nil {
 		_ = input.Close() // opened read-only
 		return nil, nil, openError(ctx, "input", err)
@@ -179,8 +195,8 @@ func (f *planFlags) openRows(
 	return rows, input.Close, nil
 }
 
-// openDir is openRows for a directory.
-func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
+// openDir is readRows for a directory.
+func (f *sourceFlags) openDir(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
 	cfg, err := f.dir.config("", "")
 	if err != nil {
 		return nil, nil, err

@@ -68,12 +68,16 @@ type retireFlags struct {
 	version    string
 	census     []string
 	unreadable bool
+	allowInUse bool
 	days       int
+
+	command *cli.APICommand
+	unasked []string // the regions that fetchUse has warned about
 }
 
 // NewRetireCommand is `meridian key retire`.
 func NewRetireCommand(v *cli.APICommand) *cobra.Command {
-	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays}
+	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays, command: v}
 	c := &cobra.Command{
 		Use:   "retire KEY [--version VERSION] --census FILE...",
 		Short: "Delete a key that no ciphertext needs, or check one version",
@@ -87,11 +91,16 @@ is the only version, the key is deleted in the same way. Otherwise the command
 prints a statement and changes nothing, because a region cannot destroy one version
 and keep the others. The version that encrypts new data keys is refused.
 
-A key with replicas is deleted in all its regions, from its primary region. The
-last use that the statement shows covers only the region that was called.
+A key with replicas is deleted in all its regions, from its primary region.
+
+The command shows the key's last use. After the confirmation, it exits with code 6
+if the key was used since the census began, unless you pass --allow-in-use. It
+names the nodes and regions that it could not ask. It cannot see a caller that is
+idle during that time, so disable the key first and watch for denied calls.
 
 The check covers only the places that you pass, so include every place that
 stores ciphertexts. Use --dir and --glob for a directory, and --db for a table.
+It searches all fields of a file's rows, but only the --column of a table.
 Like "meridian key census", the command finds ciphertexts inside other formats,
 and no flag overrides one that it has found. It takes one directory and one table,
 so check any others with --dry-run first.`,
@@ -116,6 +125,7 @@ so check any others with --dry-run first.`,
 		&f.unreadable, "allow-unreadable", false,
 		"continue although some values are unknown or some places cannot be read; they may need the version",
 	)
+	fl.BoolVar(&f.allowInUse, "allow-in-use", false, "delete the key even if it was used since the census began")
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
 		"days until the key is destroyed; 7 to 366",
@@ -161,20 +171,26 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err != nil {
 		return err
 	}
+	if r.deletesKey {
+		r.Use, err = f.fetchUse(ctx, s, k)
+		if err != nil {
+			return err
+		}
+	}
 	if err := f.count(c, s.Printer, r); err != nil {
 		return err
 	}
 	if err := f.checkUnneeded(r); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
-	r.Use, err = s.KeyUsage(ctx, k, false)
-	if err != nil {
-		return err
-	}
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
 	r.everywhere = k.IsShared()
 	if !r.deletesKey {
+		r.Use, err = s.KeyUsage(ctx, k, false)
+		if err != nil {
+			return err
+		}
 		return s.Value(r, r.statement)
 	}
 	return deleteRetired(ctx, s, f, ref, k, r)
@@ -243,14 +259,17 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.Confirm(ctx, s, &k, ref, prompt,
+	if err := f.confirm(ctx, s, k, r, ref, prompt,
 		"  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)),
-		"  census", r.censusSummary(), "  destroyed",
+		"  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "), "  destroyed",
 		cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
 		return err
 	}
 	if err := checkNotRotated(ctx, s, k.ID, r); err != nil {
 		return err
+	}
+	if err := f.checkIdle(ctx, s, k, r); err != nil {
+		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
 	scope := kms.ScopeDefault
 	if r.everywhere {

@@ -18,6 +18,7 @@ import (
 func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) error {
 	for _, path := range f.census {
 		var census censusView
+		census.SearchesWholeRows = true
 		switch err := f.rows.count(c, &census, path); {
 		case rowfile.IsFormatError(err):
 			return clierr.UsageError("%w", err)
@@ -46,6 +47,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		if f.table.spec.Where != "" {
 			source += " where " + f.table.spec.Where
 		}
+		source += " (only column " + f.table.spec.Blob + ")"
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
 		r.add(&census, source)
@@ -197,7 +199,7 @@ func (r *retirement) censusSummary() string {
 
 // describeFound counts the ciphertexts of the version. An envelope can have several in one row.
 func (r *retirement) describeFound() string {
-	if r.hasEnvelopes {
+	if r.hasEnvelopes || r.Ciphertexts > r.Rows {
 		return cliout.FormatCount(uint64(r.Ciphertexts), "ciphertext", "ciphertexts") + " in " + formatRows(r.Rows)
 	}
 	return shareOfRows(r.Ciphertexts, r.Rows)

@@ -32,6 +32,7 @@ type runFlags struct {
 	sourceFlags
 	resultFlags
 	output      cliout.PrinterFlags
+	keys        keyComparison
 	window      windowFlag
 	metrics     metricsFlag
 	parallel    int
@@ -43,7 +44,7 @@ type runFlags struct {
 	omitted rowdir.Omissions
 }
 
-func newRunCommand() *cobra.Command {
+func newRunCommand(users UserCheck) *cobra.Command {
 	f := &runFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "run INPUT --out FILE --from ID --to ID",
@@ -105,7 +106,7 @@ repeats that check, unless you pass --restart to start over. With --shard I/N,
 several machines share one input: each reads all of it and writes its own part,
 chosen by a hash of the row ids.
 
-Exits with code 7 if any row failed.` + externalHelp,
+Exits with code 7 if any row failed.` + comparisonHelp + externalHelp,
 		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   zcat keys.csv.gz | meridian migrate run - --format csv --out keys2.csv.zst --from cn-local-1 --to cn-local-2
   meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --journal keys.journal --from cn-local-1 --to cn-local-2
@@ -115,6 +116,7 @@ Exits with code 7 if any row failed.` + externalHelp,
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, f.input(args)) },
 	}
 	f.method.addTo(c)
+	f.keys.addTo(c, users)
 	f.output.AddTo(c)
 	f.sourceFlags.addTo(c)
 	fl := c.Flags()
@@ -217,6 +219,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	cfg.Shard, err = f.parseShard()
 	if err != nil {
+		return err
+	}
+	if err := f.compareKeys(ctx, c, path, input, transfer); err != nil {
 		return err
 	}
 	switch {

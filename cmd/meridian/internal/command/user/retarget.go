@@ -18,7 +18,7 @@ import (
 func RetargetWarnings(ctx context.Context, s *cli.Session, alias, to string) []string {
 	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
 	defer cancel()
-	r := retargetCheck{alias: alias, policies: map[kms.PolicyRef]*policy.Policy{}}
+	r := retargetCheck{from: alias, subject: alias, actions: keyPermissions(), policies: map[kms.PolicyRef]*policy.Policy{}}
 	if err := r.run(ctx, s.Probe(), to); err != nil {
 		r.warn("could not check which users are locked out of %s (%s). Policies do not follow an alias, so each of "+
 			"its users needs: meridian user allow USER --key %s --allow WORDS", alias, cli.PreviewErrorText(err), to)
@@ -26,9 +26,25 @@ func RetargetWarnings(ctx context.Context, s *cli.Session, alias, to string) []s
 	return r.warnings
 }
 
-// retargetCheck compares each user's permissions on the old and the new key of an alias.
+// DecryptWarnings is like RetargetWarnings for rows that move between two keys, and considers only Decrypt.
+func DecryptWarnings(ctx context.Context, s *cli.Session, from, to string) []string {
+	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
+	defer cancel()
+	r := retargetCheck{
+		from: from, subject: "the rows of key " + from, actions: []string{permissionName("Decrypt")},
+		policies: map[kms.PolicyRef]*policy.Policy{},
+	}
+	if err := r.run(ctx, s.Probe(), to); err != nil {
+		r.warn("not checked: which users of key %s lose Decrypt (%s)", from, cli.PreviewErrorText(err))
+	}
+	return r.warnings
+}
+
+// retargetCheck compares each user's permissions on an old and a new key.
 type retargetCheck struct {
-	alias    string
+	from     string   // an alias or the id of the old key
+	subject  string   // the thing that moves, for warnings
+	actions  []string // the permissions to compare
 	to       kms.Key
 	adopter  cli.ARNAdopter
 	policies map[kms.PolicyRef]*policy.Policy // a cache
@@ -40,7 +56,7 @@ func (r *retargetCheck) warn(format string, args ...any) {
 }
 
 func (r *retargetCheck) run(ctx context.Context, s *cli.Session, to string) error {
-	from, err := s.Describe(ctx, r.alias)
+	from, err := s.Describe(ctx, r.from)
 	if err != nil {
 		return err
 	}
@@ -127,13 +143,13 @@ func (r *retargetCheck) checkUser(
 	}
 	before := statementsOn(oldKey)
 	after := statementsOn(newKey)
-	lost := slices.DeleteFunc(keyPermissions(), func(action string) bool {
+	lost := slices.DeleteFunc(slices.Clone(r.actions), func(action string) bool {
 		return before.When(action) == policy.Never || after.When(action) == policy.Always ||
 			before.When(action) == after.When(action)
 	})
 	if len(lost) > 0 {
 		advice := r.advice(u.Name, lost, before, after)
-		r.warn("moving %s locks out user %s, which lacks permissions on the new key. %s", r.alias, u.Name, advice)
+		r.warn("moving %s locks out user %s, which lacks permissions on the new key. %s", r.subject, u.Name, advice)
 	}
 	return nil
 }

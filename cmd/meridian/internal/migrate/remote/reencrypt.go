@@ -17,6 +17,10 @@ import (
 // ReEncrypt moves rows to another key of their region, or to the primary version of their own key. It calls
 // BatchReEncrypt, so no data key leaves the region.
 type ReEncrypt struct {
+	// CompareKeys, if not nil, is called concurrently with the key ids of each row that is about to change its key. An
+	// error stops a run. A plan reports a [*rowfile.RowError] as the problem of those rows.
+	CompareKeys func(ctx context.Context, from, to string) error
+
 	region  *Region
 	mapping Mapping
 	// router caches the primary versions, so it is replaced whenever a key may have rotated.
@@ -62,6 +66,9 @@ func (m *ReEncrypt) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Ou
 		case found.value.kept:
 			outcomes[i].Status = rowfile.Kept
 		default:
+			if err := m.checkKeys(ctx, &found.value); err != nil {
+				return nil, err
+			}
 			items = append(items, batchItem{index: i, row: rows[i], target: found.value.target})
 		}
 	}
@@ -140,18 +147,25 @@ func (m *ReEncrypt) Plan(ctx context.Context, rows rowfile.Format, each func(jou
 
 // dryRunSource checks both keys of a row.
 func (m *ReEncrypt) dryRunSource(ctx context.Context, row *rowfile.Row, rt route) error {
-	return m.region.dryRun(ctx, protocol.ActionReEncrypt, map[string]string{
+	err := m.region.dryRun(ctx, protocol.ActionReEncrypt, map[string]string{
 		"CiphertextBlob":               base64.StdEncoding.EncodeToString(row.Blob),
 		"DestinationKeyId":             rt.target,
 		"SourceEncryptionContext":      contextParam(row.Context),
 		"DestinationEncryptionContext": contextParam(row.TargetContext()),
 	})
+	if err != nil {
+		return err
+	}
+	return m.checkKeys(ctx, &rt)
 }
 
 func (m *ReEncrypt) dryRunDestination(context.Context, *rowfile.Row, route) error { return nil }
 
 func (m *ReEncrypt) tryDecrypt(ctx context.Context, row *rowfile.Row) (*rowfile.RowError, error) {
 	outcomes, err := m.Move(ctx, []*rowfile.Row{row})
+	if rowErr, ok := err.(*rowfile.RowError); ok {
+		return rowErr, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -175,10 +189,15 @@ func sendReEncrypt(ctx context.Context, c *client.Client, items []*batchItem) (s
 		Items:                        make([]client.ReEncryptRequest, len(items)),
 	}
 	for i, item := range items {
+		source := itemContext(item.row.Context, first.row.Context)
+		destination := source
+		if item.row.ChangesContext() || first.row.ChangesContext() {
+			destination = itemContext(item.row.TargetContext(), first.row.TargetContext())
+		}
 		request.Items[i] = client.ReEncryptRequest{
 			CiphertextBlob:               item.row.Blob,
-			SourceEncryptionContext:      itemContext(item.row.Context, first.row.Context),
-			DestinationEncryptionContext: itemContext(item.row.TargetContext(), first.row.TargetContext()),
+			SourceEncryptionContext:      source,
+			DestinationEncryptionContext: destination,
 		}
 		if item.target != first.target {
 			request.Items[i].DestinationKeyID = item.target

@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"meridian/cluster/api/protocol"
@@ -18,6 +19,7 @@ func (r *router) isWithinRegion() bool { return r.from == r.to }
 func (r *router) completeWithinRegion(
 	ctx context.Context, row *rowfile.Row, ref keyRef, found route,
 ) (route, *rowfile.RowError, error) {
+	found.oldKey = ref.key
 	if row.To == "" && found.target != ref.key {
 		if rowErr, err := r.checkStays(ctx, found); rowErr != nil || err != nil {
 			return found, rowErr, err
@@ -27,6 +29,36 @@ func (r *router) completeWithinRegion(
 	found.version, _ = crypto.ParseVersionID(primary) // a key without material has none
 	found.kept = ref.key == found.target && ref.version == primary
 	return found, rowErr, err
+}
+
+// checkKeys applies CompareKeys to a route.
+func (m *ReEncrypt) checkKeys(ctx context.Context, rt *route) error {
+	if m.CompareKeys == nil || rt.oldKey == rt.target {
+		return nil
+	}
+	return m.CompareKeys(ctx, rt.oldKey, rt.target)
+}
+
+// CheckKeys applies CompareKeys to all rows, and moves none. It returns the first error.
+func (m *ReEncrypt) CheckKeys(ctx context.Context, rows rowfile.Format) error {
+	for {
+		row, err := rows.Next()
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case row.Err != nil || row.Skip:
+			continue
+		}
+		rt, rowErr, err := m.router.Load().route(ctx, row)
+		if err == nil && rowErr == nil { // the run reports a row without a route
+			err = m.checkKeys(ctx, &rt)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // checkStays rejects a target that the mapping would move again. A resumed run could not tell its moved rows from the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
@@ -14,6 +15,9 @@ import (
 // Region is the client for a source or destination that has Meridian's API. It is safe for concurrent use.
 type Region struct {
 	*Service
+	// NativeKeyRef, if not nil, converts a key's AWS ARN to the form that the region accepts.
+	NativeKeyRef func(ctx context.Context, arn string) (string, error)
+
 	isMeridian bool             // set by Identify
 	clients    []*client.Client // one per node
 }
@@ -106,7 +110,13 @@ func (r *Region) Key(ctx context.Context, name string) (Key, error) {
 }
 
 // describeKey is like Key but does not list the aliases.
-func (r *Region) describeKey(ctx context.Context, name string) (Key, error) {
+func (r *Region) describeKey(ctx context.Context, name string) (_ Key, err error) {
+	if r.NativeKeyRef != nil && r.isMeridian && strings.HasPrefix(name, "arn:") {
+		name, err = r.NativeKeyRef(ctx, name)
+		if err != nil {
+			return Key{}, err
+		}
+	}
 	return r.callDescribeKey(ctx, map[string]string{"KeyId": name})
 }
 

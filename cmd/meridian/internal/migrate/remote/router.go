@@ -55,6 +55,7 @@ type route struct {
 	name    string           // the target as named by the row or the mapping
 	id      crypto.KeyID     // target, parsed
 	version crypto.VersionID // the target's primary version; only within one region
+	oldKey  string           // the id of the blob's key; only within one region
 	kept    bool             // the blob is already under the target key
 	// foreign is set for a blob of another service. Only decryption reveals its key, and target may be empty until
 	// then.

@@ -50,6 +50,8 @@ type Census struct {
 
 	// ListsAll lifts the limits on the number of names, so memory grows with the rows.
 	ListsAll bool `json:"-"`
+	// SearchesWholeRows also counts each key version that appears only outside a row's ciphertext field.
+	SearchesWholeRows bool `json:"-"`
 	// Prefix precedes the names of the rows that Add counts next.
 	Prefix string `json:"-"`
 
@@ -80,6 +82,7 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		c.row = &rowfile.Row{ID: "above the header"}
 		c.lines.Scan(format.Header())
 	}
+	wholeRows := embedded.NewScanner(c.countOncePerRow)
 	before := c.Rows
 	absent := int64(0)
 	reason := ""
@@ -95,6 +98,11 @@ func (c *Census) Add(ctx context.Context, rows rowfile.Format) error {
 		}
 		if err := c.countRow(ctx, row); err != nil {
 			return err
+		}
+		if c.SearchesWholeRows {
+			c.row = row
+			wholeRows.Reset()
+			wholeRows.Scan(row.Text())
 		}
 		if row.Absent {
 			absent++
@@ -231,6 +239,13 @@ func (c *Census) countUnreadable(row *rowfile.Row, cause *rowfile.RowError) {
 	c.Unreadable++
 	if c.Unreadable == 1 {
 		c.FirstError = fmt.Sprintf("row %d: %s", row.Number, cause.Reason)
+	}
+}
+
+// countOncePerRow counts a blob unless the current row is already known to need its version.
+func (c *Census) countOncePerRow(h crypto.Header) {
+	if n := c.counts[keyVersion{h.KeyID, h.VersionID}]; n == nil || n.lastRow != c.Rows {
+		c.countBlob(h)
 	}
 }
 

@@ -1,0 +1,184 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+)
+
+const comparisonHelp = `
+
+Another key in the same region: The command first compares both keys. It refuses
+if a replica or partner has the old key and cannot use the new one, unless you
+pass --accept-lost-regions or resume a run. It warns if the key policies differ
+or a user would lose Decrypt, and says what it could not check.`
+
+// codeLostRegion is the error code of rows that one of their regions could not decrypt after the move.
+const codeLostRegion = "LostRegion"
+
+// UserCheck returns warnings about the users that can decrypt under one key, but not under another.
+type UserCheck func(ctx context.Context, s *cli.Session, from, to string) []string
+
+// keyComparison compares the old and the new key of rows that stay in their region.
+type keyComparison struct {
+	acceptsLoss bool
+	users       UserCheck
+	session     *cli.Session
+	moved       []journal.GroupCount // by earlier starts of the run
+
+	mu      sync.Mutex
+	results map[[2]string]error // by old and new key
+}
+
+func (k *keyComparison) addTo(c *cobra.Command, users UserCheck) {
+	k.users = users
+	c.Flags().BoolVar(&k.acceptsLoss, "accept-lost-regions", false,
+		"within one region, move rows to a key that a replica or partner of their old key cannot use")
+}
+
+// attach makes a transfer within one region compare the keys of its rows. It leaves other transfers alone.
+func (k *keyComparison) attach(p *cliout.Printer, sides *regionFlags, w *transfer) error {
+	method, ok := w.plannableMethod.(*remote.ReEncrypt)
+	if !ok {
+		return nil
+	}
+	s, err := (&cli.Session{Printer: p}).WithTarget(sides.destination)
+	if err != nil {
+		return err
+	}
+	w.closers = append(w.closers, s.Client.Close)
+	k.session = s.Probe()
+	k.results = map[[2]string]error{}
+	method.CompareKeys = k.compareOnce
+	return nil
+}
+
+func (k *keyComparison) compareOnce(ctx context.Context, from, to string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	pair := [2]string{from, to}
+	err, isKnown := k.results[pair]
+	if !isKnown {
+		err = k.compare(ctx, from, to)
+		k.results[pair] = err
+	}
+	return err
+}
+
+// compare prints the differences between two keys, and returns an error if no row may move between them.
+func (k *keyComparison) compare(ctx context.Context, from, to string) error {
+	s := k.session
+	onlyWarns := k.acceptsLoss || slices.ContainsFunc(k.moved, func(g journal.GroupCount) bool {
+		return g.Moved > 0 && strings.Contains(g.Source, from) && strings.Contains(g.Target, to)
+	})
+	var lost []string
+	old, err := s.Describe(ctx, from)
+	if err == nil {
+		lost, err = s.LostRegions(ctx, old, to)
+	}
+	if err != nil {
+		if !onlyWarns && !cli.IsPermissionDenied(err) && clierr.ExitCode(err) != clierr.ExitNotFound {
+			return clierr.Wrap(err, "comparing the regions of keys %s and %s: ", from, to)
+		}
+		s.WarnAlways("not checked: whether key %s is in all regions of key %s (%v)", to, from, err)
+	}
+	k.warnOfAccess(ctx, from, to)
+	k.warnOfReplicas(ctx, old)
+	if len(lost) > 0 && !onlyWarns {
+		return rowfile.RowErrorf(codeLostRegion, "%s; or pass --accept-lost-regions", strings.Join(lost, "; "))
+	}
+	for _, text := range lost {
+		s.WarnAlways("moved rows may not decrypt everywhere: %s", text)
+	}
+	return nil
+}
+
+// warnOfAccess compares the key policies and the users of two keys.
+func (k *keyComparison) warnOfAccess(ctx context.Context, from, to string) {
+	s := k.session
+	before, _, errBefore := s.KeyPolicy(ctx, from)
+	after, _, errAfter := s.KeyPolicy(ctx, to)
+	switch err := cmp.Or(errBefore, errAfter); {
+	case err != nil:
+		s.WarnAlways("not checked: the key policies of %s and %s (%v)", from, to, err)
+	case cli.CanonicalJSON(strings.ReplaceAll(before.Text, from, to)) != cli.CanonicalJSON(after.Text):
+		s.WarnAlways("the key policies of %s and %s differ, so a user that the old key denies may decrypt the moved "+
+			"rows. Compare them with meridian key policy get", from, to)
+	}
+	for _, text := range k.users(ctx, s, from, to) {
+		s.WarnAlways("%s", text)
+	}
+}
+
+// warnOfReplicas names the regions of a key that have their own key policies and users.
+func (k *keyComparison) warnOfReplicas(ctx context.Context, old kms.Key) {
+	if !old.IsShared() {
+		return
+	}
+	for _, region := range old.MultiRegion.Regions {
+		isPartner := old.Pairing.IsPaired() && slices.Contains(k.session.PartnerIDs(ctx), region)
+		if region != old.Region && !isPartner {
+			k.session.WarnAlways("not checked: the key policies and users in %s, which has its own for key %s. To "+
+				"compare them, run meridian migrate plan there", region, old.ID)
+		}
+	}
+}
+
+// compareKeys sets up the comparison for a run. Only the rows show which keys are involved, so a new run reads them
+// once before it writes anything. A stream cannot be read twice, and its keys are compared as they appear.
+func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path string, input *rowInput, w *transfer) error {
+	method, ok := w.plannableMethod.(*remote.ReEncrypt)
+	if !ok {
+		return nil
+	}
+	p := f.output.Printer(c)
+	sides := &f.method.regions
+	if err := f.keys.attach(p, sides, w); err != nil {
+		return err
+	}
+	isStream := input.stop != nil
+	if !f.restart && !f.toStdout() {
+		_, history, err := journal.Read(f.journalPath())
+		if !errors.Is(err, fs.ErrNotExist) { // the run reports a journal that it cannot read
+			f.keys.moved = history.Groups
+			f.keys.acceptsLoss = f.keys.acceptsLoss || !isStream && len(history.Starts) > 0
+		}
+	}
+	mayChangeKeys := len(f.method.mapping) > 0 || f.dir.key != "" || f.table.spec.To != "" || f.inFile() ||
+		f.program.given()
+	if isStream || f.keys.acceptsLoss || !mayChangeKeys {
+		return nil
+	}
+	quiet := *p
+	quiet.Quiet = true // the run prints the same notices
+	rows, end, err := f.readRows(ctx, c, &quiet, path, sides)
+	if errors.Is(err, rowfile.ErrInputCorrupt) {
+		return clierr.Fail(clierr.ExitFailed, err)
+	}
+	if err != nil {
+		return err
+	}
+	err = errors.Join(method.CheckKeys(ctx, migrate.RuledFormat{Format: rows, Rules: w.rules}), end())
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil, isUsageError(err):
+		return openError(ctx, "input", err)
+	}
+	return clierr.Wrap(sides.callError(err), "no row was moved: ")
+}

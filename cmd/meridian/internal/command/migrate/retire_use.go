@@ -1,0 +1,89 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// fetchUse returns a key's usage in all regions that the caller can ask. The others remain in OtherRegions.
+func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (*kms.KeyUsage, error) {
+	use, err := s.KeyUsage(ctx, k, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, region := range slices.Clone(use.OtherRegions) {
+		if k.Pairing.IsPaired() && s.ReachesPartner() && slices.Contains(s.PartnerIDs(ctx), region) {
+			continue // it has just failed to respond
+		}
+		if err := f.addUseIn(ctx, s, k, region, use); err != nil && !slices.Contains(f.unasked, region) {
+			f.unasked = append(f.unasked, region)
+			s.WarnAlways("could not ask region %s for the key's uses: %v", region, err)
+		}
+	}
+	return use, ctx.Err()
+}
+
+func (f *retireFlags) addUseIn(ctx context.Context, s *cli.Session, k kms.Key, region string, use *kms.KeyUsage) error {
+	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
+	defer cancel()
+	other, err := f.command.OtherRegion(ctx, s, region)
+	if err != nil {
+		return err
+	}
+	defer other.Client.Close()
+	other.RegionLog = nil // the command does not act there
+	return other.Probe().AddRegionalKeyUsage(ctx, use, k, region)
+}
+
+// confirm is like Confirm, but shows the last use in all regions, and does so even without a preview.
+func (f *retireFlags) confirm(
+	ctx context.Context, s *cli.Session, k kms.Key, r *retirement, ref, action string, lines ...string,
+) error {
+	if err := f.LoadPreview(ctx, s, &k); err != nil || s.Explain {
+		return err
+	}
+	if k.Use == nil {
+		s.Warn("Last use of key %s: %s", k.ID, r.Use.FormatKeyUse())
+	} else if len(k.Use.OtherRegions) > len(r.Use.OtherRegions) {
+		lines = append([]string{"  last use with replicas", r.Use.FormatKeyUse()}, lines...)
+	}
+	return f.Prompt(s, ref, action, func(w io.Writer) { cli.PreviewKey(w, k, ref, lines...) })
+}
+
+// checkIdle updates r.Use, and returns an error if the key was used since the census began. With s.Explain it checks
+// nothing.
+func (f *retireFlags) checkIdle(ctx context.Context, s *cli.Session, k kms.Key, r *retirement) (err error) {
+	if s.Explain {
+		return nil
+	}
+	before := r.Use
+	r.Use, err = f.fetchUse(ctx, s, k)
+	if err != nil {
+		return err
+	}
+	if r.Use.Unknown != "" || len(r.Use.UnreachableNodes)+len(r.Use.OtherRegions) > 0 {
+		s.WarnAlways("not checked everywhere: whether the key is still in use. Last use: %s", r.Use.FormatKeyUse())
+	}
+	switch {
+	case !hasNewUse(before, r.Use):
+	case f.allowInUse:
+		s.WarnAlways("key %s was used since the census began", k.ID)
+	default:
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"key %s was used since the census began (last use: %s), so it was not deleted. Switch its callers to "+
+				"another key, disable it, and run the command again; or pass --allow-in-use", k.ID, r.Use.FormatKeyUse()))
+	}
+	return nil
+}
+
+// hasNewUse reports whether after counts a use that before does not. The number of calls is not enough, because it
+// falls when a day expires or a node stops responding.
+func hasNewUse(before, after *kms.KeyUsage) bool {
+	return after.Calls > before.Calls || after.LastUsed > before.LastUsed
+}

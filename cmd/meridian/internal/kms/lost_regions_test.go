@@ -1,0 +1,30 @@
+package kms
+
+import (
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+)
+
+func TestOnlyAConfirmedAndEnabledCopyIsUsable(t *testing.T) {
+	for _, test := range []struct {
+		replica Replica
+		want    string
+	}{
+		{Replica{KeyState: "Enabled"}, ""},
+		{Replica{KeyState: "Enabled", Problem: protocol.ReplicaAliasConflict}, ""},
+		{Replica{KeyState: "Enabled", Problem: protocol.ReplicaLacksVersion}, "has not confirmed"},
+		{Replica{Problem: protocol.ReplicaUnreachable}, "has not confirmed"},
+		{Replica{Problem: protocol.ReplicaLacksKey}, "has not confirmed"},
+		{Replica{KeyState: "Disabled"}, "meridian key enable"},
+		{Replica{KeyState: "PendingDeletion"}, "meridian key undelete"},
+		{Replica{KeyState: "PendingImport"}, "meridian key import"},
+	} {
+		test.replica.RegionId = "west"
+		got := ReplicatedKey{Replicas: []Replica{test.replica}}.whyUnusableIn("west", "east", false)
+		if !strings.Contains(got, test.want) || test.want == "" && got != "" {
+			t.Errorf("%+v: reason = %q; want %q", test.replica, got, test.want)
+		}
+	}
+}
