@@ -17,8 +17,12 @@ func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (
 	if err != nil {
 		return nil, err
 	}
+	if use.Unknown != "" && k.IsShared() { // no other region was asked either
+		isHere := func(region string) bool { return region == k.Region }
+		use.OtherRegions = slices.DeleteFunc(slices.Clone(k.MultiRegion.Regions), isHere)
+	}
 	for _, region := range slices.Clone(use.OtherRegions) {
-		if k.Pairing.IsPaired() && s.ReachesPartner() && slices.Contains(s.PartnerIDs(ctx), region) {
+		if use.Unknown == "" && k.Pairing.IsPaired() && s.ReachesPartner() && slices.Contains(s.PartnerIDs(ctx), region) {
 			continue // it has just failed to respond
 		}
 		if err := f.addUseIn(ctx, s, k, region, use); err != nil && !slices.Contains(f.unasked, region) {
