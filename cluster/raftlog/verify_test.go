@@ -108,8 +108,7 @@ func TestEachBitOfTheMetadataIsCheckedOrHarmless(t *testing.T) {
 		if err != nil || got == nil {
 			continue
 		}
-		//lint:ignore SA1019 Raft reads this field only in version 0.
-		got.Peers = want.Peers
+		got.Peers = want.Peers // Raft reads this field only in version 0
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("accepted %s", changed)
 		}
