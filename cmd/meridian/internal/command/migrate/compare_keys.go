@@ -31,6 +31,10 @@ or a user would lose Decrypt, and says what it could not check.`
 // codeLostRegion is the error code of rows that one of their regions could not decrypt after the move.
 const codeLostRegion = "LostRegion"
 
+// maxAccessComparisons limits the pairs of keys whose policies and users are compared, because each comparison lists
+// all users. Regions are always compared.
+const maxAccessComparisons = 1000
+
 // UserCheck returns warnings about the users that can decrypt under one key, but not under another.
 type UserCheck func(ctx context.Context, s *cli.Session, from, to string) []string
 
@@ -40,9 +44,10 @@ type keyComparison struct {
 	users       UserCheck
 	session     *cli.Session
 	moved       []journal.GroupCount // by earlier starts of the run
+	passed      []remote.KeyMove     // compared before the first start of the run
 
 	mu      sync.Mutex
-	results map[[2]string]error // by old and new key
+	results map[remote.KeyMove]error
 }
 
 func (k *keyComparison) addTo(c *cobra.Command, users UserCheck) {
@@ -63,7 +68,7 @@ func (k *keyComparison) attach(p *cliout.Printer, sides *regionFlags, w *transfe
 	}
 	w.closers = append(w.closers, s.Client.Close)
 	k.session = s.Probe()
-	k.results = map[[2]string]error{}
+	k.results = map[remote.KeyMove]error{}
 	method.CompareKeys = k.compareOnce
 	return nil
 }
@@ -71,7 +76,7 @@ func (k *keyComparison) attach(p *cliout.Printer, sides *regionFlags, w *transfe
 func (k *keyComparison) compareOnce(ctx context.Context, from, to string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	pair := [2]string{from, to}
+	pair := remote.KeyMove{From: from, To: to}
 	err, isKnown := k.results[pair]
 	if !isKnown {
 		err = k.compare(ctx, from, to)
@@ -83,9 +88,7 @@ func (k *keyComparison) compareOnce(ctx context.Context, from, to string) error 
 // compare prints the differences between two keys, and returns an error if no row may move between them.
 func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 	s := k.session
-	onlyWarns := k.acceptsLoss || slices.ContainsFunc(k.moved, func(g journal.GroupCount) bool {
-		return g.Moved > 0 && strings.Contains(g.Source, from) && strings.Contains(g.Target, to)
-	})
+	onlyWarns := k.acceptsLoss || k.passedEarlier(from, to)
 	var lost []string
 	old, err := s.Describe(ctx, from)
 	if err == nil {
@@ -97,13 +100,37 @@ func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 		}
 		s.WarnAlways("not checked: whether key %s is in all regions of key %s (%v)", to, from, err)
 	}
-	k.warnOfAccess(ctx, from, to)
-	k.warnOfReplicas(ctx, old)
+	switch compared := len(k.results); {
+	case compared < maxAccessComparisons:
+		k.warnOfAccess(ctx, from, to)
+		k.warnOfReplicas(ctx, old)
+	case compared == maxAccessComparisons:
+		s.WarnAlways("not checked: the key policies and users after the first %d pairs of keys. To compare the "+
+			"others, run meridian migrate plan on parts of the rows", compared)
+	}
 	if len(lost) > 0 && !onlyWarns {
 		return rowfile.RowErrorf(codeLostRegion, "%s; or pass --accept-lost-regions", strings.Join(lost, "; "))
 	}
 	for _, text := range lost {
 		s.WarnAlways("moved rows may not decrypt everywhere: %s", text)
+	}
+	return nil
+}
+
+// passedEarlier reports whether an earlier start of the run has accepted two keys.
+func (k *keyComparison) passedEarlier(from, to string) bool {
+	hasMoved := func(g journal.GroupCount) bool {
+		return g.Moved > 0 && strings.Contains(g.Source, from) && strings.Contains(g.Target, to)
+	}
+	return slices.Contains(k.passed, remote.KeyMove{From: from, To: to}) || slices.ContainsFunc(k.moved, hasMoved)
+}
+
+// compareAll returns the first error of comparing the keys.
+func (k *keyComparison) compareAll(ctx context.Context, moves []remote.KeyMove) error {
+	for _, move := range moves {
+		if err := k.compareOnce(ctx, move.From, move.To); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -140,7 +167,8 @@ func (k *keyComparison) warnOfReplicas(ctx context.Context, old kms.Key) {
 }
 
 // compareKeys sets up the comparison for a run. Only the rows show which keys are involved, so a new run reads them
-// once before it writes anything. A stream cannot be read twice, and its keys are compared as they appear.
+// once before it writes anything. A stream cannot be read twice, so only the keys that --map names are compared
+// first, and the others as they appear.
 func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path string, input *rowInput, w *transfer) error {
 	method, ok := w.plannableMethod.(*remote.ReEncrypt)
 	if !ok {
@@ -157,11 +185,18 @@ func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path strin
 		if !errors.Is(err, fs.ErrNotExist) { // the run reports a journal that it cannot read
 			f.keys.moved = history.Groups
 			f.keys.acceptsLoss = f.keys.acceptsLoss || !isStream && len(history.Starts) > 0
+			f.keys.passed = method.NamedMoves
 		}
+	}
+	if isStream {
+		if err := f.keys.compareAll(ctx, method.NamedMoves); err != nil {
+			return clierr.Wrap(sides.callError(err), "no row was moved: ")
+		}
+		return nil
 	}
 	mayChangeKeys := len(f.method.mapping) > 0 || f.dir.key != "" || f.table.spec.To != "" || f.inFile() ||
 		f.program.given()
-	if isStream || f.keys.acceptsLoss || !mayChangeKeys {
+	if f.keys.acceptsLoss || !mayChangeKeys {
 		return nil
 	}
 	quiet := *p

@@ -20,6 +20,8 @@ type ReEncrypt struct {
 	// CompareKeys, if not nil, is called concurrently with the key ids of each row that is about to change its key. An
 	// error stops a run. A plan reports a [*rowfile.RowError] as the problem of those rows.
 	CompareKeys func(ctx context.Context, from, to string) error
+	// NamedMoves lists the keys of the mapping's rules without a star.
+	NamedMoves []KeyMove
 
 	region  *Region
 	mapping Mapping
@@ -31,9 +33,10 @@ type ReEncrypt struct {
 
 // NewReEncrypt returns the method for one region. It fails if a rule of the mapping cannot move any row.
 func NewReEncrypt(ctx context.Context, region *Region, mapping Mapping) (*ReEncrypt, error) {
-	m := &ReEncrypt{region: region, mapping: mapping}
+	moves, err := mapping.checkRules(ctx, region)
+	m := &ReEncrypt{NamedMoves: moves, region: region, mapping: mapping}
 	m.router.Store(m.newRouter())
-	return m, mapping.checkRules(ctx, region)
+	return m, err
 }
 
 func (m *ReEncrypt) newRouter() *router {

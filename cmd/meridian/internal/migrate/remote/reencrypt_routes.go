@@ -86,22 +86,29 @@ func (r *router) primaryVersion(ctx context.Context, key string) (string, *rowfi
 	})
 }
 
-// checkRules returns an error if a rule names a source key that does not exist, or that is already its destination.
-// Within one region, a row without a rule does not fail, so such a mistake would go unnoticed.
-func (m Mapping) checkRules(ctx context.Context, region *Region) error {
+// KeyMove holds the ids of the old and the new key of some rows.
+type KeyMove struct{ From, To string }
+
+// checkRules returns the keys of the rules without a star. It fails if a source key does not exist, or is already its
+// destination. Within one region, a row without a rule does not fail, so such a mistake would go unnoticed.
+func (m Mapping) checkRules(ctx context.Context, region *Region) ([]KeyMove, error) {
+	var moves []KeyMove
 	for _, rule := range m.rules {
 		if strings.Contains(rule.from, "*") {
 			continue
 		}
 		from, err := region.describeKey(ctx, rule.from)
 		if err != nil {
-			return fmt.Errorf("%s: %w", rule.from, err)
+			return nil, fmt.Errorf("%s: %w", rule.from, err)
 		}
 		to, _ := region.describeKey(ctx, rule.to) // the rows report an error
 		if to.ID == from.ID && rule.to != rule.from {
-			return fmt.Errorf("%s and %s are the same key; if the alias has moved, name the old key by its id",
+			return nil, fmt.Errorf("%s and %s are the same key; if the alias has moved, name the old key by its id",
 				rule.from, rule.to)
 		}
+		if to.ID != "" && to.ID != from.ID {
+			moves = append(moves, KeyMove{From: from.ID, To: to.ID})
+		}
 	}
-	return nil
+	return moves, nil
 }

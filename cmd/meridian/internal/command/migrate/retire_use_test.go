@@ -1,0 +1,32 @@
+package migrate
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+func TestReplicasAreNamedIfTheHomeReportsNoUse(t *testing.T) {
+	clitest.Isolate(t)
+	var stderr strings.Builder
+	f := retireFlags{command: &cli.APICommand{}}
+	f.command.AddTo(&cobra.Command{})
+	key := kms.Key{ID: "old", MultiRegion: &kms.KeyRegions{Regions: []string{"east", "west"}}}
+	key.Region = "east"
+	use, err := f.fetchUse(t.Context(), deniedSession(t, &stderr), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if use.Unknown == "" || !slices.Equal(use.OtherRegions, []string{"west"}) {
+		t.Errorf("got %+v, want an unknown use that omits west", use)
+	}
+	if !strings.Contains(stderr.String(), "could not ask region west") {
+		t.Errorf("the warnings do not name west: %q", &stderr)
+	}
+}
