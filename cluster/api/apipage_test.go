@@ -122,7 +122,7 @@ A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and take
 
 The source region encrypts data keys to the destination's transport key with HPKE (RFC 9180, MLKEM768-P256, HKDF-SHA-256, AES-256-GCM), and binds the message to both regions. The migration client cannot decrypt this message. However, it chooses the destination key, so it can read the data keys if it has permission to decrypt or export with any key in the destination.
 
-Both regions return a tag for each data key: the first 16 bytes of an HMAC-SHA-256. The source generates a random HMAC key for each call, and only the two regions know it. The destination decrypts the ciphertext that it has just created and computes its tag from the result. Equal tags therefore mean equal data keys.
+Both regions return a tag for each data key: the first 16 bytes of an HMAC-SHA-256. The source generates a random HMAC key for each call, and encrypts it to the destination. The message does not prove its sender, so a permitted caller can also send the destination an HMAC key of its own choice. The destination decrypts the ciphertext that it has just created and computes its tag from the result. Equal tags therefore mean equal data keys.
 `, batch.ContentType, batch.MaxRows, batch.MaxBytes)
 	for i := range meridianActions {
 		documentAction(b, &meridianActions[i])
@@ -264,7 +264,7 @@ func documentSpecs(b *strings.Builder) {
 		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", spec, strings.Join(a.Usages(), ", "), strings.Join(algorithms, ", "), served)
 	}
 	b.WriteString("\nAliyun_AES_256 encrypts with XAES-256-GCM, as specified by C2SP. Aliyun_SM4 encrypts with XSM4-GCM, a non-standard construction specific to Meridian: XAES-256-GCM with the SM4 block cipher in place of AES-256. Each message is encrypted with SM4-GCM (RFC 8998) under a derived key. That key is the SM4-CMAC of four fixed bytes and the first half of a random 24-byte nonce. `crypto/xgcm.go` has the exact definition.\n")
-	b.WriteString("\n`GODEBUG=fips140=only` enables FIPS-only mode. In this mode RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are also rejected, and requests must be signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
+	b.WriteString("\n`GODEBUG=fips140=only` enables FIPS-only mode, which is meant for assessment. For production, see [FIPS 140-3](design/cryptography.md#fips-140-3). In FIPS-only mode RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are also rejected, and requests must be signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
 }
 
 // approvedSpecs are the specs that work in FIPS-only mode; TestInFIPSOnlyMode holds it against what the service does there.
