@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/store"
 )
 
 // TestStoppedLeaderIsNotWaitedFor stops leaders cleanly, one after the other: no
@@ -34,6 +35,35 @@ func TestStoppedLeaderIsNotWaitedFor(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.WaitReady()
+		}
+	})
+}
+
+// A lease that arrives during a read does not cover the view that the read has already opened, even though the node has
+// applied every write by then.
+func TestNewLeaseDoesNotCoverAnOldView(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, time.Minute)
+		id, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		away := r.Follower()
+		r.Cut(away)
+		must(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(id)))
+
+		var seen []store.KeyState
+		must(t, r.Node(away).Read(ctx, func(v *store.View) error {
+			r.Reconnect(away)
+			waitFor(t, func() bool { return r.Node(away).Ready(ctx) == nil })
+			key, err := v.Key(id)
+			if err != nil {
+				return err
+			}
+			seen = append(seen, key.State)
+			return nil
+		}))
+		if seen[0] != store.Enabled || seen[len(seen)-1] != store.Disabled {
+			t.Errorf("the attempts of a read after the disable saw %v; want Enabled on the old view, then Disabled", seen)
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/aws"
 	"meridian/cluster/api/protocol"
 )
 
@@ -109,6 +108,7 @@ func TestAWSDenialNamesThePermissionAsPoliciesDo(t *testing.T) {
 }
 
 // TestAWSKeyStates follows AWS's table of key states, except that tags can be changed in every state.
+// TestEveryGuardOnEveryPath covers the operations that use key material.
 func TestAWSKeyStates(t *testing.T) {
 	const ok, disabled = "", "DisabledException"
 	type outcomes struct{ enabled, disabled, pendingDeletion, pendingImport string }
@@ -124,33 +124,20 @@ func TestAWSKeyStates(t *testing.T) {
 		"EnableKey": toggle, "DisableKey": toggle, "EnableKeyRotation": schedule, "DisableKeyRotation": schedule,
 		"ScheduleKeyDeletion": edit, "UpdateKeyDescription": edit, "CreateAlias": edit, "UpdateAlias": edit,
 		"CancelKeyDeletion": {awsInvalidState, awsInvalidState, ok, awsInvalidState},
-		"RotateKeyOnDemand": use, "GetPublicKey": use,
-	}
-	for _, operation := range aws.Operations() {
-		if dryRunOperations.MatchString(operation) {
-			want[operation] = use
-		}
+		"RotateKeyOnDemand": use,
 	}
 	h := newAWSHarness(t)
 	for _, tc := range parityCases {
 		row, hasKey := want[tc.operation]
-		if !hasKey || tc.key == "RSA" || strings.Contains(tc.body, "DryRun") {
+		if !hasKey {
 			continue
-		}
-		kind := tc.key
-		if kind == "Disabled" || kind == "PendingDeletion" {
-			kind = ""
 		}
 		for state, errorType := range map[string]string{
 			"Enabled": row.enabled, "Disabled": row.disabled, "PendingDeletion": row.pendingDeletion,
 			"PendingImport": row.pendingImport,
 		} {
-			clear(h.shared)
-			values := h.newParityKey(t, kind)
+			values := h.newParityKey(t, "")
 			if state == "PendingImport" {
-				if kind != "" || strings.Contains(tc.body, "BLOB") {
-					continue
-				}
 				values[1] = h.keyIn(t, state)
 				h.ok(t, "UpdateAlias", params{"KeyId": values[1], "AliasName": values[3]})
 			} else {

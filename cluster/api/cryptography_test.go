@@ -255,8 +255,6 @@ func TestReEncrypt(t *testing.T) {
 		t.Errorf(`ReEncrypt failed with %q; want it to contain "Aliyun_AES_256"`, r.message())
 	}
 	h.fails(t, protocol.CodeMissingParameter, "ReEncrypt", with(asymmetric, "SourceKeyVersionId", "-"))
-	h.ok(t, "DisableKey", params{"KeyId": to})
-	h.fails(t, protocol.CodeRejectedDisabled, "ReEncrypt", good)
 }
 
 // A blob that was changed anywhere is refused, and where it does not say which key it names, always with one text.

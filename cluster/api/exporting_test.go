@@ -71,10 +71,7 @@ func TestExportToBadKeys(t *testing.T) {
 		}
 		return b64(string(b))
 	}
-	long, err := rsa.GenerateKey(rand.Reader, 3072)
-	if err != nil {
-		t.Fatal(err)
-	}
+	long := b64(string(cheapPair(t, crypto.AlgorithmRSA3072).Public().DER()))
 	curve, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +83,7 @@ func TestExportToBadKeys(t *testing.T) {
 	}
 	p := params{"CiphertextBlob": h.encrypt(t, h.newKey(t), "hello"), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 	for what, key := range map[string]string{
-		"of 3072 bits": der(long.Public()), "a curve": der(curve.Public()), "exponent 3": der(&rsa.PublicKey{N: pair.N, E: 3}), "nothing": "AA==",
+		"of 3072 bits": long, "a curve": der(curve.Public()), "exponent 3": der(&rsa.PublicKey{N: pair.N, E: 3}), "nothing": "AA==",
 		"a byte too many": b64(string(unb64(t, good)) + "x"), "cut short": b64(string(unb64(t, good)[:200])),
 		"PKCS #1": b64(string(x509.MarshalPKCS1PublicKey(&pair.PublicKey))),
 	} {
@@ -112,16 +109,8 @@ func TestExportToBadKeys(t *testing.T) {
 // Where only pinned regions may be exported to, another public key is refused: by a dry run, too.
 func TestExportIsAllowedToPinnedPeersOnly(t *testing.T) {
 	h := newHarness(t, Limits{})
-	pinned, other := testPublicKey(t), ""
-	pair, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKIXPublicKey(pair.Public())
-	if err != nil {
-		t.Fatal(err)
-	}
-	other = b64(string(der))
+	pinned := testPublicKey(t)
+	other := b64(string(cheapPair(t, crypto.AlgorithmRSA2048).Public().DER()))
 	h.peers = actions.Peers{Pinned: [][sha256.Size]byte{sha256.Sum256([]byte("another")), sha256.Sum256(unb64(t, pinned))}}
 	h.server, h.identity = h.newServer(t, Limits{})
 	p := params{"KeyId": h.newKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}

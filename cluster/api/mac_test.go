@@ -90,9 +90,6 @@ func TestHMACKeyDoesNothingElse(t *testing.T) {
 	} {
 		h.fails(t, protocol.CodeInvalidParameter, "CreateKey", with(params{"KeySpec": "HMAC_256"}, more...))
 	}
-	h.ok(t, "DisableKey", p)
-	h.fails(t, protocol.CodeRejectedDisabled, "GenerateMac", p)
-	h.fails(t, protocol.CodeRejectedDisabled, "VerifyMac", p)
 }
 
 func TestNewKeyTypesFollowToThePartner(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"testing"
 
 	"meridian/crypto"
 )
@@ -59,4 +60,14 @@ func fewPairs() func(crypto.Algorithm) (*crypto.PrivateKey, error) {
 		}
 		return pairs[int(asked[a].Add(1)-1)%len(pairs)], nil
 	}
+}
+
+// cheapPair returns the first shared pair of an RSA algorithm, or a new pair of any other.
+func cheapPair(tb testing.TB, a crypto.Algorithm) *crypto.PrivateKey {
+	tb.Helper()
+	pair, err := fewPairs()(a)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return pair
 }

@@ -1,0 +1,243 @@
+package api
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/aws"
+	"meridian/cluster/api/protocol"
+)
+
+// guardCase is a reason to refuse the use of a key.
+type guardCase struct {
+	name        string
+	code        string
+	awsCode     string
+	appliesTo   func(guardedPath) bool // nil means every path
+	exemptsRoot bool                   // only a user is refused
+	failsWhole  bool                   // a batch fails as a whole, not item by item
+
+	// These fields cause the refusal.
+	changeKey    func(t *testing.T, r *guardRegion, key placeholders) // runs for each guarded key
+	changeRegion func(t *testing.T, r *guardRegion)
+	context      string // replaces rightContext in the request
+}
+
+var guardCases = []guardCase{
+	{
+		name:      "disabled",
+		code:      protocol.CodeRejectedDisabled,
+		awsCode:   "DisabledException",
+		changeKey: func(t *testing.T, r *guardRegion, key placeholders) { r.moveTo(t, key["$KEY"], "Disabled") },
+	},
+	{
+		name:      "pending deletion",
+		code:      protocol.CodeRejectedPendingDeletion,
+		awsCode:   awsInvalidState,
+		changeKey: func(t *testing.T, r *guardRegion, key placeholders) { r.moveTo(t, key["$KEY"], "PendingDeletion") },
+	},
+	{
+		name:         "expired material",
+		code:         protocol.CodeRejectedPendingImport,
+		awsCode:      awsInvalidState,
+		changeRegion: func(_ *testing.T, r *guardRegion) { r.clock.advance(materialLifetime) },
+	},
+	{
+		name:    "deleted material",
+		code:    protocol.CodeRejectedPendingImport,
+		awsCode: awsInvalidState,
+		changeKey: func(t *testing.T, r *guardRegion, key placeholders) {
+			r.ok(t, "DeleteKeyMaterial", params{"KeyId": key["$KEY"]})
+		},
+	},
+	{
+		name:      "material never imported",
+		code:      protocol.CodeRejectedPendingImport,
+		awsCode:   awsInvalidState,
+		appliesTo: func(p guardedPath) bool { return p.key == symmetricKind && !p.decrypts },
+		changeRegion: func(t *testing.T, r *guardRegion) {
+			key := r.guarded[symmetricKind]
+			key["$KEY"] = r.keyIn(t, "PendingImport")
+			r.ok(t, "UpdateAlias", params{"AliasName": key["$ALIAS"], "KeyId": key["$KEY"]})
+		},
+	},
+	{
+		name:         "no permission",
+		code:         forbidden,
+		awsCode:      awsDenied,
+		exemptsRoot:  true,
+		changeRegion: func(t *testing.T, r *guardRegion) { r.caller.may(t, r.allowSpareKeys()) },
+	},
+	{
+		name:        "Deny in the key policy",
+		code:        forbidden,
+		awsCode:     awsDenied,
+		exemptsRoot: true,
+		changeKey: func(t *testing.T, r *guardRegion, key placeholders) {
+			denial := deny("kms:*", "*", whom("user/"+r.caller.user))
+			r.setKeyPolicy(t, key["$KEY"], allow("kms:*", "*", whom("*")), denial)
+		},
+	},
+	{
+		name:      "wrong context for the ciphertext",
+		code:      protocol.CodeInvalidParameter,
+		awsCode:   "InvalidCiphertextException",
+		appliesTo: func(p guardedPath) bool { return p.decrypts },
+		context:   wrongContext,
+	},
+	{
+		name:        "wrong context for the policy",
+		code:        forbidden,
+		awsCode:     awsDenied,
+		appliesTo:   func(p guardedPath) bool { return p.key == symmetricKind },
+		exemptsRoot: true,
+		context:     wrongContext,
+		changeRegion: func(t *testing.T, r *guardRegion) {
+			condition := when("StringEquals", "kms:EncryptionContext:app", "pay")
+			r.caller.may(t, r.allowSpareKeys(), allow("*", "*", condition))
+		},
+	},
+	{
+		name:         "no lease",
+		code:         protocol.CodeServiceUnavailableTemporary,
+		awsCode:      "KMSInternalException",
+		failsWhole:   true,
+		changeRegion: func(_ *testing.T, r *guardRegion) { r.noLease = true },
+	},
+}
+
+// TestEveryGuardOnEveryPath tries each reason to refuse on each path to key material. Every path must succeed first,
+// which shows that the request is valid, and fills the caches that could hide the change.
+func TestEveryGuardOnEveryPath(t *testing.T) {
+	for _, guard := range guardCases {
+		t.Run(guard.name, func(t *testing.T) {
+			r := newGuardRegion(t)
+			paths := allGuardedPaths()
+			if guard.appliesTo != nil {
+				paths = slices.DeleteFunc(paths, func(p guardedPath) bool { return !guard.appliesTo(p) })
+			}
+			for _, path := range paths {
+				r.check(t, r.caller, path, guardCase{name: "control"})
+			}
+			if guard.changeRegion != nil {
+				guard.changeRegion(t, r)
+			}
+			if guard.changeKey != nil {
+				for _, key := range r.guarded {
+					guard.changeKey(t, r, key)
+				}
+			}
+			for _, path := range paths {
+				r.check(t, r.caller, path, guard)
+				if !guard.exemptsRoot {
+					r.check(t, r.root(), path, guard)
+				}
+			}
+		})
+	}
+}
+
+// allGuardedPaths returns guardedPaths and the paths of the action table's batch actions.
+func allGuardedPaths() []guardedPath {
+	paths := slices.Clone(guardedPaths)
+	for _, a := range actionTable.All() {
+		for _, path := range guardedPaths {
+			if a.Single != nil && !path.isAWS && path.action == a.Single.Name {
+				path.action = a.Name
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}
+
+// check sends the request of a path, and requires the guard's error code.
+func (r *guardRegion) check(t *testing.T, caller *harness, path guardedPath, guard guardCase) {
+	t.Helper()
+	key := r.guarded[path.key]
+	neighbor := r.spare[path.key]
+	if guard.context != "" {
+		neighbor = key
+		key = with(key, "$CONTEXT", guard.context)
+	}
+	request := r.fill(path.request, key)
+
+	// In a batch, a valid item must neither open the way for the next item, nor suffer from the previous one. The
+	// refused item comes twice, because the second lookup of a key is cached.
+	items := []params{request}
+	want := []string{guard.code}
+	if guard.code != "" && !guard.failsWhole && !path.isAWS && takesItems(entry(path.action)) {
+		valid := r.fill(path.request, neighbor)
+		items = []params{valid, request, request, valid}
+		want = []string{"", guard.code, guard.code, ""}
+	}
+
+	var response reply
+	var got []string
+	switch {
+	case path.isAWS:
+		response = caller.callAWS(t, path.action, awsFieldsOf(request))
+		got = []string{response.code}
+		want = []string{guard.awsCode}
+	case entry(path.action).TakesRows:
+		response, got = r.sendRows(t, caller, path.action, items)
+	case entry(path.action).Single != nil:
+		response = caller.call(t, path.action, params{"Items": jsonArray(t, items...)})
+		for _, item := range response.items() {
+			got = append(got, item.code)
+		}
+	default:
+		response = caller.call(t, path.action, request)
+		got = []string{response.code}
+	}
+	if guard.failsWhole {
+		got = []string{response.code}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%s: %s %s (AWS: %t, root: %t) returned the codes %q; want %q\nresponse: %.300q",
+			guard.name, path.action, path.variant, path.isAWS, caller.user == "", got, want, response.raw)
+	}
+}
+
+func takesItems(a *actions.Action) bool { return a.TakesRows || a.Single != nil }
+
+// actionsWithoutPath lists the actions and AWS operations that need no guarded path, by reason.
+var actionsWithoutPath = map[string]string{
+	"use no key": "GenerateRandom GetRandomPassword",
+	"create or delete material, under state rules of their own": `CreateKey CreateKeyVersion RotateKeyOnDemand
+		GetParametersForImport ImportKeyMaterial DeleteKeyMaterial DeleteImportedKeyMaterial`,
+	"manage replicas, also of disabled keys": "ReplicateKey RemoveKeyReplica UpdatePrimaryRegion",
+	"change metadata": `EnableKey DisableKey ScheduleKeyDeletion CancelKeyDeletion KeepKeyDisabled
+		UpdateKeyDescription SetDeletionProtection UpdateRotationPolicy EnableKeyRotation DisableKeyRotation
+		CreateAlias UpdateAlias DeleteAlias TagResource TagResources UntagResource UntagResources
+		SetKeyPolicy PutKeyPolicy`,
+	"read metadata": `DescribeKey DescribeKeys DescribeKeyVersion DescribeKeyReplicas DescribeKeyUse GetKeyPolicy
+		GetKeyRotationStatus ListKeys ListKeyVersions ListKeyRotations ListKeyPolicies ListKeyUsers ListGrants
+		ListAliases ListAliasesByKeyId ListResourceTags ListTagResources`,
+}
+
+// TestEveryActionOnAKeyHasAGuardedPath keeps guardedPaths complete. It considers every AWS operation, and every action
+// that is cryptographic, depends on a key's state, or needs a permission on a key.
+func TestEveryActionOnAKeyHasAGuardedPath(t *testing.T) {
+	paths := allGuardedPaths()
+	exempt := strings.Fields(strings.Join(slices.Collect(maps.Values(actionsWithoutPath)), " "))
+	requirePath := func(api, name string, matches func(guardedPath) bool) {
+		if slices.ContainsFunc(paths, matches) == slices.Contains(exempt, name) {
+			t.Errorf("%s (%s) must be in exactly one of guardedPaths and actionsWithoutPath", name, api)
+		}
+	}
+	isOnKey := func(p protocol.Permission) bool { return p.Resource == protocol.ResourceKey }
+	for _, a := range actionTable.All() {
+		hasStateRule := a.States != actions.StateRule{}
+		if a.Kind == protocol.KindCrypto || hasStateRule || slices.ContainsFunc(a.Permissions, isOnKey) {
+			served := entry(a.Name + "@" + a.Version)
+			requirePath(a.Version, a.Name, func(p guardedPath) bool { return !p.isAWS && entry(p.action) == served })
+		}
+	}
+	for _, operation := range aws.Operations() {
+		requirePath("AWS", operation, func(p guardedPath) bool { return p.isAWS && p.action == operation })
+	}
+}
