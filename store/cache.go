@@ -11,25 +11,25 @@ import (
 
 // recordCaches holds the decoded records that all views of one state file share. A restored file gets new caches.
 type recordCaches struct {
-	keys     *recordCache[crypto.KeyID, *Key]
-	versions *recordCache[versionRef, *Version]
-	aliases  *recordCache[string, crypto.KeyID]
-	region   *recordCache[struct{}, *Region]
+	keys     recordCache[crypto.KeyID, *Key]
+	versions recordCache[versionRef, *Version]
+	aliases  recordCache[string, crypto.KeyID]
+	region   recordCache[struct{}, *Region]
 	// transport caches the key pairs that receive data keys from other regions.
-	transport  *recordCache[struct{}, []*TransportKey]
-	membership *recordCache[struct{}, *storepb.Roster]
-	trusted    *recordCache[struct{}, []*storepb.TrustedRegion]
-	pair       *recordCache[struct{}, *storepb.Pair]
-	attributes *recordCache[crypto.KeyID, KeyAttributes]
-	policies   *recordCache[string, *policy.Policy]
-	issuers    *recordCache[string, *storepb.Issuer]
+	transport  recordCache[struct{}, []*TransportKey]
+	membership recordCache[struct{}, *storepb.Roster]
+	trusted    recordCache[struct{}, []*storepb.TrustedRegion]
+	pair       recordCache[struct{}, *storepb.Pair]
+	attributes recordCache[crypto.KeyID, KeyAttributes]
+	policies   recordCache[string, *policy.Policy]
+	issuers    recordCache[string, *storepb.Issuer]
 
-	accessTotals *recordCache[uint64, AccessTotals] // by the state's AccessIndex, so it needs no invalidation
+	accessTotals recordCache[uint64, AccessTotals] // by the state's AccessIndex, so it needs no invalidation
 
 	nonces *nonceIndex // used only by the store's writer; nil until it needs the index
 
 	// The following fields let a page of a list resume where the previous page ended.
-	versionLists *recordCache[crypto.KeyID, []ListedVersion]
+	versionLists recordCache[crypto.KeyID, []ListedVersion]
 	cursors      cursorCache
 	changes      changeLog
 	rowsListed   atomic.Uint64 // number of rows that listings have read, a measure of their cost
@@ -69,13 +69,22 @@ func newRecordCaches() *recordCaches {
 	}
 }
 
-// A recordCache is a lock-free, direct-mapped cache of decoded records of one type, shared by views at different log
+// recordCache is a slotCache. With fields of that type, each importer of this package would compile all its instances
+// again.
+type recordCache[K comparable, V any] interface {
+	get(key K, index uint64) (V, bool)
+	put(key K, index uint64, value V)
+	invalidate(key K, index uint64)
+	lastInvalidation(key K) uint64
+}
+
+// A slotCache is a lock-free, direct-mapped cache of decoded records of one type, shared by views at different log
 // indexes. Each slot holds at most one record with the index of the view that decoded it, and the index of the last
 // entry that invalidated any key that maps to the slot.
 //
 // A record decoded at index i is valid at index j if no entry after min(i, j) invalidated its slot. The applier calls
 // invalidate before it commits an entry, so once a view at index j exists, invalidatedAt reflects every entry up to j.
-type recordCache[K comparable, V any] struct {
+type slotCache[K comparable, V any] struct {
 	seed  maphash.Seed
 	slots []cacheSlot[K, V]
 }
@@ -91,22 +100,22 @@ type cacheEntry[K comparable, V any] struct {
 	value V
 }
 
-func newRecordCache[K comparable, V any](slots int) *recordCache[K, V] {
-	return &recordCache[K, V]{seed: maphash.MakeSeed(), slots: make([]cacheSlot[K, V], slots)}
+func newRecordCache[K comparable, V any](slots int) recordCache[K, V] {
+	return &slotCache[K, V]{seed: maphash.MakeSeed(), slots: make([]cacheSlot[K, V], slots)}
 }
 
-func (m *recordCache[K, V]) slot(key K) *cacheSlot[K, V] {
+func (m *slotCache[K, V]) slot(key K) *cacheSlot[K, V] {
 	return &m.slots[maphash.Comparable(m.seed, key)%uint64(len(m.slots))]
 }
 
 // get returns the cached record for key if it is valid for a view at index.
-func (m *recordCache[K, V]) get(key K, index uint64) (value V, ok bool) {
+func (m *slotCache[K, V]) get(key K, index uint64) (value V, ok bool) {
 	slot := m.slot(key)
 	e := slot.entry.Load()
 	if e == nil || e.key != key {
 		return value, false
 	}
-	invalidatedAt := slot.invalidatedAt.Load() // must be loaded after the entry; see recordCache
+	invalidatedAt := slot.invalidatedAt.Load() // must be loaded after the entry; see slotCache
 	if e.index < invalidatedAt || index < invalidatedAt {
 		return value, false
 	}
@@ -114,7 +123,7 @@ func (m *recordCache[K, V]) get(key K, index uint64) (value V, ok bool) {
 }
 
 // put caches a record that a view at index has read, unless a later entry has invalidated the slot.
-func (m *recordCache[K, V]) put(key K, index uint64, value V) {
+func (m *slotCache[K, V]) put(key K, index uint64, value V) {
 	slot := m.slot(key)
 	if index >= slot.invalidatedAt.Load() {
 		slot.entry.Store(&cacheEntry[K, V]{key, index, value})
@@ -123,7 +132,7 @@ func (m *recordCache[K, V]) put(key K, index uint64, value V) {
 
 // readCached returns the cached value for key if it is valid for the view. Otherwise it calls f and caches a successful
 // result.
-func readCached[K comparable, V any](v *View, m *recordCache[K, V], key K, f func() (V, error)) (V, error) {
+func readCached[K comparable, V any](v *View, m recordCache[K, V], key K, f func() (V, error)) (V, error) {
 	if value, ok := m.get(key, v.state.AppliedIndex); ok {
 		return value, nil
 	}
@@ -136,8 +145,11 @@ func readCached[K comparable, V any](v *View, m *recordCache[K, V], key K, f fun
 
 // invalidate records that the entry at index changes key, and evicts the slot's record. Only the store's single writer
 // may call it.
-func (m *recordCache[K, V]) invalidate(key K, index uint64) {
+func (m *slotCache[K, V]) invalidate(key K, index uint64) {
 	slot := m.slot(key)
 	slot.invalidatedAt.Store(index)
 	slot.entry.Store(nil)
 }
+
+// lastInvalidation returns the index of the last entry that invalidated the slot of key.
+func (m *slotCache[K, V]) lastInvalidation(key K) uint64 { return m.slot(key).invalidatedAt.Load() }

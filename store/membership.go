@@ -73,5 +73,5 @@ func (v *View) DesiredMembership() (*storepb.Roster, error) {
 func (s *Store) MembershipChangeIndex() uint64 {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	return s.caches.membership.slot(struct{}{}).invalidatedAt.Load()
+	return s.caches.membership.lastInvalidation(struct{}{})
 }
