@@ -2,6 +2,7 @@ package crypto
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"crypto/hpke"
 	"crypto/sha256"
 	"encoding/binary"
@@ -120,8 +121,11 @@ func (k *TransportKey) Marshal() (Secret, error) {
 func (k *TransportKey) Public() *TransportPublic { return k.public }
 
 // Open decrypts a message that [TransportPublic.Seal] encrypted for the same TransferContext, or returns
-// [ErrTransport]. The caller must wipe the result.
+// [ErrTransport] or [ErrNotApproved]. The caller must wipe the result.
 func (k *TransportKey) Open(j TransferContext, message []byte) (Secret, error) {
+	if err := checkHPKE(); err != nil {
+		return nil, err
+	}
 	plaintext, err := hpke.Open(k.private, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), message)
 	if err != nil {
 		return nil, ErrTransport
@@ -156,9 +160,18 @@ func (p *TransportPublic) Fingerprint() [sha256.Size]byte { return sha256.Sum256
 
 // Seal encrypts plaintext to the transport key and binds it to the TransferContext j.
 func (p *TransportPublic) Seal(j TransferContext, plaintext []byte) ([]byte, error) {
+	if err := checkHPKE(); err != nil {
+		return nil, err
+	}
 	message, err := hpke.Seal(p.key, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("crypto: encrypt to a transport key: %w", err)
 	}
 	return message, nil
+}
+
+// checkHPKE returns ErrNotApproved if the process may not use HPKE. Version 1.0.0 of the Go Cryptographic Module does
+// not approve the way in which HPKE derives nonces for AES-GCM.
+func checkHPKE() error {
+	return checkApproved(fips140.Version() != "v1.0.0", "HPKE with module v1.0.0; use GODEBUG=fips140=on")
 }

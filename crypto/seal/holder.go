@@ -122,10 +122,10 @@ func unwrapHolderCopy(raw []byte, w Wrapped, aad []byte) (crypto.Secret, error) 
 		return nil, ErrUnwrap
 	}
 	rootKey, err := private.Open(rootKeyTransfer, w.Ciphertext[:n])
-	if err != nil {
+	if errors.Is(err, crypto.ErrTransport) {
 		return nil, ErrUnwrap
 	}
-	return rootKey, nil
+	return rootKey, err
 }
 
 // SealRequest encrypts a request to a region that has this holder. It proves that the sender has the holder's Key.

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/replicate"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -103,6 +104,8 @@ func ToAPIError(c *Call, err error) *wire.Error {
 			protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "),
 		)
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
+	case errors.Is(err, crypto.ErrNotApproved):
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.actionName(), err.Error())
 	case errors.Is(err, cluster.ErrBehind):
 		return wire.Unavailable("it has not yet applied the log index in "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):

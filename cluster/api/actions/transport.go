@@ -45,11 +45,11 @@ func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.Tra
 		From: c.Params.Value(ParamFrom), To: c.Config().RegionID, Version: c.TransportVersion(), Purpose: purpose,
 	}
 	plaintext, err := k.Open(transfer, message)
-	if err != nil {
+	if errors.Is(err, crypto.ErrTransport) {
 		return nil, wire.Malformed(
 			"cannot decrypt the message with the transport key: it is corrupt, or its source region, destination " +
 				"region or key version does not match",
 		)
 	}
-	return plaintext, nil
+	return plaintext, err
 }

@@ -26,8 +26,12 @@ func corrupt(reason error) error { return fmt.Errorf("%w: %.200s", ErrCorrupt, r
 // Decrypt reads the header of a binary or armored file, and returns a reader of the plaintext. That reader returns only
 // authenticated data, but the file is complete only once it returns io.EOF.
 //
-// The errors of src and identity are returned as they are. Every other error wraps ErrNotAge or ErrCorrupt.
+// The errors of src and identity are returned as they are. Except in FIPS-only mode, every other error wraps
+// ErrNotAge or ErrCorrupt.
 func Decrypt(src io.Reader, identity Identity) (io.Reader, error) {
+	if err := checkPayloadCipher(); err != nil {
+		return nil, err
+	}
 	d := &decryption{src: src, identity: identity}
 	binary, err := removeArmor(bufio.NewReaderSize(readerFunc(d.readSource), 64<<10))
 	if err != nil {

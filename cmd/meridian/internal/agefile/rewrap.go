@@ -108,6 +108,9 @@ func (f *File) Check(key *WrappedKey, identity Identity) error {
 
 // unwrap is Check that also returns the file key, which the caller clears even after an error.
 func (f *File) unwrap(key *WrappedKey, identity Identity) ([]byte, error) {
+	if err := checkPayloadCipher(); err != nil && !f.IsArmored {
+		return nil, err
+	}
 	fileKey, err := identity.unwrapStanza(key.stanza)
 	if err != nil {
 		return nil, err

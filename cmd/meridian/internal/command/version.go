@@ -19,6 +19,8 @@ type versionView struct {
 	Go       string `json:"go"`
 	Platform string `json:"platform"` // OS/architecture
 	FIPS140  bool   `json:"fips140"`  // whether Go's FIPS 140-3 module is on
+	// Module is the version of that module, or "latest" for a build without GOFIPS140.
+	Module string `json:"fips140_module"`
 }
 
 func newVersionCommand() *cobra.Command {
@@ -35,7 +37,13 @@ it. 'go build' and 'go install' record it in a checkout, and 'go run' does with
 			if err := o.Check(c); err != nil {
 				return err
 			}
-			v := versionView{process.ThisBuild(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, fips140.Enabled()}
+			v := versionView{
+				Build:    process.ThisBuild(),
+				Go:       runtime.Version(),
+				Platform: runtime.GOOS + "/" + runtime.GOARCH,
+				FIPS140:  fips140.Enabled(),
+				Module:   fips140.Version(),
+			}
 			return o.Printer(c).Value(v, func(w io.Writer) {
 				if o.Quiet {
 					fmt.Fprintln(w, v.Version)
@@ -47,7 +55,7 @@ it. 'go build' and 'go install' record it in a checkout, and 'go run' does with
 				}
 				fips := ""
 				if v.FIPS140 {
-					fips = ", FIPS 140-3 mode"
+					fips = ", FIPS 140-3 mode with module " + v.Module
 				}
 				fmt.Fprintf(w, "meridian %s (%s, %s%s%s)\n", v.Version, v.Go, v.Platform, source, fips)
 			})
