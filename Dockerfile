@@ -2,6 +2,7 @@
 # Podman and Buildah need --format docker to keep the health check.
 ARG GO_IMAGE=golang:1.26
 FROM $GO_IMAGE AS build
+ARG ALLOW_OLD_GO
 WORKDIR /src
 COPY . .
 RUN bash deploy/packaging/compile /image/usr/bin/meridian && \

@@ -35,6 +35,7 @@ type source struct {
 type build struct {
 	*source
 	arch       string
+	path       string // of the binary
 	binary     []byte
 	thirdParty []byte // the licences of the linked modules
 }
@@ -51,11 +52,11 @@ func buildAll(ctx context.Context, root, work string, architectures []string) ([
 	var builds []*build
 	for _, arch := range architectures {
 		b := &build{source: src, arch: arch}
-		path, err := compile(ctx, root, work, "linux", arch)
+		b.path, err = compile(ctx, root, work, "linux", arch)
 		if err != nil {
 			return nil, err
 		}
-		b.binary, err = os.ReadFile(path)
+		b.binary, err = os.ReadFile(b.path)
 		if err != nil {
 			return nil, err
 		}

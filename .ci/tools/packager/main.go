@@ -34,6 +34,7 @@ var formats = []struct {
 	{".deb", writeDeb},
 	{".rpm", writeRPM},
 	{".image.tar", writeImage},
+	{".cdx.json", writeBOM},
 }
 
 type options struct {
