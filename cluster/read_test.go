@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -248,8 +249,9 @@ func TestNodeWithoutALeaseReadsStaleAndFailsAtOnce(t *testing.T) {
 		readsAtOnce(store.Enabled)
 		r.Cut(away)
 		must(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
-		if state, err := read(cluster.ReadOptions{AtOnce: true}); !errors.Is(err, cluster.ErrUnavailable) {
-			t.Errorf("at once: %v, %v", state, err)
+		state, err := read(cluster.ReadOptions{AtOnce: true})
+		if !errors.Is(err, cluster.ErrUnavailable) || !strings.Contains(err.Error(), "no lease") {
+			t.Errorf("at once: %v, %v; want an error that names the lease", state, err)
 		}
 		if state, err := read(cluster.ReadOptions{Stale: true}); err != nil || state != store.Enabled {
 			t.Errorf("stale: %v, %v; want Enabled and no error", state, err)

@@ -318,6 +318,8 @@ func TestInvalidCommandsHaveNoEffect(t *testing.T) {
 		broken(func(c *storepb.CreateKey) { c.VersionId, c.Algorithm, c.Wrapped = nil, 0, nil }),
 		brokenOf(createPair(2), func(c *storepb.CreateKey) { c.RotationIntervalMs = 7 * dayMs }),
 		brokenOf(importKey(2), func(c *storepb.CreateKey) { c.Spec = "EC_P256" }),
+		brokenOf(importKey(2), func(c *storepb.CreateKey) { c.VersionId = versionOf(2) }),
+		brokenOf(importKey(2), func(c *storepb.CreateKey) { c.Algorithm = 1 }),
 		brokenOf(importKey(2), func(c *storepb.CreateKey) { c.RotationIntervalMs = 7 * dayMs }),
 		rotate(func(c *storepb.AddKeyVersion) { c.VersionId = nil }),
 		rotate(func(c *storepb.AddKeyVersion) { c.VersionId = make([]byte, 16) }),

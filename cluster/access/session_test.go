@@ -46,7 +46,9 @@ func TestMalformedSessionsAreRejected(t *testing.T) {
 	for name, change := range map[string]func(*storepb.Session){
 		"no expiry":        func(s *storepb.Session) { s.ExpiresMs = 0 },
 		"no trust":         func(s *storepb.Session) { s.TrustId = "" },
+		"a bare trust id":  func(s *storepb.Session) { s.TrustId = strings.TrimPrefix(s.TrustId, userKeyPrefix) },
 		"a user's key id":  func(s *storepb.Session) { s.AccessKeyId = s.TrustId },
+		"a line break":     func(s *storepb.Session) { s.AccessKeyId += "\n" },
 		"too long":         func(s *storepb.Session) { s.Name = strings.Repeat("n", MaxSessionTokenBytes) },
 		"an unknown field": func(s *storepb.Session) { s.ProtoReflect().SetUnknown(append(protowire.AppendTag(nil, 99, 0), 1)) },
 	} {
@@ -55,6 +57,14 @@ func TestMalformedSessionsAreRejected(t *testing.T) {
 		if _, err := parseSession(credentialOf(t, s)); err == nil {
 			t.Errorf("a session with %s is accepted", name)
 		}
+	}
+}
+
+func TestSessionTokenNeedsItsPrefix(t *testing.T) {
+	c := credentialOf(t, largestSession())
+	c.SessionToken = strings.TrimPrefix(c.SessionToken, sessionTokenPrefix)
+	if _, err := parseSession(c); err == nil {
+		t.Error("a token without the format's version is accepted")
 	}
 }
 

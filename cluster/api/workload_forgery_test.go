@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
@@ -73,6 +74,23 @@ func TestForgedSettingsOfAnIssuerAreNotUsed(t *testing.T) {
 			w.in(p.b.harness).newSession(t)
 			p.a.fails(t, protocol.CodeInvalidParameter, "UpdateIssuer", w.named("Keys", oidctest.KeySet(t, w.key)))
 		})
+	}
+}
+
+func TestForgedIssuerIsNotExported(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	w := p.a.newWorkload(t, podSubject)
+	keys := p.a.storedUser(w.user).AccessKeys
+	trustID := keys[len(keys)-1].Id
+	exported := func(v *store.View) (*storepb.Issuer, error) {
+		return access.NewUsers(p.a.server.cfg.Backend).TrustedIssuer(v, trustID)
+	}
+	if read(p.a, exported) == nil {
+		t.Fatal("the authentic issuer would not be exported")
+	}
+	p.a.forgeIssuer(func(issuer *storepb.Issuer) { issuer.Audiences = append(issuer.Audiences, "vault") })
+	if issuer := read(p.a, exported); issuer != nil {
+		t.Errorf("the forged issuer would be exported: %v", issuer)
 	}
 }
 

@@ -47,6 +47,22 @@ func TestKeyIDsAreOptional(t *testing.T) {
 	}
 }
 
+// The tenants of an identity provider can share their signing keys.
+func TestTokenOfAnotherIssuerWithTheSameKeyIsRejected(t *testing.T) {
+	key := oidctest.NewKey(t, "shared")
+	token, err := ParseToken(key.Sign(t, oidctest.Claims("job", testTime)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	issuer := issuerWith(t, key)
+	for _, suffix := range []string{"", "/", "/tenant"} {
+		issuer.Url = oidctest.URL + suffix
+		if err := token.Verify(issuer, testTime); (err == nil) != (suffix == "") {
+			t.Errorf("the issuer %s returns %v for a token of %s", issuer.Url, err, oidctest.URL)
+		}
+	}
+}
+
 // FuzzToken checks that no input passes for a token of an issuer that has never signed one.
 func FuzzToken(f *testing.F) {
 	issuer := issuerWith(f, oidctest.NewKey(f, "first"))

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -27,5 +29,30 @@ func TestParseAuthorization(t *testing.T) {
 			t.Errorf(`%q was parsed as %+v; want the access key "a", the signed headers "b;c" and the signature "d"`,
 				header, c)
 		}
+	}
+}
+
+func TestNonceMustBeUTF8(t *testing.T) {
+	for nonce, want := range map[string]bool{"plain": true, "café": true, "caf\xc3": false, "\xff": false} {
+		if got := validateNonce("SignatureNonce", nonce) == nil; got != want {
+			t.Errorf("%q: accepted is %t, want %t", nonce, got, want)
+		}
+	}
+}
+
+func TestSecondAuthorizationHeaderIsRejected(t *testing.T) {
+	signed := []string{"x-acs-action", "x-acs-content-sha256", "x-acs-date", "x-acs-signature-nonce", "x-acs-version"}
+	authorization := V3Algorithm + " Credential=id,Signature=00,SignedHeaders=host;" + strings.Join(signed, ";")
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	for _, name := range signed {
+		r.Header.Set(name, "value")
+	}
+	r.Header.Add("Authorization", authorization)
+	if e := new(Request).readClaimV3(r); e != nil {
+		t.Fatalf("one header is rejected: %v", e)
+	}
+	r.Header.Add("Authorization", authorization)
+	if new(Request).readClaimV3(r) == nil {
+		t.Error("two headers are accepted")
 	}
 }
