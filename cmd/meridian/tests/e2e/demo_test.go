@@ -24,9 +24,15 @@ func TestDemo(t *testing.T) {
 	for _, want := range []string{
 		"kill -9", "the cn-local-1 ciphertext is rejected", "Decrypt the data locally: it matches the original",
 		"Kill all three nodes of cn-local-1", "The loop goes on, and no call has failed", "steps passed",
+		"\nEncrypt\n", "\nMove a data key\n", "\nLose a node\n", "\nLose a region\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the story has no %q:\n%s", want, out.String())
+		}
+	}
+	for line := range strings.SplitSeq(out.String(), "\n") {
+		if len([]rune(line)) > 100 {
+			t.Errorf("the line is wider than 100 columns: %s", line)
 		}
 	}
 	if errOut.Len() > 0 {

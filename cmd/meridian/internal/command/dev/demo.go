@@ -33,7 +33,7 @@ func NewDemoCommand() *cobra.Command {
   - kills all of the first region, while the application goes on encrypting and
     decrypting without a failed call
 
-Each step is checked and printed with its region, node, request id and duration.
+Each step is checked and printed with its region, node and duration.
 The exit code is 0 only if every step passes. The demo leaves nothing behind.`,
 		Example: `  meridian demo`,
 		Args:    cli.NoArgs,
@@ -63,7 +63,7 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	defer cluster.stop(os.Stderr)
 	d := &demo{servers: cluster, out: out}
 	fmt.Fprintf(
-		out, "meridian %s demo: two regions of three nodes each. Every node is a separate process on 127.0.0.1.\n\n",
+		out, "meridian %s demo: two regions of three nodes each.\nEvery node is a separate process on 127.0.0.1.\n\n",
 		process.Version(),
 	)
 	stepStart := time.Now()

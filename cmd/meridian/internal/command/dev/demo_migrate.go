@@ -35,7 +35,7 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		fmt.Sprintf("Generate %d data keys and save their ciphertexts", demoRows), first.ID, "", "",
+		fmt.Sprintf("Generate %d data keys and save their ciphertexts", demoRows), first.ID, "",
 		time.Since(stepStart),
 	)
 	from, err := newRemoteRegion(first)
@@ -61,7 +61,7 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		fmt.Sprintf("Migrate all %d without exposing their plaintext", demoRows), second.ID, "", to.Traffic().Last,
+		fmt.Sprintf("Migrate all %d without exposing their plaintext", demoRows), second.ID, "",
 		time.Since(stepStart),
 	)
 	stepStart = time.Now()
@@ -69,7 +69,7 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		"Verify that every migrated data key is unchanged", second.ID, "", to.Traffic().Last, time.Since(stepStart),
+		"Verify that every migrated data key is unchanged", second.ID, "", time.Since(stepStart),
 	)
 	return nil
 }

@@ -55,7 +55,7 @@ func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) 
 	for _, n := range first.Nodes {
 		d.running[n].Kill()
 	}
-	d.printStep("Kill all three nodes of "+first.ID+": kill -9", first.ID, "", "", time.Since(stepStart))
+	d.printStep("Kill all three nodes of "+first.ID+": kill -9", first.ID, "", time.Since(stepStart))
 	return d.watch(app, second, "The loop goes on, and no call has failed")
 }
 
@@ -89,7 +89,7 @@ func (d *demo) watch(app *application, r *devregion.Region, step string) error {
 			served++
 		}
 		if served == demoRounds {
-			d.printStep(step, resp.Region, resp.Node, resp.RequestID, time.Since(stepStart))
+			d.printStep(step, resp.Region, resp.Node, time.Since(stepStart))
 			return nil
 		}
 	}

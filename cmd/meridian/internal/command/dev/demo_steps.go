@@ -2,6 +2,7 @@ package dev
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -34,6 +35,7 @@ const (
 func (d *demo) runSteps(ctx context.Context) error {
 	first := d.layout.Regions[0]
 	second := d.layout.Regions[1]
+	d.printHeading("Encrypt")
 	for _, r := range d.layout.Regions {
 		if err := d.createKey(ctx, r, demoAlias); err != nil {
 			return err
@@ -62,7 +64,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 		return err
 	}
 
-	// Move the data key to the second region by decrypting and encrypting it.
+	d.printHeading("Move a data key")
 	decrypted, err := d.decrypt(ctx, first, first.Nodes[2], "Decrypt the data key on another node", generated)
 	if err != nil {
 		return err
@@ -80,7 +82,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 		return err
 	}
 
-	// Kill the second region's leader, and check that the data can still be decrypted.
+	d.printHeading("Lose a node")
 	leader, err := second.Leader(ctx)
 	if err != nil {
 		return err
@@ -118,9 +120,13 @@ func (d *demo) runSteps(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	d.printHeading("Move data keys in bulk, without that node")
 	if err := d.migrateRows(ctx, first, second); err != nil {
 		return err
 	}
+
+	d.printHeading("Lose a region")
 	return d.loseRegion(ctx, first, second)
 }
 
@@ -172,7 +178,7 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 			"%s rejected a ciphertext from %s without naming that region as its owner: %w", r.ID, owner, apiErr,
 		)
 	}
-	d.printStep("Check that the "+owner+" ciphertext is rejected", r.ID, resp.Node, resp.RequestID, took)
+	d.printStep("Check that the "+owner+" ciphertext is rejected", r.ID, resp.Node, took)
 	return nil
 }
 
@@ -184,7 +190,7 @@ func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 	}
 	stepStart := time.Now()
 	p.Kill()
-	d.printStep(fmt.Sprintf("Kill the leader: kill -9 %d", p.PID()), r.ID, n.ID, "", time.Since(stepStart))
+	d.printStep(fmt.Sprintf("Kill the leader: kill -9 %d", p.PID()), r.ID, n.ID, time.Since(stepStart))
 	return nil
 }
 
@@ -208,7 +214,7 @@ func callNode[Result interface{ Info() kms.ResponseInfo }](
 		return result, fmt.Errorf("%s: the request was sent to %s, but the response came from node %q of region %q, "+
 			"request %q", step, n.ID, resp.Node, resp.Region, resp.RequestID)
 	}
-	d.printStep(step, resp.Region, resp.Node, resp.RequestID, took)
+	d.printStep(step, resp.Region, resp.Node, took)
 	return result, nil
 }
 
@@ -218,25 +224,23 @@ func (d *demo) local(step string, do func() error) error {
 	if err := do(); err != nil {
 		return fmt.Errorf("%s: %w", step, err)
 	}
-	d.printStep(step, "", "", "", time.Since(stepStart))
+	d.printStep(step, "", "", time.Since(stepStart))
 	return nil
 }
 
 // printHeader prints the column names for the lines of printStep.
 func (d *demo) printHeader() {
-	fmt.Fprintf(d.out, " %2s  %-52s %-10s  %-13s %-36s %12s\n", "#", "STEP", "REGION", "NODE", "REQUEST ID", "TIME")
+	fmt.Fprintf(d.out, " %2s  %-52s %-10s  %-13s %12s\n", "#", "STEP", "REGION", "NODE", "TIME")
 }
 
-// printStep prints one step. An empty region, node or request id is shown as a dash.
-func (d *demo) printStep(step, region, node, requestID string, took time.Duration) {
+// printHeading starts a group of steps.
+func (d *demo) printHeading(text string) { fmt.Fprintf(d.out, "\n%s\n", text) }
+
+// printStep prints one step. An empty region or node is shown as a dash.
+func (d *demo) printStep(step, region, node string, took time.Duration) {
 	d.steps++
-	for _, s := range []*string{&region, &node, &requestID} {
-		if *s == "" {
-			*s = "–"
-		}
-	}
 	fmt.Fprintf(
-		d.out, " %2d  %-52s %-10s  %-13s %-36s %9.1f ms\n", d.steps, step, region, node, requestID,
+		d.out, " %2d  %-52s %-10s  %-13s %9.1f ms\n", d.steps, step, cmp.Or(region, "–"), cmp.Or(node, "–"),
 		float64(took.Microseconds())/1000,
 	)
 }
