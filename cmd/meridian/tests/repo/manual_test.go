@@ -51,3 +51,10 @@ func TestThePathToProductionIsShort(t *testing.T) {
 		t.Errorf("the path to production has %d words, want at most %d: %v", total, maxPathWords, words)
 	}
 }
+
+func TestReadmeStatesTheVersion(t *testing.T) {
+	want := "This is version " + strings.TrimSpace(readFile(t, "cmd/meridian/internal/cli/process/VERSION")) + "."
+	if !strings.Contains(readFile(t, "README.md"), want) {
+		t.Errorf("README.md lacks the sentence %q", want)
+	}
+}
