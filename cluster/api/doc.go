@@ -15,6 +15,18 @@
 // Requests carry plaintext, even in the query string, so neither a query nor the arguments in a panic's stack are ever
 // logged.
 //
+// # Connections during an outage or a handover
+//
+// A node that is not ready ends its connections, so that their clients reach another node. If all nodes fail, the
+// clients come straight back, and their handshakes would slow the recovery. So the node makes them back off: a
+// connection that was opened 3 s into the outage ends at 9 s, and the next at 27 s. The node also keeps its connections
+// while it has a lasting queue of handshakes. Up to 10 connections a second are exempt from both rules, so a few
+// clients never wait.
+//
+// During a handover, a node delays its responses to paused changes, so that the client's retry can succeed. It holds at
+// most half as many as [Limits.ConnectionsPerAddress], and 90 on one connection. The limits on all connections and on
+// request memory also cap the total. Further changes get their 503 immediately, so that a disable still gets through.
+//
 // # The cost of a call
 //
 // Of a small Encrypt's CPU, the kernel and net/http take about half, the audit log 13%, authentication 8%, parsing 7%,

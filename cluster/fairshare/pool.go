@@ -1,6 +1,10 @@
 // Package fairshare implements fair sharing of a node's resources among clients. A [Pool] shares an amount, such as memory
 // or connections, and a [Queue] shares processing time. No [Owner] has a fixed quota: when a resource runs short, the
 // owner that uses the most is limited or evicted first.
+//
+// A resource is short when less than an eighth of it is free. An owner then gets at most about half of the rest (see
+// [Admits]). If that is not enough, the largest holder loses an evictable claim. In the API server, that is an idle
+// connection, an incomplete request or an unread response. Running work is never evicted.
 package fairshare
 
 import (

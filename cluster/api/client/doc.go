@@ -23,11 +23,24 @@
 // [ConfigFromEnv] reads both regions from the variables that "meridian user create" prints. For single replicas,
 // [Config.Failover] decrypts in a second region.
 //
-// When a node is silent for 300 ms, the client also connects to the other nodes, but a request goes to one node at a
-// time. A call that has turned to the partner returns and waits for its own region if the partner lacks the key or
-// cannot serve. If a call times out on a silent connection to a node that accepts new ones, the client closes its idle
-// connections, unless the node has responded to another call.
-//
 // The client wipes the copies of plaintexts that it makes. It cannot wipe the internal buffers of net/http, crypto/tls
 // and encoding/json. The package must never import the server.
+//
+// # Silent nodes
+//
+// When a node is silent for 300 ms, the client also connects to the other nodes, but a request goes to one node at a
+// time.
+//
+// After 1,400 ms, a cryptographic call turns to the partner, if only the partner accepts a connection. The call returns
+// and waits for its own region if the partner lacks the key or cannot serve. In a batch, the items with unpaired keys
+// fail instead.
+//
+// A read or a cryptographic call that was already sent moves to another node after the same time. But if the silent
+// node accepts new connections, as when a NAT has dropped the old one, the call waits for [Config.Timeout]. The client
+// then closes its idle connections, unless the node has responded to another call. A write that was sent always waits,
+// and is not repeated.
+//
+// If no node serves a call, and only one or two endpoints of a region timed out while connecting, the cause may be a
+// lost connection attempt. So the client connects again within its timeout: repeatedly for a cryptographic call, and
+// once for any other.
 package client

@@ -5,6 +5,10 @@
 // balancer. It shares three resources fairly among addresses: connection slots, the memory that requests use before a
 // handler sees them, and CPU time for unauthenticated connections. When a resource runs out, the address that holds the
 // most is evicted first. The http.Server must be set up with [Instrument].
+//
+// TLS handshakes use at most half the processors. Other work before a connection's first valid signature uses at most a
+// quarter. Each of the two gets at least one processor, and addresses take turns. When handshakes queue, three of four
+// turns go to the newest connections, whose clients still have time for their call. Clients that have left are skipped.
 package conns
 
 import (
