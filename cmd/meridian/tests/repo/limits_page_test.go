@@ -12,9 +12,12 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// limitFigures ties each figure of docs/reference/limits.md to a constant, in the order of the page. A phrase must
-// occur once on the page, with the figure and its unit in place of the #.
-var limitFigures = []struct{ phrase, file, constant string }{
+// limitFigure ties a figure in a text to a constant. The phrase must occur once in the text, with the figure and its
+// unit in place of the #.
+type limitFigure struct{ phrase, file, constant string }
+
+// limitFigures has the figures of docs/reference/limits.md, in the order of the page.
+var limitFigures = []limitFigure{
 	{"(`limits.plaintext`) | #", "cluster/api/protocol/limits.go", "DefaultMaxPlaintextBytes"},
 	{"bytes, configurable up to #", "cluster/api/protocol/limits.go", "MaxPlaintextBytes"},
 	{"| data key | #", "cluster/api/actions/crypt/data_key.go", "maxDataKeyBytes"},
@@ -76,8 +79,6 @@ var limitFigures = []struct{ phrase, file, constant string }{
 	{"A write waits #", "cluster/replicate/operations.go", "ReplyTimeout"},
 	{"# without a response", "cluster/replicate/pair_syncer.go", "AwayAfter"},
 	{"can leave out #", "cluster/api/actions/replicas/pair.go", "maxLeftOut"},
-	{"# of silence", "cluster/api/client/race.go", "raceDelay"},
-	{"After #, a cryptographic call", "cluster/api/client/race.go", "silenceLimit"},
 	{"the timeout of #", "cluster/api/client/client.go", "DefaultTimeout"},
 	{"# for each silent node", "cluster/api/client/config.go", "dialTimeout"},
 	{"(`limits.connections_per_address`) | #", "cluster/api/protocol/limits.go", "DefaultConnectionsPerAddress"},
@@ -103,20 +104,19 @@ var limitFigures = []struct{ phrase, file, constant string }{
 	{"# days of key usage", "cluster/audit/usage/counter.go", "Days"},
 	{"# unsaved usage counts", "cluster/audit/usage/counter.go", "MaxUnsaved"},
 	{"# for HTTP/1.1", "cluster/api/protocol/limits.go", "DefaultConnectionAge"},
-	{"# connections a second", "cluster/api/conn_lifetime.go", "reconnectRate"},
-	{"# on one connection", "cluster/api/handover_hold.go", "maxHeldStreams"},
 	{"A key policy may have #", "cmd/meridian/internal/command/key/policy.go", "maxPolicyBytes"},
 	{"a user export #", "cmd/meridian/internal/command/user/user_import.go", "maxExport"},
 	{"a revocation list #", "cluster/backup/revocation_list.go", "maxRevocationFileBytes"},
 }
 
-// otherNumbers has the numbers of that page that no constant defines: names, status codes and estimates.
+// otherNumbers has the numbers of that page and of the package comments that no constant defines: names, status
+// codes and estimates.
 var otherNumbers = []string{
 	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "prefer_http2", "its /64", "version 1 or 2", "port 9412",
 	"UTF-8", "UTF-16", "4,096 bits",
 	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
-	"40 to 130 KB", "a nonce 24 bytes", "less than 2 GB",
-	"HTTP/1.1", "a 503", "their 503", "`0s`", "3 s into its outage ends at 9 s, and the next at 27 s",
+	"less than 2 GB",
+	"HTTP/1.1", "a 503", "their 503", "`0s`", "3 s into the outage ends at 9 s, and the next at 27 s",
 }
 
 // figurePattern captures a number and its unit, if it has one.
@@ -139,30 +139,61 @@ func checkFigure(t *testing.T, figure, file, name string) {
 	}
 	same, err := types.Eval(token.NewFileSet(), nil, token.NoPos, withoutUnits.Replace(figure+"=="+value[1]))
 	if err != nil || !constant.BoolVal(same.Value) {
-		t.Errorf("the page says %s, but %s in %s is %s (error: %v)", figure, name, file, value[1], err)
+		t.Errorf("the text says %s, but %s in %s is %s (error: %v)", figure, name, file, value[1], err)
 	}
 }
 
-func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
-	page := strings.Join(strings.Fields(readFile(t, "docs/reference/limits.md")), " ")
-	unchecked := page
-	for _, limit := range limitFigures {
+// checkFigures checks the figures of a text, and that it has no further numbers except otherNumbers.
+func checkFigures(t *testing.T, text string, figures []limitFigure) {
+	t.Helper()
+	text = strings.Join(strings.Fields(text), " ")
+	unchecked := text
+	for _, limit := range figures {
 		pattern := strings.Replace(regexp.QuoteMeta(limit.phrase), "#", figurePattern, 1)
-		found := regexp.MustCompile(pattern).FindAllStringSubmatchIndex(page, -1)
+		found := regexp.MustCompile(pattern).FindAllStringSubmatchIndex(text, -1)
 		if len(found) != 1 {
-			t.Errorf("the page has the phrase %q %d times, want once", limit.phrase, len(found))
+			t.Errorf("the text has the phrase %q %d times, want once", limit.phrase, len(found))
 			continue
 		}
 		start, end := found[0][2], found[0][3]
-		checkFigure(t, page[start:end], limit.file, limit.constant)
+		checkFigure(t, text[start:end], limit.file, limit.constant)
 		unchecked = unchecked[:start] + strings.Repeat("#", end-start) + unchecked[end:]
 	}
 	for _, phrase := range otherNumbers {
 		unchecked = strings.ReplaceAll(unchecked, phrase, "")
 	}
-	for _, text := range regexp.MustCompile(`.{0,30}\b\d.{0,30}`).FindAllString(unchecked, -1) {
-		t.Errorf("the number in %q is in neither limitFigures nor otherNumbers", text)
+	for _, excerpt := range regexp.MustCompile(`.{0,30}\b\d.{0,30}`).FindAllString(unchecked, -1) {
+		t.Errorf("the number in %q is neither tied to a constant nor in otherNumbers", excerpt)
 	}
+}
+
+// commentSection returns the text below a heading of the package comment in a doc.go.
+func commentSection(t *testing.T, file, heading string) string {
+	t.Helper()
+	_, section, found := strings.Cut(readFile(t, file), "// # "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no heading %q", file, heading)
+	}
+	section, _, _ = strings.Cut(section, "// # ")
+	return strings.ReplaceAll(section, "//", "")
+}
+
+func TestLimitsInPackageCommentsAreWhatTheCodeSays(t *testing.T) {
+	silentNodes := commentSection(t, "cluster/api/client/doc.go", "Silent nodes")
+	checkFigures(t, silentNodes, []limitFigure{
+		{"is silent for #", "cluster/api/client/race.go", "raceDelay"},
+		{"After #, a cryptographic call", "cluster/api/client/race.go", "silenceLimit"},
+	})
+	connections := commentSection(t, "cluster/api/doc.go", "Connections during an outage or a handover")
+	checkFigures(t, connections, []limitFigure{
+		{"# connections a second", "cluster/api/conn_lifetime.go", "reconnectRate"},
+		{"# on one connection", "cluster/api/handover_hold.go", "maxHeldStreams"},
+	})
+}
+
+func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
+	page := readFile(t, "docs/reference/limits.md")
+	checkFigures(t, page, limitFigures)
 	for field := range reflect.TypeFor[config.Limits]().Fields() {
 		if setting := "`limits." + field.Tag.Get("key") + "`"; !strings.Contains(page, setting) {
 			t.Errorf("the page lacks %s", setting)
