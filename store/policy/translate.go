@@ -19,12 +19,12 @@ type Naming struct{ Region, Account string }
 // resource tells the regions apart.
 func Translate(document string, from, to Naming) (string, error) {
 	var errs []error
-	translated, err := mapStrings(document, func(field, value, escaped string) string {
-		if !holdsARNs(field) {
+	translated, err := mapStrings(document, func(at position, value, escaped string) string {
+		if !holdsARNs(at.field) {
 			return escaped
 		}
 		exchanged := exchangeNames(value, from, to)
-		if !isPrincipal(field) && !matchAlike(value, from, exchanged, to) {
+		if !isPrincipal(at.field) && !matchAlike(value, from, exchanged, to) {
 			errs = append(errs, fmt.Errorf("its resource %.128q has no equivalent in %s", value, to.Region))
 		}
 		return escapeLike(exchangeNames(escaped, from, to), exchanged)
@@ -45,8 +45,8 @@ func isPrincipal(field string) bool { return field == "Principal" || field == "N
 // the text. Requests are authorized on the ARNs of the region that serves them, so the partner's would never match. A
 // document that is not JSON is returned as it is, for the parser to reject.
 func Adopt(document string, partner, own Naming) string {
-	adopted, err := mapStrings(document, func(field, value, escaped string) string {
-		if !holdsARNs(field) {
+	adopted, err := mapStrings(document, func(at position, value, escaped string) string {
+		if !holdsARNs(at.field) {
 			return escaped
 		}
 		return escapeLike(adoptNames(escaped, partner, own), adoptNames(value, partner, own))
@@ -85,16 +85,6 @@ func (p *Policy) RestrictsOnlyIn(partner, own Naming) bool {
 		}
 	}
 	return false
-}
-
-// escapeLike returns the content of a JSON string for value. It prefers escaped, which has the user's escapes.
-func escapeLike(escaped, value string) string {
-	var unescaped string
-	if json.Unmarshal([]byte(`"`+escaped+`"`), &unescaped) == nil && unescaped == value {
-		return escaped
-	}
-	quoted := strings.TrimSpace(string(marshal(value)))
-	return quoted[1 : len(quoted)-1]
 }
 
 // exchangeNames matches the parts of an ARN by value and not by position, because a * may span several parts.
@@ -161,52 +151,6 @@ func remainders(pattern, prefix string) map[string]bool {
 }
 
 var starRuns = regexp.MustCompile(`\*{2,}`)
-
-// mapStrings replaces the text between the quotes of each string value in a policy document by the result of f. f gets
-// the name of the statement's field that holds the value, the value, and that text.
-func mapStrings(document string, f func(field, value, escaped string) string) (string, error) {
-	d := json.NewDecoder(strings.NewReader(document))
-	d.UseNumber()
-	var out strings.Builder
-	copied := 0
-	var walk func(field string) error
-	walk = func(field string) error {
-		before := int(d.InputOffset())
-		token, err := d.Token()
-		if value, ok := token.(string); ok {
-			start := before + strings.IndexByte(document[before:], '"') + 1
-			end := int(d.InputOffset()) - 1
-			out.WriteString(document[copied:start])
-			out.WriteString(f(field, value, document[start:end]))
-			copied = end
-		}
-		open, isNested := token.(json.Delim)
-		if !isNested {
-			return err
-		}
-		for d.More() {
-			inner := field
-			if open == '{' {
-				name, err := d.Token()
-				if err != nil {
-					return err
-				}
-				if field == "" || field == "Statement" {
-					inner, _ = name.(string) // the decoder returns nothing else here
-				}
-			}
-			if err := walk(inner); err != nil {
-				return err
-			}
-		}
-		_, err = d.Token() // the closing delimiter
-		return err
-	}
-	if err := walk(""); err != nil {
-		return "", err
-	}
-	return out.String() + document[copied:], nil
-}
 
 // IsAsStrictAs reports whether p has every Deny of q, and no Allow that q lacks. It compares whole statements, so false
 // only means that p may permit more. Either policy may be nil.

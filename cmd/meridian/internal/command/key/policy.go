@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/policy"
 )
 
 // maxPolicyBytes is the API's limit on the length of a key policy (see SetKeyPolicy in the API reference).
@@ -205,5 +206,5 @@ func readPolicy(s *cli.Session, path string) (string, error) {
 	case !json.Valid(text):
 		return "", clierr.UsageError("the policy is not valid JSON: %w", json.Unmarshal(text, new(any)))
 	}
-	return string(bytes.TrimSpace(cli.NormalizePolicyTimes(text))), nil
+	return policy.NormalizeTimes(string(bytes.TrimSpace(text))), nil
 }

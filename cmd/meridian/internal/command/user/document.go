@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store/policy"
 	"meridian/store/textfile"
 )
 
@@ -55,13 +56,13 @@ func readDocument(s *cli.Session, path string) (string, error) {
 func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 	if path != "" && path != "-" {
 		text, err := textfile.ReadFileIndented(path, maxPolicyFile)
-		return cli.NormalizePolicyTimes(text), err
+		return []byte(policy.NormalizeTimes(string(text))), err
 	}
 	if cliout.IsTerminal(s.In) {
 		s.Hint("Type the policy, then press Ctrl-D.")
 	}
 	text, err := textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
-	return cli.NormalizePolicyTimes(text), err
+	return []byte(policy.NormalizeTimes(string(text))), err
 }
 
 // writeDocument writes a JSON document with indentation. Terminal control characters become JSON escapes, so the output
