@@ -46,6 +46,25 @@ func wantNoReplica(t *testing.T, a, b *peer, key, text string) {
 	})
 }
 
+// The native messages must keep the phrase "(Scope=all)", which the CLI replaces with its flag.
+func TestRejectedRegionalChangeNamesARemedyOfTheCallersAPI(t *testing.T) {
+	a := newPeer(t, regionA, Limits{})
+	link(t, a, newPeer(t, regionB, Limits{}))
+	key := a.newKey(t)
+	a.ok(t, "ReplicateKey", params{"KeyId": key, "Region": regionB})
+	a.ok(t, "DisableKey", everywhere(key))
+	for action, awsText := range map[string]string{
+		"ScheduleKeyDeletion": "the key has replicas: it was not deleted. If Terraform",
+		"EnableKey":           "undo that in its primary region (meridian key, with --everywhere).",
+	} {
+		a.failsSaying(t, rejectedReplication, "(Scope=all)", action, params{"KeyId": key, "PendingWindowInDays": "7"})
+		r := a.failsAWS(t, "KMSInvalidStateException", action, fields{"KeyId": key})
+		if !strings.Contains(r.raw, awsText) || strings.Contains(r.raw, "Scope") {
+			t.Errorf("%s: got %s, want %q and no mention of Scope", action, r.raw, awsText)
+		}
+	}
+}
+
 func TestReplicationNeedsALinkOnBothSides(t *testing.T) {
 	a := newPeer(t, regionA, Limits{})
 	b := newPeer(t, regionB, Limits{})

@@ -108,7 +108,7 @@ func (s *Service) previewAdd(ctx context.Context, k *snapshot, r AddRequest) (*O
 	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
 	rejection := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID})
 	if rejection != storepb.Rejection_NOT_REJECTED {
-		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, ""))
+		return nil, NewRejectedError(rejection, s.cfg.RegionID, "")
 	}
 	k.share.Regions = added.Replication.Regions
 	k.share.Revision = max(k.share.Revision+1, s.cfg.Now().UnixMilli())
@@ -123,7 +123,7 @@ func (s *Service) previewAdd(ctx context.Context, k *snapshot, r AddRequest) (*O
 	case o.Err != nil:
 		return nil, reject("%s", text)
 	case o.Report.Rejection != storepb.Rejection_NOT_REJECTED:
-		return nil, reject("%s", Explain(o.Report.Rejection, r.Region, o.Report.PrimaryRegion))
+		return nil, NewRejectedError(o.Report.Rejection, r.Region, o.Report.PrimaryRegion)
 	case len(o.Report.AliasConflicts) > 0 && !r.KeepConflicts:
 		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
 	}

@@ -57,7 +57,7 @@ func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapsh
 		return nil, &RejectedError{Text: Explain(rejection, s.cfg.RegionID, p.Partner), HomeRegion: p.Partner}
 	}
 	if rejection != storepb.Rejection_NOT_REJECTED {
-		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion))
+		return nil, NewRejectedError(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion)
 	}
 	return k, nil
 }

@@ -97,7 +97,20 @@ func (s *Service) start(wg *sync.WaitGroup, f func()) {
 // and what to do.
 type RejectedError struct {
 	Text       string
-	HomeRegion string // the partner, if it would accept the rejected change
+	HomeRegion string          // the partner, if it would accept the rejected change
+	Reason     protocol.Reason // set if the remedy depends on the caller's API
+}
+
+// NewRejectedError returns the error for a region's rejection. Its parameters are those of [Explain].
+func NewRejectedError(rejection storepb.Rejection, region, primary string) *RejectedError {
+	e := &RejectedError{Text: Explain(rejection, region, primary)}
+	switch rejection {
+	case storepb.Rejection_HAS_REPLICAS:
+		e.Reason = protocol.ReasonHasReplicas
+	case storepb.Rejection_ORDER_IN_FORCE:
+		e.Reason = protocol.ReasonDisabledEverywhere
+	}
+	return e
 }
 
 func (e *RejectedError) Error() string { return e.Text }
@@ -179,7 +192,7 @@ func (s *Service) propose(ctx context.Context, propose ProposeFunc, c *storepb.C
 	case err != nil:
 		return nil, err
 	case result.Code == storepb.Code_REJECTED:
-		return nil, reject("%s", Explain(result.Rejection, s.cfg.RegionID, result.Home))
+		return nil, NewRejectedError(result.Rejection, s.cfg.RegionID, result.Home)
 	case result.Code != storepb.Code_OK:
 		return nil, fmt.Errorf("replicate: a command was rejected: %s %s", result.Code, result.What)
 	}

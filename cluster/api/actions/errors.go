@@ -88,7 +88,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		return errHandover(paused)
 	case errors.As(err, &rejected):
 		e := wire.NewError(protocol.CodeRejectedReplication, err.Error())
-		return e.With(protocol.ErrorDetails{HomeRegion: rejected.HomeRegion})
+		return e.With(protocol.ErrorDetails{Reason: rejected.Reason, HomeRegion: rejected.HomeRegion})
 	case errors.As(err, new(*replicate.IncompleteError)):
 		return wire.NewError(protocol.CodeRejectedReplicationPending, err.Error())
 	case errors.Is(err, cluster.ErrOutcomeUnknown),

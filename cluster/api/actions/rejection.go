@@ -27,7 +27,7 @@ func (c *Call) rejectedResultError(ctx context.Context, result *storepb.Result, 
 	if err != nil {
 		c.Config().Logger.Warn("cannot read the key of a rejected write", slog.String("event", "api.refused_key"),
 			slog.String("request_id", c.RequestID), slog.String("error", err.Error()))
-		return &replicate.RejectedError{Text: replicate.Explain(result.Rejection, c.Config().RegionID, result.Home)}
+		return replicate.NewRejectedError(result.Rejection, c.Config().RegionID, result.Home)
 	}
 	return rejected
 }
@@ -86,7 +86,7 @@ func (c *Call) explainRejection(v *store.View, result *storepb.Result, subject W
 			return nil, err
 		}
 	}
-	e := &replicate.RejectedError{Text: replicate.Explain(rejection, own, other)}
+	e := replicate.NewRejectedError(rejection, own, other)
 	isTakenOver := pair.GetState() == storepb.Pair_LOST || pair.GetState() == storepb.Pair_RETURNING
 	switch {
 	case rejection == storepb.Rejection_OTHER_HOME && !pair.HasTakenOver(): // a lost region must get no write

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -44,9 +43,16 @@ var adviceByCode = map[string]string{
 	protocol.CodeRejectedDeletionProtection: "Turn it off first: meridian key protect --off.",
 }
 
+// messageByReason replaces the messages that recommend Scope=all. This API cannot change a key in all of its regions.
+var messageByReason = map[protocol.Reason]string{
+	protocol.ReasonHasReplicas: "Rejected: the key has replicas: it was not deleted.",
+	protocol.ReasonDisabledEverywhere: "Rejected: the key was disabled or deleted everywhere: " +
+		"undo that in its primary region (meridian key, with --everywhere).",
+}
+
 // message returns the text of an error, followed by its advice.
 func (x *Exchange) message(e *wire.Error) string {
-	message := e.Message
+	message := cmp.Or(messageByReason[e.Details.Reason], e.Message)
 	advice := cmp.Or(adviceByCode[e.Code], e.Recommend)
 	switch {
 	case e.Code == protocol.CodeSignatureNonceUsed:
@@ -61,12 +67,8 @@ func (x *Exchange) message(e *wire.Error) string {
 	case e.Details.Reason == protocol.ReasonInvalidCiphertext && x.call.LastKey() == nil:
 		advice = "A ciphertext of an RSA key needs the key's id and the algorithm in the request."
 	case e.Code == protocol.CodeRejectedReplication && x.call.Action.Name == protocol.ActionScheduleKeyDeletion:
-		message = strings.ReplaceAll(message, "delete it everywhere (Scope=all), or remove its replicas first",
-			"it was not deleted")
 		advice = "If Terraform is replacing the key because it has gained a replica, that would lose its data. " +
 			protocol.TerraformRemedy + " Only if no data needs the key, delete it with meridian key and --everywhere."
-	case e.Code == protocol.CodeRejectedReplication: // this API cannot change a key in all of its regions
-		message = strings.ReplaceAll(message, "(Scope=all)", "(meridian key, with --everywhere)")
 	case e.Details.Reason == protocol.ReasonFeatureLevelTooLow:
 		advice = "Upgrade every node of the region, and then run meridian cluster upgrade."
 	}

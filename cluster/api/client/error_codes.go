@@ -117,6 +117,8 @@ const (
 	ReasonHandover                    = protocol.ReasonHandover
 	ReasonUnknownIssuerKey            = protocol.ReasonUnknownIssuerKey
 	ReasonNonceLimit                  = protocol.ReasonNonceLimit
+	ReasonHasReplicas                 = protocol.ReasonHasReplicas
+	ReasonDisabledEverywhere          = protocol.ReasonDisabledEverywhere
 	ReasonOpsListener                 = protocol.ReasonOpsListener
 	ReasonTLSRequired                 = protocol.ReasonTLSRequired
 )

@@ -48,6 +48,11 @@ const (
 	ReasonUnknownIssuerKey Reason = "UnknownIssuerKey"
 	// ReasonNonceLimit means that this node can remember no more of the caller's nonces. Other nodes count separately.
 	ReasonNonceLimit Reason = "NonceLimit"
+	// ReasonHasReplicas means that a key has replicas, so it can be deleted only in all of its regions at once.
+	ReasonHasReplicas Reason = "HasReplicas"
+	// ReasonDisabledEverywhere means that a key was disabled or deleted in all of its regions, which a change in one
+	// region cannot undo.
+	ReasonDisabledEverywhere Reason = "DisabledEverywhere"
 )
 
 // The client sets these reasons itself, when the endpoint turns out not to be the API.

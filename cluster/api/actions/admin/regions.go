@@ -154,7 +154,7 @@ func dryRunTrustRegion(c *actions.Call, v *store.View, region *storepb.TrustedRe
 	}
 	old := store.FindTrustedRegion(trusted, region.Id)
 	if old.GetLink() != nil && !bytes.Equal(old.TransportKey, region.TransportKey) {
-		return &replicate.RejectedError{Text: replicate.Explain(storepb.Rejection_LINK_IN_USE, c.Config().RegionID, "")}
+		return replicate.NewRejectedError(storepb.Rejection_LINK_IN_USE, c.Config().RegionID, "")
 	}
 	if len(trusted) >= protocol.MaxTrustedRegions && old == nil {
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, protocol.MaxTrustedRegions, "trusted regions")

@@ -141,7 +141,7 @@ func handleRemoveKeyReplica(ctx context.Context, c *actions.Call) error {
 	if c.IsDryRun() { // Remove makes its checks, and stops at the command
 		propose = func(context.Context, *storepb.Command) (*storepb.Result, error) {
 			if region == c.Config().RegionID {
-				return nil, &replicate.RejectedError{Text: replicate.Explain(storepb.Rejection_IS_PRIMARY, region, "")}
+				return nil, replicate.NewRejectedError(storepb.Rejection_IS_PRIMARY, region, "")
 			}
 			return nil, actions.ErrDryRun()
 		}

@@ -132,14 +132,17 @@ func (r *KeyRegions) IsBlocked() bool {
 }
 
 // String lists the regions, and marks the primary one. It returns "" if r is nil.
-func (r *KeyRegions) String() string {
+func (r *KeyRegions) String() string { return r.list("primary") }
+
+// list names the regions, with a label after the primary one.
+func (r *KeyRegions) list(label string) string {
 	if r == nil {
 		return ""
 	}
 	var names []string
 	for _, region := range r.Regions {
 		if region == r.Primary {
-			region += " (primary)"
+			region += " (" + label + ")"
 		}
 		names = append(names, region)
 	}
@@ -148,11 +151,10 @@ func (r *KeyRegions) String() string {
 
 // RegionsText lists the key's regions. For a key that is only in a pair, it calls the primary region its home.
 func (k Key) RegionsText() string {
-	text := k.MultiRegion.String()
 	if k.Pairing.IsPaired() && k.MultiRegion != nil && len(k.MultiRegion.Regions) <= 2 {
-		return strings.Replace(text, "(primary)", "(home)", 1)
+		return k.MultiRegion.list("home")
 	}
-	return text
+	return k.MultiRegion.String()
 }
 
 // IsShared reports whether the key is in the region that described it, and in at least one more. That is not so for the
