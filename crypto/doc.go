@@ -9,8 +9,8 @@
 // encrypts a caller's data into a [Blob] under an encryption [Context], or a [PrivateKey], which signs and decrypts. As
 // in crypto/cipher, methods named Seal and Open perform authenticated encryption and decryption.
 //
-// The keyring, XAES-256-GCM, RSA and ECDSA on the NIST curves work with GODEBUG=fips140=only. Their primitives come from
-// the Go Cryptographic Module, but this package derives the subkeys of XAES, outside that module. SM2, SM3 and SM4
+// The keyring, XAES-256-GCM, RSA and ECDSA on the NIST curves work with GODEBUG=fips140=only. Their primitives come
+// from the Go Cryptographic Module, but this package derives the subkeys of XAES, outside that module. SM2, SM3 and SM4
 // (github.com/emmansun/gmsm) and secp256k1 (github.com/decred/dcrd) fail in that mode with [ErrNotApproved], as do OAEP
 // with SHA-1 and PKCS #1 v1.5 encryption. docs/design/cryptography.md describes all constructions and their limits.
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -192,17 +191,22 @@ func (f *keyCreateFlags) request(ctx context.Context, s *cli.Session) (r kms.Cre
 	return r, err
 }
 
-// curveSynonyms maps the other vendor's name of each curve to the name in the API.
-var curveSynonyms = map[string]string{
-	"ECC_NIST_P256":   "EC_P256",
-	"ECC_SECG_P256K1": "EC_P256K",
-	"EC_P384":         "ECC_NIST_P384",
-	"EC_P521":         "ECC_NIST_P521",
+// isCurveSynonym reports whether text names the curve of a key spec in either vendor's style: AWS writes ECC_NIST_P384,
+// and Alibaba Cloud would write EC_P384.
+func isCurveSynonym(text, spec string) bool {
+	awsName, _ := crypto.AlgorithmOf(spec).AWSSpec()
+	bits, isNIST := strings.CutPrefix(awsName, "ECC_NIST_P")
+	if isNIST && strings.EqualFold(text, "EC_P"+bits) {
+		return true
+	}
+	return strings.HasPrefix(awsName, "ECC_") && strings.EqualFold(text, awsName)
 }
 
 func parseKeySpec(text string) (string, error) {
-	if name, err := cli.ParseAPIName("--spec", text, slices.Collect(maps.Keys(curveSynonyms))); err == nil {
-		return curveSynonyms[name], nil
+	for _, spec := range crypto.KeySpecs() {
+		if isCurveSynonym(text, spec) {
+			return spec, nil
+		}
 	}
 	return cli.ParseAPIName("--spec", text, crypto.KeySpecs())
 }
