@@ -44,8 +44,11 @@ func (c *pairCache) get() *storepb.Pair {
 // last handover was cancelled, or went to this region. Comparing these values does not depend on this node's clock.
 func (c *pairCache) lastGiven() int64 {
 	pair := c.get()
-	switch h := pair.GetHandover(); {
-	case h.GetPhase() == storepb.Handover_CANCELLED, h.To != pair.Partner:
+	h := pair.GetHandover()
+	switch {
+	case h == nil: // the region has no partner, or the pair has had no handover
+		return 0
+	case h.Phase == storepb.Handover_CANCELLED, h.To != pair.Partner:
 		return 0
 	case h.IsRunning():
 		return h.StartedMs
