@@ -35,7 +35,7 @@ func (r *region) enable(id crypto.KeyID) {
 // completeListFile returns a list that names every paired key, as below store.CompactListLevel.
 func (r *region) completeListFile() []byte {
 	l := r.list()
-	l.Withdrawals = must(store.FromView(r.state, (*store.View).KeyRevocations))
+	l.KeyRevocations = must(store.FromView(r.state, (*store.View).KeyRevocations))
 	if l.Pair != nil {
 		l.Pair.KeyRegions = ""
 	}
@@ -66,7 +66,7 @@ func TestListOmitsPairedKeysFromItsLevelOn(t *testing.T) {
 	expect := func(format string, ids ...crypto.KeyID) {
 		t.Helper()
 		var named []crypto.KeyID
-		for _, w := range r.list().Withdrawals {
+		for _, w := range r.list().KeyRevocations {
 			named = append(named, w.Key)
 		}
 		r.wantIDs("named in the list", named, ids...)
@@ -109,7 +109,7 @@ func TestCompactListRestoresLikeTheCompleteOne(t *testing.T) {
 			}
 			keys = append(keys, r.localKey(byte(len(keys)+1)))
 			for range 12 {
-				before := r.list().Withdrawals
+				before := r.list().KeyRevocations
 				index, _ := r.state.Applied()
 				switch id := keys[random.IntN(len(keys))]; random.IntN(3) {
 				case 0:
@@ -119,7 +119,7 @@ func TestCompactListRestoresLikeTheCompleteOne(t *testing.T) {
 				case 2:
 					r.enable(id)
 				}
-				hasChanged := !slices.Equal(before, r.list().Withdrawals)
+				hasChanged := !slices.Equal(before, r.list().KeyRevocations)
 				if got := r.state.KeyRevocationsChangedSince(index + 1); got != hasChanged {
 					t.Fatalf("seed %d, %v: the store reports a change of the list: %t; want %t", seed, state, got, hasChanged)
 				}

@@ -186,8 +186,8 @@ func TestMergeEntriesOfTwoEpochs(t *testing.T) {
 		"destroyed later":   {entry{Regions: "a,b"}, entry{State: store.Destroyed}, entry{State: store.Destroyed}},
 	} {
 		var merged Revocations
-		merged.add(&RevocationList{Withdrawals: []entry{c.earlier}}, Origin{})
-		merged.add(&RevocationList{Withdrawals: []entry{c.later}}, Origin{})
+		merged.add(&RevocationList{KeyRevocations: []entry{c.earlier}}, Origin{})
+		merged.add(&RevocationList{KeyRevocations: []entry{c.later}}, Origin{})
 		if got := merged.Keys()[0]; got != c.want {
 			t.Errorf("%s: got %+v; want %+v", name, got, c.want)
 		}

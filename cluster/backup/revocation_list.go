@@ -33,14 +33,15 @@ const (
 // also names the members, which may have changed since the last backup.
 type RevocationList struct {
 	Origin
-	Members     []protocol.Peer       `json:"members"`
-	Users       []store.UserStatus    `json:"users,omitzero"`        // in the header, where older builds ignore it
-	Inventory   Inventory             `json:"inventory,omitzero"`    // likewise
-	KeyHolders  []protocol.KeyHolder  `json:"key_holders,omitempty"` // current and former; likewise
-	Pair        *store.PairNote       `json:"pair,omitempty"`        // likewise
-	Trust       *store.TrustNote      `json:"trust,omitempty"`       // likewise
-	Writer      string                `json:"writer,omitempty"`      // a random id of the process that wrote it
-	Withdrawals []store.KeyRevocation `json:"-"`                     // the keys, one line each
+	Members    []protocol.Peer      `json:"members"`
+	Users      []store.UserStatus   `json:"users,omitzero"`        // in the header, where older builds ignore it
+	Inventory  Inventory            `json:"inventory,omitzero"`    // likewise
+	KeyHolders []protocol.KeyHolder `json:"key_holders,omitempty"` // current and former; likewise
+	Pair       *store.PairNote      `json:"pair,omitempty"`        // likewise
+	Trust      *store.TrustNote     `json:"trust,omitempty"`       // likewise
+	Writer     string               `json:"writer,omitempty"`      // a random id of the process that wrote it
+
+	KeyRevocations []store.KeyRevocation `json:"-"` // the keys, one line each
 
 	text, fingerprint []byte // set by encodeAndSign or parseList
 }
@@ -53,7 +54,7 @@ func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
 	pair, errPair := v.PairNote()
 	trust, errTrust := v.TrustNote()
 	list := &RevocationList{
-		Origin: OriginOf(v, now), Users: users, Inventory: inventory, Pair: pair, Trust: trust, Withdrawals: all,
+		Origin: OriginOf(v, now), Users: users, Inventory: inventory, Pair: pair, Trust: trust, KeyRevocations: all,
 	}
 	return list, cmp.Or(err, errUsers, errInventory, errPair, errTrust)
 }
@@ -75,20 +76,32 @@ func (l *RevocationList) needsFormat2() bool {
 
 // encodeAndSign sets the list's text and fingerprint. earlier are the lists that will follow it in the file.
 func (l *RevocationList) encodeAndSign(earlier []*RevocationList, ring keys.Ring) (err error) {
-	format := listFormat1
+	l.text, err = l.encode(earlier)
+	if err != nil {
+		return err
+	}
+	l.fingerprint, err = ring.Fingerprint(l.binding("list"), l.sum())
+	return err
+}
+
+// encode returns the list's header, and a line for each key.
+func (l *RevocationList) encode(earlier []*RevocationList) ([]byte, error) {
+	header := listHeader{Format: listFormat1, RevocationList: l, Keys: len(l.KeyRevocations), Earlier: len(earlier)}
 	// Older builds check only the format of a file's first list.
 	if l.needsFormat2() || slices.ContainsFunc(earlier, (*RevocationList).needsFormat2) {
-		format = listFormat2
+		header.Format = listFormat2
 	}
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
-	errText := lines.Encode(listHeader{format, l, len(l.Withdrawals), len(earlier)})
-	for _, w := range l.Withdrawals {
-		errText = cmp.Or(errText, lines.Encode(w))
+	if err := lines.Encode(header); err != nil {
+		return nil, err
 	}
-	l.text = text.Bytes()
-	l.fingerprint, err = ring.Fingerprint(l.binding("list"), l.sum())
-	return cmp.Or(errText, err)
+	for _, revocation := range l.KeyRevocations {
+		if err := lines.Encode(revocation); err != nil {
+			return nil, err
+		}
+	}
+	return text.Bytes(), nil
 }
 
 func (l *RevocationList) sum() []byte {
@@ -195,10 +208,10 @@ func parseList(rest *bytes.Buffer) (header listHeader, ok bool) {
 	l := &RevocationList{text: rest.Bytes()}
 	header.RevocationList = l
 	ok = json.Unmarshal(line(), &header) == nil
-	for ok && len(l.Withdrawals) < header.Keys {
-		var w store.KeyRevocation
-		ok = json.Unmarshal(line(), &w) == nil
-		l.Withdrawals = append(l.Withdrawals, w)
+	for ok && len(l.KeyRevocations) < header.Keys {
+		var revocation store.KeyRevocation
+		ok = json.Unmarshal(line(), &revocation) == nil
+		l.KeyRevocations = append(l.KeyRevocations, revocation)
 	}
 	l.text = l.text[:len(l.text)-rest.Len()]
 	trailer := string(line())

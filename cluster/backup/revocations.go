@@ -61,7 +61,7 @@ func omittedKeysOf(l *RevocationList, state Origin) omittedKeys {
 	for _, id := range l.Pair.LocalKeys {
 		o.except[id] = true
 	}
-	for _, w := range l.Withdrawals {
+	for _, w := range l.KeyRevocations {
 		o.except[w.Key] = true
 	}
 	return o
@@ -129,7 +129,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		s.userLists = append(s.userLists, newUserList(l, state))
 	}
 	if s.keys == nil {
-		s.keys = make(map[crypto.KeyID]store.KeyRevocation, len(l.Withdrawals))
+		s.keys = make(map[crypto.KeyID]store.KeyRevocation, len(l.KeyRevocations))
 		s.pendingDeletions = make(map[scheduledDeletion]int)
 	}
 	for id, w := range s.keys {
@@ -138,7 +138,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 			s.keys[id] = w
 		}
 	}
-	for _, w := range l.Withdrawals {
+	for _, w := range l.KeyRevocations {
 		s.keys[w.Key] = mergeEntries(s.keys[w.Key], w)
 		if w.State == store.PendingDeletion.String() {
 			s.pendingDeletions[scheduledDeletion{w.Key, w.Since.UnixMilli()}]++

@@ -208,7 +208,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	// The list can be long. Pause in proportion, so that a stream of changes cannot occupy a core.
 	pause := min(20*s.cfg.Now().Sub(list.Time), 10*time.Second)
 	// Every change to a replicated key asks for a new list, and replicas are added by the thousand.
-	if slices.ContainsFunc(list.Withdrawals, func(w store.KeyRevocation) bool { return w.Regions != "" }) {
+	if slices.ContainsFunc(list.KeyRevocations, func(w store.KeyRevocation) bool { return w.Regions != "" }) {
 		pause = max(pause, time.Second)
 	}
 	_ = wait.Sleep(ctx, pause, nil) // listLoop checks ctx

@@ -15,11 +15,13 @@ type nameTable []struct{ aws, native string }
 // symmetricDefault is both the spec of a symmetric key and the name of its encryption algorithm.
 const symmetricDefault = "SYMMETRIC_DEFAULT"
 
-// specsOf lists the key specs of some kinds. The names that AWS uses only in China just describe keys from the other API.
+// specsOf returns the key specs of the given kinds that a request may name. It omits SM2 and SM4, which AWS offers only
+// in China: such keys are created through Alibaba Cloud's API, and their AWS names appear only in responses.
 func specsOf(kinds ...crypto.Kind) (t nameTable) {
 	for _, spec := range crypto.KeySpecs() {
 		a := crypto.AlgorithmOf(spec)
-		if name, chinaOnly := a.AWSSpec(); !chinaOnly && slices.Contains(kinds, a.Kind()) {
+		name, chinaOnly := a.AWSSpec()
+		if !chinaOnly && slices.Contains(kinds, a.Kind()) {
 			t = append(t, nameTable{{name, spec}}...)
 		}
 	}
