@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -32,51 +33,91 @@ func (r *testRegion) snapshot() []byte {
 
 func (r *testRegion) restore(data []byte) error { return r.store.Restore(bytes.NewReader(data)) }
 
-// A snapshot is restored beside readers: the old view stays what it was, and a
-// new one shows the new state before the old one is closed.
-func TestRestore(t *testing.T) {
-	a := newRegion(t)
-	for n := range 50 {
-		a.mustApply(createKey(n))
-	}
-	a.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(7)})
-	data, hash := a.snapshot(), a.hash()
-	index, term := a.store.Applied()
+func (r *testRegion) wantKey(n int) {
+	r.t.Helper()
+	r.read(func(v *View) {
+		if _, err := v.Key(id(n)); err != nil {
+			r.t.Errorf("key %d: got %v, want it to exist", n, err)
+		}
+	})
+}
 
-	b := emptyStore(t)
-	old, err := b.store.View()
+// wantCopyOf requires that the state equals that of original, and passes the check of its file.
+func (r *testRegion) wantCopyOf(original *testRegion) {
+	r.t.Helper()
+	index, term := r.store.Applied()
+	wantIndex, wantTerm := original.store.Applied()
+	if index != wantIndex || term != wantTerm {
+		r.t.Errorf("got index %d and term %d, want %d and %d", index, term, wantIndex, wantTerm)
+	}
+	if r.hash() != original.hash() {
+		r.t.Errorf("got the hash %x, want %x", r.hash(), original.hash())
+	}
+	if err := r.store.Check(r.t.Context()); err != nil {
+		r.t.Errorf("the copy is damaged: %v", err)
+	}
+}
+
+func TestRestoredStateContinuesLikeTheOriginal(t *testing.T) {
+	original := newRegion(t)
+	for n := range 50 {
+		original.mustApply(createKey(n))
+	}
+	original.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(7)})
+	restored := emptyStore(t)
+	if err := restored.restore(original.snapshot()); err != nil {
+		t.Fatal(err)
+	}
+	restored.wantCopyOf(original)
+
+	// With the same counters, both fixtures apply the same log entry next.
+	restored.index = original.index
+	restored.ids = original.ids
+	restored.timestamp = original.timestamp
+	original.mustApply(createKey(60))
+	restored.mustApply(createKey(60))
+	restored.wantCopyOf(original)
+
+	restored.reopen()
+	restored.wantKey(60)
+	restored.wantCopyOf(original)
+}
+
+func TestRestoreServesNewViewsWhileAnOldOneIsOpen(t *testing.T) {
+	original := newRegion(t)
+	original.mustApply(createKey(1))
+	snapshot := original.snapshot()
+	restored := emptyStore(t)
+	oldView, err := restored.store.View()
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Restore installs the new state, and then blocks until the old view is closed. Only the index shows its progress.
 	done := make(chan error, 1)
-	go func() { done <- b.restore(data) }()
-	for now := uint64(0); now == 0; now, _ = b.store.Applied() {
-		if len(done) > 0 {
-			t.Fatalf("got %+v; want done to be empty", <-done)
+	go func() { done <- restored.restore(snapshot) }()
+	isInstalled := func() bool {
+		index, _ := restored.store.Applied()
+		return index > 0
+	}
+	for !isInstalled() {
+		select {
+		case err := <-done:
+			oldView.Close()
+			t.Fatalf("Restore returned %v, want it to wait for the old view", err)
+		case <-time.After(time.Millisecond):
 		}
 	}
-	if _, err := old.Key(id(7)); !errors.Is(err, ErrKeyNotFound) {
-		t.Errorf("the view of before: %v; want ErrKeyNotFound", err)
+
+	restored.wantKey(1)
+	if _, err := oldView.Key(id(1)); !errors.Is(err, ErrKeyNotFound) {
+		t.Errorf("the old view: got %v, want ErrKeyNotFound", err)
 	}
-	b.key(id(7))
-	old.Close()
+	oldView.Close()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-
-	if nowIndex, nowTerm := b.store.Applied(); nowIndex != index || nowTerm != term || b.hash() != hash {
-		t.Errorf("applied %d, term %d, hash %x; want %d, %d, %x", nowIndex, nowTerm, b.hash(), index, term, hash)
-	}
-	b.check()
-	b.index, b.ids, b.timestamp = a.index, a.ids, a.timestamp
-	b.mustApply(createKey(60))
-	a.mustApply(createKey(60))
-	if a.hash() != b.hash() {
-		t.Error("the restored state takes another way than the original")
-	}
-	b.reopen()
-	b.key(id(60))
-	b.check()
+	restored.wantCopyOf(original)
 }
 
 // A snapshot of a build that had no import tokens is completed; one that has lost

@@ -19,37 +19,90 @@ func (h *harness) encrypts(t *testing.T, allowed bool, key string, more ...strin
 }
 
 func TestPrincipalsOfKeyPolicies(t *testing.T) {
+	root := newHarness(t, Limits{})
+	key := root.newKey(t)
+	app := root.newUser(t)
+	stranger := root.newUser(t)
+	admin := root.newUser(t, allow("kms:*", "*"))
+	allowApp := allow("kms:*", "*", whom("user/"+app.user))
+	for name, tt := range map[string]struct {
+		statements      []string
+		appMayEncrypt   bool // app has no policy of its own
+		adminMayEncrypt bool
+	}{
+		"allowing everyone or the account grants nothing": {
+			statements: []string{
+				allow("kms:*", "*", whom("*")),
+				allow("kms:*", "*", whom("root")),
+				allow("kms:*", "*", `"Principal":{"RAM":"*"}`),
+			},
+			adminMayEncrypt: true,
+		},
+		"a wildcard with a condition or for users grants nothing": {
+			statements: []string{
+				allow("kms:*", "*", whom("*"), when("Bool", "acs:SecureTransport", "false")),
+				allow("kms:*", "*", whom("user/*")),
+			},
+			adminMayEncrypt: true,
+		},
+		"a named user gets the action": {
+			statements:      []string{allow("kms:Encrypt", "*", whom("user/"+app.user))},
+			appMayEncrypt:   true,
+			adminMayEncrypt: true,
+		},
+		"a named user gets no other action": {
+			statements:      []string{allow("kms:Decrypt", "*", whom("user/"+app.user))},
+			adminMayEncrypt: true,
+		},
+		"the same name in another account is another user": {
+			statements:      []string{allow("kms:*", "*", `"Principal":{"RAM":"acs:ram::1:user/`+app.user+`"}`)},
+			adminMayEncrypt: true,
+		},
+		"a Deny overrides the policy of the user that it names": {
+			statements:    []string{allowApp, deny("kms:Encrypt", "*", whom("user/"+admin.user))},
+			appMayEncrypt: true,
+		},
+		"denying everyone denies all users": {
+			statements: []string{allowApp, deny("kms:*", "*", whom("*"))},
+		},
+		"denying the account denies all users": {
+			statements: []string{allowApp, deny("kms:*", "*", whom("root"))},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			root.setKeyPolicy(t, key, tt.statements...)
+			app.encrypts(t, tt.appMayEncrypt, key)
+			admin.encrypts(t, tt.adminMayEncrypt, key)
+			stranger.encrypts(t, false, key)
+			root.encrypts(t, true, key)
+		})
+	}
+}
+
+func TestKeyPolicyGrantsNothingBeyondItsKey(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	named, other, mighty := h.newUser(t), h.newUser(t), h.newUser(t, allow("kms:*", "*"))
-	for _, tt := range []struct {
-		statements           []string
-		named, other, mighty bool
-	}{
-		{[]string{allow("kms:*", "*", whom("*")), allow("kms:*", "*", whom("root")), allow("kms:*", "*", `"Principal":{"RAM":"*"}`)}, false, false, true},
-		{[]string{allow("kms:*", "*", whom("*"), when("Bool", "acs:SecureTransport", "false")), allow("kms:*", "*", whom("user/*"))}, false, false, true},
-		{[]string{allow("kms:Encrypt", "*", whom("user/"+named.user))}, true, false, true},
-		{[]string{allow("kms:Decrypt", "*", whom("user/"+named.user))}, false, false, true},
-		{[]string{allow("kms:*", "*", `"Principal":{"RAM":"acs:ram::1:user/`+named.user+`"}`)}, false, false, true},
-		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:Encrypt", "*", whom("user/"+mighty.user))}, true, false, false},
-		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:*", "*", whom("*"))}, false, false, false},
-		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:*", "*", whom("root"))}, false, false, false},
-	} {
-		t.Log(tt.statements)
-		h.setKeyPolicy(t, key, tt.statements...)
-		named.encrypts(t, tt.named, key)
-		other.encrypts(t, tt.other, key)
-		mighty.encrypts(t, tt.mighty, key)
-		h.encrypts(t, true, key)
-	}
-	// A key's policy gives nothing beyond that key, and a Deny of the user's own wins over it.
-	h.setKeyPolicy(t, key, allow("*", "*", whom("user/"+named.user)))
-	named.encrypts(t, false, h.newKey(t))
-	named.fails(t, forbidden, "ListKeys", nil)
-	named.fails(t, forbidden, "CreateAlias", params{"KeyId": key, "AliasName": "alias/a"})
-	named.may(t, deny("kms:Encrypt", "*"))
-	named.encrypts(t, false, key)
-	h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": document(deny("kms:*", "*", whom("user/absent")))})
+	app := h.newUser(t)
+	h.setKeyPolicy(t, key, allow("*", "*", whom("user/"+app.user)))
+	app.encrypts(t, true, key)
+	app.encrypts(t, false, h.newKey(t))
+	app.fails(t, forbidden, "ListKeys", nil)
+	app.fails(t, forbidden, "CreateAlias", params{"KeyId": key, "AliasName": "alias/a"})
+}
+
+func TestDenyOfAUserOverridesTheKeyPolicy(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	app := h.newUser(t, deny("kms:Encrypt", "*"))
+	h.setKeyPolicy(t, key, allow("*", "*", whom("user/"+app.user)))
+	app.encrypts(t, false, key)
+}
+
+func TestKeyPolicyCannotDenyAnUnknownUser(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.raise(t)
+	request := params{"KeyId": h.newKey(t), "Policy": document(deny("kms:*", "*", whom("user/absent")))}
+	h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", request)
 }
 
 func TestKeyPolicyIsBoundToTheUser(t *testing.T) {

@@ -198,66 +198,6 @@ func TestPooledConnectionGoesSilent(t *testing.T) {
 	})
 }
 
-func TestSlowNodeKeepsItsCall(t *testing.T) {
-	const slow = 8 * time.Second
-	for name, change := range map[string]func(*simNode){
-		"slow call":      func(*simNode) {},
-		"slow handshake": func(n *simNode) { n.latency.Store(int64(time.Second)) },
-		"shutting down":  func(n *simNode) { n.refusing.Store(true) },
-	} {
-		simulate(t, name, func(p *simPair) {
-			c := p.pairClient()
-			p.fillPool(c)
-			p.own[0].handler.set(respondAfter(slow))
-			change(p.own[0])
-			p.wantServed(c, protocol.ActionEncrypt, slow, p.own[0])
-			p.wantRequests(5, p.own...)
-		})
-	}
-	simulate(t, "a write outlasts a lost race", func(p *simPair) {
-		c := p.pairClient()
-		p.fillPool(c)
-		p.own[0].handler.set(respondAfter(slow))
-		p.own[0].latency.Store(int64(slow))
-		p.wantServed(c, protocol.ActionCreateKey, slow, p.own[0])
-	})
-	simulate(t, "the partner is ruled out", func(p *simPair) {
-		p.own[0].latency.Store(int64(2 * time.Second))
-		p.own[1].url = "https://other.test:1"
-		p.wantServed(p.client(p.own[:2], p.withPartner), protocol.ActionEncrypt, 2*time.Second, p.own[0])
-	})
-	simulate(t, "distant region", func(p *simPair) {
-		for _, n := range p.own {
-			n.latency.Store(int64(time.Second))
-		}
-		p.wantServed(p.pairClient(), protocol.ActionEncrypt, time.Second, p.own[0])
-		silence(p.own[0])
-		p.wantServed(p.pairClient(), protocol.ActionEncrypt, raceDelay+2*time.Second, p.own[1:]...)
-	})
-	simulate(t, "the faster nodes cannot serve", func(p *simPair) {
-		p.own[0].latency.Store(int64(time.Second))
-		p.own[1].handler.set(respondWith(503, unavailableBody))
-		p.own[2].handler.set(respondWith(503, unavailableBody))
-		p.wantServed(p.pairClient(), protocol.ActionEncrypt, time.Second, p.own[0])
-	})
-	simulate(t, "a node that serves other calls gets no handshake", func(p *simPair) {
-		c := p.pairClient()
-		p.fillPool(c)
-		p.own[0].handler.set(respondAfter(slow))
-		var call sync.WaitGroup
-		call.Go(func() { p.wantServed(c, protocol.ActionEncrypt, slow, p.own[0]) })
-		synctest.Wait()
-		p.own[0].handler.set(respondAfter(raceDelay / 2))
-		for range 2*slow/raceDelay + 1 {
-			p.wantServed(c, protocol.ActionEncrypt, raceDelay, p.own[0])
-		}
-		call.Wait()
-		if got := p.own[0].dials.Load(); got != 4 {
-			p.Errorf("got %d connections, want only the 4 of the pool", got)
-		}
-	})
-}
-
 func TestUntrustedNodeAmongSilentOnesRulesOutThePartner(t *testing.T) {
 	for untrusted := range 3 {
 		simulate(t, fmt.Sprint("node ", untrusted), func(p *simPair) {

@@ -202,17 +202,19 @@ func (p *simPair) wantRequests(want int32, nodes ...*simNode) {
 	}
 }
 
-// fillPool leaves c with four idle connections to its first node.
+const filledPoolSize = 4
+
+// fillPool makes filledPoolSize concurrent calls, which leave c with as many idle connections to its first node.
 func (p *simPair) fillPool(c *Client) {
 	p.own[0].handler.set(respondAfter(time.Millisecond))
 	var calls sync.WaitGroup
-	for range 4 {
+	for range filledPoolSize {
 		calls.Go(func() { p.wantServed(c, protocol.ActionEncrypt, time.Second, p.own[0]) })
 	}
 	calls.Wait()
 	synctest.Wait()
-	if open := p.own[0].open.Load(); open != 4 {
-		p.Fatalf("the pool has %d connections, want 4", open)
+	if open := p.own[0].open.Load(); open != filledPoolSize {
+		p.Fatalf("the pool has %d connections, want %d", open, filledPoolSize)
 	}
 }
 

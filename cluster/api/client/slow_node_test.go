@@ -1,0 +1,99 @@
+package client
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+// slowCall is far longer than raceDelay, after which the client tests whether a node has gone silent.
+const slowCall = 8 * time.Second
+
+// clientOfSlowNode returns a client with idle connections to its first node, which takes slowCall to respond.
+func (p *simPair) clientOfSlowNode() *Client {
+	c := p.pairClient()
+	p.fillPool(c)
+	p.own[0].handler.set(respondAfter(slowCall))
+	return c
+}
+
+func TestSlowNodeKeepsItsCall(t *testing.T) {
+	for name, change := range map[string]func(*simNode){
+		"slow call":      func(*simNode) {},
+		"slow handshake": func(n *simNode) { n.latency.Store(int64(time.Second)) },
+		"shutting down":  func(n *simNode) { n.refusing.Store(true) },
+	} {
+		simulate(t, name, func(p *simPair) {
+			c := p.clientOfSlowNode()
+			change(p.own[0])
+			p.wantServed(c, protocol.ActionEncrypt, slowCall, p.own[0])
+			p.wantRequests(filledPoolSize+1, p.own...) // the calls that filled the pool, and this one, sent once
+		})
+	}
+}
+
+// A write that has been sent cannot be repeated elsewhere, even if its node looks silent.
+func TestWriteWaitsForItsSlowNode(t *testing.T) {
+	simulate(t, "other nodes connect first", func(p *simPair) {
+		c := p.clientOfSlowNode()
+		p.own[0].latency.Store(int64(slowCall))
+		p.wantServed(c, protocol.ActionCreateKey, slowCall, p.own[0])
+	})
+}
+
+func TestSlowHandshakeIsAwaitedIfNoOtherNodeCanServe(t *testing.T) {
+	simulate(t, "an untrusted node rules out the partner", func(p *simPair) {
+		const handshake = 2 * time.Second
+		p.own[0].latency.Store(int64(handshake))
+		p.own[1].url = "https://other.test:1" // a name that the certificate lacks
+		p.wantServed(p.client(p.own[:2], p.withPartner), protocol.ActionEncrypt, handshake, p.own[0])
+	})
+	simulate(t, "the faster nodes are unavailable", func(p *simPair) {
+		const handshake = time.Second
+		p.own[0].latency.Store(int64(handshake))
+		setHandlers(respondWith(503, unavailableBody), p.own[1:]...)
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, handshake, p.own[0])
+	})
+}
+
+func TestDistantRegionIsPreferredToANearPartner(t *testing.T) {
+	const handshake = time.Second
+	moveAway := func(p *simPair) {
+		for _, n := range p.own {
+			n.latency.Store(int64(handshake))
+		}
+	}
+	simulate(t, "all nodes respond", func(p *simPair) {
+		moveAway(p)
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, handshake, p.own[0])
+	})
+	simulate(t, "the first node is silent", func(p *simPair) {
+		moveAway(p)
+		silence(p.own[0])
+		// One handshake finds a live node, and another opens the call's connection.
+		p.wantServed(p.pairClient(), protocol.ActionEncrypt, raceDelay+2*handshake, p.own[1:]...)
+	})
+}
+
+// Responses to other calls prove that a node is alive, so the client need not test it with a new connection.
+func TestNodeThatServesOtherCallsGetsNoHandshake(t *testing.T) {
+	simulate(t, "beside a slow call", func(p *simPair) {
+		c := p.clientOfSlowNode()
+		var call sync.WaitGroup
+		call.Go(func() { p.wantServed(c, protocol.ActionEncrypt, slowCall, p.own[0]) })
+		synctest.Wait()
+
+		const quickCall = raceDelay / 2
+		p.own[0].handler.set(respondAfter(quickCall))
+		for range slowCall/quickCall + 1 { // until the slow call has ended
+			p.wantServed(c, protocol.ActionEncrypt, raceDelay, p.own[0])
+		}
+		call.Wait()
+		if got := p.own[0].dials.Load(); got != filledPoolSize {
+			p.Errorf("got %d connections, want only the %d of the pool", got, filledPoolSize)
+		}
+	})
+}
