@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -441,48 +439,6 @@ func (r *Cluster) close() {
 		wg.Go(func() { r.Kill(i) })
 	}
 	wg.Wait()
-}
-
-// addresses returns unused addresses on the network of the region.
-func (r *Cluster) addresses(count int) []string {
-	if r.sim != nil {
-		return r.sim.addresses(count)
-	}
-	return freeAddresses(r.tb, count)
-}
-
-// assignedAddresses holds the addresses of all regions in this process, which stay reserved while a node is stopped.
-var assignedAddresses sync.Map
-
-// freeAddresses returns loopback addresses that are not in use and not assigned to another region.
-func freeAddresses(tb testing.TB, count int) []string {
-	tb.Helper()
-	var addresses []string
-	var open []io.Closer
-	for len(addresses) < count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			tb.Fatal(err)
-		}
-		open = append(open, l)
-		if _, taken := assignedAddresses.LoadOrStore(l.Addr().String(), true); !taken {
-			addresses = append(addresses, l.Addr().String())
-		}
-	}
-	for _, l := range open {
-		_ = l.Close()
-	}
-	return addresses
-}
-
-// listenWithRetry listens on an address that a stopped node may not have released yet.
-func listenWithRetry(network, address string) (net.Listener, error) {
-	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		l, err := net.Listen(network, address)
-		if err == nil || time.Now().After(deadline) {
-			return l, err
-		}
-	}
 }
 
 // NonMemberConfig returns the configuration of an extra node that is not a member. It has a certificate from the
