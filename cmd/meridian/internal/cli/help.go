@@ -50,7 +50,7 @@ func writeConnectionHelp(w io.Writer) error {
 	withAPI.LocalFlags().VisitAll(func(flag *pflag.Flag) { flag.Hidden = withOutput.Flag(flag.Name) != nil })
 	_, err := io.WriteString(w, `These flags say which region a command calls, and as whom. After "meridian login",
 on a node's host, or beside "meridian dev", you need none of them. In scripts, pass
---region. "meridian whoami" shows the result, and docs/guides/deployments.md the rules.
+--region. "meridian whoami" shows the result, and docs/reference/credentials.md the rules.
 
 Connection flags:
 `+withAPI.LocalFlags().FlagUsages())

@@ -13,7 +13,7 @@ import (
 )
 
 // resolver turns flags, variables and files into the target for each region that a command calls. locate decides
-// where, and findCredentials as whom. docs/guides/deployments.md lists the sources in their order.
+// where, and findCredentials as whom. docs/reference/credentials.md lists the sources in their order.
 type resolver struct {
 	*ClientFlags
 	in        io.Reader // for a secret

@@ -156,7 +156,7 @@ func (b *bootstrapper) checkNoBackups(cfg *config.Config) error {
 			"directory", evidence, b.configFile)
 	}
 	return fmt.Errorf("%s. If it still runs, use `meridian join`. If it is lost, use `meridian backup restore`. "+
-		"To start anew, choose another directory for backups.to", evidence)
+		"To create a new region, choose another directory for backups.to", evidence)
 }
 
 // resolveRecoveryKey follows the symbolic links to a recovery key that init has yet to write. A file that exists,

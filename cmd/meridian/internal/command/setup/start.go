@@ -346,11 +346,11 @@ func (s *starter) evidenceOfRegion(cfg *config.Config) string {
 		return fmt.Sprintf("backups.to may hold backups of the region, but cannot be read: %v", err)
 	case evidence != "":
 		return evidence + ". Restore it with `meridian backup restore`, or move the region's files out of that " +
-			"directory to start anew"
+			"directory to create a new region"
 	}
 	if s.node != nil {
 		return fmt.Sprintf("%s describes a node of region %s, whose data is missing from %s. Mount the data, restore "+
-			"the region with `meridian backup restore`, or move %s away to start anew",
+			"the region with `meridian backup restore`, or move %s away to create a new region",
 			s.configFile, s.node.Region.ID, s.node.Node.Data, s.dir)
 	}
 	if dir := s.findOrphanedData(cfg); dir != "" {

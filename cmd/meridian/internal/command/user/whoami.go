@@ -38,7 +38,7 @@ func NewWhoamiCommand() *cobra.Command {
 from. For a session, it also shows the issuer, the subject and when it expires.
 It needs no permission.
 
-docs/guides/deployments.md lists the sources in their order.`,
+docs/reference/credentials.md lists the sources in their order.`,
 		Example: `  meridian whoami`,
 		Args:    cli.NoArgs,
 		RunE:    v.Run(showCaller),
