@@ -47,12 +47,14 @@ has_more() { (($(tail -n "+$(($3 + 1))" "$1" | grep -c "$2") >= 3)) || fail "$(t
 # continues LOG PATTERN waits until a log has got three more lines that match a pattern.
 continues() { eventually has_more "$1" "$2" "$(wc -l <"$1")"; }
 
-# pair_behind_balancers creates and pairs two regions of three nodes, and resolves the shared name to lb-1.
+# pair_behind_balancers creates and pairs two regions of three nodes, and resolves the shared name to lb-1. Both serve
+# the AWS API, and so does a region that the story rebuilds later.
 pair_behind_balancers() {
   fresh_hosts hz-{1,2,3} sh-{1,2,3}
   start_hosts lb-1 lb-2
   echo "checkout=$HOME/meridian" >shell
   echo "${address[lb-1]} kms.example.internal" >"$folder/etc-hosts"
+  add_aws_api
   typed docs/operations/production.md form
   typed docs/operations/second-region.md second
   voters hz-{1,2,3}

@@ -3,6 +3,7 @@
 declare ci root folder built
 declare -A address
 loads=0
+init_flags=
 
 # make_operator prepares the operator's trusted machine. It gets a checkout in its home directory, and an entry in
 # /etc/hosts for the DNS name that all nodes share.
@@ -39,7 +40,7 @@ follow() {
 
 # typed PAGE NAME [HOST] runs each line of a block on the host that the line's comment names. With HOST, it runs only
 # the lines of that host. It replaces the word TOKEN with the join token that a command printed most recently.
-# A line that ends in a backslash continues on the next one.
+# A line that ends in a backslash continues on the next one. Each meridian init also gets $init_flags.
 typed() {
   local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
@@ -48,6 +49,7 @@ typed() {
   while read -r line; do
     [[ $line =~ $where ]] || fail "on which host? $line" || return
     name=${BASH_REMATCH[1]} line=${line/TOKEN/${token:-}}
+    line=${line/#meridian init /meridian init $init_flags }
     [[ $name == "${3:-$name}" ]] || continue
     count=$((count + 1)) said=$folder/$2-$name-$count.log
     if [[ -n ${BASH_REMATCH[2]} ]]; then
@@ -60,6 +62,9 @@ typed() {
   done <<<"$block"
   ((count > 0))
 }
+
+# add_aws_api makes typed create all further regions with the flag that docs/operations/production.md gives for the AWS API.
+add_aws_api() { init_flags=$("$ci/docs/blocks" "$root/docs/operations/production.md" aws-flag); }
 
 # fresh_hosts NAME... starts hosts and copies the binary to them, without configuring a node.
 fresh_hosts() {
