@@ -9,11 +9,20 @@ VERSION=$(<"$root/cmd/meridian/internal/cli/process/VERSION")
 
 step() { echo "== $1 (at $SECONDS s)"; }
 
-# page NAME [PAGE] runs a block of the page, or of another one in docs.
+# block NAME [PAGE] prints a block of the three Kubernetes pages, or of another page in docs.
+block() {
+  if (($# > 1)); then
+    "$ci/docs/blocks" "$root/docs/$2" "$1"
+  else
+    cat "$root"/docs/operations/kubernetes*.md | "$ci/docs/blocks" - "$1"
+  fi
+}
+
+# page NAME [PAGE] runs such a block.
 page() {
-  local block
-  block=$("$ci/docs/blocks" "$root/docs/${2:-operations/kubernetes.md}" "$1")
-  bash -euo pipefail -c "$block"
+  local commands
+  commands=$(block "$@") || return
+  bash -euo pipefail -c "$commands"
 }
 
 # refused TEXT COMMAND... requires a command to fail with a text.
@@ -196,9 +205,9 @@ containers images tag "$image" "$REGISTRY/meridian:$VERSION" "$REGISTRY/meridian
 load_helper_image
 export HOME=$PWD/home
 mkdir -p "$HOME/checkout/deploy"
-cp -r "$root/deploy/helm" "$HOME/checkout/deploy"
+cp -r "$root"/deploy/{helm,kubernetes} "$HOME/checkout/deploy"
 cd "$HOME/checkout" || exit
 for name in directory helper import-ca; do
-  eval "$("$ci/docs/blocks" "$root/docs/operations/kubernetes.md" "$name")"
+  eval "$(block "$name")"
 done
 export -f helper import_ca

@@ -52,6 +52,20 @@ backups:
   size: 10Gi
   className: ""
 
+# A CronJob that copies the backups and the revocation list out of the cluster, with the rclone of helper.image. It needs
+# backups.enabled, regionExists, and the Secret NAME-offsite with rclone's variables, where NAME is the StatefulSet's name.
+# It is suspended while maintenance.args is set. In a new cluster, leave it off until the restore is complete.
+offsite:
+  enabled: false
+  # The remote and the directory, such as offsite:kms-backups. A rebuilt region needs a new directory.
+  to: ""
+  # Every minute, because the revocation list changes between backups.
+  schedule: "* * * * *"
+  # Older files are not copied. Keep this below the age at which you expire the copies, or they would come back.
+  maxAgeDays: 29
+  # A copy that takes longer is stopped, so that the next one can start. Allow enough time to upload several backups.
+  timeoutSeconds: 1800
+
 # The Service through which applications call the API.
 service:
   type: ClusterIP
@@ -136,7 +150,8 @@ maintenance:
   args: []
   ordinal: 0
 
-# A pod with a shell, tar and rclone, which mounts the backups. Render it when you need it, as the manual shows.
+# A pod with a shell, tar and rclone, which mounts the backups. Render it when you need it, as
+# docs/operations/kubernetes-repairs.md shows.
 helper:
   enabled: false
   image: docker.io/rclone/rclone:1.68.2

@@ -9,8 +9,8 @@ metadata:
   labels:
     {{- include "meridian-region.podLabels" (list . "helper") | nindent 4 }}
 spec:
-  {{- include "meridian-region.pod" . | nindent 2 }}
-  terminationGracePeriodSeconds: 1
+  {{- $options := dict "root" . "command" (list "sleep" "infinity") "pod" $pod "offsite" false }}
+  {{- include "meridian-region.helperPod" $options | nindent 2 }}
   {{- with $pod }}
   # nodeName bypasses the scheduler, so the helper starts beside the running pod. Once that pod is deleted, the
   # anti-affinity keeps its successor from starting for as long as the helper exists.
@@ -22,31 +22,4 @@ spec:
           labelSelector:
             matchLabels: { statefulset.kubernetes.io/pod-name: {{ quote . }} }
   {{- end }}
-  containers:
-    - name: helper
-      image: {{ required "helper.image is required" .Values.helper.image | quote }}
-      command: [sleep, infinity]
-      workingDir: /
-      envFrom: [{ secretRef: { name: {{ $name }}-offsite, optional: true } }]
-      resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 512Mi } }
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities: { drop: [ALL] }
-      volumeMounts:
-        - { name: data, mountPath: /data }
-        - { name: backups, mountPath: /backups }
-  volumes:
-    - name: data
-      {{- if $pod }}
-      persistentVolumeClaim: { claimName: data-{{ $pod }} }
-      {{- else }}
-      emptyDir: {}
-      {{- end }}
-    - name: backups
-      {{- if .Values.backups.enabled }}
-      persistentVolumeClaim: { claimName: {{ include "meridian-region.backupClaim" . | quote }} }
-      {{- else }}
-      emptyDir: {}
-      {{- end }}
 {{- end }}
