@@ -93,7 +93,7 @@ func (s *scriptedSetup) revocation(kind int, key, policy string) string {
 const revocationKinds = 9
 
 func TestSetupScriptUndoesNoRevocation(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "guides", "access.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "guides", "manage-access.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
