@@ -280,7 +280,7 @@ const errorDetails = "Programs should use `Code` and the optional object `Detail
 
 | field | value |
 | --- | --- |
-| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, IncorrectKey, WrongKeyType, FeatureLevelTooLow, VersionTooRecent, Sealed, NoTransportKey, NonceLimit or UnknownIssuerKey |
+| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, IncorrectKey, WrongKeyType, FeatureLevelTooLow, VersionTooRecent, Sealed, NoTransportKey, NonceLimit, UnknownIssuerKey, Handover, WriteForPartner, DatedBeforeTakeover, HasReplicas or DisabledEverywhere |
 | Parameter | the parameter that is missing, invalid or from another region |
 | KeyId | the key whose state, protection or versions caused the error |
 | KeyOrigin | that key's origin, with Unsupported.Origin |
