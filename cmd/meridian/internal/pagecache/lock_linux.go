@@ -16,6 +16,10 @@ const (
 	checkInterval = time.Second
 	// stepBytes bounds the data that one check reads from a file, and so the delay of a shutdown.
 	stepBytes = 16 << 20
+	// marginBytes is locked beyond a file's data, so that the pages written before the next check are locked already.
+	// Under a small limit, the margin is only one part in marginShare.
+	marginBytes = 1 << 20
+	marginShare = 32
 	// keyBytes is the part of RLIMIT_MEMLOCK that is left for the root key and the keyring.
 	keyBytes = 1 << 20
 )
@@ -29,7 +33,7 @@ func KeepLocked(ctx context.Context, log *slog.Logger, limit int64, paths ...str
 	left := limit
 	var files []*lockedFile
 	for _, path := range paths {
-		f := &lockedFile{path: path, limit: limit, left: &left}
+		f := &lockedFile{path: path, limit: limit, left: &left, margin: min(marginBytes, limit/marginShare)}
 		defer f.release()
 		files = append(files, f)
 	}
@@ -73,9 +77,10 @@ func canLock(size int) bool {
 
 // A lockedFile is a file whose data is locked up to an offset.
 type lockedFile struct {
-	path  string
-	limit int64  // the length of the mapping
-	left  *int64 // the unused part of the limit, which all files share
+	path   string
+	limit  int64  // the length of the mapping
+	left   *int64 // the unused part of the limit, which all files share
+	margin int64  // the bytes to lock beyond the data, as far as the file and the limit allow
 
 	file    *os.File // nil until the file is mapped
 	info    os.FileInfo
@@ -83,18 +88,23 @@ type lockedFile struct {
 	offset  int64
 }
 
-// lockMore locks the next data of the file. It stops at the used size, because bbolt extends a file in large steps.
+// lockMore locks the next data of the file, and the margin. It does not lock the whole file, because bbolt extends a
+// file in large steps.
 func (f *lockedFile) lockMore() error {
 	if err := f.mapCurrentFile(); err != nil {
 		return err
 	}
 	used, err := boltfile.UsedSize(f.file)
-	end := min(used, f.offset+stepBytes)
-	if err != nil || end <= f.offset {
+	if err != nil {
 		return err
 	}
-	if end-f.offset > *f.left {
+	if min(used-f.offset, stepBytes) > *f.left {
 		return errLimit
+	}
+	end := min(used+f.margin, f.info.Size(), f.offset+stepBytes, f.offset+*f.left)
+	end -= end % int64(os.Getpagesize())
+	if end <= f.offset {
+		return nil
 	}
 	if err := unix.Mlock(f.mapping[f.offset:end]); err != nil {
 		return os.NewSyscallError("mlock", err)
@@ -111,6 +121,7 @@ func (f *lockedFile) mapCurrentFile() error {
 	}
 	current, err := os.Stat(f.path)
 	if err == nil && f.file != nil && os.SameFile(current, f.info) {
+		f.info = current
 		return nil
 	}
 	f.release()

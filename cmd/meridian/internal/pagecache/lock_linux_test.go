@@ -53,11 +53,16 @@ func wantLocked(t *testing.T, want int) {
 	}
 }
 
-func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
-	left := int64(4 * block)
-	if allowedBytes(left) < left {
+// needLockable returns size, or skips the test if the process may not lock that many bytes.
+func needLockable(t *testing.T, size int64) int64 {
+	if allowedBytes(size) < size {
 		t.Skip("RLIMIT_MEMLOCK is too low")
 	}
+	return size
+}
+
+func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
+	left := needLockable(t, 4*block)
 	newFile := func() *lockedFile {
 		f := &lockedFile{path: filepath.Join(t.TempDir(), "file"), limit: 4 * block, left: &left}
 		t.Cleanup(f.release)
@@ -84,6 +89,27 @@ func TestLockFollowsTheFilesUpToTheirSharedLimit(t *testing.T) {
 	must(t, first.lockMore())
 	must(t, second.lockMore())
 	wantLocked(t, 3)
+}
+
+func TestMarginIsLockedAsFarAsTheFileAndTheLimitAllow(t *testing.T) {
+	for name, tt := range map[string]struct{ margin, limit, wantBlocks int64 }{
+		"no margin":        {margin: 0, limit: 4 * block, wantBlocks: 2},
+		"part of a page":   {margin: 1, limit: 4 * block, wantBlocks: 2},
+		"within both":      {margin: block, limit: 3 * block, wantBlocks: 3},
+		"beyond the file":  {margin: 2 * block, limit: 4 * block, wantBlocks: 3},
+		"beyond the limit": {margin: block, limit: 2 * block, wantBlocks: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			left := needLockable(t, tt.limit)
+			f := &lockedFile{path: filepath.Join(t.TempDir(), "file"), limit: tt.limit, left: &left, margin: tt.margin}
+			defer f.release()
+			writeBlocks(t, f.path, 1)
+			must(t, f.lockMore())
+			writeBlocks(t, f.path, 2)
+			must(t, f.lockMore())
+			wantLocked(t, int(tt.wantBlocks))
+		})
+	}
 }
 
 func TestKeepLockedNamesAFileThatDoesNotFit(t *testing.T) {

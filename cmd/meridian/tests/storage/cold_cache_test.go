@@ -36,6 +36,11 @@ func TestPausedDeviceWithAColdPageCache(t *testing.T) {
 			}))
 			n.readAll(t.Context(), keys) // waits for that save
 
+			// The files grow just before the pause, so the node has had no time to lock their newest pages.
+			for range 15 {
+				keys = append(keys, n.newKey())
+			}
+
 			l := startLoad(r, keys[0])
 			end := f.apply(r, r.nodes)
 			began := time.Now()
