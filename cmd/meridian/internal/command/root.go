@@ -94,8 +94,8 @@ For every day:
 To try it without any setup, run "meridian demo" or "meridian dev".
 
 Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
-5 unavailable or sealed, 6 verification failed, 7 some rows failed,
-130 interrupted (run the same command again to resume).
+5 unavailable, sealed or pending in another region, 6 verification failed,
+7 some rows failed, 130 interrupted (run the same command again to resume).
 
 Other users of a host can read a command's arguments, so pass real secrets on
 stdin or in a file.
