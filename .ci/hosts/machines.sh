@@ -122,6 +122,9 @@ reconnect() {
   done
 }
 
+# connections_to HOST prints the number of connections that the balancer lb-1 has to a node's API.
+connections_to() { ip netns exec lb-1 ss --no-header --tcp state established dst "${address[$1]}:9410" | wc -l; }
+
 # on HOST COMMAND runs a command on a host, as the user $login or else as root.
 on() { timeout --foreground 3m ssh -n "${login:-root}@${address[$1]}" "$2"; }
 
