@@ -52,7 +52,6 @@ continues() { eventually has_more "$1" "$2" "$(wc -l <"$1")"; }
 pair_behind_balancers() {
   fresh_hosts hz-{1,2,3} sh-{1,2,3}
   start_hosts lb-1 lb-2
-  echo "checkout=$HOME/meridian" >shell
   echo "${address[lb-1]} kms.example.internal" >"$folder/etc-hosts"
   add_aws_api
   typed docs/operations/production.md form
@@ -60,6 +59,7 @@ pair_behind_balancers() {
   voters hz-{1,2,3}
   voters sh-{1,2,3}
   eventually on hz-1 "meridian status --check"
+  follow docs/operations/production.md balancer
   follow docs/operations/second-region.md proxies
   follow "$setup" root
   follow "$setup" intermediates
