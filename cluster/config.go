@@ -207,11 +207,15 @@ func (c *Config) Validate() error {
 		report("heartbeat timeout and leader lease must be at least 5ms")
 	}
 	t.SetDefaults()
-	if t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
+	heartbeat := t.Heartbeat
+	if t.Lease == settings.CommonLease { // This lease does not grow with the heartbeat timeout.
+		heartbeat = min(heartbeat, settings.DefaultTiming().Heartbeat)
+	}
+	if t.Lease-2*t.LeaseRenewal < 3*heartbeat {
 		report(
 			"lease %v minus two renewal intervals of %v must be at least three heartbeat timeouts of %v, or leases "+
 				"expire during an election",
-			t.Lease, t.LeaseRenewal, t.Heartbeat,
+			t.Lease, t.LeaseRenewal, heartbeat,
 		)
 	}
 	return errors.Join(errs...)

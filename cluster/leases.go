@@ -41,6 +41,9 @@ func newLeases(n *Node) (*leases, error) {
 		Clock:   env,
 		Raft:    env,
 		Machine: env,
+
+		MaxLength: t.MaxLease(),
+		MaxMargin: t.MaxLeaseMargin(),
 	})
 	if err != nil {
 		return nil, err
@@ -157,11 +160,12 @@ func (l *leases) renew(ctx context.Context) {
 			return
 		}
 		n.gate.Load().RecordApplied(leader.ID, g.MinView)
+		due := l.layer.NextRenewal()
 		l.layer.OnGrant(lease.Grant{
 			Term: g.Term, Sent: lease.Instant(g.Sent), Name: lease.Name{Start: g.Start, Seq: g.Seq},
 			MinView: g.MinView, Length: time.Duration(g.Length),
 		})
-		if g.Length == 0 {
+		if l.layer.NextRenewal() < due {
 			l.wakeLoop()
 		}
 	})

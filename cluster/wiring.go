@@ -285,7 +285,7 @@ func (c *Config) recoveryConfig() recovery.Config {
 	return recovery.Config{
 		Host:        c.hostConfig(),
 		Dialer:      c.dialer(),
-		Lease:       c.Timing.Lease,
-		LeaseMargin: c.Timing.LeaseMargin,
+		Lease:       c.Timing.MaxLease(),
+		LeaseMargin: c.Timing.MaxLeaseMargin(),
 	}
 }

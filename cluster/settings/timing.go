@@ -5,10 +5,21 @@ import (
 	"time"
 )
 
+// CommonLease is the longest lease that a node grants by default, and the shortest that it assumes of an earlier leader.
+// Leases are therefore safe whatever each node's heartbeat timeout is. Nodes of other versions rely on this value, so it
+// must never change.
+const CommonLease = 2 * time.Second
+
+const (
+	heartbeatsPerLease = 4
+	renewalsPerLease   = 10
+	marginsPerLease    = 20
+)
+
 // Timing holds timeouts and intervals that depend on each other. The defaults suit a region in one or three zones that
 // are up to 3 ms apart.
 type Timing struct {
-	// Heartbeat is Raft's heartbeat and election timeout. Default: 500 ms.
+	// Heartbeat is Raft's heartbeat and election timeout. It may differ between nodes. Default: 500 ms.
 	Heartbeat time.Duration
 	// LeaderLease is Raft's leader lease timeout, at most Heartbeat. A leader's heartbeats are at most two fifths
 	// of it apart, or a fifth of Heartbeat if that is longer. Default: Heartbeat.
@@ -19,11 +30,16 @@ type Timing struct {
 	// Hold is how long a write waits while there is no leader. Default: 8 s.
 	Hold time.Duration
 
-	// Lease is how long a node may serve reads without hearing from the leader. Default: 4 heartbeats.
+	// Lease is how long a node may serve reads without hearing from the leader. Default: 4 heartbeats, but at most
+	// CommonLease.
+	//
+	// A value that a program sets is not limited. All nodes of the region must then agree on Lease and LeaseMargin, or a
+	// node can serve a read from before an acknowledged write.
 	Lease time.Duration
 	// LeaseMargin allows for clocks that run at different rates. Default: a twentieth of Lease.
 	LeaseMargin time.Duration
-	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease.
+	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease. That is also its limit if CommonLease
+	// shortens the default of Lease.
 	LeaseRenewal time.Duration
 	// LeaseWait is how long a read waits for a lease before it fails. Default: 2 heartbeats.
 	LeaseWait time.Duration
@@ -59,9 +75,13 @@ func (t *Timing) SetDefaults() {
 	t.LeaderLease = cmp.Or(t.LeaderLease, t.Heartbeat)
 	t.Commit = cmp.Or(t.Commit, 200*time.Millisecond)
 	t.Hold = cmp.Or(t.Hold, 8*time.Second)
-	t.Lease = cmp.Or(t.Lease, 4*t.Heartbeat)
-	t.LeaseMargin = cmp.Or(t.LeaseMargin, t.Lease/20)
-	t.LeaseRenewal = cmp.Or(t.LeaseRenewal, t.Lease/10)
+	if t.Lease == 0 && heartbeatsPerLease*t.Heartbeat > CommonLease {
+		t.Lease = CommonLease
+		t.LeaseRenewal = min(t.LeaseRenewal, CommonLease/renewalsPerLease)
+	}
+	t.Lease = cmp.Or(t.Lease, heartbeatsPerLease*t.Heartbeat)
+	t.LeaseMargin = cmp.Or(t.LeaseMargin, t.Lease/marginsPerLease)
+	t.LeaseRenewal = cmp.Or(t.LeaseRenewal, t.Lease/renewalsPerLease)
 	t.LeaseWait = cmp.Or(t.LeaseWait, 2*t.Heartbeat)
 	t.SnapshotInterval = cmp.Or(t.SnapshotInterval, 120*time.Second)
 	t.SnapshotMaxAge = cmp.Or(t.SnapshotMaxAge, 24*time.Hour)
@@ -71,4 +91,15 @@ func (t *Timing) SetDefaults() {
 	t.MinIndexWait = cmp.Or(t.MinIndexWait, 2*time.Second)
 	t.SnapshotThreshold = cmp.Or(t.SnapshotThreshold, 8192)
 	t.TrailingLogs = cmp.Or(t.TrailingLogs, 10240)
+}
+
+// MaxLease returns the longest lease that the node assumes any leader to have granted. That includes four of its own
+// heartbeat timeouts, which a node before version 0.8.0 grants with the same setting. The defaults must be set.
+func (t Timing) MaxLease() time.Duration {
+	return max(t.Lease, CommonLease, heartbeatsPerLease*t.Heartbeat)
+}
+
+// MaxLeaseMargin is like MaxLease, for LeaseMargin.
+func (t Timing) MaxLeaseMargin() time.Duration {
+	return max(t.LeaseMargin, t.MaxLease()/marginsPerLease)
 }

@@ -22,11 +22,13 @@
 //
 // The code and the rules below use these symbols:
 //
-//	D  the duration of a lease
-//	m  the margin for clocks that run at different rates
-//	R  the time between two renewals
-//	x  the quorum time: the latest time at which the leader is known to have still been the leader (rule 5)
-//	c  the minimum index of a grant
+//	D   the duration of the leases that a server grants
+//	m   its margin for clocks that run at different rates
+//	D*  the longest D that it assumes of any server (rule 18)
+//	m*  the same for m
+//	R   the time between two renewals
+//	x   the quorum time: the latest time at which the leader is known to have still been the leader (rule 5)
+//	c   the minimum index of a grant
 //
 // # Rules
 //
@@ -49,7 +51,7 @@
 //  6. Opening a term. The leader issues no grant and releases no write until a Raft barrier has completed in its term.
 //     All of the leader's state belongs to that one term. (term.go)
 //  7. Granting. The leader takes these steps in sequence: it reads its clock, confirms that it is the leader, computes
-//     x, records that the server may hold a grant until x + D + m, reads its applied index as c, and sends the grant. A
+//     x, records that the server may hold a grant until x + D + m*, reads its applied index as c, and sends the grant. A
 //     server that is missing from the applied or the latest configuration, or that is being removed, gets a grant of
 //     length 0. It can only echo such a grant. (grant.go)
 //  8. Serving. After the work of a read, and just before the response, the server checks that it has an unexpired grant
@@ -58,7 +60,7 @@
 //  10. Releasing a write. The leader returns the result of a write once it has applied the write, and every other
 //     server has acknowledged the write or cannot hold a grant any more. A write waits only in the leader state of the
 //     term of its log entry. (release.go)
-//  11. New leader. A new leader assumes that every server in its applied configuration may hold a grant until D + m
+//  11. New leader. A new leader assumes that every server in its applied configuration may hold a grant until D* + m*
 //     after it won the election. (release.go)
 //  12. Shorter wait. Each voter reports since when it has accepted no grant from an earlier term. The wait of rule 11
 //     may start at the earliest time by which a majority of the voters had stopped accepting such grants. (release.go)
@@ -69,7 +71,10 @@
 //  16. Slow servers. A server gets a grant of nonzero length only if it has applied everything that the leader had
 //     applied when it handled that server's previous renewal. (grant.go)
 //  17. Restoring. The owner never restores a state into a running region. Restoring a backup creates a new cluster, and
-//     a recovery waits until all grants have expired.
+//     a recovery waits until all grants have expired, by D* and m*.
+//  18. Different settings. D and m may differ between servers, and change at a restart. But no server's D or m ever
+//     exceeds any server's D* or m*. The owner ensures that with a constant: D is at most 2 s and D* at least 2 s, and
+//     each margin is a twentieth of its duration. (node.go)
 //
 // # Why the guarantee holds
 //
@@ -84,7 +89,8 @@
 //
 // W is later than T. At the time x, a majority of the voters had not voted in any term after T (rules 4 and 5). The
 // majority that elected the leader of W shares a voter with that majority, so the election took place after x. The
-// grant therefore expires less than D + m after the election. The server is in the new leader's configuration, because
+// grant therefore expires less than D + m after the election, with the D of its leader and the larger m of that leader
+// and the server. That is at most the new leader's D* + m* (rule 18). The server is in its configuration, because
 // a removal waits for the server's grants (rule 15). So the new leader waited until the server had acknowledged i or
 // the grant had expired (rule 11), and the argument of the first case applies. Rule 12 does not shorten the wait too
 // much: the majority that reported shares a voter with the majority that echoed. That voter accepted a grant of T at or
@@ -92,4 +98,9 @@
 //
 // W is earlier than T. The write was committed before the barrier of T, and the leader of T issued no grant until it
 // had applied that barrier (rule 6). So c >= i, and v >= i.
+//
+// Only the second case uses the D of another server, and it needs only a bound. The same bound serves rule 12, which
+// applies only once the configuration has been stable for D* + m*, so that both majorities are of that configuration.
+// The bound is a constant because reports would not be safe: a leader could restart with a shorter D and forget its own
+// grants, and after two promotions a majority need not include any server that has seen a long grant.
 package lease

@@ -76,7 +76,7 @@ func (n *Node) mayGrant(id NodeID, r *followerRecord, applied uint64) bool {
 // and waits for the server (rule 7). The caller holds mu.
 func (n *Node) issue(r *followerRecord, g *Grant, x Instant) {
 	if g.Length > 0 {
-		r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)
+		r.end = max(r.end, x+n.cfg.Length+n.cfg.MaxMargin)
 	}
 	n.interleave()
 	g.MinView = n.cfg.Machine.Index()

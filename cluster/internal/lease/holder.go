@@ -23,6 +23,9 @@ type lastGrant struct {
 // emptyGrantRetry is how soon a node asks again after a grant of length 0.
 const emptyGrantRetry = 5 * time.Millisecond
 
+// minRenewalsPerGrant makes a server renew in time when its leader grants shorter leases than the server itself would.
+const minRenewalsPerGrant = 4
+
 // MayServe reports whether a response computed from a view at this index may be sent now: some unexpired grant must
 // cover the view (rule 8). Call it after the work, just before responding. It takes no lock unless the clocks have
 // jumped, in which case it drops all grants.
@@ -132,7 +135,7 @@ func (n *Node) lastActiveBefore(term uint64) Instant {
 }
 
 // OnGrant handles a grant from the leader. It keeps the leader's timestamp to echo and, if the grant has a length,
-// holds it from the time when the matching renewal was sent. A grant of length 0 makes the next renewal due soon.
+// holds it from the time when the matching renewal was sent. A short grant makes the next renewal due earlier.
 // OnGrant ignores a grant from any term but the current one (rule 4), and one for an earlier process.
 func (n *Node) OnGrant(g Grant) {
 	n.mu.Lock()
@@ -159,6 +162,7 @@ func (n *Node) OnGrant(g Grant) {
 		return
 	}
 	n.addGrant(now, grant{sent.at + g.Length, g.MinView})
+	n.renewAt = min(n.renewAt, now+g.Length/minRenewalsPerGrant)
 }
 
 // addGrant adds g to the held grants unless one of them is at least as good, and drops those that have expired or that

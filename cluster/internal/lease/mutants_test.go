@@ -40,6 +40,12 @@ var mutants = []mistake{
 	{"new leader releases at once", []edit{
 		{"term.go", "if id != n.cfg.Self {", "if false {"},
 	}},
+	{"new leader waits only for its own lease length", []edit{
+		{"release.go", "n.cfg.MaxLength + n.cfg.MaxMargin", "n.cfg.Length + n.cfg.Margin"},
+	}},
+	{"leader allows only for its own margin", []edit{
+		{"grant.go", "n.cfg.MaxMargin", "n.cfg.Margin"},
+	}},
 	{"renewal in a new term clears the old lease at the leader", []edit{
 		{"grant.go", "if m.Term == t.term && !r.bounded {", "if m.Term == t.term {\ndelete(t.inherited, from)\n}\nif m.Term == t.term && !r.bounded {"},
 	}},
@@ -84,7 +90,7 @@ var mutants = []mistake{
 	}},
 	{"grant recorded after sending", []edit{ // when the next renewal comes
 		{"term.go", "type followerRecord struct {", "type followerRecord struct {\nsent Instant"},
-		{"grant.go", "r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)", "r.end, r.sent = max(r.end, r.sent), x+n.cfg.Length+n.cfg.Margin"},
+		{"grant.go", "r.end = max(r.end, x+n.cfg.Length+n.cfg.MaxMargin)", "r.end, r.sent = max(r.end, r.sent), x+n.cfg.Length+n.cfg.MaxMargin"},
 	}},
 	{"c read before the record", []edit{ // and the lock given up in between
 		{"grant.go", "issue(r *followerRecord, g *Grant, x Instant) {", "issue(r *followerRecord, g *Grant, x Instant) {\ng.MinView = n.cfg.Machine.Index()\nn.mu.Unlock()\nn.interleave()\nn.mu.Lock()"},
@@ -100,9 +106,8 @@ var mutants = []mistake{
 		{"holder.go", "grant{sent.at + g.Length, g.MinView}", "grant{now + g.Length, g.MinView}"},
 	}},
 	{"no margin", []edit{
-		{"grant.go", "x+n.cfg.Length+n.cfg.Margin", "x+n.cfg.Length"},
-		{"release.go", "t.won+n.cfg.Length+n.cfg.Margin", "t.won+n.cfg.Length"},
-		{"release.go", "base + n.cfg.Length + n.cfg.Margin", "base + n.cfg.Length"},
+		{"grant.go", "x+n.cfg.Length+n.cfg.MaxMargin", "x+n.cfg.Length"},
+		{"release.go", "n.cfg.MaxLength + n.cfg.MaxMargin", "n.cfg.MaxLength"},
 	}},
 	{"a deposed leader releases a later term's write", []edit{
 		{"release.go", "t.term != term || ", ""},

@@ -52,6 +52,10 @@ type Config struct {
 	Raft    Raft
 	Machine FSM
 
+	// MaxLength and MaxMargin are at least the Length and the Margin of every server, also of its earlier processes.
+	MaxLength time.Duration
+	MaxMargin time.Duration
+
 	// interleave is called at some points of the code, so that a test can let
 	// the rest of the process move on there.
 	interleave func()
@@ -67,6 +71,8 @@ func (c Config) validate() error {
 		{c.Start == 0, "Start must be incremented and stored before the first renewal"},
 		{c.Length <= 0, "Length must be above 0"},
 		{c.Margin < 0, "Margin must not be negative"},
+		{c.MaxLength < c.Length, "MaxLength must be at least Length"},
+		{c.MaxMargin < c.Margin, "MaxMargin must be at least Margin"},
 		{c.Renewal <= 0 || c.Renewal*2 >= c.Length, "Renewal must be above 0 and below half of Length"},
 		{c.Clock == nil || c.Raft == nil || c.Machine == nil, "Clock, Raft and Machine are required"},
 	} {

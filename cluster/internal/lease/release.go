@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 )
 
 // ErrUnknown means that the term of a write ended before the write was released, so this server cannot acknowledge it.
@@ -87,7 +88,7 @@ func (n *Node) watermark(t *termState, now Instant) uint64 {
 // eachHolder calls f for every other server that may hold a grant, whether or not it is in the configuration, with its
 // acked index and the latest expiry of its grants.
 func (n *Node) eachHolder(t *termState, now Instant, f func(acked uint64, end Instant)) {
-	if now >= t.won+n.cfg.Length+n.cfg.Margin {
+	if now >= t.won+n.inheritedLength() {
 		clear(t.inherited) // rule 11's assumption has run out
 	}
 	for id, r := range t.records {
@@ -106,14 +107,17 @@ func (n *Node) grantsEnd(t *termState, id NodeID, now Instant) Instant {
 	return end
 }
 
-// inheritedEnd returns the time by which the grants of all earlier leaders have expired: a lease length and a margin
+// inheritedLength returns how long after its quorum time a grant of any earlier leader may last (rule 18).
+func (n *Node) inheritedLength() time.Duration { return n.cfg.MaxLength + n.cfg.MaxMargin }
+
+// inheritedEnd returns the time by which the grants of all earlier leaders have expired, which is inheritedLength
 // after this server won its term (rule 11). It returns an earlier time if the configuration has been stable for that
 // long and a quorum has reported that it stopped accepting such grants earlier (rule 12).
 func (n *Node) inheritedEnd(t *termState, now Instant) Instant {
 	base := t.won
 	members, since := n.cfg.Machine.Configuration()
 	latest := n.cfg.Raft.Latest()
-	if members.Index == latest.Index && now-since >= n.cfg.Length+n.cfg.Margin {
+	if members.Index == latest.Index && now-since >= n.inheritedLength() {
 		base = min(base, quorumOldest(latest.Voters, func(v NodeID) Instant {
 			if v == n.cfg.Self {
 				return t.lastActive
@@ -124,7 +128,7 @@ func (n *Node) inheritedEnd(t *termState, now Instant) Instant {
 			return t.won
 		}))
 	}
-	return base + n.cfg.Length + n.cfg.Margin
+	return base + n.inheritedLength()
 }
 
 // NextRelease returns the next expiry among the grants that block the first waiting write. ok is false if no write

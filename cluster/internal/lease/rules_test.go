@@ -409,11 +409,11 @@ func TestReadsGoOnThroughAnElection(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	_, err := New(Config{Renewal: time.Second, Length: time.Second, Margin: -1})
+	_, err := New(Config{Renewal: time.Second, Length: time.Second, Margin: -1, MaxMargin: -2})
 	if err == nil {
 		t.Fatal("an empty configuration is taken")
 	}
-	for _, want := range []string{"Self", "Start", "Margin", "Renewal", "Clock"} {
+	for _, want := range []string{"Self", "Start", "Margin must not", "MaxLength", "MaxMargin", "Renewal", "Clock"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q does not name %s", err, want)
 		}

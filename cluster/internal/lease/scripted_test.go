@@ -17,7 +17,7 @@ type script struct {
 }
 
 func newScript(t testing.TB, servers, voters, others int) *script {
-	w := newWorld(rand.New(rand.NewPCG(1, 1)), servers, voters, others)
+	w := newWorld(rand.New(rand.NewPCG(1, 1)), servers, voters, others, false)
 	w.inside = true // nothing happens beside what the script says
 	s := &script{w, t}
 	for _, x := range w.servers {
@@ -140,6 +140,21 @@ func (s *script) answer(n int) {
 
 // scripts names a schedule for each mistake.
 var scripts = map[string]func(t testing.TB) *world{
+	// Server 0 is suspended too briefly to notice, but for longer than the margin of its leader.
+	"leader allows only for its own margin": func(t testing.TB) *world {
+		s := newScript(t, 3, 3, 0)
+		s.servers[2].powerWithShorterLease(3)
+		s.lead(2, 0, 1)
+		s.tick(2 * simLength)
+		for range 3 {
+			s.renewal(0, 2)
+		}
+		s.tick((simLength + simMargin) / 3)
+		s.servers[0].boot -= simMargin
+		s.write(2, 1)
+		s.answer(0)
+		return s.world
+	},
 	// 1 asks 0 for a lease, votes for 2 and takes the grant by the term in which it
 	// had asked; its echo keeps 0 going beside the new leader.
 	"term read before the receipt of the grant": func(t testing.TB) *world {

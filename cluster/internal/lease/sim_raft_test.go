@@ -102,6 +102,7 @@ type world struct {
 	acked    uint64 // highest index acknowledged to a caller
 	bad      string
 	stats    struct{ answers, refusals, acks, elections, steps, changes uint64 }
+	mixed    bool // each start of a server draws its own lease length
 	inside   bool // steps are being run from inside the lease layer
 }
 
@@ -127,8 +128,8 @@ func (s *server) Latest() Members {
 	return Members{}
 }
 
-func newWorld(rng *rand.Rand, servers, voters, others int) *world {
-	w := &world{rng: rng}
+func newWorld(rng *rand.Rand, servers, voters, others int, mixed bool) *world {
+	w := &world{rng: rng, mixed: mixed}
 	members := Members{Index: 1}
 	for n := range servers {
 		switch {
@@ -155,12 +156,25 @@ func newWorld(rng *rand.Rand, servers, voters, others int) *world {
 
 // power starts the process on what its disk holds.
 func (s *server) power() {
+	divisor := 1
+	if s.w.mixed {
+		divisor += s.w.rng.IntN(3)
+	}
+	s.powerWithShorterLease(time.Duration(divisor))
+}
+
+// powerWithShorterLease is power with a shorter heartbeat timeout, which divides the server's own times.
+func (s *server) powerWithShorterLease(divisor time.Duration) {
 	s.start++
 	s.role, s.commit, s.votes, s.noopAt = follower, s.applied, nil, 0
 	s.pending, s.reads, s.since = map[uint64]uint64{}, [2]simRead{}, s.boot
 	clear(s.match)
-	n, err := New(Config{Self: s.id, Start: s.start, Length: simLength, Margin: simMargin, Renewal: 50,
-		Clock: s, Raft: s, Machine: s, interleave: s.interleaved})
+	n, err := New(Config{
+		Self: s.id, Start: s.start,
+		Length: simLength / divisor, Margin: simMargin / divisor, Renewal: 50 / divisor,
+		MaxLength: simLength, MaxMargin: simMargin,
+		Clock: s, Raft: s, Machine: s, interleave: s.interleaved,
+	})
 	if err != nil {
 		panic(err)
 	}

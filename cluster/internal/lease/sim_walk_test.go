@@ -341,7 +341,8 @@ func (v *walker) together() {
 func walk(seed uint64, steps int) *world {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	shape := [][3]int{{3, 3, 0}, {3, 3, 0}, {2, 2, 0}, {2, 1, 1}, {3, 2, 1}, {4, 3, 1}, {4, 3, 0}, {4, 2, 1}, {5, 5, 0}, {5, 3, 2}, {1, 1, 0}}[rng.IntN(11)]
-	v := &walker{world: newWorld(rng, shape[0], shape[1], shape[2]), p: walkProfile(rng)}
+	mixed := seed%3 != 0
+	v := &walker{world: newWorld(rng, shape[0], shape[1], shape[2], mixed), p: walkProfile(rng)}
 	for i := range steps {
 		if i%64 == 0 {
 			v.disturb()

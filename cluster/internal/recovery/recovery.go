@@ -46,7 +46,7 @@ import (
 type Config struct {
 	provision.Host
 	Dialer      *peers.Dialer
-	Lease       time.Duration // length of a read lease
+	Lease       time.Duration // the longest read lease that any leader may have granted
 	LeaseMargin time.Duration // allowance for clocks that run at different rates
 }
 

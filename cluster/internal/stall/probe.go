@@ -74,7 +74,7 @@ func (p *Prober) CheckPath(ctx context.Context) error {
 // AskToLead returns an error unless another voter confirms that it can lead without this node.
 func (p *Prober) AskToLead(ctx context.Context, id raft.ServerID) error {
 	limit := p.successorSyncLimit()
-	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease+2*limit)
+	ctx, cancel := context.WithTimeout(ctx, p.Timing.MaxLease()+2*limit)
 	defer cancel()
 	err := p.call(id, func(peer clusterpb.InternodeClient) error {
 		request := &clusterpb.CanLeadRequest{CommitIndex: p.Raft.CommitIndex(), SyncLimit: int64(limit)}
@@ -143,7 +143,7 @@ func (p *Prober) checkDisk(ctx context.Context, syncLimit time.Duration) error {
 // probeMajority probes the other voters until those that sync within syncLimit form a majority with this node. The
 // voter except, which may be this node, does not count.
 func (p *Prober) probeMajority(ctx context.Context, except raft.ServerID, syncLimit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, p.Timing.Lease/2+syncLimit)
+	ctx, cancel := context.WithTimeout(ctx, p.Timing.MaxLease()/2+syncLimit)
 	defer cancel()
 	voters := p.Raft.OtherVoters()
 	missing := (len(voters) + 1) / 2
