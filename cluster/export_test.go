@@ -142,6 +142,14 @@ func (n *Node) SlowCalls(prefix string, delay time.Duration) (release func()) {
 // MayCampaign reports whether the node would start an election now.
 func (n *Node) MayCampaign() bool { return n.raft.MayCampaign() }
 
+// SetCannotLead makes the node abstain, as if it had stepped down.
+func (n *Node) SetCannotLead(problem string) { n.raft.SetCannotLead(problem) }
+
+// DisregardsLeaderFor reports whether the node would vote for a candidate although it knows a leader.
+func (n *Node) DisregardsLeaderFor(candidate *Node) bool {
+	return n.raft.DisregardedLeader(raft.ServerID(candidate.cfg.NodeID)) != ""
+}
+
 // HangApply keeps the state from applying entries until release. The Raft log still accepts them.
 func (n *Node) HangApply() (release func()) { return n.hangCalls("state: apply") }
 

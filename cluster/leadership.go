@@ -44,6 +44,19 @@ func (l *leadership) current() *openTerm {
 	return nil
 }
 
+// awaitOpening waits while this node leads a term that is not open yet. Followers learn of a new leader just before
+// then, so their first renewals would be denied. It gives up when a follower's next renewal is due.
+func (l *leadership) awaitOpening(ctx context.Context) {
+	n := l.node
+	openings := l.opened.Load()
+	if l.current() != nil || n.raft.State() != raft.Leader {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
+	defer cancel()
+	_ = l.opened.Wait(ctx, openings+1) // After a timeout, the renewal is denied.
+}
+
 // run opens a term after each election that the node wins, and closes it when the node steps down. notify is Raft's
 // NotifyCh.
 func (l *leadership) run(ctx context.Context, notify <-chan bool) {

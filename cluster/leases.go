@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/members"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 )
@@ -44,6 +45,9 @@ func newLeases(n *Node) (*leases, error) {
 
 		MaxLength: t.MaxLease(),
 		MaxMargin: t.MaxLeaseMargin(),
+		// A long heartbeat timeout does not lengthen the lease, but still gives a follower with a slow disk more time.
+		// Writes wait for that follower, and must not time out.
+		Grace: min(t.MaxLease()-max(t.Lease, settings.CommonLease), t.Hold/4),
 	})
 	if err != nil {
 		return nil, err
@@ -159,6 +163,7 @@ func (l *leases) renew(ctx context.Context) {
 		if err != nil || !g.Granted {
 			return
 		}
+		leader.RecordContact()
 		n.gate.Load().RecordApplied(leader.ID, g.MinView)
 		due := l.layer.NextRenewal()
 		l.layer.OnGrant(lease.Grant{

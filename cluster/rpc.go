@@ -132,6 +132,7 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 	if !n.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
 	}
+	n.leadership.awaitOpening(ctx)
 	if r.Applied > n.Applied() {
 		// A node that has applied more than was committed has a forked history. It gets no lease, and stops with
 		// ErrForked when it receives the next entries.

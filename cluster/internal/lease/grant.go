@@ -8,8 +8,9 @@ var ErrNotLeader = errors.New("lease: this server is not the leader of an open t
 // OnRenew handles a renewal from the authenticated server from, and returns the grant to send back (rules 2, 7, 16). ok
 // is false if there is nothing to send: this server does not lead an open term, or the renewal is late or a duplicate.
 //
-// The grant has length 0, and allows no reads, if mayGrant refuses the server or no quorum has confirmed this leader
-// within a lease length. The renewal also counts as an ack, so OnRenew may complete waiting writes.
+// The grant has length 0, and allows no reads, if the server is too slow, mayGrant refuses it, or no quorum has
+// confirmed this leader within a lease length. The renewal also counts as an ack, so OnRenew may complete waiting
+// writes. Its echo extends the leader's own lease, so that a new leader need not wait for its next SelfGrant.
 func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	n.mu.Lock()
 	t := n.leader
@@ -34,12 +35,21 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 		n.mu.Unlock()
 		return Grant{}, false
 	}
+	n.grantToSelf(now, x)
 	g = Grant{Term: t.term, Sent: now, Name: m.Name, Length: x + n.cfg.Length - now}
-	if !n.mayGrant(from, r, m.Applied) || g.Length < 0 || x == Never {
+	isBehind := m.Applied < r.fsmAtPrevious // always, at a server's first renewal in a term
+	if !isBehind {
+		r.graceEnd = now + n.cfg.Grace
+	}
+	isTooSlow := isBehind && now >= r.graceEnd
+	if isTooSlow || !n.mayGrant(from) || g.Length < 0 || x == Never {
 		g.Length = 0
 	}
 	r.fsmAtPrevious = n.cfg.Machine.Index()
 	n.issue(r, &g, x)
+	if isBehind && g.Length > 0 {
+		g.MinView = t.released // The server might not reach the applied index before the grant expires.
+	}
 	n.mu.Unlock()
 	n.Release()
 	return g, true
@@ -60,13 +70,9 @@ func (t *termState) recordRenewal(from NodeID, r *followerRecord, m Renew, now I
 	}
 }
 
-// mayGrant reports whether a server may hold a lease from this leader (rules 7 and 16). The server must be in both the
-// applied and the latest configuration, must not be leaving, and must have applied what the leader had at its previous
-// renewal. Its first renewal in a term is therefore always refused. The caller holds mu.
-func (n *Node) mayGrant(id NodeID, r *followerRecord, applied uint64) bool {
-	if applied < r.fsmAtPrevious {
-		return false
-	}
+// mayGrant reports whether a server may hold a lease from this leader (rule 7). The server must be in both the applied
+// and the latest configuration, and must not be leaving. The caller holds mu.
+func (n *Node) mayGrant(id NodeID) bool {
 	members, _ := n.cfg.Machine.Configuration()
 	return members.has(id) && n.cfg.Raft.Latest().has(id) && !n.leader.leaving[id]
 }
@@ -102,7 +108,14 @@ func (n *Node) SelfGrant() {
 	n.checkClocks(now)
 	n.renewAt = now + n.cfg.Renewal
 	x, leads := n.quorumTime(now)
-	if !leads || x == Never || x+n.cfg.Length <= now {
+	if leads {
+		n.grantToSelf(now, x)
+	}
+}
+
+// grantToSelf extends the leader's own lease from the quorum time x. The caller holds mu.
+func (n *Node) grantToSelf(now, x Instant) {
+	if x == Never || x+n.cfg.Length <= now {
 		return
 	}
 	n.addGrant(now, grant{x + n.cfg.Length, n.leader.minView})

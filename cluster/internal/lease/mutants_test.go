@@ -46,6 +46,9 @@ var mutants = []mistake{
 	{"leader allows only for its own margin", []edit{
 		{"grant.go", "n.cfg.MaxMargin", "n.cfg.Margin"},
 	}},
+	{"grant to a slow server does not cover the released writes", []edit{
+		{"release.go", "t.released = max(t.released, upTo)", ""},
+	}},
 	{"renewal in a new term clears the old lease at the leader", []edit{
 		{"grant.go", "if m.Term == t.term && !r.bounded {", "if m.Term == t.term {\ndelete(t.inherited, from)\n}\nif m.Term == t.term && !r.bounded {"},
 	}},

@@ -55,6 +55,8 @@ type Config struct {
 	// MaxLength and MaxMargin are at least the Length and the Margin of every server, also of its earlier processes.
 	MaxLength time.Duration
 	MaxMargin time.Duration
+	// Grace is how long a server that has fallen behind still gets grants (rule 16). It may be zero.
+	Grace time.Duration
 
 	// interleave is called at some points of the code, so that a test can let
 	// the rest of the process move on there.

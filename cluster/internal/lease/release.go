@@ -63,6 +63,7 @@ func (n *Node) Release() {
 		return
 	}
 	upTo := n.watermark(t, n.cfg.Clock.Boot())
+	t.released = max(t.released, upTo)
 	ready := 0
 	for ready < len(t.waiting) && t.waiting[ready].index <= upTo {
 		ready++

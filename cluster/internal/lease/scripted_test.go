@@ -140,6 +140,18 @@ func (s *script) answer(n int) {
 
 // scripts names a schedule for each mistake.
 var scripts = map[string]func(t testing.TB) *world{
+	// The lease of server 1 expires within its grace period, and a write is released without it.
+	"grant to a slow server does not cover the released writes": func(t testing.TB) *world {
+		s := leasedWithGrace(t, 3*simLength)
+		s.write(0, 2)
+		s.renewal(1, 0)
+		s.tick(simLength + simMargin)
+		s.servers[0].lease.Release()
+		s.renewal(1, 0)
+		s.renewal(1, 0)
+		s.answer(1)
+		return s.world
+	},
 	// Server 0 is suspended too briefly to notice, but for longer than the margin of its leader.
 	"leader allows only for its own margin": func(t testing.TB) *world {
 		s := newScript(t, 3, 3, 0)

@@ -73,6 +73,7 @@ type server struct {
 	fsm     uint64
 	members Members
 	start   uint64
+	grace   time.Duration
 
 	// in memory
 	role    role
@@ -159,6 +160,7 @@ func (s *server) power() {
 	divisor := 1
 	if s.w.mixed {
 		divisor += s.w.rng.IntN(3)
+		s.grace = simLength * time.Duration(s.w.rng.IntN(3))
 	}
 	s.powerWithShorterLease(time.Duration(divisor))
 }
@@ -172,7 +174,7 @@ func (s *server) powerWithShorterLease(divisor time.Duration) {
 	n, err := New(Config{
 		Self: s.id, Start: s.start,
 		Length: simLength / divisor, Margin: simMargin / divisor, Renewal: 50 / divisor,
-		MaxLength: simLength, MaxMargin: simMargin,
+		MaxLength: simLength, MaxMargin: simMargin, Grace: s.grace,
 		Clock: s, Raft: s, Machine: s, interleave: s.interleaved,
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ type termState struct {
 	won        Instant         // when this server first saw itself lead the term
 	lastActive Instant         // its own lastActiveBefore(term) at that moment (rule 12)
 	minView    uint64          // FSM index after the barrier: c of the leader's own grants
+	released   uint64          // no write above this index has been acknowledged, in this term or an earlier one
 	inherited  map[NodeID]bool // servers that may hold a grant of an earlier leader (rule 11)
 	records    map[NodeID]*followerRecord
 	echoes     map[NodeID]Instant // the newest leader timestamp that each server has echoed (rule 5)
@@ -34,13 +35,14 @@ type followerRecord struct {
 	bound         Instant // it kept no grant of an older term after this (rule 12)
 	bounded       bool    // bound is set
 	fsmAtPrevious uint64  // the leader's FSM index at the server's previous renewal (rule 16)
+	graceEnd      Instant // until then, the server gets grants even if it is behind (rule 16)
 }
 
 // record returns the record of a server, and creates it if necessary.
 func (t *termState) record(id NodeID) *followerRecord {
 	r := t.records[id]
 	if r == nil {
-		r = &followerRecord{end: Never, fsmAtPrevious: math.MaxUint64}
+		r = &followerRecord{end: Never, graceEnd: Never, fsmAtPrevious: math.MaxUint64}
 		t.records[id] = r
 	}
 	return r
@@ -83,6 +85,7 @@ func (n *Node) OpenTerm(o Opening) bool {
 		won:        o.won,
 		lastActive: o.lastActive,
 		minView:    n.cfg.Machine.Index(),
+		released:   n.cfg.Machine.Index(),
 		inherited:  map[NodeID]bool{},
 		records:    map[NodeID]*followerRecord{},
 		echoes:     map[NodeID]Instant{},

@@ -134,6 +134,7 @@ func (t *Transport) requestPreVoteOnce(
 	if !t.cfg.MayCampaign() {
 		return errAbstaining
 	}
+	args = t.askForEarlyPreVote(args)
 	t.blockFastPath()() // Later heartbeats find a candidate.
 	t.expireIdleStreams(target)
 	return t.retryStaleStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })

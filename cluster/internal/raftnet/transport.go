@@ -32,7 +32,7 @@ type Config struct {
 	Electable func(term, index uint64) bool
 	// MayCampaign reports whether the node may start an election now.
 	MayCampaign func() bool
-	// Elections adapts the node's campaigns to slow disks.
+	// Elections adapts the node's campaigns and votes to slow disks and to the loss of a leader.
 	Elections Elections
 	// CheckTakeover returns an error if the node declines a leadership transfer from a peer.
 	CheckTakeover func(from raft.ServerID) error
@@ -56,6 +56,11 @@ type Elections interface {
 	Granted(Vote)
 	// MaySupport reports whether this node may grant a pre-vote to a candidate now.
 	MaySupport(candidate raft.ServerID) bool
+	// HadLeaderRecently reports whether this node has had contact with a leader within the time of a few elections.
+	HadLeaderRecently() bool
+	// DisregardedLeader returns the address of this node's leader if that is no reason to reject a candidate: it has
+	// been unresponsive for a heartbeat timeout, or is the candidate. Otherwise it returns "".
+	DisregardedLeader(candidate raft.ServerID) raft.ServerAddress
 	// VoterResponded is called with the time that a voter took to respond to a vote request.
 	VoterResponded(took time.Duration)
 	// RepeatPreVote calls request, and may call it again while it returns false.

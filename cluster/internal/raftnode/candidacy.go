@@ -32,7 +32,26 @@ func (r *Replica) MayCampaign() bool {
 		return false
 	}
 	abstains := c.problem != "" || r.cfg.DiskProblem() != nil || time.Now().Before(c.delayedUntil)
-	return !abstains || time.Since(r.LastContact()) >= abstainHeartbeats*r.cfg.Heartbeat
+	return !abstains || !r.HadLeaderRecently()
+}
+
+// HadLeaderRecently implements [raftnet.Elections]. A node that abstains campaigns only once it is false.
+func (r *Replica) HadLeaderRecently() bool {
+	return time.Since(r.LastContact()) < abstainHeartbeats*r.cfg.Heartbeat
+}
+
+// DisregardedLeader implements [raftnet.Elections]. Lease renewals count as contact, because a healthy leader with a
+// longer heartbeat timeout can send its heartbeats less often than this node expects them.
+func (r *Replica) DisregardedLeader(candidate raft.ServerID) raft.ServerAddress {
+	address, id := r.LeaderWithID()
+	if id == candidate { // It has stepped down.
+		return address
+	}
+	sinceContact := min(time.Since(r.LastContact()), time.Since(*r.CurrentLeader().lastContact.Load()))
+	if r.State() != raft.Follower || sinceContact < r.cfg.Heartbeat {
+		return ""
+	}
+	return address
 }
 
 // delayCampaigns makes this node campaign late during the next period.

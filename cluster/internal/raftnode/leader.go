@@ -3,6 +3,8 @@ package raftnode
 import (
 	"context"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -13,7 +15,12 @@ type Leader struct {
 	ID     string // empty if no leader is known
 	Ctx    context.Context
 	cancel context.CancelFunc
+
+	lastContact atomic.Pointer[time.Time] // when it became known, or has last responded to a lease renewal
 }
+
+// RecordContact records a sign of life that Raft does not count as contact.
+func (l *Leader) RecordContact() { l.lastContact.Store(new(time.Now())) }
 
 // leaderWatch turns Raft's current leader into a Leader value that stays the same until the leader changes.
 type leaderWatch struct {
@@ -35,7 +42,9 @@ func newLeaderWatch(
 
 func (w *leaderWatch) newLeader(id string) *Leader {
 	ctx, end := context.WithCancel(w.base)
-	return &Leader{ID: id, Ctx: ctx, cancel: end}
+	leader := &Leader{ID: id, Ctx: ctx, cancel: end}
+	leader.RecordContact()
+	return leader
 }
 
 // current asks Raft for the leader. If it has changed, current cancels the previous Leader and calls onChange.

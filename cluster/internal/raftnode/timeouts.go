@@ -26,6 +26,8 @@ const (
 	// maxSyncTime and maxVoterTime keep the end of a stall from causing a very long timeout.
 	maxSyncTime  = time.Second
 	maxVoterTime = 4 * time.Second
+	// maxLengthenedTimeout keeps a leader's heartbeats frequent enough for followers with a shorter timeout.
+	maxLengthenedTimeout = time.Second
 )
 
 // timeouts holds the inputs of Raft's heartbeat and election timeouts.
@@ -33,7 +35,7 @@ type timeouts struct {
 	mu           sync.Mutex
 	leading      bool
 	slowestVoter time.Duration // since a leader was last known
-	election     time.Duration // the time that an election needs, or 0 if the configured timeout is enough
+	election     time.Duration // the time that an election needs
 }
 
 // SetLeading must be called as soon as this node has won or lost leadership.
@@ -71,14 +73,11 @@ func (r *Replica) updateTimeouts(change func(*timeouts)) {
 	ownVote := syncsPerVote * min(r.cfg.SyncTime(), maxSyncTime)
 	otherVote := min(t.slowestVoter, maxVoterTime) * 4 / 3
 	t.election = ownVote + max(ownVote, otherVote)
-	if t.election <= r.cfg.Heartbeat {
-		t.election = 0
-	}
 	c := r.ReloadableConfig()
 	c.HeartbeatTimeout = r.cfg.Heartbeat
 	if t.leading {
-		// Heartbeats are at most two fifths of the leader lease apart, and the lease is at most a follower's timeout.
-		c.HeartbeatTimeout = max(r.cfg.Heartbeat, 2*r.cfg.LeaderLease)
+		// Heartbeats are at most two fifths of the leader lease apart, and that lease is at most the configured timeout.
+		c.HeartbeatTimeout = max(r.cfg.Heartbeat, min(2*r.cfg.LeaderLease, maxLengthenedTimeout))
 	}
 	c.ElectionTimeout = max(c.HeartbeatTimeout, t.election)
 	r.reload(c)
@@ -92,6 +91,14 @@ func (r *Replica) reload(c raft.ReloadableConfig) {
 
 // slowElectionTime returns the election timeout if slow disks have lengthened it, and otherwise 0.
 func (r *Replica) slowElectionTime() time.Duration {
+	if needed := r.electionTime(); needed > r.cfg.Heartbeat {
+		return needed
+	}
+	return 0
+}
+
+// electionTime returns the time that the disks need for an election.
+func (r *Replica) electionTime() time.Duration {
 	r.timeouts.mu.Lock()
 	defer r.timeouts.mu.Unlock()
 	return r.timeouts.election
@@ -143,6 +150,6 @@ func (r *Replica) Granted(vote raftnet.Vote) {
 	defer c.mu.Unlock()
 	if vote != c.lastGranted {
 		c.lastGranted = vote
-		c.yieldUntil = time.Now().Add(r.slowElectionTime() / 2)
+		c.yieldUntil = time.Now().Add(r.electionTime() / 2)
 	}
 }

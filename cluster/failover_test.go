@@ -1,0 +1,130 @@
+package cluster_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"meridian/cluster/clustertest"
+	"meridian/store/storetest/tier"
+)
+
+// The voter's own timer fires after two to six seconds. The candidate asks at least every 600 ms.
+func TestElectionDoesNotWaitForTheVotersTimer(t *testing.T) {
+	for round := range tier.Size(2, 20) {
+		runSimulated(t, fmt.Sprint(round), func(t *testing.T) {
+			r := newMixedRegion(t, 500*time.Millisecond, 300*time.Millisecond, 2*time.Second)
+			term := r.term(1)
+			r.Kill(r.leader)
+			time.Sleep(1700 * time.Millisecond)
+			if r.term(1) != term {
+				t.Error("an election began before the voter's heartbeat timeout had passed")
+			}
+			time.Sleep(time.Second)
+			if r.term(1) == term {
+				t.Error("no election began within 700 ms after the voter's heartbeat timeout")
+			}
+		})
+	}
+}
+
+// With this timeout, the leases expire during the election.
+func TestReadsResumeAsSoonAsTheTermOpens(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newMixedRegion(t, 2*time.Second, 2*time.Second, 2*time.Second)
+		r.slowSyncs(10*time.Millisecond, r.followers...)
+		r.Kill(r.leader)
+		_, err := r.Node(r.Leader()).AwaitLeaderTerm(within(t, time.Minute))
+		must(t, err)
+		must(t, r.readWithin(t.Context(), 50*time.Millisecond, r.followers...))
+	})
+}
+
+// The node that abstains has a short timeout, so it already campaigns when the other survivor misses the leader. It can
+// still win if its request arrives in the instant in which that survivor's timer fires.
+func TestNodeThatAbstainsGetsNoEarlyVote(t *testing.T) {
+	tier.Slow(t)
+	clustertest.Simulate(t, func(t *testing.T) {
+		const abstaining = 1
+		const elections = 8
+		r := newMixedRegion(t, 2*time.Second, 150*time.Millisecond, 2*time.Second)
+		r.Node(abstaining).SetCannotLead("its disk is slow")
+		wins := 0
+		for range elections {
+			r.Kill(r.leader)
+			if r.Leader() == abstaining {
+				wins++
+			}
+			must(t, r.Start(r.leader))
+			r.wantService(allRecover, "small", r.all()...)
+			r.makeFirstNodeLead()
+		}
+		if wins >= elections*3/4 {
+			t.Errorf("the node that abstains won %d of %d elections, want it to win rarely", wins, elections)
+		}
+	})
+}
+
+func TestFaultyFollowerDoesNotDeposeAHealthyLeader(t *testing.T) {
+	tier.Slow(t)
+	const faulty = 1
+	for name, inject := range map[string]func(r *liveRegion) (repair func()){
+		"it is cut off": func(r *liveRegion) func() {
+			r.Cut(faulty)
+			return func() { r.Reconnect(faulty) }
+		},
+		"it can only call the others": func(r *liveRegion) func() {
+			r.BlockInbound(faulty)
+			return func() { r.Reconnect(faulty) }
+		},
+		"it can only call the others, and the voter's disk is slow": func(r *liveRegion) func() {
+			r.slowSyncs(600*time.Millisecond, 2)
+			r.BlockInbound(faulty)
+			return func() { r.Reconnect(faulty) }
+		},
+		"its disk is slow": func(r *liveRegion) func() { return r.slowSyncs(2*time.Second, faulty) },
+		"it restarts": func(r *liveRegion) func() {
+			r.Kill(faulty)
+			return func() { must(r.t, r.Start(faulty)) }
+		},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newMixedRegion(t, 2*time.Second, 300*time.Millisecond, 500*time.Millisecond)
+			term := r.term(r.leader)
+			repair := inject(r)
+			time.Sleep(2 * time.Second) // Its log is still as long as the others'.
+			r.wantService(majorityWrites, "small", r.leader)
+			repair()
+			r.wantService(allRecover, "small", r.all()...)
+			if got := r.term(r.leader); got != term {
+				t.Errorf("the term rose from %d to %d, want no election", term, got)
+			}
+		})
+	}
+}
+
+// The leader's heartbeats are further apart than the voter's timeout, but it responds to each lease renewal.
+func TestVoterDoesNotDisregardALeaderThatGrantsLeases(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newMixedRegion(t, 2*time.Second, 150*time.Millisecond, 2*time.Second)
+		for range 300 {
+			if r.Node(1).DisregardsLeaderFor(r.Node(2)) {
+				t.Fatal("the voter disregards a healthy leader")
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
+
+// The leader steps down during a short cut, which the followers do not notice.
+func TestFormerLeaderIsElectedAgainWithoutATimeout(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newMixedRegion(t, 300*time.Millisecond, 5*time.Second, 5*time.Second)
+		term := r.Node(r.leader).LeaderTerm()
+		r.Cut(r.leader)
+		<-term.Done()
+		r.Reconnect(r.leader)
+		_, err := r.Node(r.leader).AwaitLeaderTerm(within(t, 2*time.Second))
+		must(t, err)
+	})
+}

@@ -1,0 +1,139 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
+	"meridian/store"
+	"meridian/store/storetest/tier"
+)
+
+// newMixedRegion returns a region with one node for each heartbeat timeout. The first node leads.
+func newMixedRegion(t *testing.T, heartbeats ...time.Duration) *liveRegion {
+	t.Helper()
+	r := newLiveRegion(t, len(heartbeats), func(i int, c *cluster.Config) { c.Timing.Heartbeat = heartbeats[i] })
+	r.makeFirstNodeLead()
+	return r
+}
+
+// makeFirstNodeLead transfers leadership to node 0, and waits until every node serves under it.
+func (r *liveRegion) makeFirstNodeLead() {
+	r.t.Helper()
+	if leader := r.Leader(); leader != 0 {
+		must(r.t, r.Node(leader).TransferTo(r.t.Context(), r.Node(0)))
+	}
+	r.leader = 0
+	for i := range r.followers {
+		r.followers[i] = i + 1
+	}
+	r.wantService(allRecover, "small", r.all()...)
+	time.Sleep(settings.CommonLease) // The leases of the former leader expire.
+}
+
+// readWithin reads on each of the nodes, and returns an error if that fails or takes longer than limit.
+func (r *liveRegion) readWithin(ctx context.Context, limit time.Duration, nodes ...int) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for _, i := range nodes {
+		if err := r.read(ctx, i); err != nil {
+			return fmt.Errorf("node %d does not read within %v: %w", i, limit, err)
+		}
+	}
+	return nil
+}
+
+func TestLeaseLengthFollowsTheTiming(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		timing settings.Timing
+		want   time.Duration
+	}{
+		"just below the default":   {settings.Timing{Heartbeat: 499 * ms}, 1996 * ms},
+		"just above the default":   {settings.Timing{Heartbeat: 501 * ms}, 2000 * ms},
+		"a long heartbeat timeout": {settings.Timing{Heartbeat: 10_000 * ms}, 2000 * ms},
+		"rare renewals":            {settings.Timing{Heartbeat: 2000 * ms, LeaseRenewal: 1000 * ms}, 2000 * ms},
+		"a program's own lease":    {settings.Timing{Heartbeat: 1000 * ms, Lease: 4000 * ms}, 4000 * ms},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newLiveRegion(t, 1, func(_ int, cfg *cluster.Config) { cfg.Timing = c.timing })
+			if got := r.Node(0).Status().Lease; got != c.want {
+				t.Errorf("status reports a lease of %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+// Before version 0.8.0, a lease lasted four heartbeat timeouts. A region keeps its setting while it upgrades.
+func TestNewLeaderWaitsForTheLongLeaseOfAnOlderVersion(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3, func(i int, c *cluster.Config) {
+			c.Timing.Heartbeat = 2 * time.Second
+			if i == 0 {
+				c.Timing.Lease = 8 * time.Second
+			}
+		})
+		r.makeFirstNodeLead()
+		r.Cut(0)
+		must(t, clustertest.ProposeWithRetry(within(t, time.Minute), r.Node(1), clustertest.Disable(r.key)))
+		if err := r.read(t.Context(), 0); !errors.Is(err, cluster.ErrUnavailable) {
+			t.Errorf("after the disable, a read on the former leader returned %v, want ErrUnavailable", err)
+		}
+	})
+}
+
+func TestFollowersRenewInTimeForAShortLease(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newMixedRegion(t, 50*time.Millisecond, time.Second, time.Second)
+		for range 100 {
+			for _, i := range r.all() {
+				must(t, r.Node(i).ReadWith(t.Context(), cluster.ReadOptions{AtOnce: true}, func(*store.View) error { return nil }))
+			}
+			time.Sleep(7 * time.Millisecond)
+		}
+	})
+}
+
+func TestFollowersWithAShortTimeoutKeepTheirLeader(t *testing.T) {
+	tier.Slow(t)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newMixedRegion(t, time.Second, 250*time.Millisecond, 250*time.Millisecond)
+		for range 2000 {
+			if role := r.Node(1).Status().Role; role != "follower" {
+				t.Fatalf("beside a healthy leader, a node has the role %s, want follower", role)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
+
+// One transaction takes longer than half of a lease.
+func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
+	tier.Slow(t)
+	for name, c := range map[string]struct {
+		slow    []int
+		writers int
+	}{
+		"all nodes":      {slow: []int{0, 1, 2}, writers: 8},
+		"both followers": {slow: []int{1, 2}, writers: 1},
+		"one follower":   {slow: []int{1}, writers: 1},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newMixedRegion(t, 2*time.Second, 2*time.Second, 2*time.Second)
+			r.slowSyncs(600*time.Millisecond, c.slow...)
+			for range c.writers {
+				r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
+				time.Sleep(370 * time.Millisecond)
+			}
+			for range 200 {
+				must(t, r.readWithin(t.Context(), 200*time.Millisecond, r.all()...))
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
+}

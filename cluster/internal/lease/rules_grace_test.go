@@ -1,0 +1,49 @@
+package lease
+
+import (
+	"testing"
+	"time"
+)
+
+// leasedWithGrace returns three voters that hold grants of server 0, which has a grace period for slow servers.
+func leasedWithGrace(t testing.TB, grace time.Duration) *script {
+	s := newScript(t, 3, 3, 0)
+	s.servers[0].grace = grace
+	s.servers[0].power()
+	s.lead(0, 1, 2)
+	for range 3 {
+		s.renewal(1, 0)
+		s.renewal(2, 0)
+	}
+	return s
+}
+
+func TestRule16SlowServerServesUntilItsGracePeriodEnds(t *testing.T) {
+	const grace = 3 * simLength
+	s := leasedWithGrace(t, grace)
+	slow := s.servers[1]
+	renewFor := func(period Instant) {
+		for range period / simTick {
+			s.renewal(1, 0)
+			s.renewal(2, 0)
+			s.tick(simTick)
+		}
+	}
+	s.write(0, 2)
+
+	renewFor(grace)
+	if !slow.lease.MayServe(slow.fsm) {
+		t.Error("the slow server does not serve at the end of its grace period")
+	}
+	if s.acked != 0 {
+		t.Error("the write was released while the slow server had a lease")
+	}
+
+	renewFor(simLength + simTick)
+	if slow.lease.MayServe(slow.fsm) {
+		t.Error("the slow server still serves one lease after its grace period")
+	}
+	if s.acked == 0 {
+		t.Error("the write still waits one lease after the grace period")
+	}
+}
