@@ -1,6 +1,7 @@
 package mutant
 
-// Members holds known bugs in admission, membership and recovery. The simulation and the fault suite must catch them.
+// Members holds known bugs in admission, membership, leases and recovery. The simulation and the fault suite must catch
+// them.
 var Members = Set{
 	"no barrier":               {{"cluster/members", "a.cfg.Barrier(ctx) == nil", "true"}},
 	"a vote is left":           {{"cluster/raftlog", "if voted < term {", "if voted < 0 {"}},
@@ -23,6 +24,11 @@ var Members = Set{
 	"silent peers are empty":   {{"cluster/join", "case r.err != nil:\n\t\treturn r.err", "case r.err != nil:"}},
 	"serves while forming":     {{"cluster/internal/membership", "desired.Revision > 0 && len(desired.Founders) == 0", "true"}},
 	"lists are not compared":   {{"cluster/join", "case !slices.Equal(peer.Peers, self.Peers):", "case slices.Equal(peer.Peers, nil):"}},
+
+	"leases grow with the heartbeat": {{"cluster", "Length:  t.Lease,", "Length: 4 * t.Heartbeat,"}},
+	"a leader assumes its own lease": {{"cluster", "MaxLength: t.MaxLease(),", "MaxLength: t.Lease,"}},
+	"recover assumes its own lease":  {{"cluster", "c.Timing.MaxLease(),", "c.Timing.Lease,"}},
+	"a late campaign is not awaited": {{"cluster/members", "a.extendVoteFloor(*f)", ""}},
 
 	"no memory": {
 		{"cluster/members", "a.history.lacks(remembered) || a.logEnd.Index < r.GetApplied()", "false"},

@@ -42,6 +42,11 @@ var catches = map[string]struct{ test, failure string }{
 	"serves while forming":          {"TestStartDoesNotServeBeforeAllHaveJoined", "a region has served too early"},
 	"lists are not compared":        {"TestStartWithDifferentLists", "two regions exist"},
 	"every snapshot is installed":   {"TestSnapshotBelowWhatWasAcknowledged/in_the_log", "log ends before the state"},
+
+	"leases grow with the heartbeat": {"TestLeaderWithAnotherHeartbeatIsCutOff", "answers without an acknowledged write"},
+	"a leader assumes its own lease": {"TestLeaderWithAnotherHeartbeatIsCutOff", "answers without an acknowledged write"},
+	"recover assumes its own lease":  {"TestRecoverWaitsForTheLeaseOfAnotherHeartbeat", "before the lost leader's lease"},
+	"a late campaign is not awaited": {"TestNewestLogLeadsDespiteALongerHeartbeat", "answers without an acknowledged write"},
 }
 
 // TestMutants runs each schedule with the mistake that it is there for. Without the flag it only checks that each can still be made.

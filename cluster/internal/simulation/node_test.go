@@ -29,6 +29,7 @@ type node struct {
 	id, address, dir string
 	key              crypto.Signer         // set for a node created by init or join
 	configure        func(*cluster.Config) // before each start
+	heartbeat        time.Duration         // of its next start; zero is the default
 	protector        seal.Protector        // of the node key; may be nil
 	era              int                   // the number of earlier restores, after each of which terms restart
 	older            atomic.Bool           // its build lacks the admission handshake
@@ -76,6 +77,7 @@ func (n *node) config() cluster.Config {
 	c := cluster.Config{
 		NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
 		Seal: r.seal, Logger: slog.New(logWatcher{r, n.address, n.era}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		Timing:   settings.Timing{Heartbeat: n.heartbeat},
 		NodeKey:  seal.NewNodeKey(n.nodeKeyFile(), n.protector),
 		BootTime: func() time.Duration { return time.Hour + time.Since(r.started) },
 	}
@@ -93,6 +95,9 @@ func (r *region) start(nodes ...*node) {
 	for _, n := range nodes {
 		ctx, cancel := context.WithCancel(r.Context())
 		p := &process{cancel: cancel, opened: make(chan struct{})}
+		if r.heartbeatSource != nil {
+			n.heartbeat = heartbeats[r.heartbeatSource.IntN(len(heartbeats))]
+		}
 		c := n.config()
 		c.Exit, c.Listening = p.exit, p.listening.Store
 		if n.configure != nil {

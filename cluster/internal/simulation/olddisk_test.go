@@ -249,6 +249,7 @@ func TestRandomSchedules(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			simulate(t, 3+2*int(seed%2), func(r *region) {
+				r.mixHeartbeats(seed)
 				for range 2 {
 					old := r.nodes[random.IntN(len(r.nodes))]
 					saved := r.earlierRun(old)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -53,6 +54,8 @@ type region struct {
 	links    *links
 	launcher *launcher
 	prefix   func(n *node) []string // program and arguments that servers run below
+	// nextHeartbeat, unless nil, chooses the heartbeat timeout for each start of a server.
+	nextHeartbeat func(n *node) time.Duration
 
 	longestWait atomic.Int64 // of waitReady, in nanoseconds
 }

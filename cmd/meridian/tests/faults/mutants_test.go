@@ -21,7 +21,7 @@ var accessMistakes = mutant.Set{
 	"refusals need no lease": {{Path: "cluster/access", Old: "u.read(ctx, cluster.ReadOptions{AtOnce: true}", New: "u.read(ctx, cluster.ReadOptions{Stale: true}"}},
 }
 
-// TestMutants runs each scenario about members or users with a server that has the bug which it must catch.
+// TestMutants runs each scenario about members, leases or users with a server that has the bug which it must catch.
 func TestMutants(t *testing.T) {
 	if !*tryMutants {
 		t.Skip("builds more servers: pass -faults.mutants")
@@ -38,6 +38,8 @@ func TestMutants(t *testing.T) {
 		{"unreachable-leader", "an unheard leader stays", "no node leads"},
 		{"configuration-taken-back", "members of the log count", "is not ready"},
 		{"late-snapshot", "every snapshot is installed", "log ends before the state"},
+		{"longest-lease-cut-off", "leases grow with the heartbeat", "after DisableKey had returned"},
+		{"longest-lease-cut-off", "a leader assumes its own lease", "after DisableKey had returned"},
 		{"rights-withdrawn", "writes are judged once", "was applied at index"},
 		{"rights-withdrawn", "refusals need no lease", "alone for longer than a lease, answered"},
 	} {

@@ -41,6 +41,9 @@ func (r *region) start(nodes ...*node) {
 	r.t.Helper()
 	for _, n := range nodes {
 		command := append([]string{cmp.Or(n.binary, *binary), "server", "--config", n.config}, n.args...)
+		if r.nextHeartbeat != nil {
+			command = append(command, "--set", "raft.heartbeat_timeout="+r.nextHeartbeat(n).String())
+		}
 		if r.prefix != nil {
 			command = append(r.prefix(n), command...)
 		}
@@ -49,21 +52,21 @@ func (r *region) start(nodes ...*node) {
 			r.t.Fatalf("%s: %v", n.id, err)
 		}
 		if r.prefix != nil {
-			p.pid = r.serverBelow(p)
+			p.pid = r.serverBelow(p, cmp.Or(n.binary, *binary))
 		}
 		n.proc = p
 	}
 }
 
 // serverBelow finds the server that another program has started.
-func (r *region) serverBelow(p *process) int {
+func (r *region) serverBelow(p *process, program string) int {
 	r.t.Helper()
 	var pid int
 	if !eventually(patience, func() bool {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.cmd.Process.Pid, p.cmd.Process.Pid))
 		for field := range strings.FieldsSeq(string(text)) {
 			exe, _ := os.ReadFile("/proc/" + field + "/cmdline")
-			if strings.HasPrefix(string(exe), *binary+"\x00") {
+			if strings.HasPrefix(string(exe), program+"\x00") {
 				pid, _ = strconv.Atoi(field)
 			}
 		}

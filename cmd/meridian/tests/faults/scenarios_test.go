@@ -28,7 +28,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: "all killed", fault: "simultaneous kill -9 of all nodes",
-		pass: "all become ready unaided", overlap: 0, run: killAll, after: wantRecovered,
+		pass: "all become ready unaided", overlap: 0, prepare: mixHeartbeats, run: killAll, after: wantRecovered,
 	},
 	{
 		name: "two killed", fault: "kill -9 of two nodes",
@@ -66,7 +66,16 @@ var scenarios = []scenario{
 	},
 	{
 		name: "flapping links", fault: "a node partitioned and reconnected every 20 ms to 1 s",
-		pass: "the common checks pass", overlap: 500, run: flap,
+		pass: "the common checks pass", overlap: 500, prepare: mixHeartbeats, run: flap,
+	},
+	{
+		name: "mixed heartbeats", fault: "cuts, kills and leadership transfers; each restart changes the heartbeat timeout",
+		pass: "the common checks pass", load: light, overlap: 200, prepare: mixHeartbeats, run: disturbMixedRegion,
+	},
+	{
+		name: "longest lease cut off", fault: "a leader with a heartbeat timeout of 2s is partitioned from peers with 300ms",
+		pass: "it uses no key whose disable has returned", load: light, overlap: 200,
+		prepare: slowFirstHeartbeat, run: cutFirstNode,
 	},
 	{
 		name: "slow links", fault: "5 to 40 ms of delay with jitter on all links",

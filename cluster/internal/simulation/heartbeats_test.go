@@ -1,0 +1,99 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/settings"
+	"meridian/store/storetest/tier"
+)
+
+// heartbeats are the timeouts that the nodes of one region mix.
+var heartbeats = []time.Duration{300 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second}
+
+// mixHeartbeats makes each start of a node draw its own heartbeat timeout, and restarts the nodes one by one.
+func (r *region) mixHeartbeats(seed uint64) {
+	r.heartbeatSource = rand.New(rand.NewPCG(seed, 1))
+	for _, n := range r.nodes {
+		r.restart(n)
+		r.awaitService(n)
+	}
+}
+
+// changeHeartbeat restarts nodes with another heartbeat timeout, one by one.
+func (r *region) changeHeartbeat(heartbeat time.Duration, nodes ...*node) {
+	for _, n := range nodes {
+		r.stop(n)
+		n.heartbeat = heartbeat
+		r.start(n)
+		r.awaitService(r.nodes...)
+	}
+}
+
+func TestLeaderWithAnotherHeartbeatIsCutOff(t *testing.T) {
+	t.Parallel()
+	type mix struct{ leader, others time.Duration }
+	var mixes []mix // The first has the largest difference.
+	for _, leader := range slices.Backward(heartbeats) {
+		for _, others := range heartbeats {
+			mixes = append(mixes, mix{leader, others})
+		}
+	}
+	for _, m := range mixes[:tier.Size(1, len(mixes))] {
+		t.Run(fmt.Sprint(m.leader, " beside ", m.others), func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				leader := r.nodes[0]
+				others := r.nodes[1:]
+				r.changeHeartbeat(m.leader, leader)
+				r.changeHeartbeat(m.others, others...)
+				for range 3 { // A slow election can hide a wait that is too short.
+					r.await(leader.id+" leads", func() bool {
+						_, err := leader.members().TransferLeader(r.Context(), leader.id, false)
+						return err == nil || leader.status().Role == "leader"
+					})
+					r.advance(3 * time.Second)
+					r.cut(leader, others...)
+					r.write(others[0])
+					r.advance(time.Second)
+					r.healAndCheck()
+				}
+			})
+		})
+	}
+}
+
+// The survivor's own lease would last 200 ms, but the lost leader still holds one of 2 s.
+func TestRecoverWaitsForTheLeaseOfAnotherHeartbeat(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, dead, survivor := r.leaderAndFollowers()
+		r.kill(dead)
+		r.cut(survivor, leader)
+		survivor.heartbeat = 50 * time.Millisecond
+		began := time.Now()
+		r.must(r.tryRecover(survivor, leader, dead))
+		if took := time.Since(began); took < settings.CommonLease {
+			r.Errorf("the recovery ended after %v, before the lost leader's lease", took)
+		}
+		r.continueWith(survivor)
+	})
+}
+
+// No node can tell that the former leader's disk was rolled back. The only node with the write campaigns late.
+func TestNewestLogLeadsDespiteALongerHeartbeat(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		old, away, witness := r.leaderAndFollowers()
+		saved := r.save(old)
+		r.kill(away)
+		r.write(old)
+		r.kill(witness)
+		r.restore(old, saved)
+		old.heartbeat = 100 * time.Millisecond
+		away.heartbeat = 100 * time.Millisecond
+		witness.heartbeat = 2 * time.Second
+		r.start(witness, old, away)
+		r.advance(5 * time.Second)
+	})
+}

@@ -1,0 +1,96 @@
+//go:build faults
+
+package faults
+
+import "time"
+
+// heartbeats are the timeouts that the nodes of one region mix.
+var heartbeats = []time.Duration{300 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second}
+
+// mixHeartbeats makes each start of a server draw its own heartbeat timeout.
+func mixHeartbeats(r *run) {
+	r.region.nextHeartbeat = func(n *node) time.Duration {
+		heartbeat := heartbeats[r.rand.IntN(len(heartbeats))]
+		r.Logf("%s starts with a heartbeat timeout of %v", n.id, heartbeat)
+		return heartbeat
+	}
+}
+
+// slowFirstHeartbeat gives the first node the longest heartbeat timeout, and the others the shortest.
+func slowFirstHeartbeat(r *run) {
+	r.region.nextHeartbeat = func(n *node) time.Duration {
+		if n == r.region.nodes[0] {
+			return heartbeats[len(heartbeats)-1]
+		}
+		return heartbeats[0]
+	}
+}
+
+// cutFirstNode makes the first node lead, and cuts it off.
+func cutFirstNode(r *run) {
+	first := r.region.nodes[0]
+	for range rounds(2, 10) {
+		r.transferTo(first)
+		r.settle(leaseLength + slack)
+		r.disableWithout(first, func() {})
+	}
+}
+
+// disturbMixedRegion lets each node lead in turn. It cuts off a node that has a lease from that leader, and the leader
+// then changes in one of three ways.
+func disturbMixedRegion(r *run) {
+	for round := range rounds(3, 24) {
+		leader := r.region.nodes[round%len(r.region.nodes)]
+		followers := r.region.without(leader)
+		for _, disturb := range []func(){
+			func() { r.disableWithout(leader, func() {}) },
+			func() { r.disableWithout(followers[0], func() { r.transferTo(followers[1], followers[0]) }) },
+			func() { r.disableWithout(followers[1], func() { r.killAndStart(leader) }) },
+		} {
+			r.transferTo(leader)
+			r.settle(r.between(slack, leaseLength+slack))
+			disturb()
+		}
+	}
+}
+
+func (r *run) killAndStart(n *node) {
+	r.region.kill(n)
+	r.region.start(n)
+}
+
+// transferTo makes a node the leader, without calling the nodes that are cut off.
+func (r *run) transferTo(n *node, cutOff ...*node) {
+	r.Helper()
+	r.until(func() error {
+		leader := r.region.leader(cutOff...)
+		if leader == n {
+			return nil
+		}
+		return r.callOwn(leader, "TransferLeadership", map[string]string{"NodeId": n.member}, nil)
+	})
+}
+
+// disableWithout cuts a node off, calls afterCut, and disables a key on the others. The node must not use that key once
+// the disable has returned.
+func (r *run) disableWithout(victim *node, afterCut func()) {
+	r.Helper()
+	c := r.load.caller("disable")
+	defer c.close()
+	key := r.load.mustCreateKey(c)
+	r.broken("cut off", []*node{victim}, func() {
+		r.must(r.region.links.isolate(victim))
+		afterCut()
+		other := r.region.without(victim)[0]
+		r.until(func() error {
+			o := c.try(r.Context(), other, op{Action: "DisableKey", Object: key}, map[string]string{"KeyId": key}, nil)
+			return same("the outcome of DisableKey", o.Outcome, done)
+		})
+		params := map[string]string{"KeyId": key, "Plaintext": plaintext}
+		if o := c.try(r.Context(), victim, op{Action: "Encrypt", Object: key}, params, nil); o.Outcome == done {
+			r.Errorf("%s encrypted after DisableKey had returned", victim.id)
+		}
+		r.region.links.heal()
+		r.region.waitReady(r.region.nodes...)
+	})
+}

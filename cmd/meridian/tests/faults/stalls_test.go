@@ -1,0 +1,142 @@
+//go:build faults && upgrade
+
+package faults
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+)
+
+var killedLeaders = flag.Int("stalls.kills", 20, "how many leaders BenchmarkLeaderLoss kills in each region")
+
+// stallLimit is the longest call that does not count as stalled.
+const stallLimit = 200 * time.Millisecond
+
+// BenchmarkLeaderLoss kills leaders, and counts the Encrypt calls that stall or fail on the survivors. It alternates
+// between a region of this build and one of an earlier release.
+func BenchmarkLeaderLoss(b *testing.B) {
+	if *earlier == "" {
+		b.Fatal("-upgrade.from has to name the binary of an earlier release")
+	}
+	for _, heartbeat := range []time.Duration{500 * time.Millisecond, time.Second, 2 * time.Second} {
+		for _, syncDelay := range []time.Duration{0, 30 * time.Millisecond} {
+			b.Run(fmt.Sprintf("heartbeat=%v/sync=%v", heartbeat, syncDelay), func(b *testing.B) {
+				before := newStallCounter(b, *earlier, heartbeat, syncDelay)
+				now := newStallCounter(b, *binary, heartbeat, syncDelay)
+				for range *killedLeaders {
+					before.killLeader()
+					now.killLeader()
+				}
+				b.Log("earlier release:", before)
+				b.Log("this build:", now)
+			})
+		}
+	}
+}
+
+// stallCounter is a region, and what its callers saw when its leaders were killed.
+type stallCounter struct {
+	*load
+	heartbeat time.Duration
+	longest   []time.Duration // the longest call of each kill
+
+	stalledKills, failedKills int
+	stalledCalls, failedCalls int
+}
+
+func newStallCounter(b *testing.B, build string, heartbeat, syncDelay time.Duration) *stallCounter {
+	dir := b.TempDir()
+	r := layOut(b, dir, filepath.Join(dir, "data"), 3, 0, "raft.heartbeat_timeout="+heartbeat.String())
+	if syncDelay > 0 {
+		const calls = "fsync," + callSync
+		inject := fmt.Sprintf("inject=%s:delay_enter=%d", calls, syncDelay.Microseconds())
+		r.prefix = func(n *node) []string {
+			return []string{"strace", "-f", "--seccomp-bpf", "-o", n.log + ".strace", "-e", "trace=" + calls, "-e", inject}
+		}
+	}
+	for _, n := range r.nodes {
+		n.binary = build
+	}
+	r.start(r.nodes...)
+	r.waitReady(r.nodes...)
+	s := &stallCounter{load: newLoad(b, r, *seed), heartbeat: heartbeat}
+	s.begin(sizes{})
+	b.Cleanup(s.end)
+	return s
+}
+
+// killLeader kills the leader, counts the calls on the survivors, and starts the node again.
+func (s *stallCounter) killLeader() {
+	time.Sleep(rand.N(s.heartbeat)) // The kill comes at any point between two renewals.
+	leader := s.region.leader()
+	s.region.kill(leader)
+	var longest time.Duration
+	failedBefore := s.failedCalls
+	for _, o := range s.encryptDuringElection(leader) {
+		took := time.Duration(o.End - o.Start)
+		longest = max(longest, took)
+		if took > stallLimit {
+			s.stalledCalls++
+		}
+		if o.Outcome != done {
+			s.failedCalls++
+		}
+	}
+	s.longest = append(s.longest, longest)
+	if longest > stallLimit {
+		s.stalledKills++
+	}
+	if s.failedCalls > failedBefore {
+		s.failedKills++
+	}
+	s.region.start(leader)
+	s.region.waitReady(leader)
+}
+
+// encryptDuringElection has one caller encrypt on each survivor, until a second after the election. It returns the calls.
+func (s *stallCounter) encryptDuringElection(dead *node) (calls []op) {
+	elected := make(chan struct{})
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer close(elected)
+	for _, n := range s.region.without(dead) {
+		c := s.caller("survivor")
+		callers.Go(func() {
+			defer c.close()
+			for {
+				params := map[string]string{"KeyId": s.stable, "Plaintext": plaintext}
+				o := c.try(s.ctx, n, op{Action: "Encrypt", Object: s.stable}, params, nil)
+				s.mu.Lock()
+				calls = append(calls, o)
+				s.mu.Unlock()
+				select {
+				case <-elected:
+					return
+				case <-time.After(20 * time.Millisecond):
+				}
+			}
+		})
+	}
+	survivors := s.region.without(dead)
+	if !eventually(patience, func() bool {
+		time.Sleep(200 * time.Millisecond) // More frequent scrapes would load the nodes.
+		return survivors[0].leads() || survivors[1].leads()
+	}) {
+		s.t.Fatal("no survivor was elected")
+	}
+	time.Sleep(time.Second)
+	return // The callers add their last calls before the deferred wait ends.
+}
+
+func (s *stallCounter) String() string {
+	median, longest := spread(s.longest)
+	return fmt.Sprintf(
+		"of %d kills, %d stalled %d calls and %d failed %d calls; the longest call of a kill: median %v, maximum %v",
+		len(s.longest), s.stalledKills, s.stalledCalls, s.failedKills, s.failedCalls, median, longest,
+	)
+}
