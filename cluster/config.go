@@ -53,6 +53,8 @@ type Config struct {
 	Peers []string
 	// RootKeys returns a digest of the access keys that the node accepts for root, which Status shows. It may be nil.
 	RootKeys func() []byte
+	// ComparedSettings, unless nil, returns the value of protocol.NodeStatus.Settings. It must not block.
+	ComparedSettings func() map[string]string
 	// Replication returns the node's report on multi-region keys, which Status shows. It may be nil, and must not block.
 	Replication func() *protocol.ReplicationStatus
 	// Pair is like Replication, for the region's pair.

@@ -46,6 +46,9 @@ func (n *Node) Status() protocol.NodeStatus {
 		Keyring:      n.custody.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
+	if n.cfg.ComparedSettings != nil {
+		s.Settings = n.cfg.ComparedSettings()
+	}
 	if n.cfg.Pair != nil {
 		s.Pair = n.cfg.Pair()
 	}

@@ -118,6 +118,9 @@ type NodeStatus struct {
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
 	// keyed, so it reveals nothing about those access keys.
 	RootKeys string `json:"root_keys,omitempty"`
+	// Settings holds the values in force of the settings that must agree within a region, by their names. An empty value
+	// means unset. A setting is missing if it has no effect on the node, or if the node's release does not report it.
+	Settings map[string]string `json:"settings,omitempty"`
 
 	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's feature level in this node's state
 	Build        string `json:"build,omitempty"`         // the version that the node runs
@@ -125,6 +128,9 @@ type NodeStatus struct {
 	// BuildAge is how long the node has run only builds that support BuildLevel.
 	BuildAge time.Duration `json:"build_age_ns,omitempty"`
 }
+
+// SettingNames is the entry of NodeStatus.Settings that lists host names: sorted, in lower case and separated by spaces.
+const SettingNames = "listen.names"
 
 // ListenerStatus says whether clients and balancers get through to a node.
 type ListenerStatus struct {

@@ -13,10 +13,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// WriteDefaults writes every setting with its default value and help text, as YAML.
+// WriteDefaults writes every setting with its default value and help text, as YAML. It marks the settings that status
+// compares between nodes.
 func WriteDefaults(w io.Writer) error {
 	d := Defaults()
-	return writeYAML(w, &d, schema(), "", func(f *field) string { return f.help })
+	return writeYAML(w, &d, schema(), "", func(f *field) string {
+		if slices.Contains(comparedPaths, f.path) {
+			return f.help + " [must agree]"
+		}
+		return f.help
+	})
 }
 
 // Write writes the whole configuration as YAML. If origins is set, a comment on each line says where the value came

@@ -66,6 +66,8 @@ type server struct {
 	metrics  *prometheus.Registry
 	ops      *opsServer
 
+	comparedSettings atomic.Pointer[map[string]string] // see publishSettings
+
 	systemd systemdNotifier
 	serving atomic.Bool      // the API listeners are being served
 	hangup  <-chan os.Signal // SIGHUP
@@ -161,6 +163,7 @@ func (s *server) run(ctx context.Context) (err error) {
 	}
 	s.audit = s.newAuditRecorder()
 	defer s.closeAuditLog()
+	s.publishSettings()
 	s.node, err = cluster.Open(ctx, s.clusterConfig(sealProvider))
 	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/fips140"
 	"net"
 	"time"
 
@@ -53,6 +54,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Listeners = s.listenerStatus
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
+	c.ComparedSettings = func() map[string]string { return *s.comparedSettings.Load() }
 	c.Exit = s.exit
 	c.RootKeys = func() []byte {
 		if digest := s.rootKeysDigest.Load(); digest != nil {
@@ -69,6 +71,17 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		c.Certificates.Renewed = s.certificate.Reload
 	}
 	return c
+}
+
+// publishSettings stores the settings in force for the node's status, which must not wait for s.cfgMu: a reload reads
+// files while it holds that lock.
+func (s *server) publishSettings() {
+	settings := s.cfg.ComparedSettings()
+	settings["fips140"] = "unrestricted"
+	if fips140.Enforced() {
+		settings["fips140"] = "FIPS-only"
+	}
+	s.comparedSettings.Store(&settings)
 }
 
 // newAuditRecorder returns the recorder that writes the audit log, or nil if audit.trail is off.

@@ -53,6 +53,7 @@ func (s *server) reload() {
 	s.cfg.Backups = l.Config.Backups
 	s.node.Backups().Schedule(backup.Schedule(s.cfg.Backups))
 	s.api.SetPeers(peerRegions(s.cfg))
+	s.publishSettings()
 	if len(needRestart) > 0 {
 		s.log.Warn("Some changes need a restart: "+strings.Join(needRestart, ", "),
 			"event", "config_needs_restart", "keys", needRestart)

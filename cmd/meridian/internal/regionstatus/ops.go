@@ -210,6 +210,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addUncheckedPair(members)
 	view.addMisdirectedChanges(members)
 	view.addShortAuditLogs(members)
+	view.addDifferingSettings(members)
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
 			"%s of region %s is not a member of region %s: query nodes of one region at a time",

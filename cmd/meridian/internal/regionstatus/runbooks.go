@@ -54,6 +54,7 @@ const (
 	runbookRegionDown     Runbook = "region-refuses"
 	runbookReplica        Runbook = "replica-incomplete"
 	runbookRootSecrets    Runbook = "root-secrets-differ"
+	runbookSettings       Runbook = "settings-differ"
 	runbookSlowRotation   Runbook = "keyring-rotation-slow"
 	runbookStorageFault   Runbook = "storage-fault"
 	runbookThrottled      Runbook = "callers-throttled"
