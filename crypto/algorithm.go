@@ -329,6 +329,9 @@ func (a Algorithm) MACScheme() string { return a.info().macScheme }
 // MaterialBytes returns the length of the secret of a cipher or a generated HMAC key, or 0 for any other algorithm.
 func (a Algorithm) MaterialBytes() int { return a.info().materialBytes }
 
+// Approved reports whether FIPS 140-3 approves the algorithm, whichever mode this process runs in.
+func (a Algorithm) Approved() bool { return a.info().approved }
+
 // Available returns nil if the process may use the algorithm, and otherwise [ErrNotApproved] or [ErrAlgorithm].
 func (a Algorithm) Available() error {
 	info := a.info()

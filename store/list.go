@@ -15,9 +15,11 @@ type KeyFilter struct {
 	States, Specs, Usages, ProtectionLevels []string
 
 	Now time.Time // the time at which states are evaluated; see Key.StateAt
+
+	PairedOnly bool // selects only the keys that follow to a partner
 }
 
-// digest returns a hash of the filter's lists. It ignores Now.
+// digest returns a hash of the filter. It ignores Now.
 func (f KeyFilter) digest() [sha256.Size]byte {
 	f.Now = time.Time{}
 	return sha256.Sum256(fmt.Appendf(nil, "%#v", f))

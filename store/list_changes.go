@@ -33,10 +33,11 @@ type filterFields struct {
 	state                        KeyState
 	spec, usage, protectionLevel string
 	materialExpires              time.Time
+	isPaired                     bool
 }
 
 func filterFieldsOf(k *Key) filterFields {
-	return filterFields{k.State, k.Spec, k.Usage, k.ProtectionLevel, k.MaterialExpires}
+	return filterFields{k.State, k.Spec, k.Usage, k.ProtectionLevel, k.MaterialExpires, k.Pairing.IsPaired()}
 }
 
 // A changeLog holds the most recent row changes, so that a cached result can be adjusted to another view. Changes
@@ -124,7 +125,7 @@ func (a *applier) keyRowChange(id []byte, r *storepb.KeyRecord, delta int) rowCh
 		return rowChange{}
 	}
 	t := filterFields{KeyState(replica.State(r)), cmp.Or(r.Spec, defaultSpec), cmp.Or(r.Usage, defaultUsage),
-		cmp.Or(r.ProtectionLevel, defaultProtectionLevel), timeFromMs(r.MaterialExpiresMs)}
+		cmp.Or(r.ProtectionLevel, defaultProtectionLevel), timeFromMs(r.MaterialExpiresMs), r.Pairing.IsPaired()}
 	row := record.CreatedKey(r.CreatedMs, crypto.KeyID(id))
 	return rowChange{index: a.index, bucket: record.Created, row: row, delta: delta, fields: t}
 }

@@ -219,7 +219,8 @@ func (p *pager) matchesFilter(t filterFields) bool {
 func (f *KeyFilter) matches(t filterFields) bool {
 	state := (&Key{State: t.state, MaterialExpires: t.materialExpires}).StateAt(f.Now)
 	return isSelected(f.States, state.String()) && isSelected(f.Specs, t.spec) &&
-		isSelected(f.Usages, t.usage) && isSelected(f.ProtectionLevels, t.protectionLevel)
+		isSelected(f.Usages, t.usage) && isSelected(f.ProtectionLevels, t.protectionLevel) &&
+		(t.isPaired || !f.PairedOnly)
 }
 
 // isSelected reports whether one list of a KeyFilter admits value. A nil list admits every value.

@@ -43,7 +43,13 @@ func comparePage[T comparable](t rapid.TB, random *rand.Rand, all []T, list func
 
 func compareKeys(t rapid.TB, random *rand.Rand, v *View) {
 	now := time.UnixMilli(baseTimestamp + random.Int64N(40)*dayMs)
-	usual := &KeyFilter{[]string{"Enabled"}, []string{defaultSpec}, []string{defaultUsage}, []string{defaultProtectionLevel}, now}
+	usual := &KeyFilter{
+		States:           []string{"Enabled"},
+		Specs:            []string{defaultSpec},
+		Usages:           []string{defaultUsage},
+		ProtectionLevels: []string{defaultProtectionLevel},
+		Now:              now,
+	}
 	for _, f := range []*KeyFilter{nil, usual, {States: []string{"Disabled", "PendingImport"}, Now: now}} {
 		all := slices.DeleteFunc(rowsOf(t, v, record.Created, v.keyForCreatedRow), func(k *Key) bool {
 			return f != nil && !slices.Contains(f.States, k.StateAt(now).String()) || f == usual && k.Spec != defaultSpec
@@ -188,6 +194,22 @@ func (r *testRegion) allPages(page func(*View, int, int) (int, error), size int,
 		between()
 	}
 	return total, int(r.store.caches.rowsListed.Load())
+}
+
+// The leader of a pair with FIPS-only nodes repeats such a count every few seconds.
+func TestRepeatedCountReadsNoKeys(t *testing.T) {
+	r := newRegion(t)
+	for i := 1; i <= 3; i++ {
+		r.mustApply(createKey(i))
+		r.read(func(v *View) {
+			if _, _, err := v.Keys(0, 0, &KeyFilter{PairedOnly: true}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if read := r.store.caches.rowsListed.Load(); read != 1 {
+		t.Errorf("three counts have read %d keys, want only the one of the first count", read)
+	}
 }
 
 func TestListsCostWhatTheyShow(t *testing.T) {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"crypto/fips140"
 	"encoding/json"
 
 	"meridian/cluster"
@@ -19,6 +20,7 @@ func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
 		Endpoint:  s.cfg.Endpoint,
 		HostNames: s.cfg.HostNames,
 		AWS:       s.cfg.AWS,
+		FIPSOnly:  fips140.Enforced(),
 		Limits: map[string]int64{
 			"limits.keys":         int64(limits.Keys),
 			"limits.key_versions": int64(limits.KeyVersions),

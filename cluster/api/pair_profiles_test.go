@@ -88,6 +88,38 @@ func TestPairIsReadyOnlyIfEitherRegionCanReplaceTheOther(t *testing.T) {
 	want("", "")
 }
 
+func TestPairCountsTheKeysThatFIPSOnlyNodesCannotUse(t *testing.T) {
+	a, b := pairedPeers(t)
+	wantUnusable := func(want int, differences ...string) {
+		t.Helper()
+		(&failoverFixture{lost: a, partner: b}).settle(t)
+		for _, p := range []*peer{a, b} {
+			status := p.pairStatus(t)
+			if status.UnusableKeys != want {
+				t.Errorf("%s counts %d unusable keys, want %d", p.id, status.UnusableKeys, want)
+			}
+			if !slices.Equal(status.Differences, differences) {
+				t.Errorf("%s reports the differences %q, want %q", p.id, status.Differences, differences)
+			}
+			if !status.IsReady() {
+				t.Errorf("%s reports %+v, want a ready pair", p.id, status)
+			}
+		}
+	}
+	a.setNodes(usual)
+	b.setNodes(usual, func(n *replicate.NodeProfile) { n.FIPSOnly = true })
+	for range 2 { // The first count scans the keys, and the second follows their changes.
+		a.ok(t, "CreateKey", nil)
+		a.ok(t, "CreateKey", params{"KeySpec": "Aliyun_SM4", "Local": "true"})
+		wantUnusable(0)
+	}
+	a.ok(t, "CreateKey", params{"KeySpec": "Aliyun_SM4"})
+	b.ok(t, "CreateKey", params{"KeySpec": "EC_P256K", "KeyUsage": crypto.UsageSign})
+	wantUnusable(2, b.id+" is FIPS-only on "+b.id+"-2, which cannot use 2 of the paired keys")
+	b.setNodes(usual, usual)
+	wantUnusable(0)
+}
+
 func TestPartnerAloneCannotIntroduceTheSharedName(t *testing.T) {
 	f := newFailoverFixture(t)
 	const name = "other.example"

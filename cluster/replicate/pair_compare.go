@@ -15,8 +15,11 @@ import (
 
 // This file compares the profiles of two paired regions.
 
-// comparison lists how two regions differ. See protocol.PairStatus.Unready and Differences.
-type comparison struct{ unready, differences []string }
+// comparison lists how two regions differ. See protocol.PairStatus.Unready, Differences and UnusableKeys.
+type comparison struct {
+	unready, differences []string
+	unusableKeys         int
+}
 
 func (c *comparison) addUnready(format string, args ...any) {
 	c.unready = append(c.unready, fmt.Sprintf(format, args...))
@@ -46,6 +49,10 @@ func compare(self string, own profile, partner string, theirs profile) (c compar
 		if lacking := p.nodesWithout(hasName(name)); name != "" && lacking != "" {
 			c.addUnready("%s does not accept the shared name %s on %s: add it to listen.names there, and restart",
 				region, name, lacking)
+		}
+		if nodes := p.fipsOnlyNodes(); nodes != "" && own.unusableKeys > 0 {
+			c.unusableKeys = own.unusableKeys
+			c.addDifference("%s is FIPS-only on %s, which cannot use %d of the paired keys", region, nodes, c.unusableKeys)
 		}
 		c.checkPinnedKey(region, p.PinnedKey, other, q.TransportKeys)
 	}
@@ -115,6 +122,11 @@ func (p profile) nodesWithout(has func(NodeProfile) bool) string {
 		}
 	}
 	return strings.Join(ids, ", ")
+}
+
+// fipsOnlyNodes names the nodes that run in FIPS-only mode, or returns "".
+func (p profile) fipsOnlyNodes() string {
+	return p.nodesWithout(func(n NodeProfile) bool { return !n.FIPSOnly })
 }
 
 func (p profile) lowestLimit(setting string) int64 {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
@@ -32,6 +33,7 @@ type NodeProfile struct {
 	Endpoint  string           `json:"endpoint"`
 	HostNames []string         `json:"host_names"` // those that can stand for the whole region
 	AWS       bool             `json:"aws"`
+	FIPSOnly  bool             `json:"fips_only,omitempty"`
 	Limits    map[string]int64 `json:"limits"` // by the name of the setting
 }
 
@@ -51,6 +53,7 @@ type profile struct {
 	HostUsers []string `json:"host_users,omitempty"`
 
 	removedNodes []string // not sent
+	unusableKeys int      // not sent; see protocol.PairStatus.UnusableKeys
 }
 
 // IsEndpoint reports whether text has the form https://HOST:PORT, with which one region calls another.
@@ -104,6 +107,15 @@ func (p *profile) addHosts(v *store.View) error {
 	return cmp.Or(errUsers, errMembers)
 }
 
+// countUnusableKeys counts the paired keys that FIPS-only mode forbids. The store caches the count of a filter and
+// adjusts it to later changes, so a repeated call reads no keys.
+func (p *profile) countUnusableKeys(v *store.View) (err error) {
+	isApproved := func(spec string) bool { return crypto.AlgorithmOf(spec).Approved() }
+	filter := &store.KeyFilter{Specs: slices.DeleteFunc(crypto.KeySpecs(), isApproved), PairedOnly: true}
+	_, p.unusableKeys, err = v.Keys(0, 0, filter)
+	return err
+}
+
 // compareProfiles exchanges profiles with the partner, remembers their differences, and stores the facts about the
 // partner. Its error concerns this region. A partner that does not respond changes nothing: the check of the link
 // reports that.
@@ -119,6 +131,11 @@ func (s *Service) compareProfiles(ctx context.Context, partner string) error {
 	}
 	if errAsk != nil {
 		return nil
+	}
+	if own.fipsOnlyNodes() != "" || theirs.fipsOnlyNodes() != "" {
+		if err := s.cfg.Region.Read(ctx, own.countUnusableKeys); err != nil {
+			return err
+		}
 	}
 	s.partner.update(p, func(m *partnerMemory) { m.comparison = compare(s.cfg.RegionID, own, partner, theirs) })
 	return s.storeFacts(ctx, p, own, theirs, s.cfg.Region.Propose)

@@ -68,6 +68,7 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 	if p.State == storepb.Pair_ACTIVE {
 		status.Unready = memory.comparison.unready
 		status.Differences = memory.comparison.differences
+		status.UnusableKeys = memory.comparison.unusableKeys
 		s.describeHandover(status, p, memory)
 	}
 	for _, item := range memory.voidDenies {

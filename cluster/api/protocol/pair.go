@@ -78,6 +78,9 @@ type PairStatus struct {
 	// Differences lists the others. Each entry says what to do.
 	Unready     []string `json:"unready,omitempty"`
 	Differences []string `json:"differences,omitempty"`
+	// UnusableKeys counts the paired keys that FIPS-only nodes of either region cannot use. Differences names those
+	// nodes. It does not affect IsReady, for which commands wait.
+	UnusableKeys int `json:"unusable_keys,omitempty"`
 	// VoidDenies names up to 20 policies and keys with a Deny that has no effect, because it names the partner. Only
 	// the leader reports them.
 	VoidDenies []PairObject `json:"void_denies,omitempty"`

@@ -100,6 +100,8 @@ func (p *Pair) condition() string {
 		return "NOT READY"
 	case !p.Compared:
 		return "not compared without a leader"
+	case p.Ready && p.UnusableKeys > 0:
+		return "ready, but FIPS-only nodes cannot use some keys"
 	case p.Ready && p.Misdirected:
 		return "ready, but changes are sent to the wrong region"
 	case p.Ready && p.Unchecked:

@@ -169,6 +169,11 @@ func (p *Pair) warnings() []Problem {
 			p.Partner, inParentheses(p.Error))
 		warnings = append(warnings, Problem{text + seeLostRegion, runbookPartnerDown})
 	}
+	if p.UnusableKeys > 0 {
+		text := fmt.Sprintf("FIPS-only nodes cannot use %s, so their region cannot replace its partner. Restart them "+
+			"with GODEBUG=fips140=on, or move to approved key specs", count(p.UnusableKeys, "paired key", "paired keys"))
+		warnings = append(warnings, Problem{text, runbookSettings})
+	}
 	if len(p.VoidDenies) > 0 {
 		var names []string
 		for _, object := range p.VoidDenies[:min(len(p.VoidDenies), maxPairExamples)] {

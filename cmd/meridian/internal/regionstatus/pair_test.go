@@ -172,3 +172,18 @@ func TestStatusOmitsThePairOfAnUnpairedRegion(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusWarnsOfKeysThatFIPSOnlyNodesCannotUse(t *testing.T) {
+	all := pairedMembers("leader")
+	all[0].Status.Pair.UnusableKeys = 2
+	view := statusFromFollower(all)
+	if text := screen(view); strings.Contains(text, "can be lost") {
+		t.Errorf("status says that a region can be lost:\n%s", text)
+	}
+	if want := "cannot use 2 paired keys"; !strings.Contains(view.WorstProblem(), want) {
+		t.Errorf("got the warnings %q, want one with %q", view.Problems, want)
+	}
+	if view.State != StateOK {
+		t.Errorf("the state is %s, want ok", view.State)
+	}
+}

@@ -13,7 +13,7 @@ import (
 )
 
 // writeBanner prints the running regions and the commands to try next.
-func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions, took time.Duration) {
+func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions, unusableKeys int, took time.Duration) {
 	data := "is in a temporary directory and is deleted on exit"
 	if o.persist != "" {
 		data = "is kept in " + l.Dir
@@ -36,7 +36,11 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, o devOptions,
 		fmt.Fprintf(w, "  %-8s alias/demo  %s  %s\n", "key", shortID(keys[i].id), keys[i].spec)
 	}
 	if o.pair {
-		fmt.Fprintf(w, "  %-8s %s and %s: either can be lost\n", "pair", l.Regions[0].ID, l.Regions[1].ID)
+		condition := "either can be lost"
+		if unusableKeys > 0 {
+			condition = "FIPS-only nodes cannot use some keys"
+		}
+		fmt.Fprintf(w, "  %-8s %s and %s: %s\n", "pair", l.Regions[0].ID, l.Regions[1].ID, condition)
 	}
 	if login, _ := cli.SelectLogin(cli.Getenv(cli.RegionVariable)); login != nil { // other commands report the error
 		fmt.Fprintf(w, "\n  You are logged in, so without the eval below, COMMANDS GO TO %s.\n", cliout.Printable(login.Region))

@@ -30,7 +30,8 @@ func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) 
 			return err
 		}
 		// Each region has a key of its own with this alias.
-		return pairRegions(ctx, first, second, kms.LeftOut{Keys: []string{demoAlias}})
+		_, err := pairRegions(ctx, first, second, kms.LeftOut{Keys: []string{demoAlias}})
+		return err
 	})
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -31,6 +32,8 @@ type devRun struct {
 	started  time.Time
 	written  *cli.ReadyFile // the last announcement; nil before the first
 	devFile  string         // where it was written
+
+	pairStatus protocol.PairStatus // at the start; zero without --pair
 
 	readyIsStream bool // --ready-file names a pipe, a device or an open file
 }
@@ -127,7 +130,7 @@ func (d *devRun) serve(ctx context.Context) error {
 		return err
 	}
 	if len(d.o.command) == 0 {
-		writeBanner(d.out, d.layout, keys, d.o, time.Since(d.started))
+		writeBanner(d.out, d.layout, keys, d.o, d.pairStatus.UnusableKeys, time.Since(d.started))
 	}
 	return nil
 }

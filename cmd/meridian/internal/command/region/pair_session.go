@@ -115,6 +115,8 @@ type pairOutcome struct {
 	Differences   []string            `json:"differences,omitempty"`     // of the regions' settings
 	AccessKeyFile cli.AccessKeyFile   `json:"access_key_file,omitempty"` // stores this host's access key for the partner
 	User          string              `json:"user,omitempty"`            // whose access key that is
+
+	unusableKeys int // see protocol.PairStatus.UnusableKeys
 }
 
 // finish waits until the pair is ready, and prepares this host for calling the other region.
@@ -125,6 +127,7 @@ func (p *pairSession) finish(ctx context.Context) (pairOutcome, error) {
 		return outcome, err
 	}
 	outcome = pairOutcome{Ready: true, Local: here.Local, PartnerLocal: there.Local, Differences: here.Differences}
+	outcome.unusableKeys = max(here.UnusableKeys, there.UnusableKeys)
 	file := cli.AccessKeyFileFor(p.Here.ID, p.There.ID)
 	if !p.here.Target.IsHostNode() && !file.Exists() {
 		return outcome, nil
@@ -174,7 +177,11 @@ func (p *pairSession) storeHostUser(ctx context.Context, file cli.AccessKeyFile)
 }
 
 func (o pairOutcome) write(w io.Writer, region, partner string) {
-	fmt.Fprintf(w, "%s and %s are paired, and either can be lost\n", region, partner)
+	condition := "and either can be lost"
+	if o.unusableKeys > 0 {
+		condition = "but FIPS-only nodes cannot use some keys"
+	}
+	fmt.Fprintf(w, "%s and %s are paired, %s\n", region, partner, condition)
 	if o.Local.Total() > 0 {
 		fmt.Fprintf(w, "  only in %s: %s\n", region, pairing.FormatCounts(o.Local))
 	}
