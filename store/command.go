@@ -9,6 +9,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
+	"meridian/store/trust"
 )
 
 const (
@@ -124,7 +125,8 @@ func rejectLimit(what string, limit uint64) rejectedCommandError {
 }
 
 // rejectInvalid rejects a malformed or inconsistent command. That indicates a bug in the node that built the command,
-// not a mistake of the API caller.
+// not a mistake of the API caller. The text is part of the state hash, so it must be the same in every build.
 func rejectInvalid(format string, args ...any) rejectedCommandError {
-	return rejectedCommandError{&storepb.Result{Code: storepb.Code_INVALID, What: fmt.Sprintf(format, args...)}}
+	text := trust.EscapeNewerCharacters(fmt.Sprintf(format, args...))
+	return rejectedCommandError{&storepb.Result{Code: storepb.Code_INVALID, What: text}}
 }

@@ -15,8 +15,10 @@ import (
 // setIssuer creates, replaces or removes an issuer. It relies on hasConflict to have checked the revision and the name.
 func (a *applier) setIssuer(c *storepb.SetIssuer) (*storepb.Result, error) {
 	old := a.findIssuer(c.Issuer.GetId())
+	claim := c.Issuer.GetNameClaim()
+	addsNewerCharacter := claim != old.GetNameClaim() && trust.HasNewerCharacter(claim)
 	switch {
-	case trust.CheckIssuer(c.Issuer) != nil, old.GetRemoved():
+	case trust.CheckIssuer(c.Issuer) != nil, addsNewerCharacter, old.GetRemoved():
 		return nil, rejectInvalid("a malformed or removed issuer")
 	case old == nil && uint64(len(a.liveIssuers())) >= c.Limit:
 		return nil, rejectLimit("issuers", c.Limit)

@@ -14,7 +14,10 @@ import (
 
 // setLockOuts locks people out, or lifts their lock-outs. It skips the lift of a person who has none.
 func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
-	isInvalid := func(person string) bool { return trust.CheckPerson(person) != nil }
+	isInvalid := func(person string) bool {
+		stored := a.findLockOut(trust.LockOutID(c.IssuerId, person))
+		return trust.CheckPerson(person) != nil || !trust.CanLockOut(person, stored)
+	}
 	if a.findIssuer(c.IssuerId) == nil || len(c.People) > trust.MaxPeoplePerCall ||
 		slices.ContainsFunc(c.People, isInvalid) {
 		return nil, rejectInvalid("malformed lock-outs")

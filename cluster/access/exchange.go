@@ -169,14 +169,33 @@ func admit(v *store.View, parent *Identity, r *ExchangeRequest) (_ *Identity, er
 			return nil, deny(invalidToken, "issuer %s takes the session's name from a claim, but %w", t.issuer.Name, err)
 		}
 	}
-	switch isLockedOut, err := v.IsLockedOut(t.holder(r.Token.Subject, name), r.Token.IssuedAt); {
+	person := t.holder(r.Token.Subject, name)
+	switch isLockedOut, err := v.IsLockedOut(person, r.Token.IssuedAt); {
 	case err != nil:
 		return nil, err
 	case isLockedOut:
 		return nil, deny(revoked, "%q (%s) is locked out of issuer %s, or the token is older than a lifted lock-out",
 			r.Token.Subject, name, t.issuer.Name)
 	}
+	if err := checkCharacters(v, t.Trust, person); err != nil {
+		return nil, err
+	}
 	return newSession(parent, r, name)
+}
+
+// checkCharacters denies a person whose subject or name no lock-out could have. A trust that has newer characters itself
+// still admits such people, and can have them as exceptions.
+func checkCharacters(v *store.View, t *storepb.Trust, p *storepb.Person) error {
+	if !trust.HasNewerCharacter(p.Subject+p.Name) || trust.HasNewerCharacter(t.Describe()) {
+		return nil
+	}
+	for _, text := range []string{p.Subject, p.Name} {
+		stored, err := v.LockOut(trust.LockOutID(p.IssuerId, text))
+		if !trust.CanLockOut(text, stored) {
+			return cmp.Or[error](err, deny(invalidToken, "the token names %q: %w", text, trust.ErrNewerCharacter))
+		}
+	}
+	return nil
 }
 
 func newSession(parent *Identity, r *ExchangeRequest, name string) (*Identity, error) {

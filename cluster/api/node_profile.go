@@ -21,6 +21,7 @@ func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
 		HostNames: s.cfg.HostNames,
 		AWS:       s.cfg.AWS,
 		FIPSOnly:  fips140.Enforced(),
+		Unicode17: true,
 		Limits: map[string]int64{
 			"limits.keys":         int64(limits.Keys),
 			"limits.key_versions": int64(limits.KeyVersions),

@@ -35,6 +35,8 @@ type NodeProfile struct {
 	AWS       bool             `json:"aws"`
 	FIPSOnly  bool             `json:"fips_only,omitempty"`
 	Limits    map[string]int64 `json:"limits"` // by the name of the setting
+	// Unicode17 is set by nodes that accept a partner's text of that version, whatever their compiler.
+	Unicode17 bool `json:"unicode_17,omitempty"`
 }
 
 // profile describes a region to its partner. It is sent as JSON, and unknown fields are ignored. A region that is not

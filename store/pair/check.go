@@ -22,6 +22,7 @@ const (
 	maxAccessKeys     = 256
 	maxAttachments    = 64
 	maxPolicyVersions = 16
+	maxGrants         = 2 // released builds reject more, so a higher bound needs a feature level
 )
 
 var (
@@ -124,6 +125,18 @@ func checkContent(c *storepb.PairChange) error {
 	return cmp.Or(checkAccessKeys(c.AccessKeys), checkAttachments(c.Attachments))
 }
 
+// HasNewerCharacter reports whether a well-formed change has text that release 0.7.0 accepts or rejects depending on its
+// compiler. See [trust.HasNewerCharacter].
+func HasNewerCharacter(c *storepb.PairChange) bool {
+	texts := []string{c.LockOut.GetPerson(), c.Issuer.GetNameClaim()}
+	for _, k := range c.AccessKeys {
+		texts = append(texts, k.Trust.GetSubject(), k.CreatedBy.GetSubject(), k.CreatedBy.GetName())
+		texts = append(texts, k.Trust.GetClaims()...)
+		texts = append(texts, k.Trust.GetDeniedSubjects()...)
+	}
+	return slices.ContainsFunc(texts, trust.HasNewerCharacter)
+}
+
 func isLockOutOf(l *storepb.LockOut, item *storepb.PairItem) bool {
 	return trust.CheckPerson(l.Person) == nil && trust.LockOutID(l.IssuerId, l.Person) == string(item.Name)
 }
@@ -136,7 +149,7 @@ func isValidPolicy(p *storepb.NamedPolicy, name string) bool {
 
 func isValidUser(u *storepb.User) bool {
 	return userName.MatchString(u.Name) && crypto.ValidRegion(u.Pairing.GetOrigin()) &&
-		len(u.AccessKeys) == 0 && len(u.Policies) == 0 && len(u.Grants) < len(storepb.Grant_name)
+		len(u.AccessKeys) == 0 && len(u.Policies) == 0 && len(u.Grants) <= maxGrants
 }
 
 func checkAccessKeys(keys []*storepb.AccessKey) error {

@@ -40,6 +40,13 @@ func CheckPerson(text string) error {
 	return CheckSubject(text)
 }
 
+// CanLockOut reports whether a command may set or lift the lock-out of a person, given the stored one, which may be nil.
+// Newer characters are allowed only if that has some too. Its existence is not enough, because the lower case of a newer
+// character can be in Unicode 15.
+func CanLockOut(person string, stored *storepb.LockOut) bool {
+	return !HasNewerCharacter(person) || HasNewerCharacter(stored.GetPerson())
+}
+
 // CheckCreator returns an error unless the creator of another region's access key is well formed.
 func CheckCreator(p *storepb.Person) error {
 	if !IsIssuerID(p.IssuerId) || CheckSubject(p.Subject) != nil || p.Name != "" && CheckName(p.Name) != nil {
@@ -51,7 +58,7 @@ func CheckCreator(p *storepb.Person) error {
 // LockOutID returns the id of the lock-out of a subject or a name. It ignores case, as e-mail addresses do, and has a
 // fixed length.
 func LockOutID(issuerID, person string) string {
-	return fmt.Sprintf("%s/%.16x", issuerID, sha256.Sum256([]byte(strings.ToLower(person))))
+	return fmt.Sprintf("%s/%.16x", issuerID, sha256.Sum256([]byte(strings.Map(toLower, person))))
 }
 
 var lockOutID = regexp.MustCompile(`^` + issuerIDPattern + `/[0-9a-f]{32}$`)

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
 // MaxSubjectBytes limits a subject. It fits the longest name of a Kubernetes service account.
@@ -54,10 +52,6 @@ func CheckSubject(text string) error {
 		return errors.New("it has a character that is not printable")
 	}
 	return nil
-}
-
-func isPrintable(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
 // CheckSyntax returns an error if a pattern is malformed, or has a likely typing mistake.

@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/trust"
 )
 
 // Parameters of the tag actions.
@@ -107,9 +108,13 @@ func parseTag(row map[string]any, limits actions.TagLimits) (*storepb.Tag, strin
 	return &storepb.Tag{Key: key, Value: value}, ""
 }
 
-// isTagText reports whether text has only letters, marks, digits, spaces and the characters /\_-.+=:@.
+// isTagText reports whether text has only letters, marks, digits, spaces and the characters /\_-.+=:@. It skips
+// newer characters, so that a stored tag with one can be found and removed. tagProblem rejects them in a new tag.
 func isTagText(text string) bool {
 	for _, r := range text {
+		if trust.IsNewerCharacter(r) {
+			continue
+		}
 		if !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune(` /\_-.+=:@`, r) {
 			return false
 		}
@@ -229,6 +234,8 @@ func tagProblem(key, value string, limits actions.TagLimits) string {
 		return "the value must have at most " + strconv.Itoa(limits.ValueChars) + " characters"
 	case !isTagText(value):
 		return reasonTagCharacters
+	case trust.HasNewerCharacter(key + value):
+		return trust.ErrNewerCharacter.Error()
 	}
 	return ""
 }

@@ -94,6 +94,9 @@ func handleCreateIssuer(ctx context.Context, c *actions.Call) error {
 	if err := checkNewIssuer(issuer); err != nil {
 		return err
 	}
+	if trust.HasNewerCharacter(issuer.NameClaim) {
+		return wire.Invalid(paramNameClaim, trust.ErrNewerCharacter.Error())
+	}
 	skipped, err := setKeys(ctx, c, issuer)
 	if err != nil {
 		return err

@@ -40,6 +40,28 @@ func checkPeople(people []string) error {
 	return nil
 }
 
+// peopleToChange is like requestedPeople, but also rejects a person whose lock-out the region cannot store.
+func peopleToChange(c *actions.Call, v *store.View) (*storepb.Issuer, []string, error) {
+	issuer, people, err := requestedPeople(c, v)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, person := range people {
+		stored, err := v.LockOut(trust.LockOutID(issuer.Id, person))
+		if !trust.CanLockOut(person, stored) {
+			return nil, nil, cmp.Or(err, newerPersonError(peopleParam.Name, person))
+		}
+	}
+	return issuer, people, nil
+}
+
+// newerPersonError rejects the revocation of a subject or a name that has a newer character.
+func newerPersonError(param, person string) error {
+	failure := wire.Invalid(param, actions.Quoted(person)+": "+trust.ErrNewerCharacter.Error())
+	failure.Recommend = "If this person has signed in, remove the trust that admitted them, or end the user's sessions."
+	return failure
+}
+
 func setLockOutsCommand(issuerID string, people []string, lift bool) *storepb.Command {
 	set := &storepb.SetLockOuts{IssuerId: issuerID, People: people, Lift: lift, Limit: trust.MaxLockOuts}
 	return &storepb.Command{Body: &storepb.Command_SetLockOuts{SetLockOuts: set}}
@@ -64,7 +86,7 @@ var lockOutPeopleAction = actions.Action{
 }
 
 func planLockOut(c *actions.Call, v *store.View) (*storepb.Command, error) {
-	issuer, people, err := requestedPeople(c, v)
+	issuer, people, err := peopleToChange(c, v)
 	// An issuer with a name claim cannot follow to an older partner either. So its lock-outs need not wait until the
 	// partner has reported its level, which a rejoin or a restore makes the region forget.
 	if err == nil && issuer.NameClaim == "" {
@@ -86,7 +108,7 @@ var unlockPeopleAction = actions.Action{
 }
 
 func planUnlock(c *actions.Call, v *store.View) (*storepb.Command, error) {
-	issuer, people, err := requestedPeople(c, v)
+	issuer, people, err := peopleToChange(c, v)
 	if err != nil {
 		return nil, err
 	}

@@ -204,6 +204,9 @@ func planTrust(c *actions.Call, v *store.View, u *storepb.User) (*storepb.Trust,
 	if old != nil && !old.Inactive {
 		return t, issuer, nil
 	}
+	if trust.HasNewerCharacter(t.Describe()) {
+		return nil, nil, wire.Invalid(actions.ParamSubject, actions.Quoted(t.Describe())+": "+trust.ErrNewerCharacter.Error())
+	}
 	if err := trust.CheckOwner(issuer.Url, t); err != nil && !actions.IsTrue(c.Param("SkipOwnerCheck")) {
 		failure := wire.Invalid(actions.ParamSubject, err.Error())
 		failure.Recommend = "To add the trust anyway, pass --skip-owner-check (SkipOwnerCheck in the API)."

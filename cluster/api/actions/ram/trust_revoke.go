@@ -61,6 +61,10 @@ func removeUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error
 	if len(overlapping) == 0 {
 		return wire.NewError(protocol.CodeEntityNotExistUserTrust, u.Name, "trust that covers "+actions.Quoted(requested.Describe()))
 	}
+	hasNewerCharacter := func(k *storepb.AccessKey) bool { return trust.HasNewerCharacter(k.Trust.Describe()) }
+	if trust.HasNewerCharacter(subject) && !slices.ContainsFunc(overlapping, hasNewerCharacter) {
+		return newerPersonError(actions.ParamSubject, subject)
+	}
 	mayDelete := !u.Pairing.IsPaired() || u.Pairing.Home == c.Config().RegionID && !pair.IsSuspended()
 	isExact := func(k *storepb.AccessKey) bool { return k.Trust.Subject == subject }
 	removesTrust := slices.ContainsFunc(overlapping, isExact)

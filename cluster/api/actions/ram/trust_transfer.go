@@ -143,6 +143,9 @@ func (imp *importPlan) planIssuer(exported *storepb.Issuer) (isUsable bool, _ er
 		imp.addLeftOut("the trusts in issuer %s: this region has another issuer of that name; add them with meridian "+
 			"user trust add", exported.Name)
 		return false, nil
+	case trust.HasNewerCharacter(exported.NameClaim):
+		imp.addLeftOut("the trusts in issuer %s, because of its name claim: %v", exported.Name, trust.ErrNewerCharacter)
+		return false, nil
 	default:
 		imp.addChange("issuer %s is added: %q, with the audiences %q and the keys %q",
 			exported.Name, exported.Url, exported.Audiences, keys)
@@ -160,7 +163,11 @@ func (imp *importPlan) planLockOuts(issuer *storepb.Issuer) error {
 		if err != nil {
 			return err
 		}
-		if !storepb.IsRevoked(l.GetRevocations()) {
+		switch {
+		case storepb.IsRevoked(l.GetRevocations()):
+		case !trust.CanLockOut(person, l):
+			imp.addNotRevoked("the lock-out of %q: %v", person, trust.ErrNewerCharacter)
+		default:
 			people = append(people, person)
 		}
 	}
@@ -180,6 +187,8 @@ func (imp *importPlan) planTrust(exported *storepb.Trust, issuer *storepb.Issuer
 	switch {
 	case k == nil && checkRoomForTrust(imp.user) != nil:
 		imp.addLeftOut("the trust in %s: the user already has the maximum number of trusts", exported.Describe())
+	case k == nil && trust.HasNewerCharacter(exported.Describe()):
+		imp.addLeftOut("the trust in %s: %v", exported.Describe(), trust.ErrNewerCharacter)
 	case k == nil:
 		if err := requireTrustLevel(imp.Call, imp.view, imp.user, exported); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
+	"meridian/store/trust"
 )
 
 // findPeople looks the arguments up in the audit log, and sets the entries that the command changes. A failed search is
@@ -45,7 +46,7 @@ func (l *lockOutChange) findLockOuts(ctx context.Context, s *cli.Session, issuer
 	}
 	isInForce := map[string]bool{}
 	for _, lockOut := range all {
-		isInForce[strings.ToLower(lockOut.Person)] = true
+		isInForce[trust.LockOutID(issuer.ID, lockOut.Person)] = true
 	}
 	l.Entries = nil
 	for _, text := range l.People {
@@ -53,7 +54,7 @@ func (l *lockOutChange) findLockOuts(ctx context.Context, s *cli.Session, issuer
 		if people := l.logins.Find(text); len(people) > 0 && !l.isLiteral {
 			entries = append(l.logins.OwnNames(people[0]), people[0].Subject)
 		}
-		entries = slices.DeleteFunc(entries, func(entry string) bool { return !isInForce[strings.ToLower(entry)] })
+		entries = slices.DeleteFunc(entries, func(entry string) bool { return !isInForce[trust.LockOutID(issuer.ID, entry)] })
 		if len(entries) == 0 {
 			l.NotLockedOut = append(l.NotLockedOut, text)
 			entries = []string{text} // the region accepts a repeated unlock, and rejects any other

@@ -1,0 +1,222 @@
+package api
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/oidc"
+	"meridian/cluster/oidc/oidctest"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/pair"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+	"meridian/store/trust"
+)
+
+// Release 0.7.0 accepts these names only if it is built with Go 1.27. The helpers below store them as such a build does.
+const (
+	newerName      = "王\U0002EBF0\uA7CB"
+	newerLowerCase = "王\U0002EBF0\u0264"
+)
+
+// plant stores an object as if the partner had sent it.
+func (r *simRegion) plant(change *storepb.PairChange) {
+	p := r.pairRecord()
+	sync := &storepb.SyncPair{
+		Replicas: &storepb.SyncReplicas{From: p.Partner},
+		Request: &storepb.PairRequest{
+			State: p.State, Generation: p.Generation, AsOf: p.ReceivedAsOf, Complete: true,
+			Changes: []*storepb.PairChange{change},
+		},
+	}
+	r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_SyncPair{SyncPair: sync}})
+}
+
+func (r *simRegion) onlyIssuer() *storepb.Issuer { return read(r, (*store.View).Issuers)[0] }
+
+func (w *pairWorld) plantLockOut(person string) {
+	l := &storepb.LockOut{
+		IssuerId:    w.a.onlyIssuer().Id,
+		Person:      person,
+		Revocations: pair.Revoke(nil, replica.Env{Region: w.a.id, Now: w.a.now().UnixMilli()}),
+	}
+	item := &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(trust.LockOutID(l.IssuerId, person))}
+	for _, r := range w.regions() {
+		r.plant(&storepb.PairChange{Item: item, LockOut: l})
+	}
+}
+
+// plantIssuer stores a copy of the only issuer, with another name and name claim.
+func (w *pairWorld) plantIssuer(name, nameClaim string) {
+	for _, r := range w.regions() {
+		issuer := proto.CloneOf(r.onlyIssuer())
+		issuer.Id = trust.IssuerIDPrefix + strings.Repeat("A", 20)
+		issuer.Name = name
+		issuer.NameClaim = nameClaim
+		w.must(oidc.SetMACs(r.testRegion, issuer))
+		item := &storepb.PairItem{Kind: storepb.PairItem_ISSUER, Name: []byte(issuer.Id)}
+		r.plant(&storepb.PairChange{Item: item, Issuer: issuer})
+	}
+}
+
+func (r *simRegion) plantTrust(user, subject string, claims ...string) {
+	u := read(r, func(v *store.View) (*storepb.User, error) { return v.User(user) })
+	t := &storepb.Trust{IssuerId: r.onlyIssuer().Id, Subject: subject, Claims: claims, MaxSessionSeconds: 3600}
+	id, secret := access.NewTrustSecret(t)
+	wrapped, err := r.Wrap(crypto.AccessKeyBinding(r.id, u.Id, id), secret)
+	r.w.must(err)
+	creator := &storepb.Person{IssuerId: t.IssuerId, Subject: adaSubject, Name: newerName}
+	u.AccessKeys = append(u.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: wrapped, Trust: t, CreatedBy: creator})
+	set := &storepb.SetUser{Name: user, User: u, Revision: u.Revision}
+	r.mustPropose(r.w.t, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}})
+}
+
+func TestNewTextIsLimitedToUnicode15(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ada := h.newPerson(t)
+	key := h.ok(t, "CreateKey", nil).text("KeyMetadata.KeyId")
+	h.ok(t, "LockOutPeople", ada.about("\u0264"))
+	for _, test := range []struct {
+		name   string
+		action string
+		params params
+	}{
+		{"lock-out", "LockOutPeople", ada.about(newerName)},
+		{"newer capital of a stored name", "UnlockPeople", ada.about("\uA7CB")},
+		{"subject", "AddUserTrust", ada.named("Subject", newerName)},
+		{"claim", "AddUserTrust", ada.requiring(`["groups=` + newerName + `"]`)},
+		{"exception", "RemoveUserTrust", ada.named("Subject", newerName+"-2")},
+		{"name claim", "CreateIssuer", issuerParams("other", "Keys", oidctest.KeySet(t, ada.key), "NameClaim", newerName)},
+		{"tag key", "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"` + newerName + `"}]`}},
+		{"tag value", "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"a","TagValue":"` + newerName + `"}]`}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			says(t, h.fails(t, protocol.CodeInvalidParameter, test.action, test.params), "Unicode 15.0")
+		})
+	}
+}
+
+func TestPersonWhoCannotBeLockedOutCannotSignIn(t *testing.T) {
+	ada := newHarness(t, Limits{}).newPerson(t)
+	ada.exchange(t, exchangeDenied, ada.asPerson(newerName, adaEmail, "admins").token(t))
+	ada.exchange(t, exchangeDenied, ada.asPerson(adaSubject, newerName, "admins").token(t))
+}
+
+func TestStoredNewerTagCanBeRemoved(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.proposing = func(c *storepb.Command) { c.GetCreateKey().Tags = []*storepb.Tag{{Key: newerName}} }
+	key := h.ok(t, "CreateKey", nil).text("KeyMetadata.KeyId")
+	h.proposing = nil
+	says(t, h.ok(t, "ListResourceTags", params{"KeyId": key}), newerName)
+	h.ok(t, "UntagResource", params{"KeyId": key, "TagKeys": `["` + newerName + `"]`})
+	says(t, h.ok(t, "ListResourceTags", params{"KeyId": key}), `"Tag":[]`)
+}
+
+func TestStoredNewerLockOutSurvivesARestoreAndCanBeLifted(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	wang := p.a.newPerson(t).asPerson("wang", newerLowerCase, "admins")
+	p.requireReady()
+	backup := p.a.backUp()
+	p.plantLockOut(newerName)
+	p.a.restore(backup, true)
+	says(t, p.a.ok(t, "ListLockOuts", wang.named()), newerName)
+	p.b.rejoin()
+	p.requireReady()
+	for _, r := range p.regions() {
+		wang.in(r.harness).exchange(t, exchangeDenied, wang.token(t))
+		p.must(r.store.Check(t.Context()))
+	}
+
+	p.a.ok(t, "UnlockPeople", wang.about(newerLowerCase))
+	p.advance(2 * time.Second)
+	session := wang.in(p.b.harness).newSession(t)
+	p.a.ok(t, "LockOutPeople", wang.about(newerName))
+	session.wantSession(t, sessionEnded)
+	p.requireReady()
+}
+
+func TestStoredNewerTrustsFollowToAPartnerAndCanBeRemoved(t *testing.T) {
+	p := newPairWorld(t, 1, 0)
+	ada := p.a.newPerson(t)
+	p.a.plantTrust(ada.user, newerName)
+	p.a.plantTrust(ada.user, "*", "groups="+newerName)
+	p.pair()
+	p.requireReady()
+	says(t, p.b.ok(t, "ListCreatedCredentials", ada.about(newerLowerCase)), `"CreatedBy":"`+newerName)
+	p.a.ok(t, "AddUserTrust", ada.named("Subject", newerName, "MaxSessionDuration", "900"))
+
+	for _, test := range []struct {
+		person  *workload
+		removal params
+	}{
+		{ada.asPerson(newerName, adaEmail, "guests"), ada.named("Subject", newerName)},
+		{ada.asPerson(newerName+"-2", adaEmail, newerName), ada.named("Subject", newerName+"-2")},
+		{ada.asPerson(adaSubject, adaEmail, newerName), ada.requiring(`["groups=` + newerName + `"]`)},
+	} {
+		session := test.person.in(p.b.harness).newSession(t)
+		session.wantSession(t, "")
+		p.a.ok(t, "RemoveUserTrust", test.removal)
+		p.requireReady()
+		test.person.in(p.b.harness).exchange(t, exchangeDenied, test.person.token(t))
+	}
+}
+
+func TestStoredNewerNameClaimLeavesItsIssuerUsable(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	p.requireReady()
+	p.plantIssuer("newer", newerName)
+	ada.issuer = "newer"
+	ada.claims = `{"` + newerName + `": "Ada"}`
+	ada.key = oidctest.NewKey(t, "second")
+	p.a.ok(t, "AddUserTrust", ada.named())
+	p.a.ok(t, "UpdateIssuer", ada.named("Keys", oidctest.KeySet(t, ada.key)))
+	p.requireReady()
+	ada.in(p.b.harness).newSession(t)
+	p.a.ok(t, "DeleteIssuer", ada.named())
+	ada.in(p.b.harness).exchange(t, exchangeDenied, ada.token(t))
+}
+
+func TestImportLeavesOutStoredNewerText(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	ada := p.a.newPerson(t)
+	p.a.plantTrust(ada.user, newerName)
+	p.requireReady()
+	p.plantLockOut(newerName)
+	p.plantIssuer("newer", newerName)
+	p.a.ok(t, "AddUserTrust", ada.named("Issuer", "newer"))
+	far := &userTransfer{here: p.a.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
+	far.key = far.here.pin(t, far.there)
+	far.there.clock.advance(p.a.now().Sub(far.there.now()))
+
+	far.carryWorkload(t, ada, "the lock-out of", "the trust in "+newerName+": it has", "because of its name claim")
+	ada.in(far.there).newSession(t)
+	ada.in(far.there).exchange(t, exchangeDenied, ada.as(newerName).token(t))
+}
+
+func TestStoredNewerTextWaitsForTheUpgradeOfThePartnersNodes(t *testing.T) {
+	p := newPairedWorld(t, 0)
+	upgraded := p.b.memories[profileTopic]
+	p.b.HandlePeerQuery(profileTopic, func(context.Context, []byte) ([]byte, error) {
+		return []byte(`{"id": "of-0.7.0"}`), nil
+	})
+	ada := p.a.newPerson(t).in(p.b.harness)
+	p.settle()
+	ada.newSession(t)
+
+	p.a.plantTrust(ada.user, newerName)
+	p.settle()
+	wang := ada.as(newerName)
+	wang.exchange(t, exchangeDenied, wang.token(t))
+
+	p.b.memories[profileTopic] = upgraded
+	p.requireReady()
+	wang.newSession(t)
+}

@@ -1,0 +1,41 @@
+package store
+
+import (
+	"testing"
+
+	"meridian/store/storepb"
+)
+
+// Package cluster/api tests the records that have such characters already.
+func TestNewerCharactersGetTheResultsOfGo126(t *testing.T) {
+	const newer = "王\U0002EBF0\uA7CB"
+	r := accessRegion(t)
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: SignInLevel})
+	company := newIssuer("A", "company")
+	r.mustApply(company)
+	setLockOut := func(person string, lift bool) *storepb.SetLockOuts {
+		return &storepb.SetLockOuts{IssuerId: company.Issuer.Id, People: []string{person}, Lift: lift, Limit: roomy}
+	}
+	r.mustApply(setLockOut("\u0264", false))
+	withClaim := newIssuer("B", "other")
+	withClaim.Issuer.NameClaim = newer
+	withSpec := createKey(3)
+	withSpec.Spec = newer
+
+	for _, test := range []struct {
+		name string
+		body any
+		want string
+	}{
+		{"lock-out", setLockOut(newer, false), "malformed lock-outs"},
+		{"lift", setLockOut(newer, true), "malformed lock-outs"},
+		{"newer capital of a stored name", setLockOut("\uA7CB", true), "malformed lock-outs"},
+		{"name claim", withClaim, "a malformed or removed issuer"},
+		{"spec", withSpec, `spec "王\U0002ebf0\ua7cb"`},
+		{"tag", tagging([]int{1}, newer+"=a", newer+"=b"), `tag "王\U0002ebf0\ua7cb" twice`},
+	} {
+		if got := r.applyBody(test.body); got.What != test.want {
+			t.Errorf("%s: the result is %s %+q, want INVALID %+q", test.name, got.Code, got.What, test.want)
+		}
+	}
+}

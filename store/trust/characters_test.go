@@ -1,0 +1,65 @@
+package trust
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The hashes in this file come from the standard libraries of Go 1.26 and 1.27. Never change them: if a new version of
+// Go or of golang.org/x/text fails a test, add the characters that differ to characters.go.
+
+func wantHash(t *testing.T, name, text, want string) {
+	t.Helper()
+	got := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
+	if got != want {
+		t.Errorf("with Unicode %s, the hash of %s is %s, want %s", unicode.Version, name, got, want)
+	}
+}
+
+func TestAcceptedCharactersAndTheirLowerCaseAreFixed(t *testing.T) {
+	var inNewText, inStoredText []rune
+	for r := range unicode.MaxRune + 1 {
+		if !utf8.ValidRune(r) || CheckSubject(string(r)) != nil {
+			continue
+		}
+		inStoredText = append(inStoredText, r, toLower(r))
+		if !IsNewerCharacter(r) {
+			inNewText = append(inNewText, r, toLower(r))
+		}
+	}
+	const (
+		ofGo126 = "193b803b6a91730a3a92f9f3c30ec9de33ba2146bddad52bdd776cc1bae8ee3b"
+		ofGo127 = "26f8f967ec5b39cffdabd6aa007d06108fe12b9dc356ada99e0ff2e70089148f"
+	)
+	wantHash(t, "the characters of new text", string(inNewText), ofGo126)
+	wantHash(t, "the characters of stored text", string(inStoredText), ofGo127)
+}
+
+func TestQuotingIsThatOfGo126(t *testing.T) {
+	var all []rune
+	for r := range unicode.MaxRune + 1 {
+		all = append(all, r)
+	}
+	quoted := EscapeNewerCharacters(fmt.Sprintf("%q", string(all)+"\xff"))
+	wantHash(t, "all quoted characters", quoted, "93af650dfe6bb0ba6094b2479ea52c206559b2b19cf078cc374674a68599051f")
+}
+
+// This makes the checks that call strings.TrimSpace independent of the compiler.
+func TestOnlyPrintableWhiteSpaceIsTheSpace(t *testing.T) {
+	for r := range unicode.MaxRune + 1 {
+		if r != ' ' && strings.TrimSpace(string(r)) == "" && isPrintable(string(r)) {
+			t.Errorf("%U is white space and is printable", r)
+		}
+	}
+}
+
+func TestLockOutIDOfNewerCapitalsIsThatOfGo127(t *testing.T) {
+	const want = "issuer/935173a98dd33d781ae89e916bca8344"
+	if got := LockOutID("issuer", "A\uA7CB\U00010D50"); got != want {
+		t.Errorf("the id is %s, want %s", got, want)
+	}
+}
