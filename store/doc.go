@@ -8,7 +8,8 @@
 //
 // Commands change the state only through [Store.Apply], which takes entries of the replicated log in order. Applying is
 // a pure function of (state, command): it uses no clock, no randomness and no map iteration. The index and term of the
-// last entry are written in the same transaction as its effect, so a replayed entry is skipped.
+// last entry are written in the same transaction as its effect, so a replayed entry is skipped. The result
+// does not depend on the version of Go either; docs/contributing/formats.md has the rules.
 //
 // bbolt does not checksum its data pages, so every record ends in a checksum over bucket, key and value, which is
 // verified on read. A mismatch is ErrCorrupt. That is a storage error, and must never be reported to a client as "not

@@ -281,6 +281,10 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_SetKeyring{SetKeyring: b}
 	case *storepb.RewrapSecrets:
 		c.Body = &storepb.Command_RewrapSecrets{RewrapSecrets: b}
+	case *storepb.ChangePair:
+		c.Body = &storepb.Command_ChangePair{ChangePair: b}
+	case *storepb.ConvertPair:
+		c.Body = &storepb.Command_ConvertPair{ConvertPair: b}
 	default:
 		panic("no such body")
 	}
