@@ -95,7 +95,7 @@ func wrapError(db database, op string, err error) error {
 				"when it has finished: %w",
 			err,
 		)
-	case classFatal:
+	case classFatal, classConnection: // one address of a host may be unreachable, while TLS fails at another
 		err = withURLHint(err)
 	}
 	return &Error{Op: op, Transient: class.isTransient(), Denied: class == classDenied, err: err}
@@ -108,11 +108,11 @@ func withURLHint(err error) error {
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf(
-			"%w. The host name in the URL must match the server's certificate; to accept any name, use "+
-				"sslmode=verify-ca for PostgreSQL or tls=skip-verify for MySQL",
+			"%w. In the URL, use a host name from the server's certificate; to accept any name that your private CA "+
+				"has signed, use sslmode=verify-ca&sslrootcert=FILE for PostgreSQL",
 			err,
 		)
-	case errors.As(err, &unknown):
+	case errors.As(err, &unknown), errors.As(err, new(x509.UnknownAuthorityError)): // verify-ca returns the latter
 		return fmt.Errorf(
 			"%w. Add the server's CA to the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL",
 			err,
