@@ -210,7 +210,7 @@ func TestStatementsUseTheIndex(t *testing.T) {
 	for name, s := range servers(t) {
 		for _, key := range []string{"bigint", "varchar(40)", "uuid"} {
 			t.Run(name+" "+key, func(t *testing.T) {
-				s.skipWithoutType(t, key)
+				s.needType(t, key)
 				s.create(t, "many", "id "+key+" PRIMARY KEY, b text, x text")
 				value := map[string]string{"bigint": "%s", "varchar(40)": "concat('k', %s)", "uuid": "cast(concat('00000000-0000-4000-8000-', lpad(cast(%s as char(12)), 12, '0')) as uuid)"}[key]
 				if name == "postgres" {

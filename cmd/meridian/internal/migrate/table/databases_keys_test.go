@@ -63,11 +63,10 @@ func (s *server) blobValue(blob []byte, column string) string {
 // Every type of key is read in pages of any size, each row once, and found, changed and put back by its key.
 func TestKeyTypes(t *testing.T) {
 	all := servers(t)
-	all["postgres"].exec(t, `CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
 	for _, c := range keyCases() {
 		t.Run(c.server+" "+c.key+" "+c.blob, func(t *testing.T) {
 			s := all[c.server]
-			s.skipWithoutType(t, c.key)
+			s.needType(t, c.key)
 			s.create(t, "keys", "id "+c.key+" NOT NULL PRIMARY KEY, blobs "+c.blob)
 			for i, v := range c.values {
 				s.exec(t, "INSERT INTO "+quoteName("keys", s.quote)+" VALUES ("+v+", "+s.blobValue(fmt.Appendf(nil, "blob %d", i), c.blob)+")")
@@ -122,10 +121,10 @@ func TestOtherEncoding(t *testing.T) {
 // at what it changed, and a rollback find it.
 func TestKeyInOtherLetters(t *testing.T) {
 	all := servers(t)
-	all["postgres"].exec(t, `CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
 	for name, key := range map[string]string{"postgres": "text COLLATE folding", "mysql": "varchar(40) COLLATE utf8mb4_general_ci"} {
 		t.Run(name, func(t *testing.T) {
 			s := all[name]
+			s.needType(t, key)
 			s.create(t, "letters", "id "+key+" PRIMARY KEY, b text")
 			s.exec(t, "INSERT INTO letters VALUES ('one', 'YWJj'), ('two', 'YWJj')")
 			journalFile := journalPath(t)

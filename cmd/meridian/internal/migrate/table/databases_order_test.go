@@ -30,6 +30,7 @@ func TestKeyOrder(t *testing.T) {
 	} {
 		t.Run(c.server+" "+c.alter, func(t *testing.T) {
 			s := all[c.server]
+			s.needType(t, c.key)
 			s.create(t, "ordered", "id "+c.key+" NOT NULL PRIMARY KEY, b text")
 			journalFile := journalPath(t)
 			header := func() journal.Header {
@@ -56,7 +57,6 @@ func TestKeyOrder(t *testing.T) {
 // The order of a text depends on the collation behind the name, down to its version.
 func TestKeyOrderOfCollations(t *testing.T) {
 	s := servers(t)["postgres"]
-	s.exec(t, `CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
 	for key, want := range map[string][]string{
 		"text":                     {`pg_catalog."default", provider `, "locale "},
 		`text COLLATE folding`:     {"public.folding, provider i, locale und-u-ks-level2, version ", "not deterministic"},
@@ -67,6 +67,7 @@ func TestKeyOrderOfCollations(t *testing.T) {
 		`bytea`:                    {"bytea"},
 	} {
 		t.Run(key, func(t *testing.T) {
+			s.needType(t, key)
 			s.create(t, "ordered", "id "+key+" PRIMARY KEY, b text")
 			order := s.open(t, Spec{Table: "ordered", Key: "id", Blob: "b"}).KeyOrder()
 			for _, part := range want {

@@ -72,7 +72,7 @@ func TestRowsOfAPage(t *testing.T) {
 // are two: letters that the column takes for one another are read, found, and changed apart.
 func TestCollationOfTheIndex(t *testing.T) {
 	s := servers(t)["postgres"]
-	s.exec(t, `CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
+	s.needType(t, "text COLLATE folding")
 	s.create(t, "folded", "id text COLLATE folding NOT NULL, b text")
 	s.exec(t, `CREATE UNIQUE INDEX ON folded (id COLLATE "C")`)
 	keys := []string{"A", "B", "a", "aB", "ab", "b"} // in the order of the index

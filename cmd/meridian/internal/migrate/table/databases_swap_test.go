@@ -18,25 +18,27 @@ import (
 // Blobs are compared byte by byte, whatever the collation of their column takes for the same.
 func TestBlobsAreComparedExactly(t *testing.T) {
 	all := servers(t)
-	all["postgres"].exec(t, `CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)`)
 	for name, column := range map[string]string{"postgres": "text COLLATE folding", "mysql": "varchar(400) COLLATE utf8mb4_general_ci"} {
-		s := all[name]
-		s.create(t, "exact", "id int PRIMARY KEY, b "+column)
-		s.exec(t, "INSERT INTO exact VALUES (1, 'yWJJ'), (2, 'YWJj'), (3, 'YWJj ')") // abc is YWJj
-		table := s.open(t, Spec{Table: "exact", Key: "id", Blob: "b"})
-		var changes []change
-		for _, key := range []string{"1", "2", "3", "4"} {
-			changes = append(changes, change{Change: undo.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
-		}
-		results, err := table.swapAll(t.Context(), changes, true)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i, want := range []undo.RowState{undo.StateOther, undo.StateAfter, undo.StateOther, undo.StateMissing} {
-			if r := results[i]; r.found != want || r.applied != (i == 1) || r.rowErr != nil {
-				t.Errorf("%s, row %s: %+v, want %s", name, changes[i].Key, r, want)
+		t.Run(name, func(t *testing.T) {
+			s := all[name]
+			s.needType(t, column)
+			s.create(t, "exact", "id int PRIMARY KEY, b "+column)
+			s.exec(t, "INSERT INTO exact VALUES (1, 'yWJJ'), (2, 'YWJj'), (3, 'YWJj ')") // abc is YWJj
+			table := s.open(t, Spec{Table: "exact", Key: "id", Blob: "b"})
+			var changes []change
+			for _, key := range []string{"1", "2", "3", "4"} {
+				changes = append(changes, change{Change: undo.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
 			}
-		}
+			results, err := table.swapAll(t.Context(), changes, true)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, want := range []undo.RowState{undo.StateOther, undo.StateAfter, undo.StateOther, undo.StateMissing} {
+				if r := results[i]; r.found != want || r.applied != (i == 1) || r.rowErr != nil {
+					t.Errorf("row %s: %+v, want %s", changes[i].Key, r, want)
+				}
+			}
+		})
 	}
 }
 

@@ -137,10 +137,23 @@ func (s *server) series(n int) string {
 	)
 }
 
-// skipWithoutType skips a test that needs a column type which the server lacks.
-func (s *server) skipWithoutType(t *testing.T, columnType string) {
+// needType skips the test if the server lacks a column type or its collation. It creates the collation "folding",
+// which ignores case.
+func (s *server) needType(t *testing.T, columnType string) {
 	t.Helper()
 	if columnType == "uuid" && s.quote == mySQLQuote && !s.isMariaDB(t) {
 		t.Skip("MySQL has no type uuid")
 	}
+	if !strings.Contains(columnType, "folding") && !strings.Contains(columnType, "-x-icu") {
+		return
+	}
+	var hasICU bool
+	row := s.db.QueryRowContext(t.Context(), "SELECT EXISTS (SELECT FROM pg_collation WHERE collprovider = 'i')")
+	if err := row.Scan(&hasICU); err != nil {
+		t.Fatal(err)
+	}
+	if !hasICU {
+		t.Skip("this PostgreSQL was built without ICU")
+	}
+	s.exec(t, "CREATE COLLATION IF NOT EXISTS folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
 }
