@@ -193,19 +193,36 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 }
 
 func TestHeadersAreChargedWhatTheyCost(t *testing.T) {
-	const headers = 10_000
-	c := newLoadedServer(t, Limits{}, noRegion{}, loopback)
-	c.say(c.from("192.0.2.1"), "GET / HTTP/1.1\r\n"+strings.Repeat("a:b\r\n", headers))
-	c.await("the charge of an unfinished head", func() bool { return c.memory.Used() > 100*headers })
+	const bytesPerHeader = 100
 
-	var s *loadedServer
-	charged := 0
-	s = newLoadedServer(t, Limits{}, faultyRegion{read: func() error { charged = s.memory.Used(); return cluster.ErrUnavailable }}, loopback)
-	r := signForBareServer(bareServerParams(), faceSecret)
-	r.Header["A"] = make([]string, headers)
-	if serve(t, s.Server, r); charged < 100*headers {
-		t.Errorf("a request is charged %d bytes; want at least %d", charged, 100*headers)
-	}
+	t.Run("while they arrive", func(t *testing.T) {
+		const headers = 490   // Go 1.27 rejects more than 500.
+		const uncharged = 100 // These fit into the first 512 bytes, which are free.
+		c := newLoadedServer(t, Limits{}, noRegion{}, loopback)
+		conn := c.say(c.from("192.0.2.1"), "GET / HTTP/1.1\r\n"+strings.Repeat("a:b\r\n", headers))
+		c.await("the charge for unfinished headers", func() bool {
+			return c.memory.Used() > bytesPerHeader*(headers-uncharged)
+		})
+		// Headers that net/http rejects are charged briefly too, and would get a 431.
+		c.hears(c.say(conn, "Host: x\r\n\r\n"), http.StatusBadRequest)
+	})
+
+	t.Run("while the request runs", func(t *testing.T) {
+		const headers = 10_000 // The handler is called directly, so net/http's limit does not apply.
+		var s *loadedServer
+		charged := 0
+		region := faultyRegion{read: func() error {
+			charged = s.memory.Used()
+			return cluster.ErrUnavailable
+		}}
+		s = newLoadedServer(t, Limits{}, region, loopback)
+		r := signForBareServer(bareServerParams(), faceSecret)
+		r.Header["A"] = make([]string, headers)
+		serve(t, s.Server, r)
+		if charged < bytesPerHeader*headers {
+			t.Errorf("a request is charged %d bytes; want at least %d", charged, bytesPerHeader*headers)
+		}
+	})
 }
 
 // What a connection was charged for one request is not carried over to the next.
