@@ -117,6 +117,10 @@ func withURLHint(err error) error {
 			"%w. Add the server's CA to the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL",
 			err,
 		)
+	case isClientCertificateLost(err):
+		return fmt.Errorf(
+			"%w. Each connection reads sslcert and sslkey again; use files that last for the whole run, not pipes", err,
+		)
 	case errors.Is(err, mysql.ErrNoTLS), strings.Contains(err.Error(), "server refused TLS connection"):
 		return fmt.Errorf(
 			"%w. To allow an unencrypted connection for the wrapped data keys, add sslmode=disable to the URL for "+
@@ -130,6 +134,13 @@ func withURLHint(err error) error {
 		)
 	}
 	return err
+}
+
+// isClientCertificateLost reports whether pgx could not load the client's certificate or key again, after ParseSource
+// had accepted them. These errors have no type.
+func isClientCertificateLost(err error) bool {
+	texts := []string{"unable to read sslkey", "failed to decode sslkey", "unable to read cert", "unable to load cert"}
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 
 // isPreparedElsewhere reports whether an error arose because a pooler switched connections under a prepared statement.

@@ -4,25 +4,34 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 )
+
+// startTLSServer starts a server for PostgreSQL's direct TLS handshake. Its self-signed certificate names 127.0.0.1,
+// but not localhost.
+func startTLSServer(t *testing.T) (port int, certificate tls.Certificate) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.TLS = &tls.Config{NextProtos: []string{"postgresql"}, ClientAuth: tls.RequestClientCert}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().(*net.TCPAddr).Port, server.TLS.Certificates[0]
+}
 
 // Without a CA file, verify-ca must check the host name, because anyone can get a certificate from a public CA.
 func TestRejectedCertificateComesWithAdvice(t *testing.T) {
-	server := httptest.NewUnstartedServer(nil) // Its self-signed certificate names 127.0.0.1, but not localhost.
-	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	server.TLS = &tls.Config{NextProtos: []string{"postgresql"}}
-	server.StartTLS()
-	defer server.Close()
-	port := server.Listener.Addr().(*net.TCPAddr).Port
-
+	port, _ := startTLSServer(t)
 	const wrongName = "sslmode=verify-ca&sslrootcert=FILE"
 	const unknownCA = "Add the server's CA"
 	for _, test := range []struct{ host, mode, want string }{
@@ -56,5 +65,48 @@ func TestUnreachableAddressDoesNotHideTheAdvice(t *testing.T) {
 	const want = "sslrootcert=FILE"
 	if !strings.Contains(err.Error(), want) {
 		t.Errorf("the error is %q; want it to contain %q", err, want)
+	}
+}
+
+// A pipe, such as a shell's process substitution, is empty when the driver reads it again.
+func TestLostClientCertificateComesWithAdvice(t *testing.T) {
+	port, certificate := startTLSServer(t)
+	key, err := x509.MarshalPKCS8PrivateKey(certificate.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := map[string]*pem.Block{
+		"cert": {Type: "CERTIFICATE", Bytes: certificate.Certificate[0]},
+		"key":  {Type: "PRIVATE KEY", Bytes: key},
+	}
+	for name, lose := range map[string]func() error{
+		"empty certificate":   func() error { return os.Truncate("cert", 0) },
+		"empty key":           func() error { return os.Truncate("key", 0) },
+		"missing certificate": func() error { return os.Remove("cert") },
+		"missing key":         func() error { return os.Remove("key") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			for file, block := range files {
+				if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			const url = "postgres://app@127.0.0.1:%d/keys?sslnegotiation=direct&sslrootcert=&sslmode=require" +
+				"&sslcert=cert&sslkey=key"
+			source, err := ParseSource(fmt.Sprintf(url, port))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := lose(); err != nil {
+				t.Fatal(err)
+			}
+			_, err = pgx.ConnectConfig(t.Context(), source.postgres) // Open would retry for a missing file.
+			err = wrapError(&sqlDatabase{dialect: &postgres{}}, "connecting", err)
+			const want = "use files that last"
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("the error is %v; want it to contain %q", err, want)
+			}
+		})
 	}
 }
