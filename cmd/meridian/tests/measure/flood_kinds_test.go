@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,10 +44,8 @@ type nuisance struct {
 
 func nuisances() []nuisance {
 	const post = "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-	var distinct strings.Builder
-	for i := range int64(9000) {
-		distinct.WriteString(strconv.FormatInt(i, 36) + ":\n")
-	}
+	distinct := manyHeaders(9000, func(i int64) string { return strconv.FormatInt(i, 36) })
+	repeated := manyHeaders(18_000, func(int64) string { return "a" })
 	long := strings.Repeat("a", 56_000)
 	form := "Content-Type: " + wire.FormType + "\r\nContent-Length: 65000\r\n\r\n"
 	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + batch.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
@@ -62,8 +62,8 @@ func nuisances() []nuisance {
 		{name: "idle", protocol: "http/1.1", light: true},
 		{name: "slow handshakes", first: unfinishedHello()},
 		slow("slow heads", "Long: "+long),
-		slow("distinct headers", distinct.String()+form),
-		slow("repeated headers", strings.Repeat("a:\n", 18_000)+"a:"),
+		slow("distinct headers", distinct+form),
+		slow("repeated headers", repeated+"a:"),
 		slow("slow bodies", form+long),
 		slow("slow AWS bodies", aws+long),
 		slow("slow batches", rows+strings.Repeat(long, 5)),
@@ -74,6 +74,21 @@ func nuisances() []nuisance {
 		{name: "h2 slow bodies", protocol: "h2", first: streams{count: 100, path: "/", body: 600}.bytes()},
 		{name: "h2 unread answers", protocol: "h2", first: streams{count: 100, path: wrong[:3800]}.bytes()}, // fits HPACK's table
 	}
+}
+
+// manyHeaders returns count empty headers. Go 1.27 rejects more than 500, so with that limit it returns fewer and
+// longer ones, which the server has to keep.
+func manyHeaders(count int64, name func(i int64) string) string {
+	value := ""
+	if _, limited := reflect.TypeFor[http.Server]().FieldByName("MaxHeaderValueCount"); limited {
+		count = 490
+		value = strings.Repeat("a", 100)
+	}
+	var headers strings.Builder
+	for i := range count {
+		headers.WriteString(name(i) + ":" + value + "\n")
+	}
+	return headers.String()
 }
 
 func nuisanceNamed(name string) nuisance {
