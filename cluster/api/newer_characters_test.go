@@ -220,3 +220,24 @@ func TestStoredNewerTextWaitsForTheUpgradeOfThePartnersNodes(t *testing.T) {
 	p.requireReady()
 	wang.newSession(t)
 }
+
+func TestStateWithNewerTextCannotBeReplayed(t *testing.T) {
+	for name, test := range map[string]struct {
+		plant func(*pairWorld)
+		want  bool
+	}{
+		"a lock-out within Unicode 15": {func(p *pairWorld) { p.plantLockOut("王") }, true},
+		"a newer lock-out":             {func(p *pairWorld) { p.plantLockOut(newerName) }, false},
+		"a newer name claim":           {func(p *pairWorld) { p.plantIssuer("newer", newerName) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPairedWorld(t, 0)
+			p.a.newPerson(t)
+			p.requireReady()
+			test.plant(p)
+			if got := read(p.a, (*store.View).CanBeReplayed); got != test.want {
+				t.Errorf("CanBeReplayed returned %v, want %v", got, test.want)
+			}
+		})
+	}
+}

@@ -54,6 +54,9 @@ func NewService(cfg Config) *Service {
 // Run takes a snapshot every MaxAge if the state has changed, until the node closes. A quiet region never reaches
 // Raft's snapshot threshold, so its log would otherwise never be compacted.
 func (s *Service) Run() {
+	if err := s.preventWrongReplay(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
+		s.cfg.Logger.Warn("failed to check whether new nodes need a snapshot, or to take it", "error", err)
+	}
 	ticker := time.NewTicker(s.cfg.MaxAge)
 	defer ticker.Stop()
 	for {
@@ -66,6 +69,18 @@ func (s *Service) Run() {
 			return
 		}
 	}
+}
+
+// preventWrongReplay makes new and rebuilt nodes start from a snapshot if the log would give them a different state.
+func (s *Service) preventWrongReplay(ctx context.Context) error {
+	canBeReplayed, err := store.FromView(s.cfg.Store, (*store.View).CanBeReplayed)
+	if err != nil || canBeReplayed {
+		return err
+	}
+	if _, err := s.snapshotCovering(ctx, s.cfg.Applied()); err != nil {
+		return err
+	}
+	return s.cfg.Log.DeleteRange(1, 1) // Without its first entry, Raft sends the snapshot to an empty node.
 }
 
 // TakeIfChanged takes a snapshot unless the newest one already holds the current state.

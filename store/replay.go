@@ -1,0 +1,25 @@
+package store
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"meridian/store/internal/record"
+	"meridian/store/storepb"
+	"meridian/store/trust"
+)
+
+// CanBeReplayed reports whether applying the whole log again would recreate the stored lock-outs and issuers. Release
+// 0.7.0, if built with Go 1.27, has accepted commands with characters that [Store.Apply] rejects.
+func (v *View) CanBeReplayed() (bool, error) {
+	issuers, errIssuers := v.allIssuers()
+	lockOuts, errLockOuts := listRegionRecords[storepb.LockOut](v, record.LockOutKey, "", math.MaxInt)
+	hasNewerClaim := slices.ContainsFunc(issuers, func(i *storepb.Issuer) bool {
+		return trust.HasNewerCharacter(i.NameClaim)
+	})
+	hasNewerPerson := slices.ContainsFunc(lockOuts, func(l *storepb.LockOut) bool {
+		return trust.HasNewerCharacter(l.Person)
+	})
+	return !hasNewerClaim && !hasNewerPerson, errors.Join(errIssuers, errLockOuts)
+}
