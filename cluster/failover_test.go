@@ -14,14 +14,15 @@ func TestElectionDoesNotWaitForTheVotersTimer(t *testing.T) {
 	for round := range tier.Size(2, 20) {
 		runSimulated(t, fmt.Sprint(round), func(t *testing.T) {
 			r := newMixedRegion(t, 500*time.Millisecond, 300*time.Millisecond, 2*time.Second)
-			term := r.term(1)
+			const voter = 2
+			term := r.term(voter)
 			r.Kill(r.leader)
 			time.Sleep(1700 * time.Millisecond)
-			if r.term(1) != term {
+			if r.term(voter) != term {
 				t.Error("an election began before the voter's heartbeat timeout had passed")
 			}
 			time.Sleep(time.Second)
-			if r.term(1) == term {
+			if r.term(voter) == term {
 				t.Error("no election began within 700 ms after the voter's heartbeat timeout")
 			}
 		})
