@@ -25,9 +25,9 @@ const (
 	// as new as the newest it has heard of. The restriction expires because the node with that log may have gone down
 	// again.
 	preferNewestHeartbeats = 10
-	// lateCampaignWait is how long that restriction can be extended while the node with that log responds. It may have
-	// a longer heartbeat timeout than this node, and campaign later.
-	lateCampaignWait = 6 * time.Second
+	// minPreferNewest is the least time for that restriction, because the node with that log may have a longer heartbeat
+	// timeout. A starting node campaigns within two and a half timeouts, so this allows for timeouts below 4 s.
+	minPreferNewest = 10 * time.Second
 )
 
 // WaitForAdmission handshakes with the members until this node is admitted, and then prepares the stable store so that
@@ -286,18 +286,12 @@ type voteFloor struct {
 	end    protocol.LogPosition
 	nodeID string    // the member that has this log
 	until  time.Time // when the floor expires; zero means never
-	since  time.Time // when a temporary floor was set
 }
 
-// preferLog sets a temporary vote floor at end, which expires after preferNewestHeartbeats.
+// preferLog sets a temporary vote floor at end.
 func (a *Admitter) preferLog(end protocol.LogPosition) {
-	a.extendVoteFloor(voteFloor{end: end, since: time.Now()})
-}
-
-// extendVoteFloor makes a temporary vote floor expire preferNewestHeartbeats from now.
-func (a *Admitter) extendVoteFloor(f voteFloor) {
-	f.until = time.Now().Add(preferNewestHeartbeats * a.cfg.Heartbeat)
-	a.voteFloor.Store(&f)
+	period := max(preferNewestHeartbeats*a.cfg.Heartbeat, minPreferNewest)
+	a.voteFloor.Store(&voteFloor{end: end, until: time.Now().Add(period)})
 }
 
 // Electable reports whether this node may vote for a log whose last entry has the given term and index: the log is not

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
@@ -84,8 +83,7 @@ func (a *Admitter) checkReachable(replies []handshakeReply) *NotReady {
 }
 
 // checkVoteFloor returns a reason if this node's log is below its vote floor and the node is waiting for a specific
-// member with a newer log. While such a member is rebuilding its state or may still campaign, checkVoteFloor also
-// extends a temporary floor.
+// member with a newer log. While such a member is rebuilding its state, checkVoteFloor also extends a temporary floor.
 func (a *Admitter) checkVoteFloor(replies []handshakeReply) *NotReady {
 	f := a.voteFloor.Load()
 	// End fails briefly while a leader truncates the log. Any other log error terminates the process anyway.
@@ -96,13 +94,7 @@ func (a *Admitter) checkVoteFloor(replies []handshakeReply) *NotReady {
 		return &NotReady{OldDisk, rolledBackAdvice(f.nodeID)}
 	}
 	for _, r := range replies {
-		if r.logEnd().Before(f.end) {
-			continue
-		}
-		if time.Since(f.since) < lateCampaignWait {
-			a.extendVoteFloor(*f)
-		}
-		if r.GetHealing() {
+		if r.GetHealing() && !r.logEnd().Before(f.end) {
 			a.preferLog(f.end)
 			return &NotReady{Waiting, r.from + " has the newest log, and will become the leader once it has rebuilt " +
 				"its state. To continue without the writes that only that node has, stop it"}

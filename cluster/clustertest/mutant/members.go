@@ -28,7 +28,7 @@ var Members = Set{
 	"leases grow with the heartbeat": {{"cluster", "Length:  t.Lease,", "Length: 4 * t.Heartbeat,"}},
 	"a leader assumes its own lease": {{"cluster", "MaxLength: t.MaxLease(),", "MaxLength: t.Lease,"}},
 	"recover assumes its own lease":  {{"cluster", "c.Timing.MaxLease(),", "c.Timing.Lease,"}},
-	"a late campaign is not awaited": {{"cluster/members", "a.extendVoteFloor(*f)", ""}},
+	"a late campaign is not awaited": {{"cluster/members", ", minPreferNewest)", ")"}},
 
 	"no memory": {
 		{"cluster/members", "a.history.lacks(remembered) || a.logEnd.Index < r.GetApplied()", "false"},

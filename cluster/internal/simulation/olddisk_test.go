@@ -178,10 +178,10 @@ func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 		r.restore(old, saved)
 		witness.configure = func(c *cluster.Config) {
 			listening := c.Listening
-			c.Listening = func(n *cluster.Node) { listening(n); time.Sleep(severalElections) }
+			c.Listening = func(n *cluster.Node) { listening(n); time.Sleep(2 * severalElections) }
 		}
 		r.start(r.nodes...)
-		r.advance(severalElections - time.Second)
+		r.advance(2*severalElections - time.Second)
 		r.awaitNotReady(old, protocol.NotReadyWaiting, witness.id+" has the newest log")
 	})
 }

@@ -184,7 +184,7 @@ func restoreLeader(r *run) {
 			witness.args = []string{"--set", "raft.heartbeat_timeout=5s"}
 			r.region.start(witness)
 			r.statusSays(witness, "no quorum")
-			began := time.Now() // they keep their votes for it for 5 s
+			began := time.Now() // they keep their votes for it for 10 s
 			r.enter(old, away)
 			witness.proc.signal(syscall.SIGSTOP)
 			r.mustNotElect(old, away, began)
