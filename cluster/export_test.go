@@ -145,10 +145,8 @@ func (n *Node) MayCampaign() bool { return n.raft.MayCampaign() }
 // SetCannotLead makes the node abstain, as if it had stepped down.
 func (n *Node) SetCannotLead(problem string) { n.raft.SetCannotLead(problem) }
 
-// DisregardsLeaderFor reports whether the node would vote for a candidate although it knows a leader.
-func (n *Node) DisregardsLeaderFor(candidate *Node) bool {
-	return n.raft.DisregardedLeader(raft.ServerID(candidate.cfg.NodeID)) != ""
-}
+// DisregardsLeader reports whether the node would vote for a candidate although it knows a leader.
+func (n *Node) DisregardsLeader() bool { return n.raft.UnresponsiveLeader() != "" }
 
 // HangApply keeps the state from applying entries until release. The Raft log still accepts them.
 func (n *Node) HangApply() (release func()) { return n.hangCalls("state: apply") }

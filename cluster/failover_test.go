@@ -61,7 +61,7 @@ func TestNodeThatAbstainsGetsNoEarlyVote(t *testing.T) {
 			r.makeFirstNodeLead()
 		}
 		if wins >= elections*3/4 {
-			t.Errorf("the node that abstains won %d of %d elections, want it to win rarely", wins, elections)
+			t.Errorf("the node that abstains won %d of %d elections, want fewer than 3 in 4", wins, elections)
 		}
 	})
 }
@@ -83,7 +83,11 @@ func TestFaultyFollowerDoesNotDeposeAHealthyLeader(t *testing.T) {
 			r.BlockInbound(faulty)
 			return func() { r.Reconnect(faulty) }
 		},
-		"its disk is slow": func(r *liveRegion) func() { return r.slowSyncs(2*time.Second, faulty) },
+		"its disk is slow": func(r *liveRegion) func() {
+			repair := r.slowSyncs(2*time.Second, faulty)
+			r.wantService(majorityWrites, "small", r.leader)
+			return repair
+		},
 		"it restarts": func(r *liveRegion) func() {
 			r.Kill(faulty)
 			return func() { must(r.t, r.Start(faulty)) }
@@ -93,9 +97,9 @@ func TestFaultyFollowerDoesNotDeposeAHealthyLeader(t *testing.T) {
 			r := newMixedRegion(t, 2*time.Second, 300*time.Millisecond, 500*time.Millisecond)
 			term := r.term(r.leader)
 			repair := inject(r)
-			time.Sleep(2 * time.Second) // Its log is still as long as the others'.
-			r.wantService(majorityWrites, "small", r.leader)
+			time.Sleep(2 * time.Second)
 			repair()
+			time.Sleep(2 * time.Second) // Until the next write, its log is as long as the others'.
 			r.wantService(allRecover, "small", r.all()...)
 			if got := r.term(r.leader); got != term {
 				t.Errorf("the term rose from %d to %d, want no election", term, got)
@@ -109,7 +113,7 @@ func TestVoterDoesNotDisregardALeaderThatGrantsLeases(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newMixedRegion(t, 2*time.Second, 150*time.Millisecond, 2*time.Second)
 		for range 300 {
-			if r.Node(1).DisregardsLeaderFor(r.Node(2)) {
+			if r.Node(1).DisregardsLeader() {
 				t.Fatal("the voter disregards a healthy leader")
 			}
 			time.Sleep(10 * time.Millisecond)

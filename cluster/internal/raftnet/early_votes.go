@@ -12,7 +12,7 @@ import "github.com/hashicorp/raft"
 // askForEarlyPreVote returns a copy of the request without the sender's address if this node may get early votes. Raft
 // only compares that address with its leader's, so an older voter accepts such a request once it knows no leader.
 func (t *Transport) askForEarlyPreVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteRequest {
-	if !t.cfg.Elections.HadLeaderRecently() {
+	if !t.cfg.Elections.MayAskForEarlyVotes() {
 		return request
 	}
 	early := *request // Raft sends the same request to all voters concurrently.
@@ -20,16 +20,16 @@ func (t *Transport) askForEarlyPreVote(request *raft.RequestPreVoteRequest) *raf
 	return &early
 }
 
-// allowEarlyPreVote makes a request from askForEarlyPreVote pass Raft's check for a leader that can be disregarded.
-func (t *Transport) allowEarlyPreVote(candidate raft.ServerID, from *raft.RPCHeader) {
+// allowEarlyPreVote makes a request from askForEarlyPreVote pass Raft's check for a leader, if that is unresponsive.
+func (t *Transport) allowEarlyPreVote(from *raft.RPCHeader) {
 	if len(from.Addr) == 0 {
-		from.Addr = []byte(t.cfg.Elections.DisregardedLeader(candidate))
+		from.Addr = []byte(t.cfg.Elections.UnresponsiveLeader())
 	}
 }
 
 // allowEarlyVote does the same for a candidate that has won its pre-vote. Raft uses the field for no other check.
-func (t *Transport) allowEarlyVote(candidate raft.ServerID, request *raft.RequestVoteRequest) {
-	if t.cfg.Elections.DisregardedLeader(candidate) != "" {
+func (t *Transport) allowEarlyVote(request *raft.RequestVoteRequest) {
+	if t.cfg.Elections.UnresponsiveLeader() != "" {
 		request.LeadershipTransfer = true
 	}
 }

@@ -113,7 +113,7 @@ func (t *Transport) handleVote(
 		from.ID = []byte(voters[0])
 	}
 	if vote, ok := request.(*raft.RequestVoteRequest); ok {
-		t.allowEarlyVote(candidate, vote)
+		t.allowEarlyVote(vote)
 		resp, err := t.callRaftInTerm(ctx, vote.Term, vote)
 		if r, ok := resp.(*raft.RequestVoteResponse); ok && r.Granted {
 			t.cfg.Elections.Granted(Vote{Candidate: candidate, Term: r.Term})
@@ -123,7 +123,7 @@ func (t *Transport) handleVote(
 	if !t.cfg.Elections.MaySupport(candidate) {
 		return nil, errElecting
 	}
-	t.allowEarlyPreVote(candidate, from)
+	t.allowEarlyPreVote(from)
 	resp, err := t.callRaft(ctx, request, nil) // A pre-vote does not change the term.
 	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && r.Granted {
 		t.cfg.Elections.Granted(Vote{Candidate: candidate, Term: r.Term, IsPreVote: true})

@@ -56,11 +56,11 @@ type Elections interface {
 	Granted(Vote)
 	// MaySupport reports whether this node may grant a pre-vote to a candidate now.
 	MaySupport(candidate raft.ServerID) bool
-	// HadLeaderRecently reports whether this node has had contact with a leader within the time of a few elections.
-	HadLeaderRecently() bool
-	// DisregardedLeader returns the address of this node's leader if that is no reason to reject a candidate: it has
-	// been unresponsive for a heartbeat timeout, or is the candidate. Otherwise it returns "".
-	DisregardedLeader(candidate raft.ServerID) raft.ServerAddress
+	// MayAskForEarlyVotes reports whether this node has only just lost its leader. See early_votes.go.
+	MayAskForEarlyVotes() bool
+	// UnresponsiveLeader returns the address of this node's leader if nothing has arrived from it for a heartbeat
+	// timeout, and otherwise "".
+	UnresponsiveLeader() raft.ServerAddress
 	// VoterResponded is called with the time that a voter took to respond to a vote request.
 	VoterResponded(took time.Duration)
 	// RepeatPreVote calls request, and may call it again while it returns false.

@@ -52,12 +52,12 @@ func (c breakable) Write(p []byte) (int, error) {
 // fastElections behaves like a node with a healthy disk.
 type fastElections struct{}
 
-func (fastElections) MaySupport(raft.ServerID) bool                      { return true }
-func (fastElections) HadLeaderRecently() bool                            { return false }
-func (fastElections) DisregardedLeader(raft.ServerID) raft.ServerAddress { return "" }
-func (fastElections) Granted(Vote)                                       {}
-func (fastElections) VoterResponded(time.Duration)                       {}
-func (fastElections) RepeatPreVote(_ uint64, request func() bool)        { request() }
+func (fastElections) MaySupport(raft.ServerID) bool               { return true }
+func (fastElections) MayAskForEarlyVotes() bool                   { return false }
+func (fastElections) UnresponsiveLeader() raft.ServerAddress      { return "" }
+func (fastElections) Granted(Vote)                                {}
+func (fastElections) VoterResponded(time.Duration)                {}
+func (fastElections) RepeatPreVote(_ uint64, request func() bool) { request() }
 
 // newLoopback returns a Transport that receives its own requests.
 func newLoopback(t *testing.T, cfg Config) (*Transport, pipes) {

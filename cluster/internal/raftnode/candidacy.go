@@ -32,21 +32,24 @@ func (r *Replica) MayCampaign() bool {
 		return false
 	}
 	abstains := c.problem != "" || r.cfg.DiskProblem() != nil || time.Now().Before(c.delayedUntil)
-	return !abstains || !r.HadLeaderRecently()
+	return !abstains || !r.hadContactRecently()
 }
 
-// HadLeaderRecently implements [raftnet.Elections]. A node that abstains campaigns only once it is false.
-func (r *Replica) HadLeaderRecently() bool {
+// hadContactRecently reports whether this node has heard from a leader, or voted, within the time of a few elections.
+func (r *Replica) hadContactRecently() bool {
 	return time.Since(r.LastContact()) < abstainHeartbeats*r.cfg.Heartbeat
 }
 
-// DisregardedLeader implements [raftnet.Elections]. Lease renewals count as contact, because a healthy leader with a
+// MayAskForEarlyVotes implements [raftnet.Elections]. A node that abstains campaigns only once it is false. A leader
+// that has stepped down need not ask, because Raft lets its followers vote for it.
+func (r *Replica) MayAskForEarlyVotes() bool {
+	return r.hadContactRecently() && r.CurrentTerm() != r.lastLedTerm.Load()
+}
+
+// UnresponsiveLeader implements [raftnet.Elections]. Lease renewals count as contact, because a healthy leader with a
 // longer heartbeat timeout can send its heartbeats less often than this node expects them.
-func (r *Replica) DisregardedLeader(candidate raft.ServerID) raft.ServerAddress {
-	address, id := r.LeaderWithID()
-	if id == candidate { // It has stepped down.
-		return address
-	}
+func (r *Replica) UnresponsiveLeader() raft.ServerAddress {
+	address, _ := r.LeaderWithID()
 	sinceContact := min(time.Since(r.LastContact()), time.Since(*r.CurrentLeader().lastContact.Load()))
 	if r.State() != raft.Follower || sinceContact < r.cfg.Heartbeat {
 		return ""

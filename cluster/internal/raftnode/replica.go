@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -34,6 +35,7 @@ type Replica struct {
 	replication replication
 	candidacy   candidacy
 	timeouts    timeouts
+	lastLedTerm atomic.Uint64
 }
 
 // Config holds the settings and dependencies of a Replica.

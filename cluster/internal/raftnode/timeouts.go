@@ -12,11 +12,12 @@ import (
 )
 
 // A candidate and then its voters each store a term and a vote. On slow disks that takes longer than the configured
-// election timeout, and every election would be abandoned before it ends. Three things then change:
+// election timeout, and every election would be abandoned before it ends. Three things prevent that:
 //
 //   - The election timeout grows with the time that a vote takes.
 //   - A candidate repeats its pre-votes at the usual pace, because Raft would wait for the long timeout.
-//   - A node that has supported a candidate gives it time to win before it campaigns or supports a rival.
+//   - A node that has supported a candidate gives it time to win before it campaigns or supports a rival. That
+//     time follows the disks even while the configured timeout is enough, because it also avoids split votes.
 //
 // None of that affects leases, or how soon a follower suspects its leader.
 
@@ -26,7 +27,7 @@ const (
 	// maxSyncTime and maxVoterTime keep the end of a stall from causing a very long timeout.
 	maxSyncTime  = time.Second
 	maxVoterTime = 4 * time.Second
-	// maxLengthenedTimeout keeps a leader's heartbeats frequent enough for followers with a shorter timeout.
+	// maxLengthenedTimeout limits how far a leader lengthens its timeout, because its followers' may be shorter.
 	maxLengthenedTimeout = time.Second
 )
 
@@ -40,6 +41,9 @@ type timeouts struct {
 
 // SetLeading must be called as soon as this node has won or lost leadership.
 func (r *Replica) SetLeading(leading bool) {
+	if leading {
+		r.lastLedTerm.Store(r.CurrentTerm())
+	}
 	r.updateTimeouts(func(t *timeouts) { t.leading = leading })
 }
 
