@@ -209,15 +209,13 @@ func (c *Config) Validate() error {
 		report("heartbeat timeout and leader lease must be at least 5ms")
 	}
 	t.SetDefaults()
-	heartbeat := t.Heartbeat
-	if t.Lease == settings.CommonLease { // This lease does not grow with the heartbeat timeout.
-		heartbeat = min(heartbeat, settings.DefaultTiming().Heartbeat)
-	}
-	if t.Lease-2*t.LeaseRenewal < 3*heartbeat {
+	// The default lease stops growing with the heartbeat timeout, and may then expire during an election.
+	isCapped := t.Lease == settings.CommonLease && t.LeaseRenewal <= settings.DefaultTiming().LeaseRenewal
+	if !isCapped && t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
 		report(
 			"lease %v minus two renewal intervals of %v must be at least three heartbeat timeouts of %v, or leases "+
 				"expire during an election",
-			t.Lease, t.LeaseRenewal, heartbeat,
+			t.Lease, t.LeaseRenewal, t.Heartbeat,
 		)
 	}
 	return errors.Join(errs...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,6 +70,18 @@ func TestLeaseLengthFollowsTheTiming(t *testing.T) {
 	}
 }
 
+func TestProgramsOwnLeaseMustOutlastAnElection(t *testing.T) {
+	for name, timing := range map[string]settings.Timing{
+		"a short lease": {Heartbeat: time.Second, Lease: 3 * time.Second},
+		"rare renewals": {Lease: settings.CommonLease, LeaseRenewal: 251 * time.Millisecond},
+	} {
+		c := cluster.Config{Timing: timing}
+		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "expire during an election") {
+			t.Errorf("%s: Validate returned %v, want it to reject the lease", name, err)
+		}
+	}
+}
+
 // Before version 0.8.0, a lease lasted four heartbeat timeouts. A region keeps its setting while it upgrades.
 func TestNewLeaderWaitsForTheLongLeaseOfAnOlderVersion(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
@@ -92,7 +105,8 @@ func TestFollowersRenewInTimeForAShortLease(t *testing.T) {
 		r := newMixedRegion(t, 50*time.Millisecond, time.Second, time.Second)
 		for range 100 {
 			for _, i := range r.all() {
-				must(t, r.Node(i).ReadWith(t.Context(), cluster.ReadOptions{AtOnce: true}, func(*store.View) error { return nil }))
+				withoutWaiting := cluster.ReadOptions{AtOnce: true}
+				must(t, r.Node(i).ReadWith(t.Context(), withoutWaiting, func(*store.View) error { return nil }))
 			}
 			time.Sleep(7 * time.Millisecond)
 		}
@@ -112,7 +126,8 @@ func TestFollowersWithAShortTimeoutKeepTheirLeader(t *testing.T) {
 	})
 }
 
-// One transaction takes longer than half of a lease.
+// One transaction takes longer than half of a lease. A leader with a fast disk and several writers would leave its
+// slow followers behind, and they would then reject reads.
 func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
 	tier.Slow(t)
 	for name, c := range map[string]struct {

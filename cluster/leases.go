@@ -45,14 +45,27 @@ func newLeases(n *Node) (*leases, error) {
 
 		MaxLength: t.MaxLease(),
 		MaxMargin: t.MaxLeaseMargin(),
-		// A long heartbeat timeout does not lengthen the lease, but still gives a follower with a slow disk more time.
-		// Writes wait for that follower, and must not time out.
-		Grace: min(t.MaxLease()-max(t.Lease, settings.CommonLease), t.Hold/4),
+		Grace:     gracePeriod(t),
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &leases{node: n, layer: layer, wake: make(chan struct{}, 1), acks: make(chan struct{}, 1)}, nil
+}
+
+// gracePeriod returns how long a follower that has fallen behind still gets grants. It makes up for the time by which
+// CommonLease shortens the lease, so it is zero up to the default heartbeat timeout. Writes wait for that follower
+// meanwhile, and must not time out.
+func gracePeriod(t settings.Timing) time.Duration {
+	shortenedBy := t.MaxLease() - max(t.Lease, settings.CommonLease)
+	return min(shortenedBy, t.Hold/4)
+}
+
+// expiresBeforeNextRenewal reports whether g is shorter than the time since the follower's previous grant, which it
+// echoes, although a whole lease is longer. Before version 0.8.0, a node with a long heartbeat timeout renews that rarely.
+func (l *leases) expiresBeforeNextRenewal(g lease.Grant, echo lease.Echo) bool {
+	interval := g.Sent - echo.Sent
+	return echo.Term == g.Term && g.Length < interval && interval < l.node.cfg.Timing.Lease
 }
 
 // admit lets a read begin once the state has reached the index that some grant requires. On the first attempt it does

@@ -142,12 +142,16 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 	}
 	n.writer.disks.record(sender, spaceOf(r.DiskLow, r.DiskFull), n.cfg.BootTime())
 	n.gate.Load().RecordApplied(sender, r.Applied)
+	echo := lease.Echo{Term: r.EchoTerm, Sent: lease.Instant(r.EchoSent)}
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
 		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,
-		Echo: lease.Echo{Term: r.EchoTerm, Sent: lease.Instant(r.EchoSent)}, Age: time.Duration(r.Age),
+		Echo: echo, Age: time.Duration(r.Age),
 	})
 	if !ok {
 		return &clusterpb.RenewResponse{}, nil
+	}
+	if n.leases.expiresBeforeNextRenewal(g, echo) {
+		g.Length = 0 // The follower then renews at once, and its new echo allows a whole lease.
 	}
 	return &clusterpb.RenewResponse{
 		Granted: true, Term: g.Term, Sent: int64(g.Sent), Start: g.Name.Start, Seq: g.Name.Seq,

@@ -75,7 +75,8 @@
 //     a recovery waits until all grants have expired, by D* and m*.
 //  18. Different settings. D and m may differ between servers, and change at a restart. But no server's D or m ever
 //     exceeds any server's D* or m*. The owner ensures that with a constant: D is at most 2 s and D* at least 2 s, and
-//     each margin is a twentieth of its duration. (node.go)
+//     each margin is a twentieth of its duration. A longer D, which a program or an older version can have, is safe
+//     only if all servers have the same settings. (node.go)
 //
 // # Why the guarantee holds
 //

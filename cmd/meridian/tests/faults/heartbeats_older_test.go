@@ -29,3 +29,31 @@ func TestMixedHeartbeatsBesideAnOlderRelease(t *testing.T) {
 		pass: "the common checks pass", load: light, overlap: 200, prepare: prepare, run: disturbMixedRegion,
 	}.start(t)
 }
+
+// With this timeout, version 0.7.0 renews every 1.6 s. A lease of 2 s from the previous echo would stall calls for 1.2 s.
+func TestOlderFollowersWithALongHeartbeatKeepTheirLeases(t *testing.T) {
+	if *earlier == "" {
+		t.Fatal("-upgrade.from has to name the binary of an earlier release")
+	}
+	prepare := func(r *run) {
+		for _, n := range r.region.nodes[1:] {
+			n.binary = *earlier
+		}
+	}
+	encryptUnderUpgradedLeader := func(r *run) {
+		r.transferTo(r.region.nodes[0])
+		r.settle(25 * time.Second) // The former leader's leases last for 16 s of these.
+		var longest time.Duration
+		for _, o := range r.load.history.all() {
+			if !o.write() {
+				longest = max(longest, time.Duration(o.End-o.Start))
+			}
+		}
+		r.atMost("the longest cryptographic call", longest, slack)
+	}
+	scenario{
+		name: "long heartbeat and mixed builds", fault: "none", pass: "no cryptographic call stalls",
+		steady: true, untimed: true, load: sizes{crypto: 1}, set: []string{"raft.heartbeat_timeout=4s"},
+		prepare: prepare, run: encryptUnderUpgradedLeader,
+	}.start(t)
+}
