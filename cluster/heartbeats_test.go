@@ -126,22 +126,15 @@ func TestFollowersWithAShortTimeoutKeepTheirLeader(t *testing.T) {
 	})
 }
 
-// One transaction takes longer than half of a lease. A leader with a fast disk and several writers would leave its
-// slow followers behind, and they would then reject reads.
+// One transaction takes longer than half of a lease. Beside a fast leader, a slow follower never catches up.
 func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
 	tier.Slow(t)
-	for name, c := range map[string]struct {
-		slow    []int
-		writers int
-	}{
-		"all nodes":      {slow: []int{0, 1, 2}, writers: 8},
-		"both followers": {slow: []int{1, 2}, writers: 1},
-		"one follower":   {slow: []int{1}, writers: 1},
-	} {
+	const writers = 8
+	for name, slow := range map[string][]int{"all nodes": {0, 1, 2}, "both followers": {1, 2}, "one follower": {1}} {
 		runSimulated(t, name, func(t *testing.T) {
 			r := newMixedRegion(t, 2*time.Second, 2*time.Second, 2*time.Second)
-			r.slowSyncs(600*time.Millisecond, c.slow...)
-			for range c.writers {
+			r.slowSyncs(600*time.Millisecond, slow...)
+			for range writers {
 				r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
 				time.Sleep(370 * time.Millisecond)
 			}

@@ -38,8 +38,10 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	n.grantToSelf(now, x)
 	g = Grant{Term: t.term, Sent: now, Name: m.Name, Length: x + n.cfg.Length - now}
 	isBehind := m.Applied < r.fsmAtPrevious // always, at a server's first renewal in a term
-	if !isBehind {
+	keepsPace := now < r.end && m.Applied >= r.graceIndex
+	if !isBehind || keepsPace {
 		r.graceEnd = now + n.cfg.Grace
+		r.graceIndex = n.cfg.Machine.Index()
 	}
 	isTooSlow := isBehind && now >= r.graceEnd
 	if isTooSlow || !n.mayGrant(from) || g.Length < 0 || x == Never {

@@ -47,3 +47,35 @@ func TestRule16SlowServerServesUntilItsGracePeriodEnds(t *testing.T) {
 		t.Error("the write still waits one lease after the grace period")
 	}
 }
+
+func TestRule16ServerThatStaysBehindMustKeepPace(t *testing.T) {
+	const grace = simLength
+	for name, c := range map[string]struct {
+		lag        Instant
+		wantServes bool
+	}{
+		"it applies each write within the grace period": {grace, true},
+		"its lease expires first":                       {2*grace + simLength, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := leasedWithGrace(t, grace)
+			slow := s.servers[1]
+			s.write(0, 2)
+			for range 5 {
+				s.replicate(0, 1)
+				for range c.lag / simTick {
+					s.renewal(1, 0)
+					s.renewal(2, 0)
+					s.tick(simTick)
+				}
+				s.write(0, 2)
+				s.renewal(1, 0)
+				s.applyAll(1) // all but the newest write
+			}
+			s.renewal(1, 0)
+			if got := slow.lease.Live(); got != c.wantServes {
+				t.Errorf("the server has a lease: %v, want %v", got, c.wantServes)
+			}
+		})
+	}
+}

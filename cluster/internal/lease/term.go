@@ -36,6 +36,7 @@ type followerRecord struct {
 	bounded       bool    // bound is set
 	fsmAtPrevious uint64  // the leader's FSM index at the server's previous renewal (rule 16)
 	graceEnd      Instant // until then, the server gets grants even if it is behind (rule 16)
+	graceIndex    uint64  // the leader's FSM index when that period began
 }
 
 // record returns the record of a server, and creates it if necessary.
