@@ -87,6 +87,14 @@ func PositionTime(position []byte) int64 {
 	return int64(binary.BigEndian.Uint64(position))
 }
 
+// PositionIndex returns the log index of a position, or 0 if it has none.
+func PositionIndex(position []byte) uint64 {
+	if len(position) < positionTimeBytes {
+		return 0
+	}
+	return binary.BigEndian.Uint64(position[8:])
+}
+
 func (a *applier) position(item *storepb.PairItem) []byte {
 	return newPosition(a.timestamp, a.index, item)
 }

@@ -86,10 +86,14 @@ type Config struct {
 	// Restored is when the region lost the nonces of its latest writes, or zero if it never did. All requests dated
 	// earlier are rejected.
 	Restored time.Time
-	IsReady  func() bool           // reports without waiting whether the node would pass /readyz; default: always
-	Now      func() time.Time      // default time.Now
-	Logger   *slog.Logger          // default: discard
-	Metrics  prometheus.Registerer // default: none
+	// AsksPartnerFirst makes a paired region that has just started get its partner's changes before it serves paired
+	// users. The Server then reads the state from a goroutine of its own.
+	AsksPartnerFirst bool
+
+	IsReady func() bool           // reports without waiting whether the node would pass /readyz; default: always
+	Now     func() time.Time      // default time.Now
+	Logger  *slog.Logger          // default: discard
+	Metrics prometheus.Registerer // default: none
 
 	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests substitute a faster function
 	// adjustReplication lets a simulation substitute its network.

@@ -7,15 +7,16 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/replicate"
+	"meridian/store"
 )
 
 // profileTopic is the peer query with which a node collects its region's settings for the partner.
 const profileTopic cluster.Topic = "profile"
 
-// handleProfileQuery responds with this node's settings.
-func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
+// handleProfileQuery responds with this node's settings, and with its part in the pair.
+func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, error) {
 	limits := s.cfg.Limits
-	return json.Marshal(replicate.NodeProfile{
+	profile := replicate.NodeProfile{
 		ID:        s.cfg.NodeID,
 		Endpoint:  s.cfg.Endpoint,
 		HostNames: s.cfg.HostNames,
@@ -30,7 +31,14 @@ func (s *Server) handleProfileQuery(context.Context, []byte) ([]byte, error) {
 			"limits.policies":     int64(limits.Policies),
 			"limits.plaintext":    int64(limits.Plaintext),
 		},
+	}
+	profile.Waiting, profile.ServesFrom = s.describeStartupWait()
+	// A node that cannot read its state reports that in its status, and still has settings.
+	_ = s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+		profile.Rejected, err = s.replication.service.RejectedChanges(v)
+		return err
 	})
+	return json.Marshal(profile)
 }
 
 // queryProfiles implements replicate.Config.QueryNodes. A node that is down, or runs an earlier release, has no

@@ -23,13 +23,19 @@ func (s *Server) PairStatus() (status *protocol.PairStatus) {
 	if err != nil || status.State == protocol.PairNone || status.State == protocol.PairEnded {
 		return nil
 	}
+	if status.State == protocol.PairActive {
+		status.Waiting, _ = s.describeStartupWait()
+	}
 	return status
 }
 
 // CheckServesPair returns an error unless a load balancer in front of a pair may send requests to this region. That
-// needs an active pair, or a survivor.
+// needs an active pair whose wait for the partner is over, or a survivor.
 func (s *Server) CheckServesPair(ctx context.Context) error {
 	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
+		if s.awaitsPartner() {
+			return errAwaitsPartner
+		}
 		p, err := v.Pair()
 		if err != nil || p.GetState() == storepb.Pair_ACTIVE || p.KeepsPartnerName() {
 			return err
@@ -41,6 +47,9 @@ func (s *Server) CheckServesPair(ctx context.Context) error {
 // CheckFailback returns an error unless a load balancer may return to this region from its partner. Call it on the
 // leader.
 func (s *Server) CheckFailback(ctx context.Context) error {
+	if s.awaitsPartner() {
+		return errAwaitsPartner
+	}
 	return s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{}, s.replication.service.CheckFailback)
 }
 

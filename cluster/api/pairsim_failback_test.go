@@ -74,6 +74,27 @@ func TestNoFailbackToAGiverOrALostRegion(t *testing.T) {
 	s.b.wantFailback("not in an active pair")
 }
 
+func TestNoFailbackToARejoinedRegionBeforeAHandover(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.takeOver()
+	s.b.rejoin()
+	s.requireReady()
+	s.a.wantFailback("has taken over")
+	s.b.wantFailback("")
+
+	s.a.restart(Limits{}) // it has no profile of its partner, as if that ran an older build
+	s.settle()
+	s.a.wantFailback("has taken over")
+
+	s.a.createKey(false)
+	s.requireReady()
+	s.a.wantFailback("has taken over")
+
+	s.b.startHandover()
+	s.a.requireHomeOfAll()
+	s.a.wantFailback("")
+}
+
 func TestMissingMaterialIsAProblemOnlyIfItLasts(t *testing.T) {
 	s := newPairScene(t, 0)
 	peers := s.a.peers

@@ -227,7 +227,8 @@ func (w *pairWorld) observe() {
 			}
 			// A region that has taken over is the home of everything, although its conversion may be incomplete.
 			isHome := r.isHomeOfKey(c.key) || r.isHomeOfUser(c.caller.user) || r.pairRecord().ConvertFrom != nil
-			if !isHome && !r.other().serves(c) {
+			// docs/design/consistency.md: while the partner rejects a change of permissions, it applies the others.
+			if !isHome && !r.other().serves(c) && !w.rejection.withholdsRestriction(r, c) {
 				w.violate(neverAllowed, "%s serves %s", r.id, c)
 			}
 			w.allowedAtHome[c] = true

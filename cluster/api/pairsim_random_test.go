@@ -24,10 +24,12 @@ type pairMix struct {
 	third                        bool // a third region has replicas
 	handovers                    bool
 	backlogs                     bool // changes of one user's permissions pile up during partitions
+	rejections                   bool // one region rejects the changes of one object until the schedule ends
 }
 
 var pairMixes = []pairMix{
 	{name: "network", backlogs: true},
+	{name: "rejections", backlogs: true, rejections: true},
 	{name: "takeovers", takeovers: true},
 	{name: "restores", takeovers: true, restores: true},
 	{name: "unpairs", takeovers: true, unpairs: true},
@@ -123,6 +125,9 @@ func (run *pairRun) start() {
 	w.pair()
 	if w.rng.IntN(4) > 0 {
 		w.requireReady()
+	}
+	if run.mix.rejections {
+		run.startRejection()
 	}
 	w.loss = pickFrom(w, 0, 0.05, 0.2)
 	w.meanwhile = func() {
@@ -323,6 +328,11 @@ func (run *pairRun) heal() {
 	w.loss = 0
 	w.meanwhile = nil
 	w.settle()
+	if run.mix.rejections {
+		w.requireOtherChangesArrived()
+		w.rejection = nil
+		w.settle()
+	}
 	w.endHandover()
 	switch survivors := w.survivors(); {
 	case w.areConnected():

@@ -23,6 +23,7 @@ type replication struct {
 	service   *replicate.Service
 	transport *linkTransport
 	syncer    atomic.Pointer[replicate.Syncer] // nil unless this node leads
+	startup   *replicate.StartupWait           // nil without Config.AsksPartnerFirst
 	stop      context.CancelFunc
 	running   sync.WaitGroup
 }
@@ -64,6 +65,9 @@ func newReplication(s *Server) *replication {
 		cfg.adjustReplication(&service)
 	}
 	r.service = replicate.New(service)
+	if cfg.AsksPartnerFirst {
+		r.startup = r.service.NewStartupWait()
+	}
 	cfg.Backend.SetPurgeConfirmer(r.service.ConfirmPurges)
 	return r
 }
@@ -83,10 +87,14 @@ func (r *replication) findLink(ctx context.Context, region string) (*access.Iden
 	return access.LinkIdentity(region, secret), nil
 }
 
-// start runs a Syncer during each term that this node leads, until close.
-func (r *replication) start(cfg *Config) {
+// start runs the wait for the partner, and a Syncer during each term that this node leads, until close.
+func (r *replication) start(s *Server) {
+	cfg := &s.cfg
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
+	if r.startup != nil {
+		r.running.Go(func() { s.runStartupWait(ctx) })
+	}
 	r.running.Go(func() {
 		for {
 			term, err := cfg.Backend.AwaitLeaderTerm(ctx)

@@ -24,7 +24,7 @@ type Server struct {
 	guard         *conns.Guard
 	draining      atomic.Bool
 	nodeOutage    *outage // of /readyz
-	pairOutage    *outage // of a lost or restored region
+	pairOutage    *outage // of a region that serves no paired user
 	pair          pairCache
 	misdirected   misdirectedChanges
 	held          *fairshare.Pool // the responses that wait for a handover, by connection
@@ -63,7 +63,7 @@ func New(cfg Config) (_ *Server, err error) {
 		memory:        fairshare.Pool{Size: l.RequestMemory, Grace: evictionGrace},
 		rejections:    fairshare.Pool{Size: rejectionMemory, Grace: evictionGrace},
 	}
-	s.pairOutage = newOutage(func() bool { return !s.pair.get().IsSuspended() }, cfg.Now())
+	s.pairOutage = newOutage(func() bool { return !s.pair.get().IsSuspended() && !s.awaitsPartner() }, cfg.Now())
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)
 	s.verifier, err = auth.NewVerifier(cfg.Identities, users, cfg.Hosts)
@@ -126,7 +126,7 @@ func New(cfg Config) (_ *Server, err error) {
 	})
 	cfg.Backend.HandlePeerQuery(usage.Topic, s.uses.HandleQuery)
 	cfg.Backend.HandlePeerQuery(profileTopic, s.handleProfileQuery)
-	s.replication.start(&s.cfg)
+	s.replication.start(s)
 	s.issuers.start()
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil

@@ -43,6 +43,21 @@
 // receiver stores a problem for it, both regions report the problem, and the sender offers the object again until it is
 // accepted.
 //
+// # Rejected changes
+//
+// A receiver can also reject a whole request because of one change, and then stores nothing. The sender finds that change
+// by halving the request, leaves it out, and sends it again from time to time. Its requests then carry the later changes
+// too, but end just before the rejected one. So no cursor passes it, and it stays in the outbox whichever node leads and
+// whatever its build. Each node finds the rejected changes for itself, and remembers how far it has sent the others.
+//
+// While a transfer needs several requests, leaves a change out or fails, the sender first sends the disables and
+// lock-outs without their objects. Those only take access away, so they depend on no order.
+//
+// # Starting
+//
+// A [StartupWait] keeps a region that has just started from serving paired users until it has its partner's changes.
+// The wait belongs to the region: a node ends it as soon as another one reports that it serves.
+//
 // # Profiles
 //
 // A [PairInspector] asks the partner for its profile every [CheckInterval]: its feature level, and its nodes' endpoints

@@ -19,6 +19,8 @@ import (
 type comparison struct {
 	unready, differences []string
 	unusableKeys         int
+	rejected             []protocol.PairProblem // the partner's changes that this region rejects
+	partnerTookOver      *bool
 }
 
 func (c *comparison) addUnready(format string, args ...any) {
@@ -39,6 +41,8 @@ func compare(self string, own profile, partner string, theirs profile) (c compar
 	default:
 		return c
 	}
+	c.rejected = theirs.rejectedChanges()
+	c.partnerTookOver = theirs.TookOver
 	name := sharedName(own, theirs)
 	servesAWS := slices.ContainsFunc(slices.Concat(own.Nodes, theirs.Nodes), func(n NodeProfile) bool { return n.AWS })
 	check := func(region string, p profile, other string, q profile) {

@@ -26,6 +26,7 @@ type sharedDelivery struct {
 	items    []*storepb.PairItem
 	done     chan struct{}
 	problems []*storepb.PairProblem
+	rejected rejectedChanges
 	err      error
 }
 
@@ -51,7 +52,7 @@ func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendi
 			return proto.Equal(item, problem.Item)
 		})
 	}
-	if slices.ContainsFunc(d.problems, isRejected) {
+	if slices.ContainsFunc(d.problems, isRejected) || slices.ContainsFunc(items, d.rejected.has) {
 		return p.Partner, nil
 	}
 	return "", nil
@@ -94,7 +95,7 @@ func (s *Service) joinDelivery(ctx context.Context, items []*storepb.PairItem) *
 		deadline, _ := ctx.Deadline()
 		shared, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
-		d.problems, d.err = s.flush(shared, true, d.items)
+		d.problems, d.rejected, d.err = s.flush(shared, true, d.items)
 		close(d.done)
 	}
 	return d
@@ -120,11 +121,11 @@ func (s *Service) checkPartnerResponds(p *storepb.Pair) error {
 	return nil
 }
 
-// flush sends the outbox until an active partner has all that it held at the start, and returns the problems of items
-// there.
+// flush sends the outbox until an active partner has or has rejected all that it held at the start. It returns the
+// problems of items there, and all rejected changes.
 func (s *Service) flush(
 	ctx context.Context, confirm bool, items []*storepb.PairItem,
-) (problems []*storepb.PairProblem, _ error) {
+) (problems []*storepb.PairProblem, _ rejectedChanges, _ error) {
 	var goal *storepb.PairCursor
 	// A request has no changes if this node's last report is outdated, and is ignored if another node's has overtaken it.
 	const maxIdleRequests = 3
@@ -132,7 +133,7 @@ func (s *Service) flush(
 		asked := items[:min(len(items), maxAsked)]
 		x, err := s.callPartner(ctx, pairCall{changes: true, confirm: confirm, ask: asked})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if x.request.State != storepb.Pair_ACTIVE || x.report.State != storepb.Pair_ACTIVE ||
 			x.report.Generation != x.request.Generation {
@@ -144,17 +145,17 @@ func (s *Service) flush(
 		switch {
 		case idle == 0 && slices.ContainsFunc(x.report.Asked, s.isArriving): // another node's request is not finished
 			idle++
-		case goal != nil && pair.Reaches(x.report.Received, goal):
+		case goal != nil && pair.Reaches(x.offered(), goal):
 			problems = append(problems, x.report.Asked...)
 			items = items[len(asked):]
 			if len(items) == 0 {
-				return problems, nil
+				return problems, x.rejected, nil
 			}
-		case !x.hasAdvanced():
+		case !x.hasReachedEnd():
 			idle++
 		}
 	}
-	return nil, reject("the partner of %s does not accept its changes: see meridian status", s.cfg.RegionID)
+	return nil, nil, reject("the partner of %s does not accept its changes: see meridian status", s.cfg.RegionID)
 }
 
 // prepareForPartner returns the keys as a peer may get them outside the outbox. If the peer is the partner, the outbox
@@ -176,7 +177,7 @@ func (s *Service) prepareForPartner(ctx context.Context, peer string, keys []*sn
 	var hasLater bool
 	err := s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
 		if p, err = v.Pair(); err == nil {
-			_, hasLater, err = v.InspectOutbox(s.partner.recall(p).cursor(p))
+			_, hasLater, err = v.InspectOutbox(s.partner.recall(p).sent(p))
 		}
 		return err
 	})
@@ -184,7 +185,7 @@ func (s *Service) prepareForPartner(ctx context.Context, peer string, keys []*sn
 		return prepared, localError{err}
 	}
 	if err = s.checkPartnerResponds(p); err == nil && (hasLater || p.ConvertFrom != nil) {
-		_, err = s.flush(ctx, false, nil)
+		_, _, err = s.flush(ctx, false, nil)
 	}
 	return prepared, err
 }

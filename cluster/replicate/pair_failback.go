@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/store"
+	"meridian/store/pair"
 	"meridian/store/storepb"
 )
 
@@ -21,18 +22,21 @@ func (s *Service) CheckFailback(v *store.View) error {
 	if p.GetState() != storepb.Pair_ACTIVE {
 		return cmp.Or(err, errors.New("the region is not in an active pair"))
 	}
+	if err := s.countHomes(v); err != nil {
+		return err
+	}
 	memory := s.partner.recall(p)
 	status := &protocol.PairStatus{State: protocol.PairActive, Converting: p.ConvertFrom != nil}
 	s.describeContact(status, p, memory)
 	switch {
-	case hasHandedOver(p, memory.homes.homesIn(p)):
-		return errors.New("the region has handed over to its partner")
 	case s.cfg.Now().Sub(memory.pendingAt) > maxReportAge:
 		return errors.New("the partner has not reported recently")
 	case !status.IsConnected():
 		return errors.New("the regions do not exchange changes")
 	case p.Received == nil, p.CatchingUp, memory.report.AwaitsComplete:
 		return errors.New("a region is catching up")
+	case !hasHomes(p, memory):
+		return errors.New("the region has handed over to its partner, or that has taken over")
 	}
 	problems, total, err := v.PairProblems(nil, maxReportedProblems)
 	err = cmp.Or(err, s.describeMissingHere(status, v, p, memory), s.describeMissingThere(status, v, p, memory))
@@ -48,19 +52,29 @@ func (s *Service) CheckFailback(v *store.View) error {
 		return errors.New("a revocation is pending")
 	case max(here.PendingAge, there.PendingAge) > maxBacklogAge:
 		return errors.New("changes are still on their way")
-	case s.mayLackChanges(problems, total), s.mayLackChanges(memory.examples, memory.report.ProblemCount):
+	case s.mayLackChanges(problems, total), s.mayLackChanges(memory.examples, memory.report.ProblemCount),
+		!pair.Reaches(p.Received, offeredThrough(p)):
 		return errors.New("a region lacks a key, user or policy")
 	}
 	return nil
 }
 
-// hasHandedOver reports whether the region gave the last handover. A cancelled handover has replaced the record of that
-// one, so the homes decide then. homes is nil until they are counted.
-func hasHandedOver(p *storepb.Pair, homes *protocol.PairHomes) bool {
-	if p.Handover != nil && p.Handover.Phase == storepb.Handover_CANCELLED {
-		return homes == nil || homes.Here.Total() == 0
+// hasHomes reports whether the region has kept its part of the homes, so that applications' changes work in it. The last
+// handover or takeover decides that. The counted homes stand in if a cancelled handover has replaced the record of that
+// event, or if the partner does not report it.
+func hasHomes(p *storepb.Pair, memory partnerMemory) bool {
+	tookOver := memory.comparison.partnerTookOver
+	switch {
+	case p.Handover.GetPhase() != storepb.Handover_CANCELLED:
+		return p.Handover.To != p.Partner
+	case p.Handover != nil, tookOver == nil:
+	case *tookOver:
+		return false
+	case p.Split == nil: // the region has been active since the pairing
+		return true
 	}
-	return p.Handover.GetTo() == p.Partner
+	homes := memory.homes.homesIn(p)
+	return homes != nil && (homes.Here.Total() > 0 || homes.Partner.Total() == 0)
 }
 
 // mayLackChanges reports whether a region with this first page of problems may lack a change.

@@ -37,6 +37,11 @@ type NodeProfile struct {
 	Limits    map[string]int64 `json:"limits"` // by the name of the setting
 	// Unicode17 is set by nodes that accept a partner's text of that version, whatever their compiler.
 	Unicode17 bool `json:"unicode_17,omitempty"`
+	// Rejected has the first changes that the node leaves out of its requests, because the partner rejects them.
+	Rejected []protocol.PairProblem `json:"rejected,omitempty"`
+	// Waiting and ServesFrom are the results of [StartupWait.Describe].
+	Waiting    *protocol.PairWait `json:"waiting,omitempty"`
+	ServesFrom uint64             `json:"serves_from,omitempty"`
 }
 
 // profile describes a region to its partner. It is sent as JSON, and unknown fields are ignored. A region that is not
@@ -53,6 +58,9 @@ type profile struct {
 	PinnedKey     []byte   `json:"pinned_key,omitempty"`
 	// HostUsers are the region's users for hosts of other regions, as far as they can still sign requests.
 	HostUsers []string `json:"host_users,omitempty"`
+	// TookOver says whether the region has its homes from a takeover, and no handover has begun since. Release 0.7.0
+	// leaves it out.
+	TookOver *bool `json:"took_over,omitempty"`
 
 	removedNodes []string // not sent
 	unusableKeys int      // not sent; see protocol.PairStatus.UnusableKeys
@@ -74,6 +82,7 @@ func (s *Service) ownProfile(ctx context.Context, receiver string) (own profile,
 			return err
 		}
 		own.Generation = p.Generation
+		own.TookOver = new(p.KeepsName && p.TakeoverMs > p.TakenMs && p.Handover == nil)
 		own.SharedName = p.PartnerFacts.GetSharedName()
 		keys, errKeys := v.TransportKeys()
 		for _, k := range keys {

@@ -5,13 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"meridian/cluster/oidc"
-	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
@@ -39,6 +37,14 @@ type partnerMemory struct {
 	comparison comparison             // of the last profiles
 	voidDenies []*storepb.PairItem
 	homes      homeCount
+
+	rejected rejectedChanges
+	// passed is the position up to which this node has delivered the outbox, except for the rejected changes.
+	passed *storepb.PairCursor
+	// revocationsSent is the position up to which this node has sent revocations ahead of their objects.
+	revocationsSent *storepb.PairCursor
+	changesFailed   bool  // the last request with changes has failed
+	errSecrets      error // why the secrets that the partner last asked for have not reached it
 
 	handoverAdvancedAt time.Time // when a report last showed progress of a handover
 }
@@ -74,6 +80,12 @@ func (l *partnerLink) update(p *storepb.Pair, f func(*partnerMemory)) {
 // remember records the outcome of a request, which was built from p.
 func (m *partnerMemory) remember(p *storepb.Pair, x *pairExchange, err error, now time.Time) {
 	m.err = err
+	if len(x.request.Changes) > 0 {
+		m.changesFailed = err != nil
+	}
+	if x.request.Final {
+		m.errSecrets = x.errSecrets
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		m.hungAt = now
 	}
@@ -94,6 +106,9 @@ func (m *partnerMemory) remember(p *storepb.Pair, x *pairExchange, err error, no
 	if x.request.ProblemsFrom == nil {
 		m.examples = x.report.Problems
 	}
+	if err == nil && x.hasAdvanced() {
+		m.rememberAccepted(x)
+	}
 }
 
 // cursor returns the position up to which the partner is known to have the outbox.
@@ -102,6 +117,14 @@ func (m partnerMemory) cursor(p *storepb.Pair) *storepb.PairCursor {
 		return p.Acknowledged
 	}
 	return pair.Later(p.Acknowledged, m.report.Received)
+}
+
+// sent returns the position up to which the partner has the outbox, except for the changes that requests leave out.
+func (m partnerMemory) sent(p *storepb.Pair) *storepb.PairCursor {
+	if len(m.rejected) == 0 || !m.mayLeaveOutChanges() {
+		return m.cursor(p)
+	}
+	return pair.Later(m.cursor(p), m.passed)
 }
 
 // mode returns the mode in which the partner would accept changes. Without a report, it assumes an active partner.
@@ -123,35 +146,92 @@ type pairCall struct {
 	confirm      bool
 	ask, again   []*storepb.PairItem
 	problemsFrom *storepb.PairItem
+
+	retry      *storepb.PairItem // an object whose rejected change is sent again
+	maxChanges int               // zero for the usual limit
+	hasFailed  bool              // the previous request of this call has failed
 }
 
 // pairExchange is a request to the partner with its report.
 type pairExchange struct {
-	request     *storepb.PairRequest
-	report      *storepb.PairReport
-	sentSecrets bool
+	pair    *storepb.Pair // the record from which the request was built
+	readAt  time.Time
+	request *storepb.PairRequest
+	shares  []*storepb.KeyShare
+	entries map[*storepb.PairChange]*storepb.OutboxEntry // nil for an object that has left the outbox
+
+	// through is the end of the part of the outbox that the request covers. The request's own end is earlier while there
+	// are rejected changes.
+	through    *storepb.PairCursor
+	rejected   rejectedChanges
+	hasLeftOut bool
+
+	revocations        []*storepb.PairChange // those to send before the request
+	revocationsThrough *storepb.PairCursor
+
+	report     *storepb.PairReport
+	errSecrets error // why the request has gone without the secrets that the partner lacks
 }
 
 // hasAdvanced reports whether the partner has the changes of the request.
-func (x *pairExchange) hasAdvanced() bool {
+func (x *pairExchange) hasAdvanced() bool { return x.hasReachedEnd() && !x.isOvertaken() }
+
+// offered returns the position up to which the partner has the outbox now, except for the changes in x.rejected.
+func (x *pairExchange) offered() *storepb.PairCursor {
+	if x.hasAdvanced() {
+		return pair.Later(x.report.Received, x.through)
+	}
+	return x.report.Received
+}
+
+func (x *pairExchange) hasReachedEnd() bool {
 	return len(x.request.AsOf) > 0 && x.report.Generation == x.request.Generation &&
 		pair.Reaches(x.report.Received, x.request.Through)
 }
 
-// callPartner sends one request, and sends it again with the secrets that the partner asks for. It acts on the partner's
-// notice that it has taken over or has ended the pair.
+// isOvertaken reports whether the request has changes beyond its end, and another node's request has moved the
+// partner's cursor further. The partner may then have ignored this one.
+func (x *pairExchange) isOvertaken() bool {
+	if !x.hasReachedEnd() {
+		return false
+	}
+	end := x.request.Through
+	received := x.report.Received
+	return !bytes.Equal(end.Access, x.through.Access) && !bytes.Equal(end.Access, received.GetAccess()) ||
+		!bytes.Equal(end.Keys, x.through.Keys) && !bytes.Equal(end.Keys, received.GetKeys())
+}
+
+// callPartner sends one request. It sends it again with the secrets that the partner asks for, or without a change that
+// the partner rejects. It acts on the partner's notice that it has taken over or has ended the pair.
 func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange, error) {
-	var p *storepb.Pair
-	request := new(storepb.SyncRequest)
-	err := s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
-		p, err = v.Pair()
+	x, err := s.readExchange(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	err = s.sendExchange(ctx, x)
+	if x.mayHaveRejectedChange(ctx, err) {
+		x, err = s.passRejectedChange(ctx, call, x, err)
+	}
+	if !errors.Is(err, context.Canceled) {
+		s.partner.update(x.pair, func(m *partnerMemory) { m.remember(x.pair, x, err, s.cfg.Now()) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	return x, s.heedNotice(ctx, x.pair, x.report.State, x.report.Generation, s.cfg.Region.Propose)
+}
+
+// readExchange builds the request for a call.
+func (s *Service) readExchange(ctx context.Context, call pairCall) (x *pairExchange, _ error) {
+	err := s.cfg.Region.Read(ctx, func(v *store.View) error {
+		p, err := v.Pair()
 		if p == nil || p.State == storepb.Pair_RESTORED {
 			return cmp.Or(err, reject("%s sends nothing to a partner", s.cfg.RegionID))
 		}
 		r := &storepb.PairRequest{
 			State:        p.ReportedState(),
 			Generation:   p.Generation,
-			Received:     p.Received,
+			Received:     offeredThrough(p),
 			Confirm:      call.confirm,
 			Ask:          call.ask,
 			ProblemsFrom: call.problemsFrom,
@@ -160,29 +240,67 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 			r.Given = p.Handover.Id
 			r.Postdated = p.Postdated
 		}
-		request = &storepb.SyncRequest{Pair: r}
-		memory := s.partner.recall(p)
-		if mode := memory.mode(p); call.changes && mode != pair.ModeNone {
-			r.From = memory.cursor(p)
-			request.Keys, err = v.ReadOutbox(r, mode, call.again, s.pairLimits())
+		x = &pairExchange{pair: p, readAt: s.cfg.Now(), request: r}
+		if memory := s.partner.recall(p); call.changes && memory.mode(p) != pair.ModeNone {
+			return s.readChanges(v, x, memory, call)
 		}
-		for i := 0; i < len(r.Changes) && err == nil; i++ { // the partner relies on this check
-			r.Changes[i].Issuer, err = oidc.Authentic(s.cfg.Region, r.Changes[i].Issuer)
-		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, asLocal(err)
 	}
-	x := &pairExchange{request: request.Pair}
-	err = s.exchangeWithPartner(ctx, p.Partner, request, x)
-	if !errors.Is(err, context.Canceled) {
-		s.partner.update(p, func(m *partnerMemory) { m.remember(p, x, err, s.cfg.Now()) })
+	return x, nil
+}
+
+// readChanges adds the next part of the outbox to an exchange, and the revocations that should not wait for their turn.
+func (s *Service) readChanges(v *store.View, x *pairExchange, memory partnerMemory, call pairCall) (err error) {
+	r := x.request
+	mode := memory.mode(x.pair)
+	limits := s.pairLimits()
+	limits.Changes = cmp.Or(call.maxChanges, limits.Changes)
+	again := call.again
+	if call.retry != nil {
+		again = []*storepb.PairItem{call.retry}
 	}
-	if err != nil {
-		return nil, err
+	r.From = memory.sent(x.pair)
+	if x.shares, err = v.ReadOutbox(r, mode, again, limits); err != nil {
+		return err
 	}
-	return x, s.heedNotice(ctx, p, x.report.State, x.report.Generation, s.cfg.Region.Propose)
+	r.From = memory.cursor(x.pair)
+	x.through = r.Through
+	x.entries = map[*storepb.PairChange]*storepb.OutboxEntry{}
+	for _, c := range r.Changes {
+		if x.entries[c], err = v.OutboxEntry(c.Item); err != nil {
+			return err
+		}
+		if c.Issuer, err = oidc.Authentic(s.cfg.Region, c.Issuer); err != nil { // the partner relies on this check
+			return err
+		}
+	}
+	if !memory.mayLeaveOutChanges() {
+		return nil
+	}
+	if x.rejected, err = memory.rejected.pendingIn(v, r.From); err != nil {
+		return err
+	}
+	if err := x.leaveOutRejected(v, call.retry); err != nil {
+		return err
+	}
+	if r.Complete && !x.hasLeftOut && !call.hasFailed && !memory.changesFailed {
+		return nil
+	}
+	return x.readRevocations(v, mode, pair.Later(memory.sent(x.pair), memory.revocationsSent))
+}
+
+// sendExchange sends the revocations and the request of an exchange, and fills in its report.
+func (s *Service) sendExchange(ctx context.Context, x *pairExchange) error {
+	if err := s.sendRevocations(ctx, x, x.revocations); err != nil {
+		return err
+	}
+	s.partner.update(x.pair, func(m *partnerMemory) {
+		m.revocationsSent = pair.Later(m.revocationsSent, x.revocationsThrough)
+	})
+	return s.exchangeWithPartner(ctx, x)
 }
 
 // heedNotice changes this region's state if the partner's state calls for that.
@@ -200,37 +318,30 @@ func (s *Service) heedNotice(
 	return err
 }
 
-// exchangeWithPartner fills in x. If the secrets cannot be sent, it delivers the rest, which may hold revocations, and
-// then returns the error.
-func (s *Service) exchangeWithPartner(
-	ctx context.Context, partner string, request *storepb.SyncRequest, x *pairExchange,
-) (err error) {
-	secret, trusted, err := s.Secret(ctx, partner)
+// exchangeWithPartner sends the request of x. If the secrets cannot be sent, it delivers the rest, which may hold
+// revocations. The partner then stores a problem for each object that lacks one.
+func (s *Service) exchangeWithPartner(ctx context.Context, x *pairExchange) (err error) {
+	secret, trusted, err := s.Secret(ctx, x.pair.Partner)
 	if err != nil {
 		return err
 	}
 	defer secret.Wipe()
 	d := &delivery{Service: s, peer: trusted, secret: secret}
+	request := &storepb.SyncRequest{Pair: x.request, Keys: x.shares}
 	x.report, err = d.exchangePair(ctx, request)
 	if err != nil || len(x.report.MissingVersions)+len(x.report.MissingSecrets) == 0 {
 		return err
 	}
-	var errSecrets error
 	if s.cfg.ExportToPartner() {
 		request.TransportVersion = trusted.Link.TransportVersion
-		request.SealedMaterial, errSecrets = d.sealMissing(ctx, request, x.report)
-		x.sentSecrets = len(request.SealedMaterial) > 0
+		request.SealedMaterial, x.errSecrets = d.sealMissing(ctx, request, x.report)
 	}
 	request.Pair.Final = true
 	x.report, err = d.exchangePair(ctx, request)
-	if err != nil && x.sentSecrets { // the partner may be unable to decrypt or store them
-		errSecrets = err
+	if err != nil && len(request.SealedMaterial) > 0 { // the partner may be unable to decrypt or store them
+		x.errSecrets = err
 		request.SealedMaterial = nil
-		x.sentSecrets = false
 		x.report, err = d.exchangePair(ctx, request)
-	}
-	if errSecrets != nil {
-		return cmp.Or(err, error(localError{errSecrets}))
 	}
 	return err
 }
@@ -246,108 +357,4 @@ func (d *delivery) exchangePair(ctx context.Context, request *storepb.SyncReques
 		return nil, errForged
 	}
 	return report, nil
-}
-
-// sealMissing encrypts as many of the secrets that the partner lacks as one request can hold. It sends only those of the
-// objects in the request, and returns nil if there are none.
-func (d *delivery) sealMissing(
-	ctx context.Context, request *storepb.SyncRequest, report *storepb.PairReport,
-) ([]byte, error) {
-	material := new(storepb.SyncMaterial)
-	defer wipeMaterial(material)
-	err := d.cfg.Region.Read(ctx, func(v *store.View) error {
-		wipeMaterial(material)
-		material.Reset()
-		collector := &secretCollector{delivery: d, view: v, material: material}
-		return cmp.Or(collector.addAccessKeys(request, report), collector.addVersions(request, report))
-	})
-	if err != nil || len(material.Versions)+len(material.Secrets) == 0 {
-		return nil, err
-	}
-	return d.seal(material)
-}
-
-// secretCollector unwraps secrets until a request is full.
-type secretCollector struct {
-	*delivery
-	view     *store.View
-	material *storepb.SyncMaterial
-	bytes    int
-}
-
-// unwrap returns nil if the secret does not fit, or is damaged. The partner then reports that it lacks the secret.
-func (c *secretCollector) unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error) {
-	size := len(wrapped) + idsAndFraming
-	if c.bytes+size > maxMaterialBytes || len(c.material.Versions)+len(c.material.Secrets) == MaxVersionsPerRequest {
-		return nil, nil
-	}
-	c.bytes += size
-	plaintext, err := c.cfg.Region.Unwrap(b, wrapped)
-	if errors.Is(err, crypto.ErrUnwrap) {
-		return nil, nil
-	}
-	return plaintext, err
-}
-
-func (c *secretCollector) addAccessKeys(request *storepb.SyncRequest, report *storepb.PairReport) error {
-	for _, change := range request.Pair.Changes {
-		if change.User == nil {
-			continue
-		}
-		u, err := c.view.PairedUser(string(change.Item.Name))
-		if err != nil {
-			return err
-		}
-		for _, k := range u.GetAccessKeys() {
-			isSent := func(sent *storepb.AccessKey) bool { return sent.Id == k.Id }
-			if !slices.Contains(report.MissingSecrets, k.Id) || !slices.ContainsFunc(change.AccessKeys, isSent) {
-				continue
-			}
-			secret, err := c.unwrap(crypto.AccessKeyBinding(c.cfg.RegionID, u.Id, k.Id), k.Wrapped)
-			if err != nil {
-				return fmt.Errorf("access key %s: %w", k.Id, err)
-			}
-			if secret != nil {
-				c.material.Secrets = append(c.material.Secrets, &storepb.AccessSecret{Id: k.Id, Secret: secret})
-			}
-		}
-	}
-	return nil
-}
-
-func (c *secretCollector) addVersions(request *storepb.SyncRequest, report *storepb.PairReport) error {
-	for _, missing := range report.MissingVersions {
-		i := slices.IndexFunc(request.Keys, func(s *storepb.KeyShare) bool { return bytes.Equal(s.KeyId, missing.KeyId) })
-		if i < 0 {
-			continue
-		}
-		shared := map[string]bool{}
-		for _, v := range request.Keys[i].Versions {
-			shared[string(v.Id)] = true
-		}
-		for _, id := range missing.VersionIds {
-			if !shared[string(id)] {
-				continue
-			}
-			if err := c.addVersion(crypto.KeyID(missing.KeyId), crypto.VersionID(id)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (c *secretCollector) addVersion(key crypto.KeyID, id crypto.VersionID) error {
-	v, err := c.view.Version(key, id)
-	if errors.Is(err, store.ErrVersionNotFound) || errors.Is(err, store.ErrKeyNotFound) { // a later request says so
-		return nil
-	} else if err != nil {
-		return err
-	}
-	plaintext, err := c.unwrap(crypto.MaterialBinding(c.cfg.RegionID, key, id, v.Algorithm), v.Wrapped)
-	if plaintext != nil {
-		c.material.Versions = append(c.material.Versions,
-			&storepb.VersionMaterial{KeyId: key[:], VersionId: id[:], Material: plaintext})
-	}
-	return err
 }

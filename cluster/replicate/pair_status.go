@@ -148,6 +148,9 @@ func (s *Service) describeMissingHere(
 	missing.Pending.Users = max(missing.Pending.Users, len(held))
 	problems, total, err := v.PairProblems(nil, maxReportedProblems)
 	s.setProblems(missing, problems, total, s.cfg.RegionID, p.Partner)
+	if !pair.Reaches(p.Received, offeredThrough(p)) { // the partner's profile names the rejected changes
+		addProblems(missing, max(1, len(memory.comparison.rejected)), memory.comparison.rejected)
+	}
 	return cmp.Or(errHeld, err)
 }
 
@@ -155,14 +158,34 @@ func (s *Service) describeMissingThere(
 	status *protocol.PairStatus, v *store.View, p *storepb.Pair, memory partnerMemory,
 ) error {
 	missing := &status.MissingThere
-	pending, revocations, err := v.Pending(memory.cursor(p), s.cfg.Now(), maxNamedRevoked)
+	cursor := memory.cursor(p)
+	pending, revocations, errPending := v.Pending(memory.sent(p), s.cfg.Now(), maxNamedRevoked)
 	setPending(missing, pending)
 	missing.Pending.Users = max(missing.Pending.Users, count(memory.report.GetHeldUsers()))
-	for _, entry := range revocations {
+	s.setProblems(missing, memory.examples, memory.report.GetProblemCount(), p.Partner, s.cfg.RegionID)
+	if memory.errSecrets != nil && len(missing.Examples) > 0 {
+		missing.Examples[0].Text += ". The last transfer of secrets has failed: " + oneLine(memory.errSecrets)
+	}
+	rejected, errRejected := memory.rejected.pendingIn(v, cursor)
+	for _, r := range rejected {
+		isCounted := isAfter(r.entry.Position, memory.sent(p), r.item().Kind)
+		if !isCounted && isAfter(r.entry.Revocation, cursor, r.item().Kind) {
+			missing.PendingRevocations++
+			revocations = append(revocations, r.entry)
+		}
+	}
+	addProblems(missing, len(rejected), s.describeRejected(p, cursor, rejected))
+	for _, entry := range revocations[:min(len(revocations), maxNamedRevoked)] {
 		missing.Revoked = append(missing.Revoked, objectOf(store.ItemAt(entry), entry.UserName))
 	}
-	s.setProblems(missing, memory.examples, memory.report.GetProblemCount(), p.Partner, s.cfg.RegionID)
-	return err
+	return cmp.Or(errPending, errRejected)
+}
+
+// addProblems counts further problems, and lists their examples first.
+func addProblems(b *protocol.PairBacklog, total int, examples []protocol.PairProblem) {
+	b.Problems += total
+	b.Examples = slices.Concat(examples, b.Examples)
+	b.Examples = b.Examples[:min(len(b.Examples), maxExamples)]
 }
 
 func setPending(b *protocol.PairBacklog, pending *storepb.PairPending) {
@@ -298,7 +321,7 @@ func (s *Service) Unpair(
 ) (before *protocol.PairStatus, told bool, err error) {
 	flushing, cancel := context.WithTimeout(ctx, ReplyTimeout)
 	defer cancel()
-	_, _ = s.flush(flushing, true, nil) // the status shows what has not arrived
+	_, _, _ = s.flush(flushing, true, nil) // the status shows what has not arrived
 	err = s.cfg.Region.Read(ctx, func(v *store.View) error {
 		before, err = s.PairStatus(v)
 		p, errPair := v.Pair()

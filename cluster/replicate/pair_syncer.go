@@ -53,6 +53,7 @@ type pairView struct {
 	// The outbox has entries that the partner is known to have, and entries that it may lack.
 	hasDelivered, hasPending bool
 	level                    uint32 // the region's feature level
+	rejected                 rejectedChanges
 }
 
 func (y *PairSyncer) read(ctx context.Context) (view pairView, err error) {
@@ -63,7 +64,13 @@ func (y *PairSyncer) read(ctx context.Context) (view pairView, err error) {
 			return err
 		}
 		view.memory = y.service.partner.recall(view.pair)
-		view.hasDelivered, view.hasPending, err = v.InspectOutbox(view.memory.cursor(view.pair))
+		cursor := view.memory.cursor(view.pair)
+		if view.hasDelivered, view.hasPending, err = v.InspectOutbox(cursor); err != nil {
+			return err
+		}
+		if view.rejected, err = view.memory.rejected.pendingIn(v, cursor); len(view.rejected) > 0 {
+			_, view.hasPending, err = v.InspectOutbox(view.memory.sent(view.pair))
+		}
 		return err
 	})
 	return view, err
@@ -207,7 +214,7 @@ func (y *PairSyncer) send(ctx context.Context, view pairView) bool {
 		x := y.call(ctx, pairCall{changes: true})
 		return x != nil && x.hasAdvanced() && (view.hasPending || !x.report.AwaitsComplete)
 	}
-	return y.retry(ctx, view)
+	return y.retryRejected(ctx, view) || y.retry(ctx, view)
 }
 
 // retry sends a page of the partner's problems again. It starts an attempt only if something may have solved a problem.
@@ -233,7 +240,7 @@ func (y *PairSyncer) retry(ctx context.Context, view pairView) bool {
 	page := listing.report.Problems
 	var again []*storepb.PairItem
 	for _, problem := range page {
-		if !store.IsOwnProblem(problem.Kind) {
+		if !store.IsOwnProblem(problem.Kind) && !view.rejected.has(problem.Item) {
 			again = append(again, problem.Item)
 		}
 	}
@@ -248,6 +255,7 @@ func (y *PairSyncer) retry(ctx context.Context, view pairView) bool {
 	y.hasProgressed = y.hasProgressed || x.report.ProblemCount < listing.report.ProblemCount
 	sent := len(x.request.Changes)
 	switch {
+	case x.errSecrets != nil && !y.hasProgressed: // the other pages would fail too
 	case sent > 0 && sent < len(again): // the rest did not fit
 		y.nextPage = again[sent]
 	case len(page) == maxReportedProblems:

@@ -94,6 +94,18 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 	return v.identifyUser(x, now)
 }
 
+// IsRegional reports whether a request claims to be from root, a linked region or a local user. It checks no signature,
+// and reads the node's possibly stale state.
+func (v *Verifier) IsRegional(x *wire.Request) bool {
+	_, isRoot := v.root.Lookup(x.Claim.AccessKeyID)
+	isLink := strings.HasPrefix(x.Claim.AccessKeyID, protocol.LinkKeyPrefix)
+	if x.Claim.SessionToken == "" && (isRoot || isLink) {
+		return true
+	}
+	id, err := v.users.FindStale(x.HTTP.Context(), credentialOf(x))
+	return err == nil && id != nil && id.Pairing.GetLocal()
+}
+
 func (v *Verifier) identifySession(x *wire.Request, now time.Time) (*access.Identity, error) {
 	id, err := v.identifyUser(x, now)
 	switch {

@@ -66,6 +66,9 @@ type PairStatus struct {
 	// ExportOff is set if export.keys is off on the reporting node, so that it sends no key material or access keys.
 	ExportOff bool `json:"export_off,omitempty"`
 
+	// Waiting is set while the reporting node has just started, and serves no paired user yet.
+	Waiting *PairWait `json:"waiting,omitempty"`
+
 	// Unreachable is set once the partner has not responded for 15 seconds. Error is why the last request failed.
 	Unreachable    bool          `json:"unreachable,omitempty"`
 	UnreachableAge time.Duration `json:"unreachable_age_ns,omitempty"`
@@ -106,6 +109,12 @@ type PairStatus struct {
 	PartnerHandover Handover `json:"partner_handover,omitzero"`
 }
 
+// PairWait describes a region that has started, and waits for the changes that its partner has made meanwhile.
+type PairWait struct {
+	Pending   PairCounts    `json:"pending"`      // as of the partner's last response
+	Remaining time.Duration `json:"remaining_ns"` // after this time, the region serves without those changes
+}
+
 // HeldKeys are the deleted keys that a region does not purge yet, because its partner may have undeleted them.
 type HeldKeys struct {
 	Count int      `json:"count"`   // up to MaxHeldKeys
@@ -140,7 +149,7 @@ func (s *PairStatus) IsConnected() bool {
 
 // IsReady reports whether either region could be lost now, and the other would lack nothing but what is local.
 func (s *PairStatus) IsReady() bool {
-	return s.IsConnected() && s.LacksNothing() && len(s.Unready) == 0
+	return s.IsConnected() && s.LacksNothing() && len(s.Unready) == 0 && s.Waiting == nil
 }
 
 // LacksNothing reports whether neither region is known to lack a change of the other.

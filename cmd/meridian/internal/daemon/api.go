@@ -103,6 +103,8 @@ func (s *server) openAPI() (err error) {
 		IsReady:      s.node.IsServing,
 		Logger:       s.log,
 		Metrics:      s.metrics,
+
+		AsksPartnerFirst: true,
 	})
 	if err != nil {
 		return err

@@ -96,6 +96,8 @@ func (p *Pair) condition() string {
 		return "NOT READY, " + p.region + " is rejoining"
 	case p.Unreachable:
 		return "NOT READY, unreachable for " + duration(p.UnreachableAge)
+	case p.Waiting != nil:
+		return "NOT READY, " + p.region + " has just started, and waits for its partner"
 	case p.HasFaults():
 		return "NOT READY"
 	case !p.Compared:
@@ -193,6 +195,12 @@ func countsText(c protocol.PairCounts) string {
 	}
 	if c.Policies > 0 {
 		parts = append(parts, count(c.Policies, "policy", "policies"))
+	}
+	if c.Issuers > 0 {
+		parts = append(parts, count(c.Issuers, "issuer", "issuers"))
+	}
+	if c.LockOuts > 0 {
+		parts = append(parts, count(c.LockOuts, "lock-out", "lock-outs"))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -142,6 +142,15 @@ func backlogFaults(receiver, sender string, b protocol.PairBacklog, reportPendin
 // warnings returns the problems that usually end by themselves, or that a fault accounts for.
 func (p *Pair) warnings() []Problem {
 	var warnings []Problem
+	if w := p.Waiting; w != nil {
+		awaited := "a response from " + p.Partner
+		if w.Pending.Total() > 0 {
+			awaited = fmt.Sprintf("the changes that %s has made to %s", p.Partner, countsText(w.Pending))
+		}
+		text := fmt.Sprintf("%s has just started, and serves no paired user until it has %s. It waits for at most %s more",
+			p.region, awaited, duration(w.Remaining))
+		warnings = append(warnings, Problem{text, runbookPairIncomplete})
+	}
 	if p.Handover.IsStuck() && !p.RunningHandover().PausesChanges() {
 		warnings = append(warnings, p.stuckHandover())
 	}

@@ -171,11 +171,15 @@ func (l *load) ciphertextsSoFar() []ciphertext {
 	return slices.Clone(l.ciphertexts)
 }
 
+func (l *load) endpointsOf(r *region) endpoints {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.endpoints[r]
+}
+
 // call calls a random node. The SDK signs for the application's home, as it would after a change of the endpoint alone.
 func (l *load) call(action string, a *application, r *region, data string) (sdkResponse, error) {
-	l.mu.Lock()
-	e := l.endpoints[r]
-	l.mu.Unlock()
+	e := l.endpointsOf(r)
 	response, err := l.sdk.call(action, sdkRequest{
 		Region:      a.home.id,
 		Address:     e.addresses[rand.IntN(len(e.addresses))],

@@ -1,0 +1,271 @@
+package api
+
+// In these schedules a region rejects the changes of one object, as it does if its build is older than its partner's.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const simRejectionText = "the change is malformed"
+
+// simRejection makes a region reject every request that has a change of one object.
+type simRejection struct {
+	by   *simRegion
+	item *storepb.PairItem
+	// acceptsRevocations lets a change pass that has only the object's revocations.
+	acceptsRevocations bool
+	involves           func(simCall) bool // reports whether the object decides a call
+}
+
+func (j *simRejection) appliesTo(r *simRegion, request *storepb.SyncRequest) bool {
+	return j != nil && j.by == r && slices.ContainsFunc(request.Pair.GetChanges(), func(c *storepb.PairChange) bool {
+		isWhole := c.Key != nil || c.User != nil || c.Policy != nil
+		return proto.Equal(c.Item, j.item) && (isWhole || !j.acceptsRevocations)
+	})
+}
+
+// withholdsRestriction reports whether the region rejects a revocation of an object that decides a call.
+func (j *simRejection) withholdsRestriction(r *simRegion, c simCall) bool {
+	if j == nil || j.by != r || !j.involves(c) {
+		return false
+	}
+	entry := read(r.other(), func(v *store.View) (*storepb.OutboxEntry, error) { return v.OutboxEntry(j.item) })
+	return entry.GetRevocation() != nil
+}
+
+func (r *simRegion) rejectKey(k *simKey) *simRejection {
+	return r.reject(k.item(), func(c simCall) bool { return c.key == k })
+}
+
+func (r *simRegion) rejectUser(u *simUser) *simRejection {
+	item := &storepb.PairItem{Kind: storepb.PairItem_USER, Name: []byte(u.id)}
+	return r.reject(item, func(c simCall) bool { return c.isBy(u) })
+}
+
+func (r *simRegion) rejectPolicy(u *simUser, suffix string) *simRejection {
+	item := &storepb.PairItem{Kind: storepb.PairItem_POLICY, Name: []byte(u.name + suffix)}
+	return r.reject(item, func(c simCall) bool { return c.isBy(u) })
+}
+
+func (r *simRegion) reject(item *storepb.PairItem, involves func(simCall) bool) *simRejection {
+	r.w.logf("%s rejects the %s %x from now on", r.id, item.Kind, item.Name)
+	r.w.rejection = &simRejection{by: r, item: item, involves: involves}
+	return r.w.rejection
+}
+
+// startRejection makes one region reject a key, a user or a policy of the other.
+func (run *pairRun) startRejection() {
+	w := run.pairWorld
+	w.requireReady()
+	i := w.rng.IntN(2) // the regions have created their keys and users in this order
+	r := w.regions()[i].other()
+	w.doOneOf([]choice{
+		{1, func() { r.rejectKey(w.keys[i]) }},
+		{1, func() { r.rejectUser(w.users[i]) }},
+		{1, func() { r.rejectPolicy(w.users[i], pickFrom(w, "-allow", "-deny")) }},
+	})
+	w.rejection.acceptsRevocations = w.rng.IntN(2) == 0
+}
+
+// requireOtherChangesArrived requires a working link, and that both regions decide each call alike in which the rejected
+// object has no part.
+func (w *pairWorld) requireOtherChangesArrived() {
+	w.t.Helper()
+	if !w.areConnected() {
+		w.violate(isStuck, "status reports a broken link: %+v", w.rejection.by.other().status())
+	}
+	for _, c := range w.calls() {
+		isRegional := c.key.isRegional || len(c.key.deletedIn) > 0
+		if !isRegional && !w.rejection.involves(c) && w.a.serves(c) != w.b.serves(c) {
+			w.violate(revokedServes, "%s gets %q and %q", c, w.a.decide(c), w.b.decide(c))
+		}
+	}
+}
+
+// wantRejected requires that both regions name one rejected object, with the reason.
+func (w *pairWorld) wantRejected(want protocol.PairObject) {
+	w.t.Helper()
+	in := w.rejection.by
+	w.wantProblem(in, simRejectionText)
+	for _, missing := range []protocol.PairBacklog{in.status().MissingHere, in.other().status().MissingThere} {
+		if got := missing.Examples[0].PairObject; got != want {
+			w.t.Errorf("status names the %s, want the %s", got, want)
+		}
+		if missing.Pending.Total() != 0 {
+			w.t.Errorf("status reports %+v as pending, want only the rejected object", missing.Pending)
+		}
+	}
+	w.requireOtherChangesArrived()
+}
+
+func TestRejectedChangeStaysPendingAndIsRetried(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.rejectKey(s.key)
+	wantPending(t, s.a.setDescription(s.key, "new"), regionB)
+	s.wantCode("", s.b)
+	s.a.ok(t, "CreateKey", nil)
+	s.settle()
+	s.a.restart(Limits{})
+	s.settle()
+	if got := s.a.status().MissingThere.Examples; len(got) != 1 || got[0].Name != s.key.id {
+		t.Errorf("after a restart of the sender, status names %+v, want the key %s", got, s.key.id)
+	}
+	s.b.wantFailback("lacks a key")
+	s.rejection = nil
+	s.requireReady()
+}
+
+func TestRevocationsPassARejectedChange(t *testing.T) {
+	revocations := map[string]func(*pairScene) reply{
+		"disabled key":        func(s *pairScene) reply { return s.a.disableKey(s.key) },
+		"deleted key":         func(s *pairScene) reply { return s.a.deleteKey(s.key) },
+		"key policy":          func(s *pairScene) reply { return s.a.setKeyPolicy(s.key, s.user) },
+		"disabled user":       func(s *pairScene) reply { return s.a.disableUser(s.user) },
+		"disabled access key": func(s *pairScene) reply { return s.a.disableAccessKey(s.accessKey) },
+		"deleted access key":  func(s *pairScene) reply { return s.a.deleteAccessKey(s.accessKey) },
+		"detached policy":     func(s *pairScene) reply { return s.a.attachAllow(s.user, false) },
+		"added Deny":          func(s *pairScene) reply { return s.a.setDenied(s.user, s.key) },
+	}
+	rejections := map[string]func(*pairScene) protocol.PairObject{
+		"key": func(s *pairScene) protocol.PairObject {
+			k := s.a.createKey(false)
+			s.b.rejectKey(k)
+			s.a.setDescription(k, "new")
+			return protocol.PairObject{Kind: protocol.PairKey, Name: k.id}
+		},
+		"user": func(s *pairScene) protocol.PairObject {
+			u := s.a.createUser()
+			s.b.rejectUser(u)
+			s.a.attachDeny(u, false)
+			return protocol.PairObject{Kind: protocol.PairUser, Name: u.name}
+		},
+	}
+	for rejected, reject := range rejections {
+		for name, revoke := range revocations {
+			t.Run(name+" behind a "+rejected, func(t *testing.T) {
+				s := newPairScene(t, 0)
+				object := reject(s)
+				wantPending(t, revoke(s), "")
+				if s.b.serves(simCall{s.accessKey, s.key}) {
+					t.Error("the partner serves the call after the revocation has returned")
+				}
+				s.wantRejected(object)
+			})
+		}
+	}
+}
+
+func TestRevocationOfARejectedObjectIsReportedAsPending(t *testing.T) {
+	for acceptsRevocations, want := range map[bool]string{true: protocol.CodeRejectedDisabled, false: ""} {
+		t.Run(fmt.Sprint("the partner accepts the revocation alone: ", acceptsRevocations), func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.b.rejectKey(s.key).acceptsRevocations = acceptsRevocations
+			wantPending(t, s.a.disableKey(s.key), regionB+protocol.PendingRevocation)
+			s.wantCode(want, s.b)
+			key := protocol.PairObject{Kind: protocol.PairKey, Name: s.key.id}
+			s.wantRejected(key)
+			if got := s.a.status().MissingThere.Revoked; !slices.Equal(got, []protocol.PairObject{key}) {
+				t.Errorf("status lists the pending revocations %v, want that of the key", got)
+			}
+		})
+	}
+}
+
+func TestUserStaysInServiceWhileItsNewPolicyIsRejected(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.rejectPolicy(s.user, "-new")
+	s.a.write("CreatePolicy", params{"PolicyName": s.user.name + "-new", "PolicyDocument": s.a.policyOn(deny, nil)})
+	wantPending(t, s.a.attach(effect{}, s.user, "-new", true), regionB+protocol.PendingRevocation)
+	s.settle()
+	s.wantCode("", s.b)
+	s.a.disableUser(s.user)
+	s.wantCode(protocol.CodeForbiddenAccessKey, s.b)
+	s.rejection = nil
+	s.requireReady()
+}
+
+func TestRequestThatAnotherNodeHasOvertakenIsRepeated(t *testing.T) {
+	s := newPairScene(t, 0)
+	stuck := s.a.createKey(false)
+	s.b.rejectKey(stuck)
+	s.a.setDescription(stuck, "new")
+	for range 4 { // so that the leader and the follower both know of the rejection
+		s.a.setDescription(s.key, "old")
+	}
+	s.meanwhile = func() {
+		s.meanwhile = nil
+		s.a.ok(t, "CreateUser", params{"UserName": "local", "Local": "true"})
+		theirs := s.b.pairRecord()
+		position := read(s.a, func(v *store.View) ([]byte, error) { return v.Position(), nil })
+		s.must(s.a.forge(&storepb.PairRequest{State: theirs.State, Generation: theirs.Generation, AsOf: position}))
+	}
+	wantPending(t, s.a.setKeyPolicy(s.key, s.user), "")
+	s.wantCode(forbidden, s.b)
+}
+
+func TestRejoinWaitsForARejectedChange(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.takeOver()
+	s.a.rejectKey(s.key)
+	s.b.rejoin()
+	s.settle()
+	if got := s.a.pairRecord().State; got != storepb.Pair_RETURNING {
+		t.Errorf("the region that lacks a change is %s, want RETURNING", got)
+	}
+	if got := s.b.status().MissingThere.Examples; len(got) != 1 || got[0].Name != s.key.id {
+		t.Errorf("status names %+v, want the key %s", got, s.key.id)
+	}
+	s.rejection = nil
+	s.requireReady()
+}
+
+func TestRevocationsGoAheadOfABacklog(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.setCut(true)
+	for range 3 {
+		s.a.createUntrackedKey(nil)
+	}
+	s.a.disableKey(s.key)
+	s.setCut(false)
+	s.a.stepPair()
+	s.wantCode(protocol.CodeRejectedDisabled, s.b)
+	if got := s.a.status().MissingThere.Pending.Keys; got != 3 {
+		t.Errorf("%d keys are pending after the first step, want 3", got)
+	}
+	s.requireReady()
+}
+
+func TestLowDiskInThePartnerBreaksNoLink(t *testing.T) {
+	s := newPairScene(t, 1)
+	s.b.proposing = func(c *storepb.Command) {
+		s.b.proposeErr = nil
+		if len(c.GetSyncPair().GetReplicas().GetVersions()) > 0 {
+			s.b.proposeErr = &nodeerr.UnavailableError{Reason: "the disk is nearly full"}
+		}
+	}
+	s.setCut(true)
+	s.a.write("CreateKeyVersion", params{"KeyId": s.key.id})
+	s.a.createUntrackedKey(nil)
+	s.setCut(false)
+	wantPending(t, s.a.disableAccessKey(s.accessKey), "")
+	s.a.enableAccessKey(s.accessKey)
+	s.settle()
+	s.wantCode("", s.b)
+	status := s.a.status()
+	if !status.IsConnected() {
+		t.Errorf("status reports a broken link: %+v", status)
+	}
+	if got := status.MissingThere.Examples; len(got) == 0 || !strings.Contains(got[0].Text, "the disk is nearly full") {
+		t.Errorf("status names %#v, want the new key and the partner's reason", got)
+	}
+}

@@ -1,0 +1,210 @@
+package api
+
+// In these schedules a region starts, and must get its partner's changes before it serves paired users.
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
+	"meridian/store/storepb"
+)
+
+// boot restarts all nodes of the region. Their waits advance only when a test calls askPartner.
+func (r *simRegion) boot() {
+	r.restart(Limits{})
+	for _, node := range []*harness{r.harness, r.follower, r.spare} {
+		node.server.replication.startup = node.server.replication.service.NewStartupWait()
+	}
+}
+
+func (r *simRegion) startup() *replicate.StartupWait { return r.server.replication.startup }
+
+// askPartner lets the leader ask the partner once, and requires that it then waits, or does not.
+func (r *simRegion) askPartner(wantWaiting bool) {
+	r.w.t.Helper()
+	r.w.must(r.startup().AskPartner(r.w.t.Context(), r.server.hasSpaceForKeys()))
+	r.wantWaiting(wantWaiting)
+}
+
+func (r *simRegion) wantWaiting(want bool) {
+	t := r.w.t
+	t.Helper()
+	if got := errors.Is(r.server.CheckServesPair(t.Context()), errAwaitsPartner); got != want {
+		t.Fatalf("%s waits for its partner: %t, want %t", r.id, got, want)
+	}
+}
+
+// newBootedScene returns a pair whose region a has started after its partner has created keys and disabled the first.
+func newBootedScene(t *testing.T) *pairScene {
+	s := newPairScene(t, 1)
+	s.setCut(true)
+	for range 3 {
+		s.b.createUntrackedKey(nil)
+	}
+	s.b.disableKey(s.key)
+	s.setCut(false)
+	s.a.boot()
+	return s
+}
+
+func TestStartedRegionWaitsForThePartnersChanges(t *testing.T) {
+	s := newBootedScene(t)
+	s.keys = nil // so that the simulation makes no call, each of which the region would hold for a second
+	s.a.askPartner(true)
+	s.a.wantFailback("has just started")
+	if got := s.a.server.PairStatus().Waiting; got == nil || got.Pending.Keys != 4 {
+		t.Errorf("status says that the region waits for %+v, want four keys", got)
+	}
+	for s.b.stepPair() && s.a.pairRecord().CatchingUp {
+		s.a.askPartner(true)
+	}
+	s.setCut(true)
+	s.b.createUntrackedKey(nil) // it was not pending at the first response
+	s.setCut(false)
+	s.a.askPartner(false)
+	s.wantCode(protocol.CodeRejectedDisabled, s.a)
+}
+
+func TestWaitingRegionServesOnlyRegionalCallers(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.a.ok(t, "CreateUser", params{"UserName": "local", "Local": "true"})
+	created := s.a.ok(t, "CreateAccessKey", params{"UserName": "local"})
+	s.a.boot()
+	signedBy := func(accessKey, secret string) func(*testing.T) reply {
+		return func(t *testing.T) reply {
+			h := s.a.root()
+			h.accessKey = accessKey
+			h.secret = secret
+			return h.call(t, "Encrypt", params{"KeyId": s.key.id, "Plaintext": b64("text")})
+		}
+	}
+	for _, c := range []struct {
+		name string
+		call func(*testing.T) reply
+		want string
+	}{
+		{"root", signedBy(testAccessKey, testSecret), ""},
+		{"local user", signedBy(created.text("AccessKey.AccessKeyId"), created.text("AccessKey.AccessKeySecret")), forbidden},
+		{"paired user", signedBy(s.accessKey.id, s.accessKey.secret), protocol.CodeServiceUnavailableTemporary},
+		{"unknown access key", signedBy("MRDUAAAAAAAAAAAAAAAAAAAA", "secret"), protocol.CodeServiceUnavailableTemporary},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if got := c.call(t); got.code != c.want {
+				t.Errorf("got %s, want the code %q", got.raw, c.want)
+			}
+		})
+	}
+}
+
+func TestWhatEndsTheWaitForThePartner(t *testing.T) {
+	scenarios := map[string]func(*testing.T, *pairScene){
+		"the partner does not respond": func(_ *testing.T, s *pairScene) {
+			s.a.askPartner(true)
+			s.setCut(true)
+			s.a.askPartner(false)
+		},
+		"the partner has taken over": func(t *testing.T, s *pairScene) {
+			s.b.takeOver()
+			s.a.askPartner(false)
+			s.wantCode(protocol.CodeServiceUnavailableTemporary, s.a)
+		},
+		"the partner was restored": func(_ *testing.T, s *pairScene) {
+			s.b.restore(s.b.backUp(), true)
+			s.a.askPartner(false)
+		},
+		"a minute": func(_ *testing.T, s *pairScene) {
+			s.advance(time.Hour) // the region has no quorum yet
+			s.a.startup().Limit(replicate.MaxStartupWait)
+			s.advance(replicate.MaxStartupWait - time.Millisecond)
+			s.a.startup().Limit(replicate.MaxStartupWait)
+			s.a.wantWaiting(true)
+			s.advance(time.Millisecond)
+			s.a.startup().Limit(replicate.MaxStartupWait)
+			s.a.wantWaiting(false)
+		},
+		"the minute of a node that started earlier": func(_ *testing.T, s *pairScene) {
+			earlier := replicate.NodeProfile{Waiting: &protocol.PairWait{Remaining: time.Second}}
+			s.a.startup().FollowNodes([]replicate.NodeProfile{earlier}, s.a.index)
+			s.a.wantWaiting(true)
+			s.advance(time.Second)
+			s.a.startup().Limit(replicate.MaxStartupWait)
+			s.a.wantWaiting(false)
+		},
+		"a serving node, once this one has its state": func(_ *testing.T, s *pairScene) {
+			serving := []replicate.NodeProfile{{ServesFrom: s.a.index}}
+			s.a.startup().FollowNodes(serving, s.a.index-1)
+			s.a.wantWaiting(true)
+			s.a.startup().FollowNodes(serving, s.a.index)
+			s.a.wantWaiting(false)
+		},
+		"no error of this region": func(t *testing.T, s *pairScene) {
+			s.a.noLease = true
+			if err := s.a.startup().AskPartner(t.Context(), true); !errors.Is(err, cluster.ErrUnavailable) {
+				t.Errorf("got the error %v, want ErrUnavailable", err)
+			}
+			s.a.noLease = false
+			s.a.wantWaiting(true)
+		},
+		"no failure to record a takeover": func(t *testing.T, s *pairScene) {
+			s.b.takeOver()
+			s.a.proposeErr = context.DeadlineExceeded
+			if err := s.a.startup().AskPartner(t.Context(), true); err == nil {
+				t.Error("got no error, want that of the write")
+			}
+			s.a.wantWaiting(true)
+		},
+	}
+	for name, run := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			s := newBootedScene(t)
+			s.keys = nil
+			run(t, s)
+		})
+	}
+}
+
+func TestStartedRegionDoesNotWaitForARejectedChange(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.rejectKey(s.key)
+	s.a.setDescription(s.key, "new")
+	s.settle()
+	s.b.boot()
+	s.b.askPartner(false)
+}
+
+func TestStartedRegionWaitsForSecretsOnlyWhileItCanStoreThem(t *testing.T) {
+	for name, end := range map[string]func(*pairScene){
+		"they arrive": func(s *pairScene) {
+			s.a.server.SetPeers(s.a.peers)
+			s.advance(replicate.CheckInterval)
+			s.a.stepPair()
+			s.a.stepPair()
+		},
+		"they never come": func(s *pairScene) { s.advance(10 * time.Second) },
+		"the disk is low": func(s *pairScene) {
+			s.b.checkSpace = func(*storepb.Command) (bool, error) { return true, nil }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newPairScene(t, 0)
+			s.keys = nil
+			s.setCut(true)
+			s.a.createUntrackedKey(nil)
+			s.setCut(false)
+			s.b.boot()
+			s.b.askPartner(true)
+			peers := s.a.peers
+			peers.ExportOff = true
+			s.a.server.SetPeers(peers)
+			s.a.stepPair()
+			s.b.askPartner(true)
+			end(s)
+			s.b.askPartner(false)
+		})
+	}
+}

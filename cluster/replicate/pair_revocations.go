@@ -1,0 +1,96 @@
+package replicate
+
+import (
+	"cmp"
+	"context"
+
+	"meridian/store"
+	"meridian/store/pair"
+	"meridian/store/storepb"
+)
+
+// This file sends revocations ahead of their place in the outbox. Only those that are in force are sent, without the
+// rest of their objects, so they depend on no earlier change. The whole objects follow in their turn.
+
+// readRevocations adds to an exchange the next revocations after a cursor.
+func (x *pairExchange) readRevocations(v *store.View, mode pair.Mode, after *storepb.PairCursor) error {
+	_, entries, err := v.Pending(after, x.readAt, pair.MaxChanges)
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	items := make([]*storepb.PairItem, len(entries))
+	for i, entry := range entries {
+		items[i] = store.ItemAt(entry)
+	}
+	// A request that starts at the end of the outbox describes only the objects that it is given.
+	described := &storepb.PairRequest{From: &storepb.PairCursor{Access: v.Position(), Keys: v.Position()}}
+	limits := store.PairLimits{Changes: len(items), Keys: len(items), Bytes: len(items) * MaxShareBytes}
+	if _, err := v.ReadOutbox(described, mode, items, limits); err != nil {
+		return err
+	}
+	x.revocationsThrough = pair.Later(after, nil)
+	for i, c := range described.Changes {
+		if revocation := revocationOf(c); revocation != nil {
+			x.revocations = append(x.revocations, revocation)
+		}
+		if c.Item.Kind == storepb.PairItem_KEY {
+			x.revocationsThrough.Keys = entries[i].Position
+		} else {
+			x.revocationsThrough.Access = entries[i].Position
+		}
+	}
+	return nil
+}
+
+// revocationOf returns the part of a change that can only take access away, or nil if it has none.
+func revocationOf(c *storepb.PairChange) *storepb.PairChange {
+	if c.Deleted && c.Item.Kind == storepb.PairItem_USER {
+		return c
+	}
+	part := &storepb.PairChange{Item: c.Item, Revocations: pair.Active(c.Revocations)}
+	for _, k := range c.AccessKeys {
+		if storepb.IsRevoked(k.Revocations) {
+			part.AccessKeys = append(part.AccessKeys, &storepb.AccessKey{Id: k.Id, Revocations: pair.Active(k.Revocations)})
+		}
+	}
+	switch {
+	case storepb.IsRevoked(c.LockOut.GetRevocations()): // it lifts nothing
+		return c
+	case len(part.Revocations)+len(part.AccessKeys) > 0:
+		return part
+	}
+	return nil
+}
+
+// sendRevocations delivers all the given revocations that the partner accepts. The others stay in the outbox, which
+// finds and reports their rejection.
+func (s *Service) sendRevocations(ctx context.Context, x *pairExchange, revocations []*storepb.PairChange) error {
+	if len(revocations) == 0 {
+		return nil
+	}
+	err := s.sendOutOfOrder(ctx, x, revocations)
+	attempt := &pairExchange{request: &storepb.PairRequest{Changes: revocations}}
+	if !attempt.mayHaveRejectedChange(ctx, err) {
+		return err
+	}
+	if err := s.sendOutOfOrder(ctx, x, nil); err != nil || len(revocations) == 1 {
+		return err
+	}
+	half := len(revocations) / 2
+	return cmp.Or(s.sendRevocations(ctx, x, revocations[:half]), s.sendRevocations(ctx, x, revocations[half:]))
+}
+
+// sendOutOfOrder sends changes from the same state as an exchange, in a request that neither moves the partner's cursor
+// nor completes a transfer.
+func (s *Service) sendOutOfOrder(ctx context.Context, x *pairExchange, changes []*storepb.PairChange) error {
+	r := x.request
+	_, err := s.askPartner(ctx, x.pair.Partner, &storepb.SyncRequest{Pair: &storepb.PairRequest{
+		State:      r.State,
+		Generation: r.Generation,
+		AsOf:       r.AsOf,
+		From:       r.From,
+		Through:    r.From,
+		Changes:    changes,
+	}})
+	return err
+}

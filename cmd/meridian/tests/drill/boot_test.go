@@ -1,0 +1,140 @@
+//go:build faults
+
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
+	"meridian/cluster/wait"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// West loses power. East creates keys and an application, and then revokes applications of both regions. From its boot
+// on, west must serve no revoked application, and give the others no error that an SDK would not retry.
+func TestBootAfterRevocations(t *testing.T) {
+	for _, running := range []int{nodesPerRegion, nodesPerRegion - 1} {
+		t.Run(fmt.Sprint(running, " nodes"), func(t *testing.T) {
+			d := startPaired(t)
+			targets := d.addTargetsFor(d.east)
+			d.west.waitForVoters()
+			d.lose(d.west)
+			d.createKeys(d.east, 2000)
+			late := d.addApplication(d.east, "during-outage")
+			d.revoke(d.east, targets...)
+
+			d.load.expect(mustServe, late, d.west)
+			for _, target := range targets {
+				d.load.expect(mustDeny, target.application, d.west)
+			}
+			stop := d.callSteadily(d.west, late, targets[0].application, targets[len(targets)-1].application)
+			defer stop()
+			for _, n := range d.west.Region.Nodes[:running] {
+				d.west.Start(n)
+			}
+			d.load.waitForProgress(d.west)
+			d.wantDuties(d.west)
+			d.wantDecryptable(d.west)
+		})
+	}
+}
+
+func TestBootBesideASilentPartner(t *testing.T) {
+	d := startPaired(t)
+	d.west.waitForVoters()
+	d.west.Kill(d.west.Region.Nodes...)
+	d.setFilter(func(ctx context.Context, m harness.Message) bool {
+		if isSync(m) {
+			<-ctx.Done()
+		}
+		return !isSync(m)
+	})
+	d.west.restart()
+	ready := time.Now()
+	d.encrypt(d.applications[0], d.west)
+	if waited := time.Since(ready); waited > replicate.ReplyTimeout+time.Second {
+		t.Errorf("the region has served %v after it became ready, want at most six seconds", waited)
+	}
+}
+
+// East cannot deliver a revocation, but responds to west. A node of west that restarts must not wait for it.
+func TestRestartedNodeDoesNotWaitForAPendingRevocation(t *testing.T) {
+	d := startPaired(t)
+	target := d.addTargets(d.east, disableKey)
+	d.west.waitForVoters()
+	d.setFilter(func(_ context.Context, m harness.Message) bool {
+		return !isSync(m) || !slices.Contains(d.west.Region.Nodes, m.Node)
+	})
+	d.connected = false
+	d.revoke(d.east, target...)
+	for _, n := range d.west.Region.Nodes {
+		d.west.Kill(n)
+		d.west.restart()
+		d.west.waitForVoters()
+		for range 4 * nodesPerRegion { // each call chooses a random node
+			if _, err := d.load.encrypt(d.applications[0], d.west); err != nil {
+				t.Fatalf("after the restart of %s: %v", n.ID, err)
+			}
+		}
+	}
+}
+
+// createKeys creates keys that no application uses.
+func (d *drill) createKeys(r *region, count int) {
+	r.t.Helper()
+	creator := &application{name: "creator", home: r}
+	d.createUser(creator, "--policy", "AliyunKMSFullAccess")
+	e := d.load.endpointsOf(r)
+	c, err := client.New(client.Config{
+		Endpoints:   []string{"https://" + e.addresses[0]},
+		CA:          []byte(e.ca),
+		AccessKeyID: creator.accessKeyID,
+		Secret:      []byte(creator.secret),
+	})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer c.Close()
+	const workers = 16
+	errs := make([]error, workers)
+	var running sync.WaitGroup
+	for i := range workers {
+		running.Go(func() {
+			for created := i; created < count && errs[i] == nil; created += workers {
+				_, errs[i] = c.Call(r.t.Context(), protocol.ActionCreateKey, nil, new(struct{}))
+			}
+		})
+	}
+	running.Wait()
+	if err := errors.Join(errs...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// callSteadily lets applications encrypt in a region without a pause, and checks each call against the region's duty.
+func (d *drill) callSteadily(r *region, applications ...*application) (stop func()) {
+	ctx, cancel := context.WithCancel(d.t.Context())
+	var running sync.WaitGroup
+	for _, a := range applications {
+		running.Go(func() {
+			for wait.Sleep(ctx, 10*time.Millisecond, nil) == nil {
+				d.load.check("Encrypt", assignment{a, r}, func() error {
+					_, err := d.load.call("Encrypt", a, r, "text")
+					return err
+				})
+			}
+		})
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
