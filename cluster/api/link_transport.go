@@ -60,11 +60,19 @@ func (t *linkTransport) Send(
 	return reply, t.classify(peer.Id, err)
 }
 
-// classify turns an error with which a region has definitely rejected a request into a *replicate.RejectedError.
+// classify turns an error with which a region has definitely rejected a request into a *replicate.RejectedError. It
+// wraps any other error response of a node in a *replicate.ResponseError.
 func (t *linkTransport) classify(peer string, err error) error {
 	e, ok := errors.AsType[*client.Error](err)
-	if !ok || e.Status >= http.StatusTooManyRequests || errors.Is(err, client.ErrOutcomeUnknown) {
+	if !ok {
 		return err
+	}
+	message := strings.TrimSuffix(actions.Excerpt(e.Message), ".")
+	if e.Status >= http.StatusTooManyRequests || errors.Is(err, client.ErrOutcomeUnknown) {
+		if e.Code == client.CodeHTTP { // a gateway has responded in place of the region
+			return err
+		}
+		return &replicate.ResponseError{Err: err, Message: message}
 	}
 	switch e.Code {
 	case protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeSignatureDoesNotMatch:
@@ -72,7 +80,7 @@ func (t *linkTransport) classify(peer string, err error) error {
 			"it was restored, untrusted or linked again, or runs an older build: " +
 			"run meridian region trust --both --replicas --create-user"}
 	}
-	return &replicate.RejectedError{Text: peer + " responds: " + strings.TrimSuffix(actions.Excerpt(e.Message), ".")}
+	return &replicate.RejectedError{Text: peer + " responds: " + message}
 }
 
 func (t *linkTransport) clientFor(peer *storepb.TrustedRegion, secret crypto.Secret) (*client.Client, error) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
@@ -285,6 +286,29 @@ func TestOrdersReachEveryRegion(t *testing.T) {
 	r := a.ok(t, "ScheduleKeyDeletion", everywhere(key))
 	wantTexts(t, r, "Regions.Region[].Result", "done", "refused")
 	wantTexts(t, r, "Regions.Region[].KeyState", "PendingDeletion", "Disabled")
+}
+
+func TestReplicaWithAFullDiskIsNotUnreachable(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.replicate(t, a.newKey(t), b)
+	hasSpaceToRevoke := false
+	b.checkSpace = func(c *storepb.Command) (bool, error) {
+		if hasSpaceToRevoke && len(c.GetSyncReplicas().GetVersions()) == 0 {
+			return true, nil
+		}
+		return true, &cluster.DiskFullError{Leader: "n1", Node: "n1"}
+	}
+	const reason = regionB + " has not confirmed all changes of the key: "
+	a.failsSaying(t, replicationPending, reason, "CreateKeyVersion", params{"KeyId": key})
+	r := a.ok(t, "DisableKey", everywhere(key))
+	wantTexts(t, r, "Regions.Region[].Result", "done", "unknown")
+	if got := r.list("Regions", "Region", "Reason")[1]; !strings.HasPrefix(got, reason) || !strings.Contains(got, "disk") {
+		t.Errorf("the reason is %q, want %q and the full disk", got, reason)
+	}
+
+	hasSpaceToRevoke = true
+	wantTexts(t, a.ok(t, "DisableKey", everywhere(key)), "Regions.Region[].Result", "done", "done")
+	wantKeyState(t, key, "Disabled", b)
 }
 
 func TestRemovedRegionGetsNoNewVersion(t *testing.T) {

@@ -62,6 +62,11 @@ var mutants = []struct {
 		disabledServes, false,
 		acknowledgeFromPreview,
 	},
+	{
+		"a rejected key holds back its batch", "TestRejectedKeyHoldsBackNoOther", regionsDisagree, true,
+		mutant.Edit{Path: "cluster/replicate", Old: "if len(batch) == 1 || !isRejected(err)",
+			New: "if len(batch) > 0 || !isRejected(err)"},
+	},
 }
 
 var acknowledgeFromPreview = mutant.Edit{

@@ -18,8 +18,9 @@ type Outcome struct {
 	Report *storepb.KeyReport // the region's last report; nil if there was none
 	Err    error              // why the delivery failed or stopped early
 
-	key  *snapshot
-	self string // this region
+	key          *snapshot
+	self         string // this region
+	hasResponded bool   // the region has served a request of the same delivery
 }
 
 func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState_KEY_STATE_UNSPECIFIED }
@@ -76,6 +77,25 @@ func (o *Outcome) acknowledgesDeletion() bool {
 	return o.hasOrder() || o.Report.GetRejection() == storepb.Rejection_KEY_DELETED
 }
 
+// mayLackRevocation reports whether the key is revoked everywhere, but the region may still serve it.
+func (o *Outcome) mayLackRevocation() bool {
+	isBehind := o.hasKey() && o.Report.OrderRevision < o.key.share.Order.GetRevision()
+	return o.key.isRevoked() && (o.Report == nil || isBehind)
+}
+
+// ResponseError is an error that a node of another region has responded with, and that is not a *RejectedError, such as
+// for a full disk. The request may have been applied.
+type ResponseError struct {
+	Err     error
+	Message string // that of the node
+}
+
+func (e *ResponseError) Error() string { return e.Err.Error() }
+
+func (e *ResponseError) Unwrap() error { return e.Err }
+
+func isErrorResponse(err error) bool { return isRejected(err) || errors.As(err, new(*ResponseError)) }
+
 // localError is a fault of this node, such as a failed read, that has stopped a delivery. It says nothing about the
 // other region.
 type localError struct{ error }
@@ -99,6 +119,12 @@ func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
 	case errors.As(o.Err, new(localError)):
 		return protocol.ReplicaLocalFault, fmt.Sprintf("a fault in %s keeps it from sending to %s: %s",
 			o.self, o.Region, oneLine(o.Err))
+	case o.Err != nil && o.hasResponded:
+		reason := oneLine(o.Err)
+		if response, ok := errors.AsType[*ResponseError](o.Err); ok {
+			reason = response.Message
+		}
+		return protocol.ReplicaRefused, fmt.Sprintf("%s has not confirmed all changes of the key: %s", o.Region, reason)
 	case o.Err != nil:
 		return protocol.ReplicaUnreachable, fmt.Sprintf("cannot reach %s: %s", o.Region, oneLine(o.Err))
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
@@ -24,6 +25,7 @@ type mix struct {
 	name                 string
 	promotions, restores bool
 	outages              bool // the other regions are removed, the key is revoked, and they are added again
+	rejection            bool // b permanently rejects a further key, whose revocation it lacks
 }
 
 var mixes = []mix{
@@ -31,6 +33,7 @@ var mixes = []mix{
 	{name: "promotions", promotions: true},
 	{name: "restores", promotions: true, restores: true},
 	{name: "outages", promotions: true, outages: true},
+	{name: "rejection", rejection: true},
 }
 
 // TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions
@@ -81,6 +84,11 @@ func (run *randomRun) start() {
 	}
 	for _, k := range run.keys {
 		run.ok(a.add(k, run.region("b")))
+	}
+	if run.mix.rejection {
+		rejected := a.addKeys(1, run.region("b"))
+		run.region("b").rejectKeys(rejected...)
+		a.giveOrders(disable, rejected...)
 	}
 	level := pick(run.rng, []float64{0.02, 0.05, 0.15})
 	run.locked(func() { run.faults = faults{loss: level, duplicate: 2 * level, stall: level / 2} })
@@ -212,6 +220,9 @@ func (run *randomRun) heal() {
 	}
 	for k, primary := range primaries {
 		run.requireConverged(k, primary)
+	}
+	if run.mix.rejection {
+		run.requireProblem(run.region("a"), "b", protocol.ReplicaRefused, unknownSpec)
 	}
 }
 

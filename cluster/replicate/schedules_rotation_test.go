@@ -76,7 +76,7 @@ func TestAcknowledgementOfRetryWaitsForSlowNode(t *testing.T) {
 			}
 			return s.serve(m)
 		})
-		v2 := s.stuckRotation(s.a, "cannot reach b")
+		v2 := s.stuckRotation(s.a, "b has not confirmed")
 		s.require(s.holds(s.b, v2), "the fast node of b lacks the version")
 		s.stuckRotation(s.a, "cannot reach b") // this request changes nothing in b
 		s.locked(func() { s.b.lag = 0 })
@@ -139,7 +139,7 @@ func TestRemovalAbandonsPendingVersion(t *testing.T) {
 	schedule(t, rotatingKinds, func(s *scene) {
 		s.replicate(s.b, s.c)
 		s.dropMaterial(s.b)
-		v2 := s.stuckRotation(s.a, "cannot reach b")
+		v2 := s.stuckRotation(s.a, "b has not confirmed")
 		s.require(s.holds(s.c, v2), "c lacks the pending version")
 		s.ok(s.a.remove(s.k, s.c))
 		s.setIntercept(nil)
@@ -156,7 +156,7 @@ func TestIncompleteReplicaAbandonsPendingVersion(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.replicate(s.b, s.c)
 		s.dropMaterial(s.c)
-		s.stuckRotation(s.a, "cannot reach c")
+		s.stuckRotation(s.a, "c has not confirmed")
 		backup := s.b.backup()
 		s.ok(s.a.remove(s.k, s.c))
 		s.mustRotate(s.a)

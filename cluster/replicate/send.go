@@ -69,6 +69,22 @@ func (k *snapshot) asQuery() *snapshot {
 	return &snapshot{Key: k.Key, share: &storepb.KeyShare{KeyId: k.share.KeyId}}
 }
 
+// asOrder returns a copy of k that has its last global change, but no aliases and only the versions that a share must
+// list. A region removes neither because a share lacks them.
+func (k *snapshot) asOrder() *snapshot {
+	share := proto.CloneOf(k.share)
+	share.Aliases = nil
+	share.Versions = slices.DeleteFunc(share.Versions, func(v *storepb.SharedVersion) bool {
+		return !bytes.Equal(v.Id, share.PrimaryVersion) && !bytes.Equal(v.Id, share.PendingVersion)
+	})
+	return &snapshot{Key: k.Key, share: share}
+}
+
+// isRevoked reports whether this is the primary region of a key that is disabled or deleted everywhere.
+func (k *snapshot) isRevoked() bool {
+	return !replica.IsQuery(k.share) && replica.IsBlocked(k.Replication)
+}
+
 // mode says what a delivery asks of the receiver.
 type mode uint8
 
@@ -93,45 +109,62 @@ func (s *Service) deliverToAll(ctx context.Context, peers []string, k *snapshot,
 // deliver sends keys to a peer, followed by the key material that it lacks, in as many requests as that takes. It
 // returns one outcome for each key. Once a request gets no response, the remaining keys fail with the same error.
 func (s *Service) deliver(ctx context.Context, peer string, keys []*snapshot, m mode) []Outcome {
-	outcomes := make([]Outcome, len(keys))
-	secret, trusted, errPeer := s.Secret(ctx, peer)
+	secret, trusted, errLink := s.Secret(ctx, peer)
 	defer secret.Wipe()
-	if errPeer == nil {
-		keys, errPeer = s.prepareForPartner(ctx, peer, keys)
+	var errOutbox error
+	if errLink == nil {
+		keys, errOutbox = s.prepareForPartner(ctx, peer, keys)
+	}
+	outcomes := make([]Outcome, len(keys))
+	for i, k := range keys {
+		outcomes[i] = Outcome{Region: peer, Err: errLink, key: k, self: s.cfg.RegionID}
+		if errOutbox != nil && k.partner == peer && !replica.IsQuery(k.share) {
+			outcomes[i].Err = errOutbox
+		}
+	}
+	if errLink != nil {
+		return outcomes
 	}
 	d := delivery{Service: s, peer: trusted, secret: secret, mode: m}
-	var batch []*Outcome
-	size := 0
-	flush := func() {
-		if errPeer == nil && len(batch) > 0 {
-			errPeer = d.send(ctx, batch)
-		} else {
-			fail(batch, errPeer)
-		}
-		batch = nil
-		size = 0
+	batches := d.splitIntoBatches(outcomes)
+	err := d.sendShares(ctx, batches...)
+	if err == nil && m != modeDryRun {
+		err = d.sendOrdersAlone(ctx, outcomes)
 	}
-	for i, k := range keys {
-		outcomes[i] = Outcome{Region: peer, key: k, self: s.cfg.RegionID}
-		bytes := proto.Size(k.share)
-		if bytes > MaxShareBytes {
-			outcomes[i].Err = reject("the key has too many versions or aliases to replicate: its description has more "+
-				"than %d bytes", MaxShareBytes)
+	if m <= modeConfirm {
+		d.finishBatches(ctx, batches, err)
+	}
+	for i := range outcomes {
+		outcomes[i].hasResponded = d.hasResponded
+	}
+	return outcomes
+}
+
+// splitIntoBatches groups the keys that have no error into requests. It gives a key an error if it cannot be sent.
+func (d *delivery) splitIntoBatches(outcomes []Outcome) (batches [][]*Outcome) {
+	size := 0
+	for i := range outcomes {
+		o := &outcomes[i]
+		bytes := proto.Size(o.key.share)
+		if err := replica.CheckShare(o.key.share, d.cfg.RegionID); err != nil {
+			o.Err = reject("the key cannot be replicated: %s", oneLine(err))
+		} else if bytes > MaxShareBytes {
+			o.Err = reject("the key has too many versions or aliases to replicate: its description has more than %d bytes",
+				MaxShareBytes)
+		}
+		if o.Err != nil {
 			continue
 		}
-		// The peer would reject the whole request, and with it the other keys.
-		if err := replica.CheckShare(k.share, s.cfg.RegionID); err != nil {
-			outcomes[i].Err = reject("the key cannot be replicated: %s", oneLine(err))
-			continue
+		last := len(batches) - 1
+		if last < 0 || len(batches[last]) == MaxKeysPerRequest || size+bytes > MaxShareBytes {
+			batches = append(batches, nil)
+			last++
+			size = 0
 		}
-		if len(batch) == MaxKeysPerRequest || size+bytes > MaxShareBytes {
-			flush()
-		}
-		batch = append(batch, &outcomes[i])
+		batches[last] = append(batches[last], o)
 		size += bytes
 	}
-	flush()
-	return outcomes
+	return batches
 }
 
 func fail(outcomes []*Outcome, err error) {
@@ -146,10 +179,25 @@ type delivery struct {
 	peer   *storepb.TrustedRegion
 	secret crypto.Secret
 	mode   mode
+
+	hasResponded bool // the peer has served a request for keys, so it is reachable and accepts the link
 }
 
-// send delivers one batch and fills in its outcomes. It returns an error if further batches need not be tried.
-func (d *delivery) send(ctx context.Context, batch []*Outcome) error {
+// sendShares sends one request for each batch, and fills in the outcomes. It returns an error if the peer serves no
+// request at all, and gives the remaining keys that error.
+func (d *delivery) sendShares(ctx context.Context, batches ...[]*Outcome) error {
+	for i, batch := range batches {
+		if err := d.sendBatch(ctx, batch); err != nil {
+			fail(slices.Concat(batches[i+1:]...), err)
+			return err
+		}
+	}
+	return nil
+}
+
+// sendBatch is sendShares for one batch. A peer rejects a whole request because of one key, and does not say which, so
+// the halves of a rejected batch are sent again.
+func (d *delivery) sendBatch(ctx context.Context, batch []*Outcome) error {
 	request := &storepb.SyncRequest{DryRun: d.mode == modeDryRun}
 	for _, o := range batch {
 		share := o.key.share
@@ -159,13 +207,55 @@ func (d *delivery) send(ctx context.Context, batch []*Outcome) error {
 		request.Keys = append(request.Keys, share)
 	}
 	err := d.exchange(ctx, request, batch)
-	if err == nil && d.mode <= modeConfirm {
-		err = d.sendAllMaterial(ctx, batch)
+	// A request without keys shows whether the keys have caused the error.
+	if !isErrorResponse(err) || !d.hasResponded && d.exchange(ctx, new(storepb.SyncRequest), nil) != nil {
+		return err
 	}
-	if isRejected(err) { // it may concern only these keys
+	// Other errors seldom concern one key, so only a revocation is worth the further requests.
+	isRevoked := func(o *Outcome) bool { return o.key.isRevoked() }
+	if len(batch) == 1 || !isRejected(err) && !slices.ContainsFunc(batch, isRevoked) {
 		return nil
 	}
+	half := len(batch) / 2
+	return d.sendShares(ctx, batch[:half], batch[half:])
+}
+
+// sendOrdersAlone sends the last global change of each key whose share is too large or was rejected. That includes an
+// enable, or a deletion could not be cancelled. The key keeps its error, because the peer still lacks the rest.
+func (d *delivery) sendOrdersAlone(ctx context.Context, outcomes []Outcome) error {
+	var rejected []*Outcome
+	var orders []Outcome
+	for i, o := range outcomes {
+		if !isRejected(o.Err) || o.key.share.Order == nil || o.key.partner == o.Region {
+			continue
+		}
+		if order := o.key.asOrder(); !proto.Equal(order.share, o.key.share) {
+			rejected = append(rejected, &outcomes[i])
+			orders = append(orders, Outcome{key: order})
+		}
+	}
+	err := d.sendShares(ctx, d.splitIntoBatches(orders)...)
+	for i, o := range rejected {
+		o.Err = cmp.Or(orders[i].Err, o.Err)
+		o.Report = orders[i].Report
+		if o.Report != nil {
+			o.Report.Complete = false // it covers only the versions that were listed
+		}
+	}
 	return err
+}
+
+// finishBatches sends the key material that the reports ask for. After an error that is not a rejection, including err,
+// it sends no more, and gives that error to the keys that still lack material.
+func (d *delivery) finishBatches(ctx context.Context, batches [][]*Outcome, err error) {
+	for _, batch := range batches {
+		if err == nil || isRejected(err) {
+			err = d.sendAllMaterial(ctx, batch)
+		}
+		if err != nil && !isRejected(err) {
+			fail(slices.DeleteFunc(batch, func(o *Outcome) bool { return !o.wantsMaterial() }), err)
+		}
+	}
 }
 
 // sendAllMaterial sends requests until each key has all its material there, or has an error. A peer rejects a whole
@@ -212,8 +302,10 @@ func (d *delivery) exchange(ctx context.Context, request *storepb.SyncRequest, b
 		fail(batch, err)
 		return err
 	}
+	d.hasResponded = true
 	for i, o := range batch {
 		o.Report = response.Keys[i]
+		o.Err = nil
 	}
 	return nil
 }

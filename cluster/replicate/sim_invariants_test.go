@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
@@ -331,7 +332,7 @@ func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
 }
 
 // requireConverged checks that every region that the primary region lists has its shared properties and its versions,
-// and that no version is pending.
+// and that no version is pending. Only a key that a region rejects permanently may have a problem.
 func (w *world) requireConverged(k *trackedKey, primary *region) {
 	w.t.Helper()
 	want := primary.key(k)
@@ -350,6 +351,9 @@ func (w *world) requireConverged(k *trackedKey, primary *region) {
 		w.require(agree, "%s: %s is\n%s in %s, but\n%s in %s", regionsDisagree, k.name, want, primary.name, got, name)
 	}
 	status := primary.status()
+	status.Problems = slices.DeleteFunc(status.Problems, func(p ProblemCount) bool {
+		return p.Kind == protocol.ReplicaRefused && p.Keys == 1 && w.region(p.Region).rejects(p.Key)
+	})
 	w.require(len(status.Problems) == 0 && status.PendingKeys == 0, "%s: %s reports %+v",
 		regionsDisagree, primary.name, status)
 }

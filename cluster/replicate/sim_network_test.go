@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"meridian/cluster/wait"
@@ -94,7 +95,7 @@ func (e endpoint) Send(
 	})
 	select {
 	case r := <-responses:
-		if r.err != nil && !isRejected(r.err) {
+		if r.err != nil && !isErrorResponse(r.err) {
 			return Reply{}, errors.New(r.err.Error()) // only the text of an error crosses a network
 		}
 		return r.reply, r.err
@@ -115,7 +116,26 @@ func (w *world) serve(m message) (Reply, error) {
 	if err != nil {
 		return Reply{}, err
 	}
+	if slices.ContainsFunc(m.decoded().Keys, func(s *storepb.KeyShare) bool { return r.rejects(crypto.KeyID(s.KeyId)) }) {
+		return Reply{}, reject("%s rejects the message: %s", m.to, unknownSpec)
+	}
 	return r.Receive(r.ctx, m.from, secret, m.request, r.Propose)
+}
+
+const unknownSpec = "a key has an unknown spec or origin"
+
+// rejectKeys makes the region reject every request that has one of the keys, and no others, as an older build does.
+func (r *region) rejectKeys(ids ...crypto.KeyID) {
+	rejected := map[crypto.KeyID]bool{}
+	for _, id := range ids {
+		rejected[id] = true
+	}
+	r.w.locked(func() { r.w.rejects[r.name] = rejected })
+}
+
+func (r *region) rejects(id crypto.KeyID) (rejects bool) {
+	r.w.locked(func() { rejects = r.w.rejects[r.name][id] })
+	return rejects
 }
 
 // replay delivers a request again after a delay. Unlike the API, the simulation accepts a signature any number of

@@ -40,6 +40,7 @@ type region struct {
 	stop         context.CancelFunc
 
 	sealed, exportOff atomic.Bool
+	diskLow           atomic.Bool // the region neither stores received versions nor switches to one
 
 	// The world's mutex guards the remaining fields.
 	rng        *mathrand.Rand
@@ -143,11 +144,16 @@ func (r *region) Read(ctx context.Context, f func(*store.View) error) error {
 	return f(v)
 }
 
+var errDiskLow = &ResponseError{Err: errors.New("status 503"), Message: "the disk is nearly full"}
+
 // Propose applies a command after a delay, and returns once the slow node has it too. As in Raft, a caller that gives
 // up does not take the command back.
 func (r *region) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if r.diskLow.Load() && (len(c.GetSyncReplicas().GetVersions()) > 0 || c.GetSwitchPrimary() != nil) {
+		return nil, errDiskLow
 	}
 	var commit, lag time.Duration
 	var onPropose func(*storepb.Command)
@@ -273,7 +279,7 @@ func (r *region) elect() {
 		for pause := phase; wait.Sleep(ctx, pause, nil) == nil; {
 			more, err := syncer.Step(ctx)
 			// A stopped region returns context.Canceled a moment before the cancellation reaches the term's context.
-			if err != nil && ctx.Err() == nil && !errors.Is(err, context.Canceled) {
+			if err != nil && ctx.Err() == nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errDiskLow) {
 				r.w.t.Errorf("the leader of %s fails: %v", r.name, err)
 			}
 			pause = PollInterval

@@ -88,13 +88,13 @@ func (s *scene) requireState(r *region, want store.KeyState) {
 	s.require(r.key(s.k) != nil && r.key(s.k).State == want, "the key in %s is %v, want %s", r.name, r.key(s.k), want)
 }
 
-func (s *scene) requireProblem(r *region, peer string, kind protocol.ReplicaProblem, text string) {
-	s.t.Helper()
+func (w *world) requireProblem(r *region, peer string, kind protocol.ReplicaProblem, text string) {
+	w.t.Helper()
 	status := r.status()
 	found := slices.ContainsFunc(status.Problems, func(p ProblemCount) bool {
 		return p.Region == peer && p.Kind == kind && strings.Contains(p.Text, text)
 	})
-	s.require(found, "%s reports %+v, want the problem %s in %s with %q", r.name, status, kind, peer, text)
+	w.require(found, "%s reports %+v, want the problem %s in %s with %q", r.name, status, kind, peer, text)
 }
 
 // converge waits for the leaders' retries, and checks the result.

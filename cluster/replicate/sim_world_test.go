@@ -55,6 +55,7 @@ type world struct {
 	events    []string
 	violated  map[string]bool
 	audited   map[transfer]bool
+	rejects   map[string]map[crypto.KeyID]bool // the keys for which a region rejects a whole request
 }
 
 // transfer is an audit record of key material that was sent.
@@ -92,6 +93,7 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 			linkRands: map[string]*rand.Rand{},
 			violated:  map[string]bool{},
 			audited:   map[transfer]bool{},
+			rejects:   map[string]map[crypto.KeyID]bool{},
 		}
 		defer func() {
 			stop()

@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -27,6 +28,8 @@ const (
 	// batchTimeout bounds the deliveries of one batch of keys, and with that the time for which a region that hangs delays
 	// the others.
 	batchTimeout = 20 * time.Second
+	// maxKeysSearched bounds the changed keys that one Step searches for revocations.
+	maxKeysSearched = 16 * MaxKeysPerRequest
 )
 
 // Syncer delivers changes and compares keys during one term of a region's leader. It starts by comparing all keys,
@@ -35,6 +38,7 @@ type Syncer struct {
 	service *Service
 
 	cursor     store.ChangeCursor // every change up to here has been tried
+	searched   store.ChangeCursor // every revocation up to here has been tried
 	compareEnd uint64             // while keys are being compared: the index up to which changes belong to that
 	compareDue time.Time
 	// A comparison skips the keys that have not changed since the index lastSeen, unless they are in toCompare. So the
@@ -42,6 +46,7 @@ type Syncer struct {
 	lastSeen  uint64
 	toCompare map[crypto.KeyID]bool
 	links     map[string][]byte // the wrapped secret of each link, as last seen
+	errFinish error             // why this Step could not finish acknowledged keys; they are retried, and hold back no others
 
 	mu      sync.Mutex
 	peers   map[string]*peerState
@@ -57,13 +62,18 @@ type peerState struct {
 	down     error                    // why the region's last request failed; it is contacted only at retryAt
 	retryAt  time.Time
 	delay    time.Duration
+	isSilent bool // the region has been down, and has not responded since
+	// The keys that the current retry has yet to send.
+	revocations, others []crypto.KeyID
 }
 
 // problem is why a key must be tried again. It has no kind if the key only waits for another region.
 type problem struct {
-	kind  protocol.ReplicaProblem
-	text  string
-	since time.Time // since when the key has had a problem of any kind in that region
+	kind         protocol.ReplicaProblem
+	text         string
+	since        time.Time // since when the key has had a problem of any kind in that region
+	rejectedAt   time.Time // set if the region responded to the last attempt, but did not take the whole key
+	isRevocation bool      // the region may lack the key's revocation
 }
 
 // NewSyncer returns the Syncer for a new term.
@@ -77,9 +87,11 @@ func (s *Service) NewSyncer() *Syncer {
 	}
 }
 
-// Step does the work that is due: one batch of changed keys, and the retries. It reports whether more keys are waiting;
-// if not, the caller should wait for PollInterval. An error concerns this region, and the next Step tries again.
+// Step does the work that is due: one batch of changed keys, and one batch of retries for each region. Revocations go
+// first in both. Step reports whether more keys are waiting; if not, the caller should wait for PollInterval. An error
+// concerns this region, and a later Step tries again.
 func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
+	y.errFinish = nil
 	if err := y.watchLinks(ctx); err != nil {
 		return false, err
 	}
@@ -109,6 +121,9 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 			y.shared = map[crypto.KeyID]bool{}
 		})
 	}
+	if more, err := y.syncRevocations(ctx, changed); more || err != nil {
+		return more, cmp.Or(err, y.errFinish)
+	}
 	if err := y.syncChanged(ctx, changed); err != nil {
 		return false, err
 	}
@@ -116,7 +131,44 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 	if !more {
 		y.compareEnd = 0
 	}
-	return more, y.retry(ctx)
+	moreRetries, err := y.retry(ctx)
+	return more || moreRetries, cmp.Or(err, y.errFinish)
+}
+
+// syncRevocations delivers a batch of the revoked keys that would wait behind a backlog, of which next is the first
+// batch. It reports whether there may be more.
+func (y *Syncer) syncRevocations(ctx context.Context, next []store.ChangeCursor) (more bool, err error) {
+	var revoked []crypto.KeyID
+	var searched store.ChangeCursor
+	err = y.service.cfg.Region.Read(ctx, func(v *store.View) error {
+		revoked = nil
+		searched = y.searched
+		changed, err := v.ReplicatedKeys(searched, maxKeysSearched)
+		for _, c := range changed {
+			if len(revoked) == MaxKeysPerRequest {
+				break
+			}
+			k, err := v.Key(c.Key)
+			if err != nil {
+				return err
+			}
+			isPrimary := replica.IsPrimary(k.Replication, y.service.cfg.RegionID)
+			if isPrimary && replica.IsBlocked(k.Replication) && !slices.Contains(next, c) {
+				revoked = append(revoked, c.Key)
+			}
+			searched = c
+		}
+		more = len(revoked) == MaxKeysPerRequest || len(changed) == maxKeysSearched
+		return err
+	})
+	if err == nil && len(revoked) > 0 {
+		err = y.sync(ctx, revoked, func(*snapshot, string) bool { return true })
+	}
+	if err != nil {
+		return false, err
+	}
+	y.searched = searched
+	return more, nil
 }
 
 // watchLinks makes a comparison due when a region has been linked. That region may have been restored, and then serves
@@ -136,6 +188,7 @@ func (y *Syncer) watchLinks(ctx context.Context) error {
 		}
 		y.links[peer.Id] = peer.Link.Wrapped
 		y.compareDue = time.Time{}
+		y.searched = store.ChangeCursor{}
 		if state := y.peers[peer.Id]; state != nil {
 			state.retryAt = time.Time{}
 			state.delay = minRetryDelay
@@ -165,30 +218,65 @@ func (y *Syncer) syncChanged(ctx context.Context, changed []store.ChangeCursor) 
 	return err
 }
 
-// retry tries the keys of each region whose delay is over again, until a request to that region fails.
-func (y *Syncer) retry(ctx context.Context) error {
+// retry starts a retry for each region whose delay is over, and sends the next batch of each retry. It reports whether
+// more batches are waiting.
+func (y *Syncer) retry(ctx context.Context) (more bool, err error) {
 	for _, peer := range slices.Sorted(maps.Keys(y.peers)) {
 		state := y.peers[peer]
-		if y.service.cfg.Now().Before(state.retryAt) {
-			continue
+		isDue := !y.service.cfg.Now().Before(state.retryAt)
+		if isDue {
+			state.down = nil
+			state.fillQueue(&state.revocations, true)
+			state.fillQueue(&state.others, false)
 		}
-		state.down = nil
-		ids := slices.SortedFunc(maps.Keys(state.problems), compareIDs)
-		for batch := range slices.Chunk(ids, MaxKeysPerRequest) {
-			if err := y.sync(ctx, batch, func(_ *snapshot, other string) bool { return other == peer }); err != nil {
-				return err
-			}
-			if state.down != nil {
-				break
-			}
+		if err := y.retryBatch(ctx, peer, state); err != nil {
+			return false, err
 		}
-		state.delay = min(2*state.delay, maxRetryDelay)
-		state.retryAt = y.service.cfg.Now().Add(state.delay)
+		if isDue {
+			state.delay = min(2*state.delay, maxRetryDelay)
+			state.retryAt = y.service.cfg.Now().Add(state.delay)
+		}
 		if len(state.problems) == 0 {
 			y.locked(func() { delete(y.peers, peer) })
 		}
+		more = more || len(state.revocations)+len(state.others) > 0
 	}
-	return nil
+	return more, nil
+}
+
+// fillQueue fills an empty queue with the revocations, or with the other keys. Rejected keys come last, and take turns.
+func (p *peerState) fillQueue(queue *[]crypto.KeyID, revocations bool) {
+	if len(*queue) > 0 {
+		return
+	}
+	for id, problem := range p.problems {
+		if problem.isRevocation == revocations {
+			*queue = append(*queue, id)
+		}
+	}
+	slices.SortFunc(*queue, func(a, b crypto.KeyID) int {
+		return cmp.Or(p.problems[a].rejectedAt.Compare(p.problems[b].rejectedAt), compareIDs(a, b))
+	})
+}
+
+// retryBatch sends the next batch of a region's retry, if there is one. Once a whole batch is rejected, the other
+// rejected keys of its queue wait for a later retry, so that their number does not add to the cost.
+func (y *Syncer) retryBatch(ctx context.Context, peer string, state *peerState) error {
+	queue := &state.revocations
+	if len(*queue) == 0 {
+		queue = &state.others
+	}
+	batch := (*queue)[:min(len(*queue), MaxKeysPerRequest)]
+	if len(batch) == 0 {
+		return nil
+	}
+	*queue = (*queue)[len(batch):]
+	err := y.sync(ctx, batch, func(_ *snapshot, other string) bool { return other == peer })
+	wasRejected := func(id crypto.KeyID) bool { return !state.problems[id].rejectedAt.IsZero() }
+	if !slices.ContainsFunc(batch, func(id crypto.KeyID) bool { return !wasRejected(id) }) {
+		*queue = slices.DeleteFunc(*queue, wasRejected)
+	}
+	return err
 }
 
 // needsAcknowledgements reports whether a key cannot go on until all its regions have acknowledged it.
@@ -222,7 +310,8 @@ func (y *Syncer) sync(ctx context.Context, ids []crypto.KeyID, wanted func(k *sn
 	wg.Wait()
 	maps.Copy(outcomes, confirmed)
 	y.note(ids, keys, outcomes)
-	return y.finish(ctx, waiting, outcomes)
+	y.errFinish = cmp.Or(y.errFinish, y.finish(ctx, waiting, outcomes))
+	return nil
 }
 
 // peersOf returns the other regions of a key. A copy that was removed from its key has none. The partner
@@ -311,6 +400,9 @@ func (y *Syncer) note(ids []crypto.KeyID, keys []*snapshot, outcomes map[crypto.
 func (y *Syncer) noteOutcome(o *Outcome) {
 	kind, text := o.Problem()
 	state := y.peers[o.Region]
+	if state != nil && o.hasResponded {
+		state.isSilent = false
+	}
 	if kind == "" && !needsAcknowledgements(o.key) {
 		if state != nil {
 			delete(state.problems, o.key.ID)
@@ -322,13 +414,27 @@ func (y *Syncer) noteOutcome(o *Outcome) {
 		state = &peerState{problems: map[crypto.KeyID]problem{}, retryAt: retryAt, delay: minRetryDelay}
 		y.peers[o.Region] = state
 	}
-	since := y.service.cfg.Now()
+	now := y.service.cfg.Now()
+	p := problem{kind: kind, text: text, since: now, isRevocation: o.mayLackRevocation()}
 	if previous := state.problems[o.key.ID]; previous.kind != "" {
-		since = previous.since
+		p.since = previous.since
 	}
-	state.problems[o.key.ID] = problem{kind, text, since}
+	if isErrorResponse(o.Err) && kind == protocol.ReplicaRefused || o.Err != nil && o.Report != nil {
+		p.rejectedAt = now
+	}
+	if p.isRevocation {
+		p.text = o.Region + " has not confirmed the key's revocation, and may still serve it: " + text
+	}
+	state.problems[o.key.ID] = p
 	if kind == protocol.ReplicaUnreachable {
 		state.down = o.Err
+		state.revocations = nil
+		state.others = nil
+		if !state.isSilent { // a delay that has grown because of rejected keys must not hold back the others
+			state.delay = minRetryDelay
+			state.retryAt = now.Add(minRetryDelay)
+		}
+		state.isSilent = true
 	}
 }
 
@@ -367,7 +473,7 @@ type ProblemCount struct {
 	Region string
 	Kind   protocol.ReplicaProblem
 	Keys   int
-	Key    crypto.KeyID // the one with the lowest id
+	Key    crypto.KeyID // the one with the lowest id, among the revocations if there are any
 	Text   string       // describes the problem of that key
 	Since  time.Time    // when this leader found the oldest of these problems
 }
@@ -390,9 +496,14 @@ func (y *Syncer) Status() Status {
 	}
 	for _, peer := range slices.Sorted(maps.Keys(y.peers)) {
 		counts := map[protocol.ReplicaProblem]ProblemCount{}
-		for id, p := range y.peers[peer].problems {
+		problems := y.peers[peer].problems
+		for id, p := range problems {
 			count := counts[p.kind]
-			if count.Keys == 0 || compareIDs(id, count.Key) < 0 {
+			isFirst := compareIDs(id, count.Key) < 0
+			if p.isRevocation != problems[count.Key].isRevocation {
+				isFirst = p.isRevocation
+			}
+			if count.Keys == 0 || isFirst {
 				count = ProblemCount{Region: peer, Kind: p.kind, Keys: count.Keys, Key: id, Text: p.text, Since: count.Since}
 			}
 			if count.Keys == 0 || p.since.Before(count.Since) {

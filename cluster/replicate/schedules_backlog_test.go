@@ -1,0 +1,320 @@
+package replicate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// These schedules show that no change holds back a revocation.
+
+// addKeys creates keys with a replica, and returns their sorted ids. The simulation does not check their invariants.
+func (r *region) addKeys(count int, replica *region) (ids []crypto.KeyID) {
+	for range count {
+		id := crypto.NewKeyID()
+		r.storeKey(id, symmetric)
+		r.mustApply(&storepb.AddReplica{KeyId: id[:], Region: replica.name})
+		ids = append(ids, id)
+	}
+	time.Sleep(2 * time.Second)
+	slices.SortFunc(ids, compareIDs)
+	return ids
+}
+
+func (r *region) storedKey(id crypto.KeyID) *store.Key {
+	return must(store.FromView(r.store, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
+}
+
+// giveOrders makes a global change of each key, and leaves its delivery to the leader.
+func (r *region) giveOrders(like *storepb.GiveOrder, ids ...crypto.KeyID) {
+	for _, id := range ids {
+		r.mustApply(&storepb.GiveOrder{KeyId: id[:], Kind: like.Kind, Days: like.Days})
+	}
+}
+
+// startRotations adds a pending version to each key, and leaves the rest to the leader.
+func (r *region) startRotations(ids ...crypto.KeyID) {
+	for _, id := range ids {
+		r.mustApply(r.addVersionCommand(r.storedKey(id), symmetric).GetAddKeyVersion())
+	}
+}
+
+func (w *world) requireStates(r *region, want store.KeyState, ids ...crypto.KeyID) {
+	w.t.Helper()
+	for _, id := range ids {
+		got := r.storedKey(id).State
+		w.require(got == want, "key %s is %s in %s, want %s", id, got, r.name, want)
+	}
+}
+
+// requireOnlyProblem checks that a reports one kind of problem, and returns it.
+func (s *scene) requireOnlyProblem(kind protocol.ReplicaProblem, keys int, text string) ProblemCount {
+	s.t.Helper()
+	problems := s.a.status().Problems
+	s.require(len(problems) == 1 && problems[0].Keys == keys, "a reports %+v, want one problem of %d keys", problems, keys)
+	s.requireProblem(s.a, "b", kind, text)
+	return problems[0]
+}
+
+var symmetricOnly = []keyKind{symmetric}
+
+func TestLowDiskHoldsBackNoRevocation(t *testing.T) {
+	for name, c := range map[string]struct {
+		start  func(*scene)
+		reason string
+	}{
+		"the disk is low":  {func(s *scene) { s.b.diskLow.Store(true) }, errDiskLow.Message},
+		"material is lost": {func(s *scene) { s.dropMaterial(s.b) }, errNoResponse.Error()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			schedule(t, symmetricOnly, func(s *scene) {
+				ids := s.a.addKeys(2*MaxKeysPerRequest+2, s.b)
+				rotated := ids[:2*MaxKeysPerRequest+1]
+				disabled := rotated[len(rotated)-1]
+				deleted := ids[len(ids)-1]
+				s.cut(s.b)
+				s.a.startRotations(rotated...)
+				s.a.giveOrders(disable, disabled)
+				s.a.giveOrders(destroy, deleted)
+				time.Sleep(retryTime)
+				c.start(s)
+				s.reconnect()
+				time.Sleep(2 * retryTime)
+				s.requireStates(s.b, store.Disabled, disabled)
+				s.requireStates(s.b, store.PendingDeletion, deleted)
+				s.requireStates(s.b, store.Enabled, rotated[:len(rotated)-1]...)
+				s.requireOnlyProblem(protocol.ReplicaRefused, len(rotated), c.reason)
+
+				s.b.diskLow.Store(false)
+				s.setIntercept(nil)
+				s.converge(s.a)
+			})
+		})
+	}
+}
+
+func TestLowDiskOfThePrimaryRegionHoldsBackNoRevocation(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(MaxKeysPerRequest+1, s.b)
+		s.a.diskLow.Store(true)
+		s.a.startRotations(ids[:MaxKeysPerRequest]...)
+		s.cut(s.b)
+		s.a.giveOrders(disable, ids[MaxKeysPerRequest])
+		time.Sleep(retryTime)
+		s.reconnect()
+		time.Sleep(retryTime)
+		s.requireStates(s.b, store.Disabled, ids[MaxKeysPerRequest])
+
+		s.a.giveOrders(enable, ids[MaxKeysPerRequest])
+		s.a.elect()
+		time.Sleep(2 * time.Second)
+		s.requireStates(s.b, store.Enabled, ids[MaxKeysPerRequest])
+		s.a.diskLow.Store(false)
+		s.converge(s.a)
+	})
+}
+
+func TestRejectedKeyHoldsBackNoOther(t *testing.T) {
+	schedule(t, allKinds, func(s *scene) {
+		s.replicate(s.b)
+		ids := s.a.addKeys(10, s.b)
+		rejected := ids[3]
+		others := slices.Concat(ids[:3], ids[4:])
+		s.b.rejectKeys(rejected)
+		s.cut(s.b)
+		s.a.giveOrders(disable, ids...)
+		s.mustOrder(s.a, destroy, "b unknown")
+		s.reconnect()
+		s.converge(s.a)
+		s.requireStates(s.b, store.Disabled, others...)
+		s.requireStates(s.b, store.Enabled, rejected)
+		problem := s.requireOnlyProblem(protocol.ReplicaRefused, 1, "b has not confirmed the key's revocation")
+		s.require(problem.Key == rejected && strings.Contains(problem.Text, unknownSpec), "a reports %+v", problem)
+
+		_, outcomes, err := s.a.Order(s.ctx, &storepb.GiveOrder{KeyId: rejected[:], Kind: disable.Kind}, s.a.Propose)
+		s.ok(err)
+		result, reason := outcomes[0].OrderResult()
+		s.require(result == protocol.OrderRefused && strings.Contains(reason, unknownSpec), "got %s: %s", result, reason)
+
+		s.b.rejectKeys()
+		s.converge(s.a)
+		s.requireStates(s.b, store.Disabled, rejected)
+	})
+}
+
+func TestKeyThatFailsInTheReplicaHoldsBackNoRevocation(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(4, s.b)
+		s.setIntercept(func(m message) (Reply, error) {
+			if slices.ContainsFunc(m.decoded().Keys, func(k *storepb.KeyShare) bool { return crypto.KeyID(k.KeyId) == ids[0] }) {
+				return Reply{}, &ResponseError{Err: errors.New("status 500"), Message: "an internal error"}
+			}
+			return s.serve(m)
+		})
+		s.a.giveOrders(disable, ids...)
+		time.Sleep(time.Second)
+		s.requireStates(s.b, store.Disabled, ids[1:]...)
+		s.requireOnlyProblem(protocol.ReplicaRefused, 1, "an internal error")
+	})
+}
+
+func TestStatusNamesARevocationBeforeOtherKeys(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(5, s.b)
+		s.b.rejectKeys(ids...)
+		s.a.startRotations(ids...)
+		s.a.giveOrders(disable, ids[2:4]...)
+		time.Sleep(time.Second)
+		problem := s.requireOnlyProblem(protocol.ReplicaRefused, len(ids), "revocation")
+		s.require(problem.Key == ids[2], "a names key %s, want %s", problem.Key, ids[2])
+	})
+}
+
+// Each retry sends one batch of the rejected keys, and they take turns.
+func TestRejectedKeysHaveABoundedCost(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(3*MaxKeysPerRequest, s.b)
+		s.b.rejectKeys(ids...)
+		s.a.giveOrders(disable, ids...)
+		time.Sleep(retryTime)
+		s.takeSent()
+		time.Sleep(maxRetryDelay)
+		sent := len(s.takeSent())
+		s.require(sent > 0 && sent <= 2*MaxKeysPerRequest, "a retry took %d requests, want at most 128", sent)
+
+		for _, accepted := range []int{len(ids) - 1, 0} {
+			s.b.rejectKeys(slices.Delete(slices.Clone(ids), accepted, accepted+1)...)
+			time.Sleep(4 * maxRetryDelay)
+			s.requireStates(s.b, store.Disabled, ids[accepted])
+		}
+	})
+}
+
+func TestRejectedLinkIsNotTriedForEachKey(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(MaxKeysPerRequest, s.b)
+		s.setIntercept(func(message) (Reply, error) { return Reply{}, reject("b does not accept the link") })
+		s.takeSent()
+		s.a.giveOrders(disable, ids...)
+		time.Sleep(minRetryDelay / 2)
+		sent := len(s.takeSent())
+		s.require(sent == 2, "a has sent %d requests, want 2", sent)
+		s.requireOnlyProblem(protocol.ReplicaRefused, len(ids), "does not accept the link")
+	})
+}
+
+// The delay between retries grows while a key is rejected. It starts over when the region stops responding.
+func TestRejectedKeyDelaysNoRetry(t *testing.T) {
+	schedule(t, symmetricOnly, func(s *scene) {
+		ids := s.a.addKeys(2, s.b)
+		s.b.rejectKeys(ids[0])
+		s.a.startRotations(ids[0])
+		time.Sleep(retryTime)
+		for s.takeSent(); len(s.takeSent()) == 0; { // until the next retry
+			time.Sleep(time.Second)
+		}
+		time.Sleep(time.Second)
+		s.setIntercept(func(message) (Reply, error) { return Reply{}, errors.New("connection refused") })
+		s.a.giveOrders(disable, ids[1])
+		time.Sleep(minRetryDelay / 2)
+		s.requireStates(s.b, store.Enabled, ids[1])
+		s.setIntercept(nil)
+		time.Sleep(2 * minRetryDelay)
+		s.requireStates(s.b, store.Disabled, ids[1])
+	})
+}
+
+func TestRevocationGoesAheadOfABacklog(t *testing.T) {
+	for name, c := range map[string]struct{ pause, resume func(*scene) }{
+		"of retries": {func(s *scene) { s.cut(s.b) }, func(s *scene) { s.reconnect() }},
+		"of changes": {func(s *scene) { s.a.depose() }, func(s *scene) { s.a.elect() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			schedule(t, symmetricOnly, func(s *scene) {
+				ids := s.a.addKeys(3*MaxKeysPerRequest, s.b)
+				rotated := ids[:MaxKeysPerRequest]
+				revoked := ids[MaxKeysPerRequest+1:]
+				c.pause(s)
+				s.a.startRotations(rotated...)
+				s.a.giveOrders(disable, revoked...)
+				time.Sleep(retryTime)
+				s.takeSent()
+				c.resume(s)
+				s.converge(s.a)
+				var sent []crypto.KeyID
+				for _, m := range s.takeSent() {
+					for _, share := range m.decoded().Keys {
+						sent = append(sent, crypto.KeyID(share.KeyId))
+					}
+				}
+				first := slices.SortedFunc(slices.Values(sent[:len(revoked)]), compareIDs)
+				s.require(slices.Equal(first, revoked), "another key was sent before the last revocation")
+			})
+		})
+	}
+}
+
+func TestOrderPassesAliasesThatCannotBeSent(t *testing.T) {
+	for name, enlarge := range map[string]func(*scene){
+		"too many": func(s *scene) {
+			for i := range 450 {
+				s.a.mustApply(&storepb.CreateAlias{Name: fmt.Sprintf("alias/%0250d", i), KeyId: s.k.id[:]})
+			}
+		},
+		"rejected": func(s *scene) {
+			s.a.mustApply(&storepb.CreateAlias{Name: "alias/new", KeyId: s.k.id[:]})
+			s.setIntercept(func(m message) (Reply, error) {
+				if keys := m.decoded().Keys; len(keys) > 0 && len(keys[0].Aliases) > 0 {
+					return Reply{}, reject("b rejects the aliases")
+				}
+				return s.serve(m)
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			schedule(t, allKinds, func(s *scene) {
+				s.replicate(s.b)
+				enlarge(s)
+				s.mustOrder(s.a, destroy, "b done")
+				s.requireState(s.b, store.PendingDeletion)
+				s.mustOrder(s.a, undelete, "b done")
+				s.requireState(s.b, store.Enabled)
+				if s.k.kind != imported {
+					s.stuckRotation(s.a, "aliases")
+				}
+
+				s.cut(s.b)
+				s.mustOrder(s.a, disable, "b unknown")
+				s.reconnect()
+				time.Sleep(retryTime)
+				s.requireState(s.b, store.Disabled)
+				problem := s.requireOnlyProblem(protocol.ReplicaRefused, 1, "aliases")
+				s.require(!strings.Contains(problem.Text, "revocation"), "a reports %q", problem.Text)
+			})
+		})
+	}
+}
+
+// A share that lists only some versions must not acknowledge the others.
+func TestOrderReachesAKeyWithTooManyVersions(t *testing.T) {
+	withLinkedRegions(t, func(w *world, a, b *region) {
+		tracked := a.createKey(symmetric)
+		w.ok(a.add(tracked, b))
+		a.giveOrders(disable, tracked.id)
+		k := must(a.snapshotOf(a.ctx, tracked.id))
+		k.share.Versions = append(k.share.Versions, newShare(5000).Versions...)
+		o := a.deliver(a.ctx, "b", []*snapshot{k}, modeConfirm)[0]
+		w.rejected(o.Err, "too many versions")
+		w.require(o.hasOrder(), "b has not acknowledged the global change: %v", o.Report)
+		w.require(!o.holdsAllVersions(), "b has acknowledged versions that it lacks")
+		w.requireStates(b, store.Disabled, tracked.id)
+	})
+}
