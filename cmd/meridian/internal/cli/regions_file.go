@@ -15,7 +15,7 @@ import (
 
 // ReadRegionsFile reads the file that --regions names. It is YAML or JSON, and a ready file is valid. Relative paths in
 // it are relative to its directory, and a secret given as file://PATH or env://NAME is read at once. The error covers
-// every invalid region.
+// every invalid region. Unknown fields get a warning on stderr.
 func ReadRegionsFile(path string) (*ReadyFile, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -31,8 +31,9 @@ func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	var file struct{ Regions []ReadyRegion }
-	if err := config.ParseYAML(text, &file); err != nil {
+	var file ReadyFile
+	warn := func(err error) { warnOnStderr(fmt.Errorf("%s: %w", path, err)) }
+	if err := config.ParseYAMLFields(text, &file, warn); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(file.Regions) == 0 {
