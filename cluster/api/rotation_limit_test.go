@@ -28,6 +28,7 @@ func TestCiphertextErrorsThatTheHeaderExplains(t *testing.T) {
 
 	version := uuid.MustParse(sealed.text("KeyVersionId"))
 	lost := params{"CiphertextBlob": b64(strings.Replace(string(unb64(t, blob)), string(version[:]), strings.Repeat("\x01", 16), 1))}
-	says(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", lost), "does not open", "needs version 01010101-")
+	says(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", lost), "does not open", "needs version 01010101-",
+		"partner is unreachable")
 	h.newUser(t).fails(t, forbidden, "Decrypt", lost)
 }

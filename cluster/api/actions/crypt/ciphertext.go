@@ -35,7 +35,7 @@ func errInvalidBlobBecause(reason string) *wire.Error {
 func errMissingVersion(blob *crypto.Blob) *wire.Error {
 	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() +
 		", which this region does not have. The ciphertext is corrupt, or the region was restored from a backup that " +
-		"is older than the version")
+		"is older than the version, or the version has not arrived because the region's partner is unreachable")
 }
 
 // readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
