@@ -33,8 +33,9 @@ type Run struct {
 	session    *cli.Session
 	format     *rowFormat
 	call       batchCall
-	onProgress func()       // called after each request
-	bytesRead  atomic.Int64 // of the input, before decompression
+	onProgress func()         // called after each request
+	bytesRead  atomic.Int64   // of the input, before decompression
+	regions    *kms.MoveCheck // only for reencrypt
 
 	maxItems, maxBytes int // of the next request
 	pause              *backoff.ExponentialBackOff
@@ -73,7 +74,10 @@ func Reencrypt(s *cli.Session, key string, context crypto.Context, toContext *cr
 		context:   context,
 		toContext: toContext,
 	}
-	return newRun(s, format, reencryptRows)
+	run := newRun(s, format, reencryptRows)
+	probe := s.Client.Probe()
+	run.regions = &kms.MoveCheck{Source: probe, Destination: probe, Warn: s.WarnAlways}
+	return run
 }
 
 func newRun(s *cli.Session, format *rowFormat, call batchCall) *Run {
@@ -171,6 +175,7 @@ func (b *Run) process(ctx context.Context, rows []*row, out io.Writer) error {
 		if err := b.write(rows[:done], out); err != nil {
 			return err
 		}
+		b.checkRegions(ctx, rows[:done])
 		rows = rows[done:]
 		b.onProgress()
 		if !wasThrottled {
@@ -184,6 +189,20 @@ func (b *Run) process(ctx context.Context, rows []*row, out io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// checkRegions warns of the regions that may not decrypt rows that have been re-encrypted.
+func (b *Run) checkRegions(ctx context.Context, rows []*row) {
+	if b.regions == nil {
+		return
+	}
+	for _, r := range rows {
+		old, errOld := crypto.ParseBlob(r.data)
+		moved, errMoved := crypto.ParseBlob(r.result) // a failed row has no result
+		if errOld == nil && errMoved == nil {
+			b.regions.Check(ctx, old.KeyID, moved.KeyID)
+		}
+	}
 }
 
 // convertAWSARNs lets rows name their keys by AWS ARNs, as the KEY argument can.

@@ -15,23 +15,43 @@ func (c *Client) LostRegions(ctx context.Context, from Key, to string) (lost []s
 	if from.MultiRegion == nil {
 		return nil, nil
 	}
+	lost, _, err := c.CompareRegions(ctx, from, to)
+	return lost, err
+}
+
+// CompareRegions is like LostRegions, and also describes the further regions of the key to, including its partner, that
+// are not known to decrypt under it. from may be the zero Key.
+func (c *Client) CompareRegions(ctx context.Context, from Key, to string) (lost, pending []string, _ error) {
 	target, info, err := c.DescribeReplicas(ctx, to)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var partners []string
-	if from.Pairing.IsPaired() && !target.Pairing.IsPaired() { // after a takeover, a key does not list the partner
+	var partners, oldRegions, newRegions []string
+	if from.Pairing.IsPaired() || target.Pairing.IsPaired() { // after a takeover, a key does not list the partner
 		partners = c.PartnerIDs(ctx)
 	}
-	for _, region := range appendNew(slices.Clone(from.MultiRegion.Regions), partners...) {
-		if region == info.Region || region == from.Region {
-			continue
-		}
-		if reason := target.whyUnusableIn(region, info.Region, slices.Contains(partners, region)); reason != "" {
+	if from.MultiRegion != nil {
+		oldRegions = slices.Clone(from.MultiRegion.Regions)
+	}
+	if target.MultiRegion.Has(info.Region) { // not so for the copy that a removed region keeps
+		newRegions = slices.Clone(target.MultiRegion.Regions)
+	}
+	if target.Pairing.IsPaired() {
+		newRegions = appendNew(newRegions, partners...)
+	} else {
+		oldRegions = appendNew(oldRegions, partners...)
+	}
+	for _, region := range appendNew(slices.Clone(oldRegions), newRegions...) {
+		reason := target.whyUnusableIn(region, info.Region, slices.Contains(partners, region))
+		switch {
+		case region == info.Region || reason == "":
+		case region != from.Region && slices.Contains(oldRegions, region):
 			lost = append(lost, fmt.Sprintf("region %s has key %s, but %s", region, from.ID, reason))
+		case slices.Contains(newRegions, region):
+			pending = append(pending, fmt.Sprintf("region %s %s", region, reason))
 		}
 	}
-	return lost, nil
+	return lost, pending, nil
 }
 
 // whyUnusableIn returns "" if a region has confirmed that it decrypts under k, which the region here has described.
@@ -39,6 +59,10 @@ func (k ReplicatedKey) whyUnusableIn(region, here string, isPartner bool) string
 	at := slices.IndexFunc(k.Replicas, func(r Replica) bool { return r.RegionId == region })
 	if at < 0 && isPartner && k.Pairing.IsLocal() {
 		return fmt.Sprintf("the new key %s is local: use a key from meridian key create without --local", k.KeyId)
+	}
+	if at < 0 && isPartner && k.Pairing.IsPaired() {
+		return fmt.Sprintf("cannot confirm the new key %s until it rejoins: see %s",
+			k.KeyId, protocol.LostRegionPage)
 	}
 	if at < 0 {
 		primary := here

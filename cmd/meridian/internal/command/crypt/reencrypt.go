@@ -53,6 +53,7 @@ the regions it trusts, or those in --regions FILE or the running dev instance.
 With --batch, each line of the input is a JSON object, whose "ciphertext" and
 "context" are replaced. "context", "to" and "context_to" override --context, KEY
 and --to-context. "key_id", "key_version_id" and "key_arn" are updated if present.
+It warns if a partner or replica of the old or the new key cannot use the new one.
 
 ` + batchHelp,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay

@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
 )
 
 const comparisonHelp = `
@@ -26,7 +27,10 @@ const comparisonHelp = `
 Another key in the same region: The command first compares both keys. It refuses
 if a replica or partner has the old key and cannot use the new one, unless you
 pass --accept-lost-regions or resume a run. It warns if the key policies differ
-or a user would lose Decrypt, and says what it could not check.`
+or a user would lose Decrypt, and says what it could not check.
+
+For any source, it warns if a destination key has not reached its own partner or
+one of its replicas.`
 
 // codeLostRegion is the error code of rows that one of their regions could not decrypt after the move.
 const codeLostRegion = "LostRegion"
@@ -43,8 +47,8 @@ type keyComparison struct {
 	acceptsLoss bool
 	users       UserCheck
 	session     *cli.Session
+	regions     *kms.MoveCheck
 	moved       []journal.GroupCount // by earlier starts of the run
-	passed      []remote.KeyMove     // compared before the first start of the run
 
 	mu      sync.Mutex
 	results map[remote.KeyMove]error
@@ -56,20 +60,21 @@ func (k *keyComparison) addTo(c *cobra.Command, users UserCheck) {
 		"within one region, move rows to a key that a replica or partner of their old key cannot use")
 }
 
-// attach makes a transfer within one region compare the keys of its rows. It leaves other transfers alone.
-func (k *keyComparison) attach(p *cliout.Printer, sides *regionFlags, w *transfer) error {
-	method, ok := w.plannableMethod.(*remote.ReEncrypt)
-	if !ok {
-		return nil
-	}
-	s, err := (&cli.Session{Printer: p}).WithTarget(sides.destination)
+// attach makes a transfer check the regions of its destination keys and, within one region, compare the keys of its
+// rows.
+func (k *keyComparison) attach(ctx context.Context, p *cliout.Printer, sides *regionFlags, w *transfer) (err error) {
+	k.session, err = w.openSession(p, sides.destination)
 	if err != nil {
 		return err
 	}
-	w.closers = append(w.closers, s.Client.Close)
-	k.session = s.Probe()
-	k.results = map[remote.KeyMove]error{}
-	method.CompareKeys = k.compareOnce
+	if err := w.addRegionCheck(ctx, k.session, sides.source); err != nil {
+		return err
+	}
+	if method, ok := w.plannableMethod.(*remote.ReEncrypt); ok {
+		k.regions = w.check
+		k.results = map[remote.KeyMove]error{}
+		method.CompareKeys = k.compareOnce
+	}
 	return nil
 }
 
@@ -88,11 +93,13 @@ func (k *keyComparison) compareOnce(ctx context.Context, from, to string) error 
 // compare prints the differences between two keys, and returns an error if no row may move between them.
 func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 	s := k.session
-	onlyWarns := k.acceptsLoss || k.passedEarlier(from, to)
-	var lost []string
+	onlyWarns := k.acceptsLoss || k.movedEarlier(from, to)
+	var lost, pending []string
 	old, err := s.Describe(ctx, from)
-	if err == nil {
-		lost, err = s.LostRegions(ctx, old, to)
+	if err == nil && old.MultiRegion != nil {
+		lost, pending, err = s.CompareRegions(ctx, old, to)
+		id, _ := crypto.ParseKeyID(to) // the region has returned it
+		k.regions.Report(id, pending)
 	}
 	if err != nil {
 		if !onlyWarns && !cli.IsPermissionDenied(err) && clierr.ExitCode(err) != clierr.ExitNotFound {
@@ -117,12 +124,12 @@ func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 	return nil
 }
 
-// passedEarlier reports whether an earlier start of the run has accepted two keys.
-func (k *keyComparison) passedEarlier(from, to string) bool {
+// movedEarlier reports whether an earlier start of the run has moved rows between two keys.
+func (k *keyComparison) movedEarlier(from, to string) bool {
 	hasMoved := func(g journal.GroupCount) bool {
 		return g.Moved > 0 && strings.Contains(g.Source, from) && strings.Contains(g.Target, to)
 	}
-	return slices.Contains(k.passed, remote.KeyMove{From: from, To: to}) || slices.ContainsFunc(k.moved, hasMoved)
+	return slices.ContainsFunc(k.moved, hasMoved)
 }
 
 // compareAll returns the first error of comparing the keys.
@@ -168,28 +175,30 @@ func (k *keyComparison) warnOfReplicas(ctx context.Context, old kms.Key) {
 
 // compareKeys sets up the comparison for a run. Only the rows show which keys are involved, so a new run reads them
 // once before it writes anything. A stream cannot be read twice, so only the keys that --map names are compared
-// first, and the others as they appear.
+// first, and the others as they appear. A resumed stream compares all keys as they appear, because an alias may name
+// another key by now.
 func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path string, input *rowInput, w *transfer) error {
+	p := f.output.Printer(c)
+	sides := &f.method.regions
+	if err := f.keys.attach(ctx, p, sides, w); err != nil {
+		return err
+	}
 	method, ok := w.plannableMethod.(*remote.ReEncrypt)
 	if !ok {
 		return nil
 	}
-	p := f.output.Printer(c)
-	sides := &f.method.regions
-	if err := f.keys.attach(p, sides, w); err != nil {
-		return err
-	}
 	isStream := input.stop != nil
+	named := method.NamedMoves
 	if !f.restart && !f.toStdout() {
 		_, history, err := journal.Read(f.journalPath())
 		if !errors.Is(err, fs.ErrNotExist) { // the run reports a journal that it cannot read
 			f.keys.moved = history.Groups
 			f.keys.acceptsLoss = f.keys.acceptsLoss || !isStream && len(history.Starts) > 0
-			f.keys.passed = method.NamedMoves
+			named = nil
 		}
 	}
 	if isStream {
-		if err := f.keys.compareAll(ctx, method.NamedMoves); err != nil {
+		if err := f.keys.compareAll(ctx, named); err != nil {
 			return clierr.Wrap(sides.callError(err), "no row was moved: ")
 		}
 		return nil

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/remote"
@@ -35,6 +36,7 @@ type transfer struct {
 	rules   migrate.Rules
 	options map[string]string // settings that affect the output, for the journal's header
 	closers []func()
+	check   *kms.MoveCheck // set by addRegionCheck
 }
 
 // Close closes the connections to both sides.

@@ -55,7 +55,8 @@ type regionFlags struct {
 	isCredential func(name, value string) bool
 	keySources   map[string]string // region id -> origin of its access key, for error messages
 	secrets      []crypto.Secret   // of both access keys, or the path of a token, to withhold them from a program
-	destination  *cli.Target       // set once that region is open
+	source       *cli.Target       // set once that region is open
+	destination  *cli.Target       // likewise
 	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
 }
 
@@ -154,6 +155,9 @@ func (f *regionFlags) newRegion(id string, t *cli.Target, p *cliout.Printer) (*r
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {
 		return nil, clierr.UsageError("%w", err)
+	}
+	if id == f.from {
+		f.source = t
 	}
 	if id == f.to {
 		f.destination = t

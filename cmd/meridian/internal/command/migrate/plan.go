@@ -95,7 +95,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer transfer.Close()
-	if err := f.keys.attach(p, &f.method.regions, transfer); err != nil {
+	if err := f.keys.attach(ctx, p, &f.method.regions, transfer); err != nil {
 		return err
 	}
 	rows, end, err := f.openRows(ctx, c, args, transfer)
@@ -121,6 +121,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if transfer.name == journal.MethodPlaintext && !f.method.allowPlaintext {
 		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")
 	}
+	transfer.checkPlannedRegions(ctx, plan)
 	transfer.warnOfUnusedRules(p)
 	if f.method.rate > 0 {
 		plan.LimitRate(f.method.rate)

@@ -18,8 +18,9 @@ type Region struct {
 	// NativeKeyRef, if not nil, converts a key's AWS ARN to the form that the region accepts.
 	NativeKeyRef func(ctx context.Context, arn string) (string, error)
 
-	isMeridian bool             // set by Identify
-	clients    []*client.Client // one per node
+	isMeridian bool                       // set by Identify
+	clients    []*client.Client           // one per node
+	shared     boundedCache[string, bool] // the ids of the described keys that are paired or have been replicated
 }
 
 // NewRegion returns a Region with a separate client for each endpoint in cfg.
@@ -131,6 +132,7 @@ func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) 
 			KeyId, KeyState, KeySpec, KeyUsage, Origin string
 			PrimaryKeyVersion                          string
 			MultiRegion                                *struct{}
+			Pairing                                    *struct{ Local bool }
 		}
 	}
 	err := r.Call(ctx, protocol.ActionDescribeKey, params, &described)
@@ -139,8 +141,20 @@ func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) 
 	k.isReplicated = m.MultiRegion != nil
 	k.primary = m.PrimaryKeyVersion
 	k.isImported = m.Origin == "EXTERNAL"
+	if k.isReplicated || m.Pairing != nil && !m.Pairing.Local {
+		r.shared.put(k.ID, true)
+	}
 	return k, err
 }
+
+// IsShared reports whether a key that has been looked up, as every destination key is, may have other regions.
+func (r *Region) IsShared(id string) bool {
+	isShared, _ := r.shared.get(id)
+	return isShared
+}
+
+// IsMeridian reports whether [Region.Identify] has found Meridian.
+func (r *Region) IsMeridian() bool { return r.isMeridian }
 
 // listAliases returns all aliases of the key with the given id.
 func (r *Region) listAliases(ctx context.Context, id string) (names []string, err error) {
