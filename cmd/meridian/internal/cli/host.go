@@ -182,6 +182,7 @@ func (t *Target) useHostCredentials(h *hostNode) error {
 		return hostError(err)
 	}
 	t.useAccessKey(h.Access.Root.ID, secret, h.source)
+	t.hostCaller = "root of region " + h.Region.ID
 	t.CA = h.ca
 	t.OnlyCA = true
 	return nil

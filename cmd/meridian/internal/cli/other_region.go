@@ -18,6 +18,7 @@ func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*S
 	if err != nil {
 		return nil, err
 	}
+	v.Flags.warnOfHostCaller(t, s.warnOf)
 	return s.WithTarget(t)
 }
 
@@ -55,6 +56,8 @@ func (v *APICommand) OpenTransfer(ctx context.Context, s *Session, sourceID, toI
 		return nil, nil, err
 	}
 	destination.Named = toID
+	v.Flags.warnOfHostCaller(source, s.warnOf)
+	v.Flags.warnOfHostCaller(destination, s.warnOf)
 	from, errFrom := s.withPair(source)
 	to, errTo := s.WithTarget(destination)
 	if err := cmp.Or(errFrom, errTo); err != nil { // neither client has a connection yet

@@ -192,6 +192,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 			return nil, err
 		}
 		targets[i].warnIfLeavingDev(warnOnStderr)
+		f.warnOfHostCaller(targets[i], warnOnStderr)
 	}
 	return targets, nil
 }
@@ -238,4 +239,5 @@ func (t *Target) copyCredentials(other *Target) {
 	t.Login = other.Login
 	t.LoginName = other.LoginName
 	t.isKeyNamed = other.isKeyNamed
+	t.hostCaller = other.hostCaller
 }

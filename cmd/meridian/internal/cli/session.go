@@ -108,10 +108,10 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 			return nil, err
 		}
 	}
-	warn := func(err error) { s.WarnAlways("%v", err) } // age discards the stderr of its plugin
-	t.warnIfLeavingDev(warn)
-	t.warnOfDefault(warn)
-	t.warnOfOverridden(warn)
+	t.warnIfLeavingDev(s.warnOf)
+	t.warnOfDefault(s.warnOf)
+	isCallerNamed := v.Flags.warnOfHostCaller(t, s.warnOf)
+	t.warnOfOverridden(s.warnOf, isCallerNamed)
 	s.alwaysNamesRegion = t.Named == "" && cliout.IsTerminal(s.Err)
 	t.excludesPartner = needsRegionItself(c)
 	t.HasOthers = c.Flags().Changed("failover") // the command turns to that region before it connects again
@@ -133,6 +133,9 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	}
 	return s, nil
 }
+
+// warnOf prints a warning through the session's printer, because age discards the stderr of its plugin.
+func (s *Session) warnOf(err error) { s.WarnAlways("%v", err) }
 
 // WithTarget returns a copy of s with a new client for t. The caller closes that client.
 func (s *Session) WithTarget(t *Target) (*Session, error) {

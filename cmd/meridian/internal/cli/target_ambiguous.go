@@ -71,19 +71,23 @@ func (t *Target) warnOfDefault(warn func(error)) {
 const userKeyPrefix = "MRDU"
 
 // warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
-func (t *Target) warnOfOverridden(warn func(error)) {
+// isCallerNamed means that an earlier warning has covered the variables with credentials.
+func (t *Target) warnOfOverridden(warn func(error), isCallerNamed bool) {
 	warnOf := func(ignored string) {
 		warn(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
 			ignored, cmp.Or(t.ID(), t.Named, t.Endpoints[0]), t.KeySource))
+	}
+	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
+		warnOf(LoginVariable)
+	}
+	if isCallerNamed {
+		return
 	}
 	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
 		warnOf("the profile " + profile + " of the environment")
 	}
 	if id := Getenv("AWS_ACCESS_KEY_ID"); strings.HasPrefix(id, userKeyPrefix) && id != t.AccessKeyID && t.Login != nil {
 		warnOf("AWS_ACCESS_KEY_ID")
-	}
-	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
-		warnOf(LoginVariable)
 	}
 }
 

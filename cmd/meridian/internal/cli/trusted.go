@@ -89,14 +89,19 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, i
 	}
 	d := *pinned
 	keyFile := AccessKeyFileFor(trust.Region, id)
+	var stored StoredAccessKey
 	if hasLogin := home.Login != nil && home.Login.HasRegion(id); !f.hasKeyFlags() && !hasLogin {
-		stored, err := keyFile.Read()
+		var err error
+		stored, err = keyFile.Read()
 		d.Credentials = stored.Credentials
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, clierr.UsageError("the access key of region %s: %w", id, err)
 		}
 	}
 	t := home.ForRegion(&d, string(keyFile))
+	if stored.AccessKeyID != "" {
+		t.hostCaller = stored.owner() + " of region " + id
+	}
 	err := f.findAccessKey(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
 		return t, clierr.UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
