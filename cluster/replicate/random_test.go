@@ -29,11 +29,11 @@ type mix struct {
 }
 
 var mixes = []mix{
+	{name: "rejection", rejection: true},
 	{name: "network"},
 	{name: "promotions", promotions: true},
 	{name: "restores", promotions: true, restores: true},
 	{name: "outages", promotions: true, outages: true},
-	{name: "rejection", rejection: true},
 }
 
 // TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions
@@ -50,6 +50,9 @@ func TestRandomSchedules(t *testing.T) {
 					for range 120 {
 						run.step()
 						time.Sleep(time.Duration(run.rng.ExpFloat64() * float64(time.Second)))
+					}
+					if mix.rejection {
+						run.revokeDuringCut()
 					}
 					run.heal()
 				})
@@ -88,7 +91,9 @@ func (run *randomRun) start() {
 	if run.mix.rejection {
 		rejected := a.addKeys(1, run.region("b"))
 		run.region("b").rejectKeys(rejected...)
-		a.giveOrders(disable, rejected...)
+		// With an alias, the key is also in the requests that send global changes alone.
+		a.mustApply(&storepb.CreateAlias{Name: "alias/rejected", KeyId: rejected[0][:]})
+		a.giveOrders(destroy, rejected...)
 	}
 	level := pick(run.rng, []float64{0.02, 0.05, 0.15})
 	run.locked(func() { run.faults = faults{loss: level, duplicate: 2 * level, stall: level / 2} })
@@ -195,6 +200,17 @@ func (w *world) primaries(k *trackedKey) []*region {
 	return slices.DeleteFunc(w.holders(k), func(r *region) bool {
 		return !replica.IsPrimary(r.key(k).Replication, r.name)
 	})
+}
+
+// revokeDuringCut deletes all keys everywhere while b is cut off, so that the leader must retry them along with the key
+// that b rejects.
+func (run *randomRun) revokeDuringCut() {
+	run.operations.Wait()
+	run.cut(run.region("b"))
+	for _, k := range run.keys {
+		run.region("a").giveOrders(destroy, k.id)
+	}
+	time.Sleep(batchTimeout)
 }
 
 // heal ends the faults. With a single primary region, the leaders must converge unaided. Otherwise an operator does

@@ -154,7 +154,7 @@ func TestKeyThatFailsInTheReplicaHoldsBackNoRevocation(t *testing.T) {
 	schedule(t, symmetricOnly, func(s *scene) {
 		ids := s.a.addKeys(4, s.b)
 		s.setIntercept(func(m message) (Reply, error) {
-			if slices.ContainsFunc(m.decoded().Keys, func(k *storepb.KeyShare) bool { return crypto.KeyID(k.KeyId) == ids[0] }) {
+			if store.SharesByKey(m.decoded().Keys)[ids[0]] != nil {
 				return Reply{}, &ResponseError{Err: errors.New("status 500"), Message: "an internal error"}
 			}
 			return s.serve(m)
