@@ -11,6 +11,11 @@
 // then deliver the change themselves, so that they can report on each region. On the leader, a [Syncer] delivers every
 // other change, retries what has failed, and compares all keys periodically.
 //
+// No key holds back another's revocation. The Syncer sends revoked keys ahead of other changes and retries, and shares go
+// before key material. A region that has served one request of a delivery is not down, whatever happens to the rest. A
+// receiver rejects a whole request because of one key, so the sender halves a rejected batch until it has found such
+// keys. If a share is too large or is rejected, its global change is sent without the aliases and older versions.
+//
 // The package knows neither HTTP nor Raft. A [Region] and a [Transport] stand for them, so it can be simulated.
 //
 // # Links

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -170,13 +169,10 @@ func positionBefore(position, asOf, last []byte) []byte {
 	return binary.BigEndian.AppendUint64(before, serial+1+uint64(binary.BigEndian.Uint32(step[:])))
 }
 
-// mayHaveRejectedChange reports whether one of the request's changes may be the cause of an error. The partner responds
-// to recent characters as if it were unavailable: see checkNodesApplyAlike.
-func (x *pairExchange) mayHaveRejectedChange(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() != nil || errors.As(err, new(localError)) || len(x.request.Changes) == 0 {
-		return false
-	}
-	return isRejected(err) || slices.ContainsFunc(x.request.Changes, pair.HasNewerCharacter)
+// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. The partner responds to recent
+// characters as if it were unavailable: see checkNodesApplyAlike.
+func mayRejectOneOf(changes []*storepb.PairChange, err error) bool {
+	return len(changes) > 0 && isRejected(err) || isErrorResponse(err) && slices.ContainsFunc(changes, pair.HasNewerCharacter)
 }
 
 // passRejectedChange follows an exchange that has failed with err. It halves the request until the partner accepts it,
@@ -190,7 +186,7 @@ func (s *Service) passRejectedChange(
 		}
 	}
 	call.hasFailed = true
-	for x.mayHaveRejectedChange(ctx, err) {
+	for mayRejectOneOf(x.request.Changes, err) {
 		call.maxChanges = len(x.request.Changes) / 2
 		if call.maxChanges == 0 {
 			c := x.request.Changes[0]

@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"cmp"
 	"context"
 
 	"meridian/store"
@@ -69,15 +68,17 @@ func (s *Service) sendRevocations(ctx context.Context, x *pairExchange, revocati
 		return nil
 	}
 	err := s.sendOutOfOrder(ctx, x, revocations)
-	attempt := &pairExchange{request: &storepb.PairRequest{Changes: revocations}}
-	if !attempt.mayHaveRejectedChange(ctx, err) {
+	if !mayRejectOneOf(revocations, err) {
 		return err
 	}
 	if err := s.sendOutOfOrder(ctx, x, nil); err != nil || len(revocations) == 1 {
 		return err
 	}
 	half := len(revocations) / 2
-	return cmp.Or(s.sendRevocations(ctx, x, revocations[:half]), s.sendRevocations(ctx, x, revocations[half:]))
+	if err := s.sendRevocations(ctx, x, revocations[:half]); err != nil {
+		return err
+	}
+	return s.sendRevocations(ctx, x, revocations[half:])
 }
 
 // sendOutOfOrder sends changes from the same state as an exchange, in a request that neither moves the partner's cursor

@@ -209,7 +209,7 @@ func (s *Service) callPartner(ctx context.Context, call pairCall) (*pairExchange
 		return nil, err
 	}
 	err = s.sendExchange(ctx, x)
-	if x.mayHaveRejectedChange(ctx, err) {
+	if mayRejectOneOf(x.request.Changes, err) {
 		x, err = s.passRejectedChange(ctx, call, x, err)
 	}
 	if !errors.Is(err, context.Canceled) {
