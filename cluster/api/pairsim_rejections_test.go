@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -188,6 +190,10 @@ func TestUserStaysInServiceWhileItsNewPolicyIsRejected(t *testing.T) {
 	wantPending(t, s.a.attach(effect{}, s.user, "-new", true), regionB+protocol.PendingRevocation)
 	s.settle()
 	s.wantCode("", s.b)
+	s.a.setPolicy(effect{}, s.user.name+"-new", s.a.policyOn(deny, []*simKey{{id: absentKey}}))
+	s.a.write("UpdateUser", params{"UserName": s.user.name, "NewComments": "text"})
+	s.settle()
+	s.wantCode("", s.b)
 	s.a.disableUser(s.user)
 	s.wantCode(protocol.CodeForbiddenAccessKey, s.b)
 	s.rejection = nil
@@ -211,6 +217,53 @@ func TestRequestThatAnotherNodeHasOvertakenIsRepeated(t *testing.T) {
 	}
 	wantPending(t, s.a.setKeyPolicy(s.key, s.user), "")
 	s.wantCode(forbidden, s.b)
+}
+
+func TestLateRejectionOfAnEarlierChangeLosesNoLaterOne(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.b.rejectUser(s.user)
+	s.a.write("UpdateUser", params{"UserName": s.user.name, "NewComments": "text"})
+	s.settle()
+	s.advance(time.Minute)
+	s.meanwhile = func() {
+		request, err := replicate.DecodeRequest(s.sent[len(s.sent)-1].request, regionA)
+		s.must(err)
+		if len(request.Pair.GetChanges()) > 0 { // the leader's retry is on its way
+			s.meanwhile = nil
+			s.a.ok(t, "DeleteAccessKey", s.accessKey.params())
+		}
+	}
+	s.a.stepPair()
+	s.settle()
+	s.a.write("UpdateUser", params{"UserName": s.user.name, "NewComments": "more text"})
+	s.settle()
+	if got := s.a.status().MissingThere.PendingRevocations; got != 1 {
+		t.Errorf("status reports %d pending revocations, want that of the access key", got)
+	}
+	s.rejection = nil
+	s.requireReady()
+	s.wantCode(protocol.CodeInvalidAccessKeyIdNotFound, s.b)
+}
+
+func TestHandoverWaitsForARejectedChange(t *testing.T) {
+	s := newPairScene(t, 0)
+	steps := s.a.handoverSteps()
+	if !steps[0]() {
+		t.Fatal("the taker does not start")
+	}
+	s.b.rejectPolicy(s.user, "-deny")
+	s.a.setDenied(s.user, s.key)
+	s.a.restart(Limits{}) // so that no node knows of the rejection when the giver starts
+	if !steps[1]() {
+		t.Fatal("the giver does not start")
+	}
+	s.settle()
+	if moved := s.a.handover().Moved; moved != 0 {
+		t.Errorf("%d objects have moved while the taker lacks a change, want none", moved)
+	}
+	s.rejection = nil
+	s.b.requireHomeOfAll()
+	s.wantCode(forbidden, s.a, s.b)
 }
 
 func TestRejoinWaitsForARejectedChange(t *testing.T) {

@@ -35,11 +35,13 @@ func (s *Server) runStartupWait(ctx context.Context) {
 	defer cancel()
 	r.running.Go(func() {
 		repeat(ctx, &s.cfg, func(ctx context.Context) (time.Duration, error) {
+			began := time.Now()
 			err := r.startup.AskPartner(ctx, s.hasSpaceForKeys())
 			if errors.Is(err, cluster.ErrSealed) { // the node's status says so
 				err = nil
 			}
-			return startupPollInterval, err
+			// The partner counts its backlog for each response, which must leave it time to send that.
+			return min(startupPollInterval+4*time.Since(began), maxStartupHold/2), err
 		})
 	})
 	r.running.Go(func() {

@@ -55,6 +55,12 @@
 // too, but end just before the rejected one. So no cursor passes it, and it stays in the outbox whichever node leads and
 // whatever its build. Each node finds the rejected changes for itself, and remembers how far it has sent the others.
 //
+// The code names these positions in the sender's outbox:
+//
+//	cursor          the receiver has every change up to here, and stores this position
+//	passed, sent    this node has delivered every change up to here, except the rejected ones
+//	offeredThrough  the same, as the receiver derives it from the last complete request
+//
 // While a transfer needs several requests, leaves a change out or fails, the sender first sends the disables and
 // lock-outs without their objects. Those only take access away, so they depend on no order.
 //

@@ -63,18 +63,21 @@ func (s *Service) CheckFailback(v *store.View) error {
 // handover or takeover decides that. The counted homes stand in if a cancelled handover has replaced the record of that
 // event, or if the partner does not report it.
 func hasHomes(p *storepb.Pair, memory partnerMemory) bool {
-	tookOver := memory.comparison.partnerTookOver
-	switch {
-	case p.Handover.GetPhase() != storepb.Handover_CANCELLED:
+	if p.Handover.GetPhase() != storepb.Handover_CANCELLED {
 		return p.Handover.To != p.Partner
-	case p.Handover != nil, tookOver == nil:
-	case *tookOver:
-		return false
-	case p.Split == nil: // the region has been active since the pairing
-		return true
+	}
+	hasRejoined := p.Split != nil
+	if tookOver := memory.comparison.partnerTookOver; p.Handover == nil && tookOver != nil && (*tookOver || !hasRejoined) {
+		return !*tookOver
 	}
 	homes := memory.homes.homesIn(p)
-	return homes != nil && (homes.Here.Total() > 0 || homes.Partner.Total() == 0)
+	switch {
+	case homes == nil:
+		return false
+	case hasRejoined && p.Handover == nil: // a few objects may have been created here since
+		return homes.Here.Total() >= homes.Partner.Total()
+	}
+	return homes.Here.Total() > 0 || homes.Partner.Total() == 0
 }
 
 // mayLackChanges reports whether a region with this first page of problems may lack a change.

@@ -159,7 +159,7 @@ func (y *PairSyncer) nextHandoverStep(ctx context.Context, view pairView) *store
 	case h.Phase == storepb.Handover_GIVING && mayGive(h, report):
 		// The taker then has every change from before the pause, and its report has the problems that those caused.
 		x := y.call(ctx, pairCall{changes: true})
-		if x != nil && x.request.Complete && x.hasAdvanced() && mayGive(h, x.report) {
+		if x != nil && x.request.Complete && x.hasAdvanced() && len(x.rejected) == 0 && mayGive(h, x.report) {
 			return &storepb.ChangeHandover{Step: storepb.ChangeHandover_MOVE, Delivered: x.report.Received}
 		}
 	}

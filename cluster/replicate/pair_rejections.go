@@ -29,16 +29,18 @@ const (
 
 // rejectedChange is an entry of the outbox that requests leave out.
 type rejectedChange struct {
-	entry   *storepb.OutboxEntry
-	reason  string
-	triedAt time.Time
+	entry     *storepb.OutboxEntry
+	reason    string
+	isWaiting bool  // the partner has not seen the change, because it needs a rejected one
+	sinceMs   int64 // the time of the object's first change that is known to be rejected
+	triedAt   time.Time
 }
 
 func (r rejectedChange) item() *storepb.PairItem { return store.ItemAt(r.entry) }
 
 // isDue reports whether to send the change again. The interval grows with its age.
 func (r rejectedChange) isDue(now time.Time) bool {
-	interval := ageOf(store.PositionTime(r.entry.Position), now) / 8
+	interval := ageOf(r.sinceMs, now) / 8
 	return now.Sub(r.triedAt) >= min(max(interval, problemInterval), maxRetryInterval)
 }
 
@@ -58,8 +60,31 @@ func (all rejectedChanges) without(item *storepb.PairItem) rejectedChanges {
 	return all
 }
 
+// with adds or replaces the change of an object. It keeps a later one, because responses can arrive in any order.
 func (all rejectedChanges) with(r rejectedChange) rejectedChanges {
-	return append(slices.Clip(all.without(r.item())), r)
+	r.sinceMs = store.PositionTime(r.entry.Position)
+	i := all.indexOf(r.item())
+	if i < 0 {
+		return append(slices.Clip(all), r)
+	}
+	if bytes.Compare(all[i].entry.Position, r.entry.Position) > 0 {
+		return all
+	}
+	r.sinceMs = all[i].sinceMs
+	replaced := slices.Clone(all)
+	replaced[i] = r
+	return replaced
+}
+
+// isFull reports whether the partner has rejected as many changes as requests may leave out.
+func (all rejectedChanges) isFull() bool {
+	count := 0
+	for _, r := range all {
+		if !r.isWaiting {
+			count++
+		}
+	}
+	return count >= maxRejectedChanges
 }
 
 // pendingIn returns the changes that are still their object's last one, and that no other node has delivered.
@@ -89,18 +114,16 @@ func (m partnerMemory) mayLeaveOutChanges() bool {
 
 // leaveOutRejected removes the rejected changes from a request that was read from the outbox, except for that of retry.
 // It then moves the request's end back before the first of them.
-func (x *pairExchange) leaveOutRejected(v *store.View, retry *storepb.PairItem) error {
+func (x *pairExchange) leaveOutRejected(retry *storepb.PairItem) {
 	r := x.request
 	var kept []*storepb.PairChange
 	for _, c := range r.Changes {
-		policy, err := x.awaitedPolicy(v, c)
-		switch {
-		case err != nil:
-			return err
+		switch policy := x.awaitedPolicy(c); {
 		case policy != "":
 			x.rejected = x.rejected.with(rejectedChange{
-				entry:  x.entries[c],
-				reason: "it needs the last change of the policy " + policy,
+				entry:     x.entries[c],
+				reason:    "it needs the last change of the policy " + policy,
+				isWaiting: true,
 			})
 		case !x.rejected.has(c.Item), proto.Equal(c.Item, retry):
 			x.rejected = x.rejected.without(c.Item)
@@ -125,28 +148,23 @@ func (x *pairExchange) leaveOutRejected(v *store.View, retry *storepb.PairItem) 
 			r.Through.Access = end
 		}
 	}
-	return nil
 }
 
 // awaitedPolicy returns the name of a rejected policy that must precede the change of a user's attachments, or "".
 // Otherwise the partner would stop serving the user for lack of that policy, or apply an Allow without its Deny. A
-// revocation waits only if the user has got the policy in the rejected form.
-func (x *pairExchange) awaitedPolicy(v *store.View, c *storepb.PairChange) (string, error) {
+// revocation waits only if the policy was attached after its rejected change.
+func (x *pairExchange) awaitedPolicy(c *storepb.PairChange) string {
+	entry := x.entries[c]
+	if entry.GetPermissions() == nil || !isAfter(entry.Position, x.request.From, c.Item.Kind) {
+		return ""
+	}
 	for _, a := range c.Attachments {
 		i := x.rejected.indexOf(policyItem(a.Attachment.Name))
-		if i < 0 || a.Attachment.System {
-			continue
-		}
-		entry, err := v.OutboxEntry(c.Item)
-		if err != nil || !isAfter(entry.GetPermissions(), x.request.From, c.Item.Kind) {
-			return "", err
-		}
-		isNew := a.Attachment.AttachedMs >= store.PositionTime(x.rejected[i].entry.Position)
-		if isNew || !isAfter(entry.Revocation, x.request.From, c.Item.Kind) {
-			return a.Attachment.Name, nil
+		if i >= 0 && !a.Attachment.System && (entry.Revocation == nil || a.Attachment.AttachedMs >= x.rejected[i].sinceMs) {
+			return a.Attachment.Name
 		}
 	}
-	return "", nil
+	return ""
 }
 
 // positionBefore returns a position between an entry's position and that of the previous entry. It is later than last,
@@ -169,8 +187,8 @@ func positionBefore(position, asOf, last []byte) []byte {
 	return binary.BigEndian.AppendUint64(before, serial+1+uint64(binary.BigEndian.Uint32(step[:])))
 }
 
-// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. The partner responds to recent
-// characters as if it were unavailable: see checkNodesApplyAlike.
+// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. The partner postpones text
+// beyond Unicode 15 with HTTP 503: see checkNodesApplyAlike.
 func mayRejectOneOf(changes []*storepb.PairChange, err error) bool {
 	return len(changes) > 0 && isRejected(err) || isErrorResponse(err) && slices.ContainsFunc(changes, pair.HasNewerCharacter)
 }
@@ -185,7 +203,7 @@ func (s *Service) passRejectedChange(
 			return x, err
 		}
 	}
-	call.hasFailed = true
+	call.isHalving = true
 	for mayRejectOneOf(x.request.Changes, err) {
 		call.maxChanges = len(x.request.Changes) / 2
 		if call.maxChanges == 0 {
@@ -210,10 +228,10 @@ func (s *Service) passRejectedChange(
 // noteRejection remembers a rejected change, and reports whether later requests may leave it out.
 func (s *Service) noteRejection(x *pairExchange, c *storepb.PairChange, err error) (mayLeaveOut bool) {
 	s.partner.update(x.pair, func(m *partnerMemory) {
-		hasRoom := len(x.rejected) < maxRejectedChanges || x.rejected.has(c.Item)
+		hasRoom := !x.rejected.isFull() || x.rejected.has(c.Item)
 		// An object that was only sent again for its problem has no pending entry, and keeps that problem.
 		if entry := x.entries[c]; hasRoom && isAfter(entry.GetPosition(), x.request.From, c.Item.Kind) {
-			m.rejected = m.rejected.with(rejectedChange{entry, oneLine(err), s.cfg.Now()})
+			m.rejected = m.rejected.with(rejectedChange{entry: entry, reason: oneLine(err), triedAt: s.cfg.Now()})
 		}
 		mayLeaveOut = hasRoom && m.mayLeaveOutChanges()
 	})
@@ -239,16 +257,18 @@ func (m *partnerMemory) rememberAccepted(x *pairExchange) {
 func (y *PairSyncer) retryRejected(ctx context.Context, view pairView) bool {
 	s := y.service
 	if len(view.rejected) == 0 {
+		y.wasRetryAccepted = false
 		return false
 	}
 	r := slices.MinFunc(view.rejected, func(a, b rejectedChange) int { return a.triedAt.Compare(b.triedAt) })
-	if !y.isStreaming && !r.isDue(s.cfg.Now()) {
+	if !y.wasRetryAccepted && !r.isDue(s.cfg.Now()) {
 		return false
 	}
 	r.triedAt = s.cfg.Now()
 	s.partner.update(view.pair, func(m *partnerMemory) { m.rejected = m.rejected.with(r) })
 	x := y.call(ctx, pairCall{changes: true, retry: r.item()})
-	return x != nil && x.hasAdvanced() && !x.rejected.has(r.item())
+	y.wasRetryAccepted = x != nil && x.hasAdvanced() && !x.rejected.has(r.item())
+	return y.wasRetryAccepted
 }
 
 // offeredThrough returns the cursor up to which this region has received or rejected its partner's changes. A complete
@@ -268,22 +288,20 @@ func (s *Service) RejectedChanges(v *store.View) ([]protocol.PairProblem, error)
 	}
 	memory := s.partner.recall(p)
 	rejected, err := memory.rejected.pendingIn(v, memory.cursor(p))
-	return s.describeRejected(p, memory.cursor(p), rejected), err
+	return s.describeRejected(p, rejected), err
 }
 
 // describeRejected describes the first few of the changes that the partner rejects.
-func (s *Service) describeRejected(
-	p *storepb.Pair, cursor *storepb.PairCursor, rejected rejectedChanges,
-) (problems []protocol.PairProblem) {
+func (s *Service) describeRejected(p *storepb.Pair, rejected rejectedChanges) (problems []protocol.PairProblem) {
 	for _, r := range rejected[:min(len(rejected), maxExamples)] {
 		text := fmt.Sprintf("it rejects the last change (%s), which stays pending in %s", r.reason, s.cfg.RegionID)
-		if isAfter(r.entry.Revocation, cursor, r.item().Kind) {
-			text += ". That change is a revocation, and may not be in force in " + p.Partner
+		if r.entry.Revocation != nil {
+			text += ". It includes a revocation, which may not be in force in " + p.Partner
 		}
 		problems = append(problems, protocol.PairProblem{
 			PairObject: objectOf(r.item(), r.entry.UserName),
 			Text:       text,
-			Age:        ageOf(store.PositionTime(r.entry.Position), s.cfg.Now()),
+			Age:        ageOf(r.sinceMs, s.cfg.Now()),
 		})
 	}
 	return problems

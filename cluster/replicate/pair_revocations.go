@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"context"
+	"math"
 
 	"meridian/store"
 	"meridian/store/pair"
@@ -14,7 +15,7 @@ import (
 // readRevocations adds to an exchange the next revocations after a cursor.
 func (x *pairExchange) readRevocations(v *store.View, mode pair.Mode, after *storepb.PairCursor) error {
 	_, entries, err := v.Pending(after, x.readAt, pair.MaxChanges)
-	if err != nil || len(entries) == 0 {
+	if err != nil {
 		return err
 	}
 	items := make([]*storepb.PairItem, len(entries))
@@ -22,8 +23,9 @@ func (x *pairExchange) readRevocations(v *store.View, mode pair.Mode, after *sto
 		items[i] = store.ItemAt(entry)
 	}
 	// A request that starts at the end of the outbox describes only the objects that it is given.
-	described := &storepb.PairRequest{From: &storepb.PairCursor{Access: v.Position(), Keys: v.Position()}}
-	limits := store.PairLimits{Changes: len(items), Keys: len(items), Bytes: len(items) * MaxShareBytes}
+	end := &storepb.PairCursor{Access: v.Position(), Keys: v.Position()}
+	described := &storepb.PairRequest{From: end}
+	limits := store.PairLimits{Changes: pair.MaxChanges, Keys: pair.MaxChanges, Bytes: math.MaxInt32}
 	if _, err := v.ReadOutbox(described, mode, items, limits); err != nil {
 		return err
 	}
@@ -37,6 +39,9 @@ func (x *pairExchange) readRevocations(v *store.View, mode pair.Mode, after *sto
 		} else {
 			x.revocationsThrough.Access = entries[i].Position
 		}
+	}
+	if len(entries) < pair.MaxChanges { // so that the next request does not search the backlog again
+		x.revocationsThrough = end
 	}
 	return nil
 }
@@ -53,7 +58,7 @@ func revocationOf(c *storepb.PairChange) *storepb.PairChange {
 		}
 	}
 	switch {
-	case storepb.IsRevoked(c.LockOut.GetRevocations()): // it lifts nothing
+	case storepb.IsRevoked(c.LockOut.GetRevocations()): // a lock-out that is in force can only take access away
 		return c
 	case len(part.Revocations)+len(part.AccessKeys) > 0:
 		return part

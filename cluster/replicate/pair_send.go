@@ -95,6 +95,10 @@ func (m *partnerMemory) remember(p *storepb.Pair, x *pairExchange, err error, no
 	if x.report.Handover.GetAdvancedMs() != m.report.GetHandover().GetAdvancedMs() {
 		m.handoverAdvancedAt = now
 	}
+	if !pair.Reaches(x.report.Received, m.report.GetReceived()) { // the partner may have lost what this node has sent
+		m.passed = nil
+		m.revocationsSent = nil
+	}
 	m.report = x.report
 	m.reportedAt = now
 	m.hungAt = time.Time{}
@@ -149,7 +153,7 @@ type pairCall struct {
 
 	retry      *storepb.PairItem // an object whose rejected change is sent again
 	maxChanges int               // zero for the usual limit
-	hasFailed  bool              // the previous request of this call has failed
+	isHalving  bool              // the call is searching for a rejected change
 }
 
 // pairExchange is a request to the partner with its report.
@@ -283,10 +287,8 @@ func (s *Service) readChanges(v *store.View, x *pairExchange, memory partnerMemo
 	if x.rejected, err = memory.rejected.pendingIn(v, r.From); err != nil {
 		return err
 	}
-	if err := x.leaveOutRejected(v, call.retry); err != nil {
-		return err
-	}
-	if r.Complete && !x.hasLeftOut && !call.hasFailed && !memory.changesFailed {
+	x.leaveOutRejected(call.retry)
+	if r.Complete && !x.hasLeftOut && !call.isHalving && !memory.changesFailed {
 		return nil
 	}
 	return x.readRevocations(v, mode, pair.Later(memory.sent(x.pair), memory.revocationsSent))

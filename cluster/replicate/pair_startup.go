@@ -52,6 +52,7 @@ func (w *StartupWait) IsOver() bool {
 	}
 }
 
+// end ends the wait. index is the applied index that has the partner's changes, or 0 if the node gives up on them.
 func (w *StartupWait) end(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -158,7 +158,6 @@ func (s *Service) describeMissingThere(
 	status *protocol.PairStatus, v *store.View, p *storepb.Pair, memory partnerMemory,
 ) error {
 	missing := &status.MissingThere
-	cursor := memory.cursor(p)
 	pending, revocations, errPending := v.Pending(memory.sent(p), s.cfg.Now(), maxNamedRevoked)
 	setPending(missing, pending)
 	missing.Pending.Users = max(missing.Pending.Users, count(memory.report.GetHeldUsers()))
@@ -166,15 +165,15 @@ func (s *Service) describeMissingThere(
 	if memory.errSecrets != nil && len(missing.Examples) > 0 {
 		missing.Examples[0].Text += ". The last transfer of secrets has failed: " + oneLine(memory.errSecrets)
 	}
-	rejected, errRejected := memory.rejected.pendingIn(v, cursor)
+	rejected, errRejected := memory.rejected.pendingIn(v, memory.cursor(p))
 	for _, r := range rejected {
-		isCounted := isAfter(r.entry.Position, memory.sent(p), r.item().Kind)
-		if !isCounted && isAfter(r.entry.Revocation, cursor, r.item().Kind) {
+		isCounted := isAfter(r.entry.Revocation, memory.sent(p), r.item().Kind)
+		if r.entry.Revocation != nil && !isCounted {
 			missing.PendingRevocations++
 			revocations = append(revocations, r.entry)
 		}
 	}
-	addProblems(missing, len(rejected), s.describeRejected(p, cursor, rejected))
+	addProblems(missing, len(rejected), s.describeRejected(p, rejected))
 	for _, entry := range revocations[:min(len(revocations), maxNamedRevoked)] {
 		missing.Revoked = append(missing.Revoked, objectOf(store.ItemAt(entry), entry.UserName))
 	}

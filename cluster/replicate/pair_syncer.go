@@ -35,6 +35,8 @@ type PairSyncer struct {
 	generation  int64
 	isStreaming bool // the last request has advanced the cursor, so this node's cursor is current
 
+	wasRetryAccepted bool // the partner has just accepted a change that it had rejected
+
 	// An attempt at the partner's problems goes through them in pages.
 	nextPage      *storepb.PairItem // nil between attempts
 	hasProgressed bool              // the last attempt has solved a problem, so the next one follows at once
