@@ -139,6 +139,7 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	if n.life.Running.Load() {
 		s.WriteTime = n.raftLog.AppendTime()
 		s.Corruption = nodeerr.Message(n.data.Unrepaired())
+		s.RebuildNeeds = n.data.SpaceNeeded()
 		s.SnapshotError = nodeerr.Message(n.scrubber.SnapshotError())
 	}
 	return s

@@ -70,15 +70,20 @@ func (s *Store) Compact(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next, stop := v.pullRecords(ctx)
-	err = s.loadIntoNewFile(next)
-	stop()
-	if err == nil {
-		err = s.checkNewFile(v.trailer(0))
-	}
+	err = s.copyIntoNewFile(ctx, v)
 	v.Close()
 	if err != nil {
 		return errors.Join(err, s.discardNewFile())
 	}
 	return s.swapInNewFile()
+}
+
+// copyIntoNewFile writes the records of a view to a new file at newPath, and verifies that file.
+func (s *Store) copyIntoNewFile(ctx context.Context, v *View) error {
+	next, stop := v.pullRecords(ctx)
+	defer stop()
+	if err := s.loadIntoNewFile(next); err != nil {
+		return err
+	}
+	return s.checkNewFile(v.trailer(0))
 }

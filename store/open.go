@@ -44,6 +44,19 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+func (cfg Config) withDefaults() Config {
+	if cfg.InitialMmapSize == 0 {
+		cfg.InitialMmapSize = DefaultInitialMmapSize
+	}
+	if cfg.OpenFile == nil {
+		cfg.OpenFile = os.OpenFile
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	return cfg
+}
+
 // Open opens a node's state file, or creates an empty one. It reads only the branch pages and the free list, and leaves
 // the records to [Store.Check]. If a crash has left the file without a free list, it reads all pages. Once it has
 // locked the state file, it removes the temporary file of an interrupted restore or compaction.
@@ -54,16 +67,7 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Path == "" {
 		return nil, errors.New("store: no state file path")
 	}
-	if cfg.InitialMmapSize == 0 {
-		cfg.InitialMmapSize = DefaultInitialMmapSize
-	}
-	if cfg.OpenFile == nil {
-		cfg.OpenFile = os.OpenFile
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	s := &Store{cfg: cfg}
+	s := &Store{cfg: cfg.withDefaults()}
 	if err := s.prepareFile(); err != nil {
 		return nil, err
 	}

@@ -17,7 +17,8 @@ import (
 // checksum alone proves little, because [View.Persist] copies damaged pages too. CheckSnapshot returns ErrSnapshot,
 // ErrCorrupt, ErrFeatureLevel, or the error of ctx or r.
 func CheckSnapshot(ctx context.Context, r io.ReaderAt) error {
-	trailer, err := readSnapshot(io.NewSectionReader(r, 0, math.MaxInt64), io.Discard)
+	discard := struct{ io.Writer }{io.Discard} // its ReadFrom would make four times as many system calls
+	trailer, err := readSnapshot(io.NewSectionReader(r, 0, math.MaxInt64), discard)
 	if err != nil {
 		return err
 	}

@@ -75,9 +75,11 @@ func checkedPages(tx *bbolt.Tx) (*boltfile.Pages, error) {
 
 // load reads the state record and the region record, which every view keeps.
 func (v *View) load() (err error) {
-	v.pages, err = checkedPages(v.tx)
-	if err != nil {
-		return err
+	if v.pages == nil {
+		v.pages, err = checkedPages(v.tx)
+		if err != nil {
+			return err
+		}
 	}
 	meta, err := v.table(record.Meta)
 	if err != nil {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -55,6 +57,11 @@ func (p *PartialFile) Write(b []byte) (int, error) {
 		}
 	}
 	return p.file.Write(b)
+}
+
+// ReadBack syncs the file, and returns a reader of its content as the device has it.
+func (p *PartialFile) ReadBack() (io.Reader, error) {
+	return io.NewSectionReader(p.file, 0, math.MaxInt64), disk.SyncAndDropCache(p.file.File)
 }
 
 // Commit syncs the file and renames it to path, which must be in the same directory. It replaces any file at path. The

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"math"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
@@ -63,8 +62,12 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 // verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.
 // The result must not be closed.
 func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile, ring keys.Ring) (*Checked, error) {
+	content, err := p.ReadBack()
+	if err != nil {
+		return nil, err
+	}
 	throttled := wait.Throttle(ctx, progressWriter{s}, ThrottleBytes, func() bool { return false })
-	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), throttled))
+	r, err := NewReader(ctx, io.TeeReader(content, throttled))
 	if err != nil {
 		return nil, err
 	}

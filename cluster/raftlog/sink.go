@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/disk"
 	"meridian/store"
 )
 
@@ -64,7 +65,8 @@ func (s *checkingSink) Write(p []byte) (int, error) {
 		if err := s.snapshots.checkSpace(s.reserve); err != nil {
 			return 0, err
 		}
-		if err := s.file.Sync(); err != nil {
+		// Dropping all pages at the end would occupy a core for too long.
+		if err := disk.SyncAndDropCache(s.file); err != nil {
 			return 0, err
 		}
 	}

@@ -23,6 +23,7 @@ const (
 	// These names are chosen by raft.FileSnapshotStore.
 	snapshotsDir  = "snapshots"
 	snapshotState = "state.bin"
+	snapshotMeta  = "meta.json"
 
 	// syncIntervalBytes is how much of a snapshot is written between two syncs and free-space checks. A single large
 	// sync at the end would stall the state and the log, which are on the same disk.
@@ -118,21 +119,36 @@ func (s *Snapshots) removeOld(newID string, index uint64) error {
 		if err != nil || oldIndex > index || isRetained[old.Name()] {
 			continue
 		}
-		path := s.Path(old.Name())
-		// Rename first, so that a partly deleted snapshot is never listed, even after a crash.
-		if err := os.Rename(path, path+".tmp"); err != nil {
-			return err
-		}
-		// Skip the truncation while any snapshot is open. It may be this one, which stays readable after an unlink.
-		if s.reading.TryLock() {
-			err = truncateGradually(filepath.Join(path+".tmp", snapshotState))
-			s.reading.Unlock()
-		}
-		if err = errors.Join(err, os.RemoveAll(path+".tmp")); err != nil {
+		if err := s.removeLocked(old.Name()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Remove deletes a snapshot, if it still exists.
+func (s *Snapshots) Remove(id string) error {
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	if err := s.removeLocked(id); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// removeLocked deletes a snapshot. The caller must hold s.removing.
+func (s *Snapshots) removeLocked(id string) (err error) {
+	// Rename first, so that a partly deleted snapshot is never listed, even after a crash.
+	path := s.Path(id) + ".tmp"
+	if err := os.Rename(s.Path(id), path); err != nil {
+		return err
+	}
+	// Skip the truncation while any snapshot is open. It may be this one, which stays readable after an unlink.
+	if s.reading.TryLock() {
+		err = truncateGradually(filepath.Join(path, snapshotState))
+		s.reading.Unlock()
+	}
+	return errors.Join(err, os.RemoveAll(path))
 }
 
 // truncateGradually shrinks a file in steps of 8 MiB until at most one step remains, so that the caller can remove it

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/boltfile"
@@ -19,14 +20,21 @@ import (
 // CheckBurstBytes is how much a throttled check reads between two pauses. It takes about a millisecond.
 const CheckBurstBytes = 256 << 10
 
-// NeedsCheck reports whether, since the last call, a snapshot has failed to open, or was opened without having been
-// verified by this process. Versions up to 0.6.0 wrote snapshots without verifying them.
+// NeedsCheck reports whether, since the last call, a snapshot has failed to open or to serve as a source, or was
+// opened without having been verified by this process. Versions up to 0.6.0 wrote snapshots without verifying them.
 func (s *Snapshots) NeedsCheck() bool { return s.suspect.Swap(false) }
 
-// Check verifies a stored snapshot completely, throttled unless idle returns true.
+// Check verifies a stored snapshot completely, as the device has it, throttled unless idle returns true.
 func (s *Snapshots) Check(ctx context.Context, id string, idle func() bool) error {
 	s.reading.RLock()
 	defer s.reading.RUnlock()
+	metaFile, err := os.Open(filepath.Join(s.Path(id), snapshotMeta))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(disk.SyncAndDropCache(metaFile), metaFile.Close()); err != nil {
+		return err
+	}
 	meta, content, err := s.FileSnapshotStore.Open(id) // verifies Raft's own checksum
 	if err != nil {
 		return err
@@ -41,6 +49,9 @@ func (s *Snapshots) Check(ctx context.Context, id string, idle func() bool) erro
 }
 
 func (s *Snapshots) checkFile(ctx context.Context, meta *raft.SnapshotMeta, file *os.File, idle func() bool) error {
+	if err := disk.SyncAndDropCache(file); err != nil {
+		return err
+	}
 	paced := pacedReader{file, wait.Throttle(ctx, io.Discard, CheckBurstBytes, idle)}
 	if err := store.CheckSnapshot(ctx, paced); err != nil {
 		return err
@@ -106,6 +117,7 @@ func (l *Log) CheckSource(ctx context.Context, applied uint64, idle func() bool)
 			covered = meta.Index
 			break
 		}
+		l.Snapshots.suspect.Store(true)
 	}
 	for index := covered + 1; index <= last && ctx.Err() == nil; index++ {
 		if err := boltfile.Guard(func() error { return l.backend.GetLog(index, new(raft.Log)) }); err != nil {

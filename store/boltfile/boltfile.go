@@ -63,6 +63,11 @@ func InspectRoot(path string, read func(*bbolt.Tx, *Pages) error) error {
 	return inspect(path, rootPages, read)
 }
 
+// InspectWithoutFreelist is like [Inspect], but ignores the free list, and verifies all other pages.
+func InspectWithoutFreelist(path string, read func(*bbolt.Tx, *Pages) error) error {
+	return inspect(path, allPages, read)
+}
+
 func inspect(path string, s scope, read func(*bbolt.Tx, *Pages) error) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -118,8 +123,11 @@ func verifyForOpen(path string, tx *bbolt.Tx, s scope) (*Pages, error) {
 		return nil, corruptf("the file is truncated to %d of %d bytes", info.Size(), tx.Size())
 	}
 	pages := PagesOf(tx)
-	if s == rootPages {
+	switch s {
+	case rootPages:
 		pages.Prefault()
+	case allPages:
+		pages.freelist = noFreelist
 	}
 	if pages.HasFreelist() {
 		return pages, pages.walk(context.Background(), s, nil)

@@ -11,7 +11,8 @@ import (
 // once. Unlike bbolt's own check, it can run beside a writer. It returns ErrCorrupt or the context's error.
 func (p *Pages) Check(ctx context.Context) error { return p.walk(ctx, allPages, nil) }
 
-// A Visitor gets the records of each bucket in key order. Before that, it gets the bucket itself, with a nil key.
+// A Visitor gets the records of each bucket in key order. Before that, it gets the bucket itself, with a nil key. The
+// slices are valid only during the call.
 type Visitor func(bucket, key, value []byte) error
 
 // Walk is like Check, and passes all records to visit, whose error it returns.
@@ -158,6 +159,7 @@ func (t *treeWalk) subtree(id uint64, depth int, low, high []byte) error {
 	if err != nil {
 		return err
 	}
+	defer t.release(page)
 	if depth == maxDepth || !page.hasValidElements() || !page.isOrdered(high) {
 		return corruptf("page %d has invalid keys", id)
 	}

@@ -51,6 +51,7 @@ func u64(b []byte) uint64 { return binary.NativeEndian.Uint64(b) }
 type Pages struct {
 	data     []byte            // bbolt's mapping of the file, up to the last page
 	file     *io.SectionReader // replaces data, after ReadPages
+	spare    []page            // buffers of one page each, for reading from file
 	pageSize uint64
 	root     uint64 // the root page of the tree of buckets
 	freelist uint64 // the free list's page, or noFreelist
@@ -90,7 +91,7 @@ func isValidMeta(meta []byte) bool {
 }
 
 // ReadPages returns the pages of a copy that bbolt's Tx.WriteTo has written. The copy may be part of a larger file, which
-// bbolt itself could not open.
+// bbolt itself could not open. The result is not safe for concurrent use.
 func ReadPages(file *io.SectionReader) (*Pages, error) {
 	if file.Size() < minFileBytes {
 		return nil, corruptf("the copy is truncated to %d bytes", file.Size())
@@ -225,9 +226,22 @@ func (p *Pages) read(id, end uint64) (page, error) {
 	if size > maxReadBytes {
 		return nil, corruptf("page %d has an invalid header", id)
 	}
-	content := make(page, size)
+	var content page
+	if last := len(p.spare) - 1; last >= 0 && size == p.pageSize {
+		content = p.spare[last]
+		p.spare = p.spare[:last]
+	} else {
+		content = make(page, size)
+	}
 	_, err := p.file.ReadAt(content, int64(id*p.pageSize))
 	return content, err
+}
+
+// release lets read reuse the memory of a page that is no longer needed.
+func (p *Pages) release(content page) {
+	if p.file != nil && uint64(len(content)) == p.pageSize {
+		p.spare = append(p.spare, content)
+	}
 }
 
 // maxReadBytes keeps a damaged overflow count from exhausting the memory. It allows for a free list of 32 GiB.

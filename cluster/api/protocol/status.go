@@ -213,6 +213,8 @@ type DiskStatus struct {
 	Problem string `json:"problem,omitempty"`
 	// Corruption describes damage to the state, from which the node serves until it can rebuild it.
 	Corruption string `json:"corruption,omitempty"`
+	// RebuildNeeds is the free space in bytes that the node waits for to repair Corruption. It is 0 without a source.
+	RebuildNeeds uint64 `json:"rebuild_needs_bytes,omitempty"`
 	// SnapshotError says why the node cannot replace a corrupt or missing snapshot.
 	SnapshotError string `json:"snapshot_error,omitempty"`
 	// SyncTime is how long the node's routine syncs of one page take.

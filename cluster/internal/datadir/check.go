@@ -38,7 +38,7 @@ func (d *Dir) Damage() error {
 	return nil
 }
 
-// Unrepaired is like Damage, but returns nil until a search for a source to rebuild from has failed.
+// Unrepaired is like Damage, but returns nil until a search for a source to rebuild from, or for the space, has failed.
 func (d *Dir) Unrepaired() error {
 	if !d.lacksSource.Load() {
 		return nil
@@ -46,7 +46,7 @@ func (d *Dir) Unrepaired() error {
 	return d.Damage()
 }
 
-// keepDamaged records that the node serves from a corrupt state, because it has no source.
+// keepDamaged records that the node serves from a corrupt state, because it has no source or no space.
 func (d *Dir) keepDamaged(damage, errSource error) error {
 	d.cfg.Logger.Error("the state is corrupt and cannot be rebuilt: see docs/runbooks/state-corrupt.md",
 		"error", errors.Join(damage, errSource))
@@ -56,13 +56,17 @@ func (d *Dir) keepDamaged(damage, errSource error) error {
 
 func (d *Dir) clearDamage() error {
 	d.lacksSource.Store(false)
+	d.spaceNeeded.Store(0)
 	d.damage.Store(nil)
 	return d.env.Disk.RemoveMarker(unrepairedMarker)
 }
 
 // checkLocalSource returns nil if the node's own snapshots and log can rebuild the state.
 func (d *Dir) checkLocalSource(ctx context.Context) error {
-	applied, _ := d.Store.Applied()
+	applied := uint64(1) // an empty log is no source for a state that cannot be opened
+	if d.Store != nil {
+		applied, _ = d.Store.Applied()
+	}
 	return d.Log.CheckSource(ctx, applied, d.env.Life.IsIdle)
 }
 

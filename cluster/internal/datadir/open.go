@@ -9,7 +9,6 @@
 package datadir
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +45,8 @@ type Dir struct {
 	contents
 
 	damage         atomic.Pointer[error]
-	lacksSource    atomic.Bool   // a search has found no source from which to repair the damage
+	lacksSource    atomic.Bool   // a search has found no source from which to repair the damage, or no space for that
+	spaceNeeded    atomic.Uint64 // see SpaceNeeded
 	damageReported chan struct{} // wakes the Scrubber
 }
 
@@ -180,43 +180,30 @@ func (d *Dir) openLog() error {
 	return err
 }
 
-// openState opens the state file. If the file is corrupt, or an earlier run marked it so, it is quarantined and
-// replaced by an empty state, unless it is the only copy. If it is swollen, it is compacted.
+// openState opens the state file. If the file is corrupt, or an earlier run marked it so, handleDamage decides what
+// becomes of it. If it is swollen, it is compacted.
 func (d *Dir) openState(ctx context.Context) (err error) {
-	path := filepath.Join(d.cfg.DataDir, settings.StateFile)
-	if err := d.quarantineIfDiffering(path); err != nil {
+	if err := d.quarantineIfDiffering(d.statePath()); err != nil {
 		return err
 	}
-	suspect := Exists(d.cfg.DataDir, SuspectMarker) || Exists(d.cfg.DataDir, readingMarker)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(d.statePath()); errors.Is(err, fs.ErrNotExist) {
 		d.stateLost = true
 	}
-	cfg := store.Config{Path: path, MaxSize: d.cfg.Disk.MaxStateSize, Logger: d.cfg.Logger}
-	d.Store, err = store.Open(cfg)
+	err = d.openStore()
 	if err == nil {
-		err = d.verifyState(ctx, suspect)
+		err = d.verifyState(ctx)
 	}
-	if err == nil && d.Damage() == nil {
+	if err == nil {
 		err = d.compactIfSwollen(ctx)
 	}
 	if errors.Is(err, store.ErrCorrupt) {
-		d.cfg.Logger.Error("the state file is corrupt: quarantining and rebuilding it", "error", err)
-		if d.Store != nil {
-			_ = d.Store.Close() // its content is discarded
-		}
-		if err := d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()); err != nil {
-			return err
-		}
-		d.stateLost = true
-		d.Store, err = store.Open(cfg)
+		err = d.handleDamage(ctx, err)
 	}
 	if err != nil {
 		return err
 	}
 	if d.stateLost {
 		err = d.clearDamage()
-	} else if Exists(d.cfg.DataDir, unrepairedMarker) && d.Damage() == nil {
-		err = d.keepDamaged(d.ReportDamage(errMarked), nil)
 	}
 	return errors.Join(
 		err,
@@ -226,20 +213,16 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	)
 }
 
-var errMarked = fmt.Errorf("%w, as an earlier run has found", store.ErrCorrupt)
+func (d *Dir) statePath() string { return filepath.Join(d.cfg.DataDir, settings.StateFile) }
 
-// keepIfOnlyCopy returns err, unless that is corruption in a state that may be the only copy. Such a state is kept,
-// because its other records still serve. Peers count as a source only if trustPeers is set.
-func (d *Dir) keepIfOnlyCopy(ctx context.Context, err error, trustPeers bool) error {
-	if !errors.Is(err, store.ErrCorrupt) || trustPeers && len(d.Members.Others(d.cfg.NodeID)) > 0 {
-		return err
-	}
-	errSource := d.checkLocalSource(ctx)
-	if errSource == nil || ctx.Err() != nil {
-		return cmp.Or(ctx.Err(), err)
-	}
-	return d.keepDamaged(d.ReportDamage(err), errSource)
+func (d *Dir) openStore() (err error) {
+	d.Store, err = store.Open(store.Config{Path: d.statePath(), MaxSize: d.cfg.Disk.MaxStateSize, Logger: d.cfg.Logger})
+	return err
 }
+
+func (d *Dir) isLone() bool { return len(d.Members.Others(d.cfg.NodeID)) == 0 }
+
+var errMarked = fmt.Errorf("%w, as an earlier run has found", store.ErrCorrupt)
 
 // quarantineIfDiffering quarantines the state and its snapshots if an earlier run found that it differs from the
 // majority's.
@@ -260,23 +243,27 @@ func (d *Dir) quarantineIfDiffering(path string) error {
 	return nil
 }
 
-// verifyState reads the records that the start needs. If suspect is set, it first checks the whole state: the last run
-// died while it used the state, and a corrupt page would make bbolt panic again at every start.
-func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
+// verifyState returns ErrCorrupt if the state is known to be corrupt, or the start cannot use it. It checks the whole
+// state if the last run died while it used the state, because a corrupt page would make bbolt panic at every start.
+func (d *Dir) verifyState(ctx context.Context) error {
 	isMarked, err := d.env.Disk.HasMarker(CorruptMarker)
 	switch {
 	case err != nil || d.stateLost:
-	case isMarked:
+	case isMarked || Exists(d.cfg.DataDir, unrepairedMarker):
 		d.cfg.Logger.Error("the state file was found to be corrupt: rebuilding it if possible")
 		err = errMarked
-	case suspect:
+	case Exists(d.cfg.DataDir, SuspectMarker) || Exists(d.cfg.DataDir, readingMarker):
 		d.cfg.Logger.Warn("the last run crashed while applying an entry or reading the state: checking the whole state")
 		err = d.Store.Check(ctx)
 	}
-	trustPeers := isMarked && !Exists(d.cfg.DataDir, unrepairedMarker)
-	if err := d.keepIfOnlyCopy(ctx, err, trustPeers); err != nil {
+	if err != nil {
 		return err
 	}
+	return d.checkStartRecords()
+}
+
+// checkStartRecords reads the records that the start needs.
+func (d *Dir) checkStartRecords() error {
 	v, err := d.Store.View()
 	if err != nil {
 		return err
@@ -325,6 +312,9 @@ func (d *Dir) quarantineSnapshot(id string, snapshotIndex uint64, why string, ca
 	d.cfg.Logger.Error("quarantining a snapshot", "snapshot", id, "error", cause)
 	if err := d.Identity.raiseSnapshotFloor(snapshotIndex); err != nil {
 		return err
+	}
+	if d.isLone() && (d.stateLost || d.Damage() != nil) {
+		why += "-" + id // so that Quarantine deletes no earlier snapshot, which may have the last copy of a record
 	}
 	// The snapshot must leave Raft's snapshot directory, where Raft would still find it.
 	return d.env.Disk.Quarantine(d.Log.Snapshots.Path(id), "snapshot", why, d.cfg.Now())

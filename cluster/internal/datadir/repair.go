@@ -17,7 +17,9 @@ import (
 // are not changed. Repair must run after Open and before Raft starts.
 func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	// The node may meet the damage again before the Scrubber has asked the peers. This error makes the next start rebuild.
-	if damage := d.Unrepaired(); damage != nil && d.checkPeerSource(ctx, clients, d.snapshot) == nil {
+	damage := d.Unrepaired()
+	if damage != nil && d.checkPeerSource(ctx, clients, d.snapshot) == nil &&
+		d.checkMayStop(ctx, clients, d.rebuildBytes(copiesFromPeer)) == nil {
 		return errors.Join(damage, d.env.Disk.RemoveMarker(unrepairedMarker))
 	}
 	var last repairStep

@@ -25,7 +25,8 @@ const (
 
 // A Scrubber finds damage to the state or the newest snapshot of a running node while the other can still repair it.
 // It replaces a damaged snapshot. For a damaged state it stops the node, whose next start rebuilds the state, but only
-// after it has verified a source for that. Until then the node serves on, and keeps its snapshots and its log.
+// after it has verified a source for that, and has the space or is not needed for a quorum. Until then the node serves
+// on, and keeps its snapshots and its log.
 type Scrubber struct {
 	Dir          *Dir
 	Peers        *peers.Clients
@@ -71,9 +72,22 @@ func (s *Scrubber) Run(ctx context.Context, crashed bool) {
 		if d.Unrepaired() == nil && s.SnapshotError() == nil {
 			d.env.Metrics.unrepaired.Set(0)
 			retry.Reset()
+			continue
+		}
+		d.env.Metrics.unrepaired.Set(1)
+		if d.SpaceNeeded() > 0 {
+			s.awaitSpace(ctx)
 		} else {
-			d.env.Metrics.unrepaired.Set(1)
 			retry.Wait(ctx)
+		}
+	}
+}
+
+// awaitSpace waits until the lack of space no longer prevents a rebuild, for at most maxRepairPause.
+func (s *Scrubber) awaitSpace(ctx context.Context) {
+	for range maxRepairPause / snapshotPoll {
+		if wait.Sleep(ctx, snapshotPoll, nil) != nil || s.Dir.checkMayStop(ctx, s.Peers, s.Dir.SpaceNeeded()) == nil {
+			return
 		}
 	}
 }
@@ -100,19 +114,30 @@ func (s *Scrubber) checkState(ctx context.Context, subject string) {
 func (s *Scrubber) rebuildIfPossible(ctx context.Context, damage error) error {
 	d := s.Dir
 	d.damage.Store(&damage)
-	errLocal := d.checkLocalSource(ctx)
-	var errPeers error
-	if errLocal != nil {
-		errPeers = d.checkPeerSource(ctx, s.Peers, s.LastSnapshot().Index)
-	}
+	obstacle := s.checkRebuild(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if errPeers != nil {
-		return d.keepDamaged(damage, errors.Join(errLocal, errPeers))
+	if obstacle != nil {
+		return d.keepDamaged(damage, obstacle)
 	}
 	d.env.Fail(errors.Join(damage, d.env.Disk.RemoveMarker(unrepairedMarker)))
 	return nil
+}
+
+// checkRebuild returns why the node must not stop for a rebuild now, or nil.
+func (s *Scrubber) checkRebuild(ctx context.Context) error {
+	d := s.Dir
+	errLocal := d.checkLocalSource(ctx)
+	if errLocal == nil {
+		return d.checkMayStop(ctx, s.Peers, d.rebuildBytes(copiesFromSnapshot))
+	}
+	errPeers := d.checkPeerSource(ctx, s.Peers, s.LastSnapshot().Index)
+	if errPeers == nil {
+		return d.checkMayStop(ctx, s.Peers, d.rebuildBytes(copiesFromPeer))
+	}
+	d.spaceNeeded.Store(0) // space alone would not help
+	return errors.Join(errLocal, errPeers)
 }
 
 // checkSnapshot replaces the newest snapshot if it is unusable. It reads the whole snapshot if isDue is set, or if there
@@ -134,7 +159,12 @@ func (s *Scrubber) checkSnapshot(ctx context.Context, isDue bool) {
 	if err != nil && ctx.Err() == nil {
 		d.cfg.Logger.Warn("the newest snapshot is unusable: taking another", "error", err)
 		options := snapshot.Options{Idle: s.Hurry, OnDamage: d.ReportDamage, Replaces: last}
+		applied, _ := d.Store.Applied()
 		err = snapshot.Create(ctx, d.Store, d.Log.Snapshots, options)
+		// If the clock went back, the unusable snapshot would remain the newest.
+		if err == nil && newest != nil && newest.Index <= max(applied, last.Index) {
+			err = d.Log.Snapshots.Remove(newest.ID)
+		}
 	}
 	if ctx.Err() != nil {
 		return

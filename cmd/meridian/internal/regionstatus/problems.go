@@ -77,11 +77,19 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 // addCorruption reports damage that a member has not repaired.
 func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
 	switch {
+	case d.Corruption != "" && d.RebuildNeeds > 0:
+		r.addProblem(runbookCorrupt, fmt.Sprintf(
+			"%s has a corrupt state (%s), and needs %d MiB of free space to rebuild it, but %d MiB are free. Free up "+
+				"space on the volume of %s; the node then rebuilds by itself. It serves on, but a restart or a write "+
+				"can stop it until the space is free",
+			id, cliout.Printable(d.Corruption), (d.RebuildNeeds+1<<20-1)>>20, d.Free>>20, d.Dir,
+		))
 	case d.Corruption != "":
 		r.addProblem(runbookCorrupt, fmt.Sprintf(
-			"%s has a corrupt state (%s), and no intact copy to rebuild it from yet. It serves on, but revocations may "+
-				"be missing from its state and its revocation list. Start a healthy node, or else restore a backup "+
-				"(meridian backup restore). Without a backup, move the data keys to another region now (meridian migrate)",
+			"%s has a corrupt state (%s), and no intact copy to rebuild it from yet. It serves on, but a restart or a "+
+				"write can stop it permanently, and revocations may be missing from its state and its revocation list. "+
+				"Unless you can start a healthy node, first move the data keys to another region (meridian migrate), "+
+				"and do not restart it before that. Then restore a backup, if there is one (meridian backup restore)",
 			id, cliout.Printable(d.Corruption),
 		))
 	case d.SnapshotError != "":

@@ -13,6 +13,8 @@
 //	RegionTrail        with the audit log ÷ without                             1.25      1.12
 //	AWS                AWS API ÷ native call                                    1.2
 //	OtherBuild         native call ÷ the same in the build of -other.binary     1.02
+//	*CPUOtherBuild     write, and snapshot, at 100,000 keys ÷ that build        1.05
+//	SnapshotOtherBuild rise of the p99 during a snapshot ÷ that build           1.2
 //	NewConnections     call on a new TLS connection ÷ bare TLS server           1.2
 //	Fleet              clients that time out and retry ÷ patient clients        2
 //	KeyList            command ÷ node                                           2

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -30,17 +31,70 @@ func startBothBuilds(b *testing.B, settings ...string) (both [2]*harness.Regions
 	return both
 }
 
+// fillRegion adds comparedKeys to a region of one node, and returns the id of a further key.
+func fillRegion(b *testing.B, r *harness.Regions) string {
+	region := r.Layout.Regions[0]
+	node := region.Nodes[0]
+	key := harness.CreateKey(b, r.Client(region))
+	r.Stop(node)
+	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"), comparedKeys)
+	r.Start(node)
+	r.WaitReady(node)
+	return key
+}
+
+// BenchmarkWriteCPUOtherBuild compares the CPU of a single caller's CreateKey at 100,000 keys.
+func BenchmarkWriteCPUOtherBuild(b *testing.B) {
+	const writes = 500
+	var rounds []func() measured
+	for _, r := range startBothBuilds(b, "limits.keys=200000", "limits.key_versions=200000", "raft.snapshot_interval=1h") {
+		fillRegion(b, r)
+		node := r.Layout.Nodes()[0]
+		c := r.Client(r.Layout.Regions[0])
+		rounds = append(rounds, func() measured {
+			before := cpu(r, node)
+			for range writes {
+				harness.CreateKey(b, c)
+			}
+			return measured{cpu: (cpu(r, node) - before) / writes}
+		})
+	}
+	results := alternate(rounds...)
+	reportRatio(b, "write-cpu-this/other", cpuMicroseconds, results[0], results[1])
+}
+
+// BenchmarkSnapshotCPUOtherBuild compares the CPU of a snapshot of 100,000 keys, on an idle node.
+func BenchmarkSnapshotCPUOtherBuild(b *testing.B) {
+	var rounds []func() measured
+	for _, r := range startBothBuilds(b, "raft.snapshot_interval=1s", "raft.snapshot_threshold=150") {
+		params := map[string]string{"KeyId": fillRegion(b, r), "Description": "another"}
+		node := r.Layout.Nodes()[0]
+		c := r.Client(r.Layout.Regions[0])
+		rounds = append(rounds, func() measured {
+			began := time.Now()
+			for range 150 {
+				harness.Must[struct{}](b, c, "UpdateKeyDescription", params)
+			}
+			before := cpu(r, node)
+			for len(stretchesLogged(b, node, began, "starting snapshot up to", "snapshot complete up to")) == 0 {
+				if time.Since(began) > 5*time.Minute {
+					b.Fatal("no snapshot was completed")
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			return measured{cpu: cpu(r, node) - before}
+		})
+	}
+	results := alternate(rounds...)
+	reportRatio(b, "snapshot-cpu-this/other", cpuMicroseconds, results[0], results[1])
+}
+
 // BenchmarkSnapshotOtherBuild compares by what factor a snapshot of 100,000 keys raises the p99 of Encrypt.
 func BenchmarkSnapshotOtherBuild(b *testing.B) {
 	var rounds []func() measured
 	for _, r := range startBothBuilds(b, "raft.snapshot_interval=1s", "raft.snapshot_threshold=150") {
-		region := r.Layout.Regions[0]
-		node := region.Nodes[0]
-		key := harness.CreateKey(b, r.Client(region))
-		r.Stop(node)
-		fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"), comparedKeys)
-		r.Start(node)
-		r.WaitReady(node)
+		key := fillRegion(b, r)
+		node := r.Layout.Nodes()[0]
 		snapshot := func() []span { return awaitLogged(b, node, 1, "starting snapshot up to", "snapshot complete up to") }
 		rounds = append(rounds, func() measured { return measured{rate: compareCalls(r, b, key, "snapshot", snapshot)} })
 	}

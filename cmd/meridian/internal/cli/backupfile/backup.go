@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
@@ -20,7 +21,7 @@ type Backup struct {
 	header  bytes.Buffer // the bytes that OpenBackup has read from File
 }
 
-// OpenFile opens a backup file, or stdin if path is "-". name is the file's name for messages.
+// OpenFile opens a backup file to be read from the device, or stdin if path is "-". name is its name for messages.
 func OpenFile(path string) (name string, f *os.File, err error) {
 	if path == "-" {
 		return "stdin", os.Stdin, nil
@@ -30,6 +31,9 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 			"%s is a directory: specify a backup file in it (the last one by name is the newest)", path)
 	}
 	f, err = os.Open(path)
+	if err == nil {
+		_ = disk.SyncAndDropCache(f) // a pipe or a read-only medium cannot be synced, but can be read
+	}
 	return path, f, BackupError(path, err)
 }
 

@@ -100,12 +100,28 @@ func saveFile(ctx context.Context, s *cli.Session, name, path string) (view back
 	defer func() { err = cmp.Or(err, p.Close()) }()
 	view, err = download(ctx, s, name, p, func(o backup.Origin) error { return backup.CheckReplaceable(path, o) })
 	if err == nil {
+		err = backup.WithFileName("the written file", verifyWritten(ctx, p))
+	}
+	if err == nil {
 		err = p.Commit(path)
 	}
 	if err != nil {
 		err = clierr.Wrap(err, "nothing was saved: ")
 	}
 	return view, err
+}
+
+// verifyWritten reads a backup back from the device, and verifies it as far as is possible without the root key.
+func verifyWritten(ctx context.Context, p *backup.PartialFile) error {
+	content, err := p.ReadBack()
+	if err != nil {
+		return err
+	}
+	r, err := backup.NewReader(ctx, content)
+	if err != nil {
+		return err
+	}
+	return r.Each(func(store.Record) error { return nil })
 }
 
 // download streams a backup from the region to w, and verifies it as far as is possible without the root key.

@@ -1,0 +1,224 @@
+package simulation
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/internal/datadir"
+	"meridian/store"
+)
+
+// limitSpace restarts a node with a disk that accepts writes, but has no space for a rebuild until the caller raises
+// the result.
+func (r *agedRegion) limitSpace(n *node) *atomic.Uint64 {
+	free := new(atomic.Uint64)
+	free.Store(12 << 20)
+	configure := n.configure
+	n.configure = func(c *cluster.Config) {
+		configure(c)
+		c.Disk.MinFree = 1 << 20
+		c.Disk.Reserve = -1
+		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
+	}
+	r.restart(n)
+	r.awaitService(r.nodes...)
+	return free
+}
+
+// checkWaitsForSpace checks that a damaged node keeps serving, and returns the space that its status names.
+func (r *agedRegion) checkWaitsForSpace(n *node) uint64 {
+	r.Helper()
+	r.advance(4 * shortDay)
+	r.must(n.exitError())
+	r.checkDecrypts(n)
+	status := n.status().Disk
+	if status.Corruption == "" || status.RebuildNeeds <= status.Free {
+		r.Fatalf("the disk's status is %+v; want corruption, and a need for more space", status)
+	}
+	return status.RebuildNeeds
+}
+
+func TestLoneNodeServesUntilItsRebuildHasSpace(t *testing.T) {
+	simulateAged(t, 1, func(r *agedRegion) {
+		n := r.nodes[0]
+		free := r.limitSpace(n)
+		r.flipRecord(n, "created", 1)
+		r.checkWaitsForSpace(n)
+		r.restart(n)
+		needed := r.checkWaitsForSpace(n)
+		free.Store(needed - 1)
+		r.checkWaitsForSpace(n)
+		free.Store(needed)
+		r.supervise("a rebuild", func() bool { return r.rebuilds == 1 })
+		r.checkDecrypts(n)
+		if status := n.status().Disk; status.Corruption != "" || status.RebuildNeeds != 0 {
+			r.Errorf("after the rebuild, the disk's status is %+v; want no corruption", status)
+		}
+	})
+}
+
+func TestNodeWithoutSpaceStopsOnlyBesideAHealthyQuorum(t *testing.T) {
+	simulateAged(t, 3, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.limitSpace(n)
+		r.kill(r.nodes[2])
+		r.flipRecord(n, "created", 1)
+		r.checkWaitsForSpace(n)
+		r.start(r.nodes[2])
+		r.await("an exit", func() bool { return errors.Is(n.exitError(), store.ErrCorrupt) })
+	})
+}
+
+func (r *agedRegion) glob(n *node, pattern string) []string {
+	paths, err := filepath.Glob(filepath.Join(n.dir, pattern))
+	r.must(err)
+	return paths
+}
+
+// stopWithoutASource stops a node, and leaves it two snapshots, both damaged.
+func (r *agedRegion) stopWithoutASource(n *node) {
+	r.nextDay()
+	r.stop(n)
+	for _, path := range r.glob(n, "snapshots/*/state.bin") {
+		r.flip(path, []byte("alias/7"), 0)
+	}
+}
+
+// The offsets of page numbers in a meta page of bbolt.
+const (
+	rootPageAt     = 32
+	freelistPageAt = 48
+)
+
+// damagePage changes the page that the newer meta page names at an offset, and returns the start of the changed file.
+func (r *agedRegion) damagePage(n *node, at int, change func(page []byte)) []byte {
+	const txIDAt = 64
+	size := os.Getpagesize()
+	path := filepath.Join(n.dir, "state.db")
+	content := r.readStart(path)
+	meta := content
+	if binary.NativeEndian.Uint64(content[size+txIDAt:]) > binary.NativeEndian.Uint64(content[txIDAt:]) {
+		meta = content[size:]
+	}
+	change(content[int(binary.NativeEndian.Uint64(meta[at:]))*size:][:size])
+	r.must(os.WriteFile(path, content, 0o600))
+	return content
+}
+
+func TestOnlyCopySurvivesADamagedFreeList(t *testing.T) {
+	for name, change := range map[string]func(page []byte){
+		"page out of range": func(page []byte) { page[21] ^= 1 },
+		"zeroed":            func(page []byte) { clear(page) },
+		"too short":         func(page []byte) { clear(page[10:12]) }, // the file still opens
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateAged(t, 1, func(r *agedRegion) {
+				n := r.nodes[0]
+				r.stopWithoutASource(n)
+				damaged := r.damagePage(n, freelistPageAt, change)
+				r.must(os.WriteFile(filepath.Join(n.dir, datadir.SuspectMarker), nil, 0o600))
+				r.day = 24 * time.Hour // the repair must not wait for the next check
+				r.start(n)
+				r.checkDecrypts(n)
+				r.write(n)
+				if corruption := n.status().Disk.Corruption; corruption != "" {
+					r.Errorf("status reports %q; want no corruption", corruption)
+				}
+				kept := r.glob(n, "state.db.damaged-*")
+				if len(kept) != 1 || !bytes.Equal(r.readStart(kept[0]), damaged) {
+					r.Errorf("kept %q; want the unchanged original", kept)
+				}
+
+				r.advance(3 * shortDay)
+				r.kill(n)
+				r.must(os.Remove(filepath.Join(n.dir, "state.db")))
+				r.start(n)
+				r.checkDecrypts(n)
+			})
+		})
+	}
+}
+
+func TestOnlyCopyThatPassesTheCheckIsNotCopied(t *testing.T) {
+	simulateAged(t, 1, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.stopWithoutASource(n)
+		r.must(os.WriteFile(filepath.Join(n.dir, datadir.CorruptMarker), nil, 0o600))
+		r.start(n)
+		r.checkDecrypts(n)
+		if kept := r.glob(n, "state.db.*"); len(kept) != 0 {
+			r.Errorf("the start left %q; want no further file", kept)
+		}
+	})
+}
+
+// checkStartFails checks that two starts report that the node has no source.
+func (r *agedRegion) checkStartFails(n *node) {
+	r.Helper()
+	for range 2 {
+		c := n.config()
+		n.configure(&c)
+		if _, err := cluster.Open(r.Context(), c); !errors.Is(err, cluster.ErrLogGap) {
+			r.Fatalf("the start returned %v; want ErrLogGap", err)
+		}
+	}
+}
+
+func TestStartLeavesAnUnusableOnlyCopyAlone(t *testing.T) {
+	simulateAged(t, 1, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.stopWithoutASource(n)
+		snapshots := r.glob(n, "snapshots/*")
+		damaged := r.damagePage(n, rootPageAt, func(page []byte) { clear(page) })
+		r.checkStartFails(n)
+		if !bytes.Equal(r.readStart(filepath.Join(n.dir, "state.db")), damaged) {
+			r.Error("the state file has changed")
+		}
+		if got := r.glob(n, "snapshots/*"); !slices.Equal(got, snapshots) {
+			r.Errorf("the snapshots are %q; want %q", got, snapshots)
+		}
+	})
+}
+
+func TestLoneNodeWithoutAStateKeepsAllDamagedSnapshots(t *testing.T) {
+	simulateAged(t, 1, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.stopWithoutASource(n)
+		r.must(os.Remove(filepath.Join(n.dir, "state.db")))
+		r.checkStartFails(n)
+		kept := append(r.glob(n, "snapshots/*"), r.glob(n, "snapshot.damaged-*")...)
+		if len(kept) != 2 {
+			r.Errorf("kept %q; want both snapshots", kept)
+		}
+	})
+}
+
+func TestDamagedSnapshotFromTheFutureIsReplacedOnce(t *testing.T) {
+	simulateAged(t, 1, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.advance(3 * shortDay)
+		dir, _ := r.newestSnapshot(n)
+		future := fmt.Sprint(dir[:strings.LastIndex(dir, "-")+1], time.Now().Add(time.Hour).UnixMilli())
+		meta := r.readStart(filepath.Join(dir, "meta.json"))
+		meta = bytes.Replace(meta, []byte(filepath.Base(dir)), []byte(filepath.Base(future)), 1)
+		r.must(os.WriteFile(filepath.Join(dir, "meta.json"), meta, 0o600))
+		r.must(os.Rename(dir, future))
+		r.flip(filepath.Join(future, "state.bin"), []byte("alias/7"), 0)
+		r.await("the removal", func() bool { return !datadir.Exists(future) })
+		replaced := r.glob(n, "snapshots/*")
+		r.advance(3 * shortDay)
+		if got := r.glob(n, "snapshots/*"); len(got) == 0 || !slices.Equal(got, replaced) {
+			r.Errorf("the snapshots are %q; want %q", got, replaced)
+		}
+	})
+}

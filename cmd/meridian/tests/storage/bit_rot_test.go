@@ -1,0 +1,153 @@
+//go:build faults
+
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unsafe"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
+
+	"meridian/cluster/backup"
+	"meridian/cluster/disk"
+	"meridian/cluster/raftlog"
+	"meridian/store"
+)
+
+// flipOnDevice flips a bit of a file in the image of the loop device. The page cache keeps the intact copy.
+func (v volume) flipOnDevice(path string, offset int64) {
+	const fibmap = 1 // the ioctl that maps a file's block to the device's
+	t := v.t
+	v.requireMounted()
+	file, err := os.Open(path)
+	must(t, err)
+	defer file.Close()
+	must(t, file.Sync())
+	cached, err := io.ReadAll(file)
+	must(t, err)
+	var stat unix.Statfs_t
+	must(t, unix.Statfs(path, &stat))
+	block := int32(offset / stat.Bsize)
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, file.Fd(), fibmap, uintptr(unsafe.Pointer(&block))); errno != 0 {
+		t.Fatal(errno)
+	}
+	image, err := os.OpenFile(filepath.Join(v.backing.dir, "image"), os.O_RDWR, 0)
+	must(t, err)
+	at := int64(block)*stat.Bsize + offset%stat.Bsize
+	stored := make([]byte, 1)
+	_, err = image.ReadAt(stored, at)
+	must(t, err)
+	if stored[0] != cached[offset] {
+		t.Fatalf("the image has the byte %#x; want %#x", stored[0], cached[offset])
+	}
+	stored[0] ^= 1
+	_, err = image.WriteAt(stored, at)
+	must(t, errors.Join(err, image.Close()))
+}
+
+// writeSnapshot returns a store on a volume, and a snapshot in it that is written but not closed.
+func writeSnapshot(t *testing.T, v volume) (*raftlog.Snapshots, raft.SnapshotSink) {
+	state, err := store.Open(store.Config{Path: filepath.Join(v.dir, "state.db")})
+	must(t, err)
+	defer state.Close()
+	view, err := state.Snapshot()
+	must(t, err)
+	defer view.Close()
+	snapshots, err := raftlog.OpenSnapshots(v.dir, disk.Limits{Free: disk.FreeBytes}, hclog.NewNullLogger())
+	must(t, err)
+	sink, err := snapshots.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, new(raft.InmemTransport))
+	must(t, err)
+	must(t, view.Persist(sink))
+	return snapshots, sink
+}
+
+func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
+	unthrottled := func() bool { return true }
+	for _, fs := range []fileSystem{ext4, xfs} {
+		t.Run(string(fs)+"/new snapshot", func(t *testing.T) {
+			v := newVolume(t, t.TempDir(), fs)
+			snapshots, sink := writeSnapshot(t, v)
+			v.flipOnDevice(filepath.Join(snapshots.Path(sink.ID()+".tmp"), "state.bin"), 1000)
+			if err := sink.Close(); !errors.Is(err, store.ErrSnapshot) {
+				t.Errorf("Close returned %v; want ErrSnapshot", err)
+			}
+		})
+		for file, offset := range map[string]int64{"state.bin": 1000, "meta.json": 0} {
+			t.Run(string(fs)+"/"+file, func(t *testing.T) {
+				v := newVolume(t, t.TempDir(), fs)
+				snapshots, sink := writeSnapshot(t, v)
+				must(t, sink.Close())
+				must(t, snapshots.Check(t.Context(), sink.ID(), unthrottled))
+				v.flipOnDevice(filepath.Join(snapshots.Path(sink.ID()), file), offset)
+				if snapshots.Check(t.Context(), sink.ID(), unthrottled) == nil {
+					t.Error("the check has missed the flipped bit")
+				}
+			})
+		}
+		t.Run(string(fs)+"/new backup", func(t *testing.T) {
+			v := newVolume(t, t.TempDir(), fs)
+			p, err := backup.CreatePartial(filepath.Join(v.dir, "backup"))
+			must(t, err)
+			defer p.Close()
+			_, err = p.Write([]byte("backup"))
+			must(t, err)
+			v.flipOnDevice(filepath.Join(v.dir, ".backup.partial"), 0)
+			content, err := p.ReadBack()
+			must(t, err)
+			got, err := io.ReadAll(content)
+			must(t, err)
+			if !bytes.Equal(got, []byte("cackup")) {
+				t.Errorf("read back %q; want the device's %q", got, "cackup")
+			}
+		})
+	}
+}
+
+func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
+	n := newRegion(t, "east", fault{fileSystem: xfs}, "--set", "raft.snapshot_max_age=3s").nodes[0]
+	n.newKey()
+
+	t.Run("by backup check", func(t *testing.T) {
+		path := filepath.Join(n.volume.dir, "saved.backup")
+		_, err := n.meridian("backup", "save", path)
+		must(t, err)
+		_, err = n.meridian("backup", "check", path)
+		must(t, err)
+		info, err := os.Stat(path)
+		must(t, err)
+		n.volume.flipOnDevice(path, info.Size()/2)
+		if _, err := n.meridian("backup", "check", path); err == nil {
+			t.Error("the check has missed the flipped bit")
+		}
+	})
+
+	t.Run("by the periodic check", func(t *testing.T) {
+		const warning = "the newest snapshot is unusable"
+		damaged := map[string]bool{}
+		must(t, eventually(func() error {
+			log, err := os.ReadFile(n.LogFile)
+			if err != nil || len(damaged) > 0 && strings.Contains(string(log), warning) {
+				return err
+			}
+			// A routine snapshot may come before the check, so each new one is damaged.
+			paths, err := filepath.Glob(filepath.Join(n.volume.dir, n.ID, "snapshots", "*[0-9]", "state.bin"))
+			must(t, err)
+			for _, path := range paths {
+				if !damaged[path] {
+					n.volume.flipOnDevice(path, 1000)
+					damaged[path] = true
+				}
+			}
+			return fmt.Errorf("the log lacks %q after damage to %d snapshots", warning, len(damaged))
+		}))
+	})
+}
