@@ -70,12 +70,15 @@ func TestLoneNodeServesUntilItsRebuildHasSpace(t *testing.T) {
 func TestNodeWithoutSpaceStopsOnlyBesideAHealthyQuorum(t *testing.T) {
 	simulateAged(t, 3, func(r *agedRegion) {
 		n := r.nodes[0]
-		r.limitSpace(n)
+		free := r.limitSpace(n)
 		r.kill(r.nodes[2])
 		r.flipRecord(n, "created", 1)
 		r.checkWaitsForSpace(n)
 		r.start(r.nodes[2])
 		r.await("an exit", func() bool { return errors.Is(n.exitError(), store.ErrCorrupt) })
+		free.Store(1 << 30)
+		r.restart(n)
+		r.checkDecrypts(n)
 	})
 }
 
@@ -178,6 +181,7 @@ func TestStartLeavesAnUnusableOnlyCopyAlone(t *testing.T) {
 	simulateAged(t, 1, func(r *agedRegion) {
 		n := r.nodes[0]
 		r.stopWithoutASource(n)
+		defer r.restore(n, r.save(n)) // every schedule ends with a healthy region
 		snapshots := r.glob(n, "snapshots/*")
 		damaged := r.damagePage(n, rootPageAt, func(page []byte) { clear(page) })
 		r.checkStartFails(n)
@@ -194,6 +198,7 @@ func TestLoneNodeWithoutAStateKeepsAllDamagedSnapshots(t *testing.T) {
 	simulateAged(t, 1, func(r *agedRegion) {
 		n := r.nodes[0]
 		r.stopWithoutASource(n)
+		defer r.restore(n, r.save(n)) // every schedule ends with a healthy region
 		r.must(os.Remove(filepath.Join(n.dir, "state.db")))
 		r.checkStartFails(n)
 		kept := append(r.glob(n, "snapshots/*"), r.glob(n, "snapshot.damaged-*")...)

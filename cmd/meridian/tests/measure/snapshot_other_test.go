@@ -66,16 +66,14 @@ func BenchmarkWriteCPUOtherBuild(b *testing.B) {
 // BenchmarkSnapshotCPUOtherBuild compares the CPU of a snapshot of 100,000 keys, on an idle node.
 func BenchmarkSnapshotCPUOtherBuild(b *testing.B) {
 	var rounds []func() measured
-	for _, r := range startBothBuilds(b, "raft.snapshot_interval=1s", "raft.snapshot_threshold=150") {
+	for _, r := range startBothBuilds(b, "raft.snapshot_interval=1s", "raft.snapshot_threshold=1") {
 		params := map[string]string{"KeyId": fillRegion(b, r), "Description": "another"}
 		node := r.Layout.Nodes()[0]
 		c := r.Client(r.Layout.Regions[0])
 		rounds = append(rounds, func() measured {
 			began := time.Now()
-			for range 150 {
-				harness.Must[struct{}](b, c, "UpdateKeyDescription", params)
-			}
 			before := cpu(r, node)
+			harness.Must[struct{}](b, c, "UpdateKeyDescription", params)
 			for len(stretchesLogged(b, node, began, "starting snapshot up to", "snapshot complete up to")) == 0 {
 				if time.Since(began) > 5*time.Minute {
 					b.Fatal("no snapshot was completed")

@@ -24,9 +24,8 @@ import (
 )
 
 // flipOnDevice flips a bit of a file in the image of the loop device. The page cache keeps the intact copy.
-func (v volume) flipOnDevice(path string, offset int64) {
+func (v volume) flipOnDevice(t *testing.T, path string, offset int64) {
 	const fibmap = 1 // the ioctl that maps a file's block to the device's
-	t := v.t
 	v.requireMounted()
 	file, err := os.Open(path)
 	must(t, err)
@@ -76,7 +75,7 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 		t.Run(string(fs)+"/new snapshot", func(t *testing.T) {
 			v := newVolume(t, t.TempDir(), fs)
 			snapshots, sink := writeSnapshot(t, v)
-			v.flipOnDevice(filepath.Join(snapshots.Path(sink.ID()+".tmp"), "state.bin"), 1000)
+			v.flipOnDevice(t, filepath.Join(snapshots.Path(sink.ID()+".tmp"), "state.bin"), 1000)
 			if err := sink.Close(); !errors.Is(err, store.ErrSnapshot) {
 				t.Errorf("Close returned %v; want ErrSnapshot", err)
 			}
@@ -87,7 +86,7 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 				snapshots, sink := writeSnapshot(t, v)
 				must(t, sink.Close())
 				must(t, snapshots.Check(t.Context(), sink.ID(), unthrottled))
-				v.flipOnDevice(filepath.Join(snapshots.Path(sink.ID()), file), offset)
+				v.flipOnDevice(t, filepath.Join(snapshots.Path(sink.ID()), file), offset)
 				if snapshots.Check(t.Context(), sink.ID(), unthrottled) == nil {
 					t.Error("the check has missed the flipped bit")
 				}
@@ -100,7 +99,7 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 			defer p.Close()
 			_, err = p.Write([]byte("backup"))
 			must(t, err)
-			v.flipOnDevice(filepath.Join(v.dir, ".backup.partial"), 0)
+			v.flipOnDevice(t, filepath.Join(v.dir, ".backup.partial"), 0)
 			content, err := p.ReadBack()
 			must(t, err)
 			got, err := io.ReadAll(content)
@@ -113,7 +112,8 @@ func TestFilesAreVerifiedFromTheDevice(t *testing.T) {
 }
 
 func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
-	n := newRegion(t, "east", fault{fileSystem: xfs}, "--set", "raft.snapshot_max_age=3s").nodes[0]
+	flags := []string{"--set", "raft.snapshot_interval=1s", "--set", "raft.snapshot_max_age=3s"}
+	n := newRegion(t, "east", fault{fileSystem: xfs}, flags...).nodes[0]
 	n.newKey()
 
 	t.Run("by backup check", func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
 		must(t, err)
 		info, err := os.Stat(path)
 		must(t, err)
-		n.volume.flipOnDevice(path, info.Size()/2)
+		n.volume.flipOnDevice(t, path, info.Size()/2)
 		if _, err := n.meridian("backup", "check", path); err == nil {
 			t.Error("the check has missed the flipped bit")
 		}
@@ -143,7 +143,7 @@ func TestBitThatFlipsOnTheDeviceIsFound(t *testing.T) {
 			must(t, err)
 			for _, path := range paths {
 				if !damaged[path] {
-					n.volume.flipOnDevice(path, 1000)
+					n.volume.flipOnDevice(t, path, 1000)
 					damaged[path] = true
 				}
 			}
