@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,20 +72,32 @@ func BenchmarkSnapshotCPUOtherBuild(b *testing.B) {
 		node := r.Layout.Nodes()[0]
 		c := r.Client(r.Layout.Regions[0])
 		rounds = append(rounds, func() measured {
-			began := time.Now()
+			earlier := awaitSnapshots(b, node.DataDir, nil)
 			before := cpu(r, node)
 			harness.Must[struct{}](b, c, "UpdateKeyDescription", params)
-			for len(stretchesLogged(b, node, began, "starting snapshot up to", "snapshot complete up to")) == 0 {
-				if time.Since(began) > 5*time.Minute {
-					b.Fatal("no snapshot was completed")
-				}
-				time.Sleep(100 * time.Millisecond)
-			}
+			awaitSnapshots(b, node.DataDir, earlier)
 			return measured{cpu: cpu(r, node) - before}
 		})
 	}
 	results := alternate(rounds...)
 	reportRatio(b, "snapshot-cpu-this/other", cpuMicroseconds, results[0], results[1])
+}
+
+// awaitSnapshots waits until a node's snapshots are complete and differ from earlier, and returns them. The log would
+// not do, because it suppresses frequent messages.
+func awaitSnapshots(b *testing.B, dataDir string, earlier []string) []string {
+	isTemporary := func(path string) bool { return strings.HasSuffix(path, ".tmp") }
+	for began := time.Now(); time.Since(began) < 5*time.Minute; time.Sleep(100 * time.Millisecond) {
+		paths, err := filepath.Glob(filepath.Join(dataDir, "snapshots", "*"))
+		if err != nil {
+			b.Fatal(err)
+		}
+		if !slices.Equal(paths, earlier) && !slices.ContainsFunc(paths, isTemporary) {
+			return paths
+		}
+	}
+	b.Fatal("no snapshot was completed")
+	return nil
 }
 
 // BenchmarkSnapshotOtherBuild compares by what factor a snapshot of 100,000 keys raises the p99 of Encrypt.
