@@ -43,7 +43,7 @@ func (s *Store) Apply(entries []Entry) ([]*storepb.Result, error) {
 		return nil, err
 	}
 	last := pending[len(pending)-1]
-	hashes, err := s.applyBatch(db, pending, results[len(entries)-len(pending):])
+	hashes, err := s.applyBatch(db, pending, results[len(entries)-len(pending):], false)
 	if err != nil {
 		s.endWrite(nil, nil, err)
 		return nil, err
@@ -53,8 +53,10 @@ func (s *Store) Apply(entries []Entry) ([]*storepb.Result, error) {
 }
 
 // applyBatch runs the write transaction of Apply. It fills in results and returns the state hash after each entry. It
-// converts a panic into an error.
-func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Result) (hashes []indexHash, err error) {
+// converts a panic into an error. With isTrial, it rolls the transaction back instead of committing it.
+func (s *Store) applyBatch(
+	db *bbolt.DB, entries []Entry, results []*storepb.Result, isTrial bool,
+) (hashes []indexHash, err error) {
 	index := entries[0].Index
 	hashes = make([]indexHash, 0, len(entries))
 	panicOnFault := debug.SetPanicOnFault(true)
@@ -71,7 +73,7 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 				err = &EntryError{index, a.err}
 			}
 		}
-		if err != nil && tx != nil && tx.DB() != nil {
+		if tx != nil && tx.DB() != nil { // the transaction is still open
 			s.stuck = !tryRollback(tx)
 		}
 	}()
@@ -82,6 +84,9 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 	a, err = newApplier(tx, s.caches)
 	if err != nil {
 		return nil, err
+	}
+	if isTrial {
+		a.beginTrial()
 	}
 	if applied, _ := s.Applied(); a.state.AppliedIndex < applied {
 		return nil, wentBackError(a.state.AppliedIndex, applied)
@@ -99,7 +104,7 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 		a.state.AppliedTerm = e.Term
 		hashes = append(hashes, indexHash{e.Index, a.hash})
 	}
-	if err := a.saveState(); err != nil {
+	if err := a.saveState(); err != nil || isTrial {
 		return nil, err
 	}
 	db.NoFreelistSync = unusedPages(db) > maxStoredFreePages
@@ -147,6 +152,9 @@ type applier struct {
 	pairing     pairContext
 	changesList bool         // the batch changes the revocation list's entries for keys
 	newestKey   crypto.KeyID // the last key that the batch has added
+
+	isTrial bool   // the transaction will be rolled back; see Store.Try
+	growth  uint64 // the bytes by which a trial has enlarged existing records
 
 	err error // the first storage error; see fail
 }

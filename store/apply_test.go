@@ -162,7 +162,7 @@ func TestPanicNamesTheEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.store.caches = nil // touching them panics
-	_, err = r.store.applyBatch(db, []Entry{e}, make([]*storepb.Result, 1))
+	_, err = r.store.applyBatch(db, []Entry{e}, make([]*storepb.Result, 1), false)
 	r.store.endWrite(nil, nil, err)
 	var entry *EntryError
 	if !errors.As(err, &entry) || entry.Index != e.Index || !strings.Contains(err.Error(), "panic") {

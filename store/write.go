@@ -107,6 +107,7 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	value, d := record.AppendChecksum(id, key, message)
 	a.hash.Toggle(d)
 	a.logRowChange(id, key, old, value)
+	a.checkCommit(t, key, old, value)
 	a.fail(guardWrite(func() error { return t.b.Put(key, value) }))
 }
 
@@ -135,6 +136,7 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 	a.hash.Toggle(d)
 	a.state.Records--
 	a.logRowChange(id, key, old, nil)
+	a.checkCommit(t, key, old, nil)
 	a.fail(guardWrite(func() error { return t.b.Delete(key) }))
 }
 

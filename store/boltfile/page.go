@@ -58,6 +58,7 @@ type Pages struct {
 
 	validBranches map[uint64]bool // nil without CheckWholeBranches
 	prefaulted    map[uint64]bool // nil without Prefault
+	leafGrowth    uint64          // 0 outside CheckOrder
 }
 
 // PagesOf returns the pages of a transaction that has written nothing yet. If later commits have overwritten the
@@ -264,6 +265,9 @@ func (p *Pages) treePage(id uint64, first []byte) (page, error) {
 			return nil, corruptf("page %d has invalid keys", id)
 		}
 		p.validBranches[id] = true
+	}
+	if p.leafGrowth > 0 && !isBranch && page.hasSize(p.leafGrowth) && !page.isOrdered(nil) {
+		return nil, corruptf("page %d has invalid keys", id)
 	}
 	if first != nil && (page.count() == 0 || !bytes.Equal(page.key(0), first)) {
 		return nil, corruptf("page %d does not match its parent", id)

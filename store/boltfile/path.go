@@ -28,8 +28,12 @@ func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) (last []by
 				after = childRef{branch, i + 1}
 			}
 			for j := max(i-1, 0); siblings && j < min(i+2, branch.count()); j++ {
-				if _, err := p.treePage(branch.child(j), branch.key(j)); err != nil {
+				sibling, err := p.treePage(branch.child(j), branch.key(j))
+				if err != nil {
 					return 0, err
+				}
+				if p.leafGrowth > 0 && j+1 < branch.count() && !sibling.isOrdered(branch.key(j+1)) {
+					return 0, corruptf("page %d has invalid keys", branch.child(j))
 				}
 			}
 			return i, nil
@@ -51,6 +55,15 @@ func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) (last []by
 		return err
 	})
 	return last, err
+}
+
+// CheckOrder is like CheckPath, but also verifies the order of the keys in each leaf that would split if it grew by
+// growth bytes. A split can copy a misplaced key into a branch page, and the file would then no longer open.
+func (p *Pages) CheckOrder(b *bbolt.Bucket, key []byte, siblings bool, growth uint64) error {
+	strict := *p
+	strict.leafGrowth = growth
+	_, err := strict.CheckPath(b, key, siblings)
+	return err
 }
 
 // CheckLast verifies the pages that bbolt reads to find the last key of b.
