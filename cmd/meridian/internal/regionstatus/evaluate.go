@@ -290,6 +290,10 @@ func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Ru
 	switch full := summary.nodeBlockingWrites(); full {
 	case "":
 		r.Writes = writesAccepted
+		if summary.leader.Status.Disk.Corruption != "" { // addCorruption reports the problem
+			r.Writes = writesUnknown
+			r.rejectsSomeWrites = true
+		}
 		if leading == nil || leading.CommitDelay == nil {
 			r.Unknown = append(r.Unknown, unknownCommits)
 			r.unknownAdvice = "upgrade all nodes"

@@ -54,6 +54,8 @@ type Status struct {
 	hasMembers bool // a node has reported on all members, so Nodes are not just the endpoints
 	hasLeader  bool // a quorum follows a leader
 	electing   bool // there is no such leader, but an election may produce one soon
+
+	rejectsSomeWrites bool // the leader's state is corrupt, so it rejects the writes that would meet the damage
 }
 
 // FailureTolerance is how many more nodes may fail, whichever they are, before the region stops serving reads or
@@ -148,6 +150,8 @@ func (r *Status) ServiceSummary() []string {
 	switch {
 	case r.Writes == writesRejected:
 		parts[1] = "writes REJECTED"
+	case r.rejectsSomeWrites:
+		parts[1] = "writes REJECTED if they need corrupt data"
 	case r.Writes == writesUnknown && r.Reads == readsNone:
 		parts[1] = "writes unknown"
 	case r.Writes == writesUnknown:
