@@ -14,8 +14,8 @@ import (
 
 // Errors of Propose, Read, Cipher and Wrap, and reasons for which a running node stops.
 var (
-	// ErrUnavailable means that no leader was reachable for as long as the call could wait. A write that fails with it
-	// was not started.
+	// ErrUnavailable means that no leader was reachable for as long as the call could wait, or that the call needs
+	// data that is corrupt. A write that fails with it was not started.
 	ErrUnavailable = nodeerr.ErrUnavailable
 	// ErrOutcomeUnknown means that the write may have taken effect, or may still do so. Proposing the same command id
 	// again returns the outcome.

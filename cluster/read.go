@@ -131,7 +131,7 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		index := view.Index()
 		if err = runAndClose(view, f); errors.Is(err, store.ErrCorrupt) {
 			if n.data.Unrepaired() != nil { // a restart would repair nothing, and fail the calls for intact records
-				return &nodeerr.UnavailableError{Reason: "the node's copy of this data is corrupt"}
+				return &nodeerr.UnavailableError{Reason: "the node's copy of this data is corrupt", Corrupt: true}
 			}
 			return r.handleStoreError(err)
 		}

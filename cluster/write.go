@@ -104,9 +104,14 @@ func (w *writer) dispatch(to *raftnode.Leader) {
 		return
 	}
 	w.queue.gather(w.node.life.Ctx, w.forecast)
+	if w.node.data.Damage() != nil { // each write is tried on the state that the previous one has left
+		w.forecast = batchForecast{}
+		w.commit(w.queue.takeBatch(1, math.MaxInt), true)
+		return
+	}
 	start := time.Now()
 	batch := w.queue.takeBatch(maxPendingWrites, math.MaxInt)
-	w.commit(batch)
+	w.commit(batch, false)
 	w.forecast = forecastBatch(len(batch)+w.queue.length(), start, time.Now())
 }
 

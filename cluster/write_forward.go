@@ -35,6 +35,9 @@ const (
 	// responseMargin is the time reserved for the leader's response to reach the forwarding node before that node's
 	// deadline. Without it, a write that was never started would end with an unknown outcome.
 	responseMargin = 100 * time.Millisecond
+	// reasonMeetsDamage stands for errMeetsDamage in a response. It is sent with outcomeNotLeader, so that a node that
+	// does not know it reports the region as unavailable, and not an internal error.
+	reasonMeetsDamage = "corrupt"
 )
 
 // forward sends the next batch of the queue to the leader, without waiting for the response. A lone write is sent
@@ -122,6 +125,9 @@ func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 			return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("decoding the leader's result: %w", err)}
 		}
 	case outcomeNotLeader:
+		if p.Reason == reasonMeetsDamage {
+			return attempt{outcome: outcomeRejected, reason: errMeetsDamage}
+		}
 		a.reason = nodeerr.ErrNotLeader
 	case outcomeThrottled:
 		a.reason = ErrThrottled
@@ -209,6 +215,9 @@ func (w *writer) checkForwarded(c *storepb.Command) error {
 
 // encode converts an attempt into the outcome that is sent to the forwarding node.
 func (a attempt) encode() *clusterpb.Proposed {
+	if errors.Is(a.reason, errMeetsDamage) {
+		return &clusterpb.Proposed{Outcome: outcomeNotLeader, Reason: reasonMeetsDamage}
+	}
 	p := &clusterpb.Proposed{Outcome: a.outcome}
 	if a.reason != nil {
 		p.Reason = a.reason.Error()

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -54,8 +55,8 @@ func (w *writer) reserve() (a attempt, ok bool) {
 
 // commit timestamps a batch, appends it to the Raft log, and returns once this node has applied it or Raft has failed
 // it. The writes are acknowledged later, when no node can serve a read from before them. The next batch does not wait
-// for that.
-func (w *writer) commit(batch []*proposal) {
+// for that. With needsTrial, the batch must be a single write, which is rejected if it would meet damage in the state.
+func (w *writer) commit(batch []*proposal, needsTrial bool) {
 	n := w.node
 	var timestamp int64
 	end, errStart := n.raft.BeginProposal()
@@ -76,6 +77,12 @@ func (w *writer) commit(batch []*proposal) {
 			continue
 		}
 		data := clockguard.WithTimestamp(p.command, timestamp)
+		if needsTrial {
+			if a, ok := w.try(data); !ok {
+				w.finish(p, a)
+				continue
+			}
+		}
 		// 0 would mean no timeout
 		futures[i] = n.raft.Apply(data, max(time.Until(p.deadline), time.Millisecond))
 	}
@@ -97,6 +104,29 @@ func (w *writer) commit(batch []*proposal) {
 		})
 	}
 	n.leases.wakeLoop()
+}
+
+// errMeetsDamage is the reason for rejecting a write that has failed its trial.
+var errMeetsDamage = &nodeerr.UnavailableError{
+	Reason:  "the write needs data that is corrupt on the region's leader",
+	Corrupt: true,
+}
+
+// try checks that this leader could apply a timestamped command as the next entry. An entry that fails stops the node
+// at every start, and its damaged state may be the only copy. If ok is false, a holds the rejection.
+//
+// Raft's own entries need no trial: they touch only the pages that every view reads.
+func (w *writer) try(command []byte) (a attempt, ok bool) {
+	n := w.node
+	if n.leadership.current() == nil { // entries of an earlier term may not be applied yet
+		return attempt{outcome: outcomeNotLeader, reason: nodeerr.ErrNotLeader}, false
+	}
+	entry := store.Entry{Index: n.raft.LastIndex() + 1, Data: command}
+	if err := n.WithWatchdog("state: trial", func() error { return n.store.Try(entry) }); err != nil {
+		n.limitedLog.Error("rejected a write that would meet the damage in the state", "error", err)
+		return attempt{outcome: outcomeRejected, reason: errMeetsDamage}, false
+	}
+	return attempt{}, true
 }
 
 // finish delivers the outcome of a proposal and releases its reservation.

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/internal/nodeerr"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
@@ -17,7 +18,8 @@ import (
 
 // Receive serves a request from a linked region, which the caller has authenticated with the link's secret. It proposes
 // commands only if the request changes something or asks for final reports. A request that is malformed or cannot be
-// decrypted gets a *RejectedError.
+// decrypted gets a *RejectedError. So does one that meets damage in the state, so that the sender leaves out only the
+// affected object.
 func (s *Service) Receive(
 	ctx context.Context, from string, secret crypto.Secret, encoded []byte, propose ProposeFunc,
 ) (Reply, error) {
@@ -35,6 +37,9 @@ func (s *Service) Receive(
 		response.Pair, err = s.receivePair(ctx, from, request, propose)
 	default:
 		response.Keys, err = s.receiveKeys(ctx, from, request, propose)
+	}
+	if unavailable, ok := errors.AsType[*nodeerr.UnavailableError](err); ok && unavailable.Corrupt {
+		return Reply{}, reject("the request needs data that is corrupt in %s: run meridian status there", s.cfg.RegionID)
 	}
 	if err != nil {
 		return Reply{}, err

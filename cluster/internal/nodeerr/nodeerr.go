@@ -30,7 +30,8 @@ var (
 
 // UnavailableError is an ErrUnavailable of a node that does have contact with a leader.
 type UnavailableError struct {
-	Reason string // a clause in which "it" is the node; API callers see it
+	Reason  string // a clause in which "it" is the node; API callers see it
+	Corrupt bool   // the call has met damage that the node cannot repair
 }
 
 func (e *UnavailableError) Error() string {

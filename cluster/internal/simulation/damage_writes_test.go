@@ -1,0 +1,54 @@
+package simulation
+
+import (
+	"errors"
+	"testing"
+
+	"meridian/cluster/clustertest"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/store/storepb"
+)
+
+func TestWriteThatWouldMeetDamageIsRejected(t *testing.T) {
+	t.Run("one node", func(t *testing.T) { simulateAged(t, 1, writeWithoutASource) })
+	t.Run("three nodes", func(t *testing.T) { simulateAged(t, 3, writeWithoutASource) })
+}
+
+// writeWithoutASource sends harmful and harmless writes to every node concurrently, so that they wait in one queue.
+func writeWithoutASource(r *agedRegion) {
+	key, err := clustertest.CreateKey(r.Context(), r.nodes[0].open.Load(), regionName)
+	r.must(err)
+	for _, n := range r.nodes {
+		r.damageStateAndSnapshots(n)
+	}
+	r.start(r.nodes...)
+	r.advance(5 * shortDay)
+	r.awaitService(r.nodes...)
+	const writesPerNode = 4
+	harmful := make(chan error)
+	harmless := make(chan error)
+	for _, n := range r.nodes {
+		for range writesPerNode {
+			go func() {
+				harmful <- clustertest.ResultError(n.open.Load().Propose(r.Context(), &storepb.Command{
+					Body: &storepb.Command_DeleteAlias{DeleteAlias: &storepb.DeleteAlias{Name: "alias/0"}},
+				}))
+			}()
+			go func() {
+				harmless <- clustertest.ResultError(n.open.Load().Propose(r.Context(), clustertest.Describe(key, n.id)))
+			}()
+		}
+	}
+	for range writesPerNode * len(r.nodes) {
+		err := <-harmful
+		if unavailable, ok := errors.AsType[*nodeerr.UnavailableError](err); !ok || !unavailable.Corrupt {
+			r.Errorf("deleting a damaged alias returned %v; want an UnavailableError for corrupt data", err)
+		}
+		if err := <-harmless; err != nil {
+			r.Errorf("changing an intact key: %v", err)
+		}
+	}
+	r.propose(r.nodes[0], clustertest.Disable(key))
+	r.restart(r.nodes...)
+	r.checkDecrypts(r.nodes...)
+}

@@ -1,0 +1,36 @@
+package replicate
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/store/storepb"
+)
+
+func TestDamageInTheReceiverFailsOnlyTheAffectedKey(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		intact := s.a.createKey(symmetric)
+		failure := &nodeerr.UnavailableError{Reason: "the write has failed", Corrupt: true}
+		propose := func(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
+			isAffected := func(share *storepb.KeyShare) bool { return bytes.Equal(share.KeyId, s.k.id[:]) }
+			if slices.ContainsFunc(c.GetSyncReplicas().GetKeys(), isAffected) {
+				return nil, failure
+			}
+			return s.b.Propose(ctx, c)
+		}
+		s.setIntercept(func(m message) (Reply, error) {
+			return s.b.Receive(s.b.ctx, m.from, m.secret, m.request, propose)
+		})
+		s.incomplete(s.a.add(s.k, s.b), "corrupt in b")
+		s.ok(s.a.add(intact, s.b))
+		time.Sleep(retryTime)
+		s.requireProblem(s.a, "b", protocol.ReplicaRefused, "corrupt in b")
+		s.setIntercept(nil)
+		s.converge(s.a)
+	})
+}
