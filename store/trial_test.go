@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 	"meridian/store/storetest/damage"
@@ -108,6 +109,17 @@ func (r *testRegion) createSortedKeys(count int) {
 	}
 }
 
+func (r *testRegion) readableSortedKeys(count int) (readable []int) {
+	r.read(func(v *View) {
+		for n := range count {
+			if _, err := v.readKey(crypto.KeyID(sortedID(n))); err == nil {
+				readable = append(readable, n)
+			}
+		}
+	})
+	return readable
+}
+
 // misplaceKey changes the id of a key's record, so that it would belong after all others.
 func (r *testRegion) misplaceKey(id []byte) {
 	var value []byte
@@ -115,7 +127,7 @@ func (r *testRegion) misplaceKey(id []byte) {
 	r.replaceInLeaves(slices.Concat(id, value), slices.Concat(sortedID(999999), value))
 }
 
-// Whichever key of a leaf is misplaced, no split may copy it into a branch page, which Open verifies.
+// Whichever key of a leaf is misplaced, no split may copy it into a branch page: that hides the keys after it.
 func TestTrialKeepsAMisplacedKeyOutOfBranchPages(t *testing.T) {
 	const first, last = 24, 36 // beyond the first leaf, which Open verifies too
 	for misplaced := first; misplaced < last; misplaced++ {
@@ -124,8 +136,13 @@ func TestTrialKeepsAMisplacedKeyOutOfBranchPages(t *testing.T) {
 		r.misplaceKey(sortedID(misplaced))
 		// A large record gets a leaf with only one other, so the next leaf would begin with the misplaced key.
 		large := &storepb.UpdateKeyDescription{KeyId: sortedID(misplaced - 2), Description: strings.Repeat("x", 3500)}
+		before := r.readableSortedKeys(60)
 		r.applyIfSafe(r.command(large))
 		r.reopen()
+		after := r.readableSortedKeys(60)
+		if lost := slices.DeleteFunc(before, func(n int) bool { return slices.Contains(after, n) }); len(lost) > 0 {
+			t.Errorf("with key %d misplaced, a write has lost the keys %v", misplaced, lost)
+		}
 	}
 }
 

@@ -58,7 +58,7 @@ func (p *Pages) CheckPath(b *bbolt.Bucket, key []byte, siblings bool) (last []by
 }
 
 // CheckOrder is like CheckPath, but also verifies the order of the keys in each leaf that would split if it grew by
-// growth bytes. A split can copy a misplaced key into a branch page, and the file would then no longer open.
+// growth bytes. A split can copy a misplaced key into a branch page, which hides the intact keys after it.
 func (p *Pages) CheckOrder(b *bbolt.Bucket, key []byte, siblings bool, growth uint64) error {
 	strict := *p
 	strict.leafGrowth = growth
