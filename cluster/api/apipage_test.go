@@ -280,13 +280,16 @@ const errorDetails = "Programs should use `Code` and the optional object `Detail
 
 | field | value |
 | --- | --- |
-| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, IncorrectKey, WrongKeyType, FeatureLevelTooLow, VersionTooRecent, Sealed, NoTransportKey, NonceLimit, UnknownIssuerKey, Handover, WriteForPartner, DatedBeforeTakeover, HasReplicas or DisabledEverywhere |
+| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, IncorrectKey, WrongKeyType, FeatureLevelTooLow, VersionTooRecent, Sealed, Corrupt, NoTransportKey, NonceLimit, UnknownIssuerKey, Handover, WriteForPartner, DatedBeforeTakeover, HasReplicas or DisabledEverywhere |
 | Parameter | the parameter that is missing, invalid or from another region |
 | KeyId | the key whose state, protection or versions caused the error |
 | KeyOrigin | that key's origin, with Unsupported.Origin |
 | Region, OwnerRegion | the region that responds and the one that owns the key or ciphertext, with InvalidParameter.WrongRegion |
 | HomeRegion | the region of the pair that accepts the rejected change |
 | ServerTime | the node's clock, with InvalidTimeStamp.Expired |
+
+The reason Corrupt means that the call needs a [corrupt record](runbooks/state-corrupt.md), and that no node of the region
+serves an intact state. It accompanies ServiceUnavailableTemporary. In a batch, it fails only the items or rows that need the record.
 `
 
 func documentErrors(b *strings.Builder) {

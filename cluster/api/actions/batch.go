@@ -95,7 +95,7 @@ func handleBatch(ctx context.Context, c *Call) error {
 	if err := cmp.Or(b.params.checkDefaultContexts(len(items)), b.reserveMemory()); err != nil {
 		return err
 	}
-	err = c.RunLargeRead(ctx, func() error {
+	err = c.RunBatch(ctx, func() error {
 		return c.Crypto.RunOnView(ctx, func(_ *CryptoCall, v *store.View) error {
 			if err := c.RefreshCaller(v); err != nil {
 				return err
@@ -168,6 +168,7 @@ func (b *batchRun) runItems(ctx context.Context, cache *batchCache) error {
 		item.ReadOptions = b.ReadOptions
 		item.signedFor = b.signedFor
 		item.batch = cache
+		item.failsCorruptItems = b.failsCorruptItems
 		item.Response.BeginItem(b.Response)
 		failure, err := b.runItem(ctx, i)
 		b.Record.AddItemKeys(item.Record)
@@ -269,8 +270,12 @@ func (c *Call) splitItems() ([]strictjson.Field, error) {
 // ItemError sorts an error that occurred in one item or row of a batch. A problem with the item is the first result. If
 // the node failed or is overloaded, err is the second result, and fails the whole call.
 func (c *Call) ItemError(err error) (*wire.Error, error) {
+	if c.failsCorruptItems && errors.Is(err, store.ErrCorrupt) {
+		return errCorrupt(c.Config().RegionID), nil
+	}
 	e := ToAPIError(c, err)
-	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
+	failsCall := e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests
+	if failsCall && e.Details.Reason != protocol.ReasonCorrupt { // an item with its own view gets that reason
 		return nil, err
 	}
 	return e, nil

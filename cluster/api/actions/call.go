@@ -47,6 +47,8 @@ type Call struct {
 	// may be applied once more, and otherwise returns the error to respond with.
 	RenewNonce func() *wire.Error
 
+	failsCorruptItems bool // see RunBatch
+
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
 	batch         *batchCache      // set if the call is an item of a batch whose items share a view
 	firstKey      *store.Key       // see FirstKey and LastKey

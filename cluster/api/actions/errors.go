@@ -95,6 +95,8 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.OutcomeUnknown = true
 		return ErrOutcomeUnknown(c.RequestID)
+	case c.service.isCorruptEverywhere(err):
+		return errCorrupt(c.Config().RegionID)
 	case errors.As(err, &unavailable):
 		return wire.Unavailable(unavailable.Reason, time.Second)
 	case errors.Is(err, cluster.ErrUnavailable):

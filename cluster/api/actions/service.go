@@ -69,6 +69,7 @@ type Service struct {
 	backups                     fairshare.Pool // one slot for each backup that is being sent
 	itemCalls                   sync.Pool      // of *Call, for the items of batches
 	slowBatches                 fairshare.Pool // one slot for each running batch that has private key operations
+	intactNode                  intactNodeCache
 }
 
 // NewService creates a Service and starts the goroutine that generates key pairs in advance. Drain stops it.

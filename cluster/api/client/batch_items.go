@@ -19,7 +19,8 @@ type BatchResponse[T any] struct {
 type BatchResult[T any] struct {
 	Response *T
 	// Err has the code, message and details that the single action would have returned. Its Status is zero. An item
-	// with the code [CodeRejectedThrottling] exceeded the caller's rate limit, and can be sent again later.
+	// with the code [CodeRejectedThrottling] exceeded the caller's rate limit, and can be sent again later. One with
+	// [ReasonCorrupt] needs a record that no node of the region can repair.
 	Err *Error
 }
 

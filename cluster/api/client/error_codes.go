@@ -111,6 +111,7 @@ const (
 	ReasonFeatureLevelTooLow          = protocol.ReasonFeatureLevelTooLow
 	ReasonVersionTooRecent            = protocol.ReasonVersionTooRecent
 	ReasonSealed                      = protocol.ReasonSealed
+	ReasonCorrupt                     = protocol.ReasonCorrupt
 	ReasonNoTransportKey              = protocol.ReasonNoTransportKey
 	ReasonWriteForPartner             = protocol.ReasonWriteForPartner
 	ReasonDatedBeforeTakeover         = protocol.ReasonDatedBeforeTakeover

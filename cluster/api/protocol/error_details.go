@@ -35,6 +35,9 @@ const (
 	ReasonVersionTooRecent Reason = "VersionTooRecent"
 	// ReasonSealed means that the node has not opened the region's keyring with the root key.
 	ReasonSealed Reason = "Sealed"
+	// ReasonCorrupt means that the call needs a corrupt record, and that no node of the region serves an intact state.
+	// In a batch, it fails only the items that need the record.
+	ReasonCorrupt Reason = "Corrupt"
 	// ReasonNoTransportKey means that the leader has not created the region's first transport key yet. The leader
 	// postpones that while its disk is nearly full, and the node serves other cryptographic calls meanwhile.
 	ReasonNoTransportKey Reason = "NoTransportKey"

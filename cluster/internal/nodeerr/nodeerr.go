@@ -72,6 +72,12 @@ func IsTransient(err error) bool {
 	return false
 }
 
+// IsCorrupt reports whether a call has met damage that the node cannot repair.
+func IsCorrupt(err error) bool {
+	unavailable, ok := errors.AsType[*UnavailableError](err)
+	return ok && unavailable.Corrupt
+}
+
 // Message returns the message of err, or "" if err is nil.
 func Message(err error) string {
 	if err == nil {

@@ -69,7 +69,7 @@ type cachedCipher struct {
 // runBatch runs a batch action on one view, in a slot of the asymmetric queue. If the view was stale, work runs again
 // from the start. The row counts replace the keys in the audit record, and b.tags is wiped after each run.
 func runBatch(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
-	return c.RunLargeRead(ctx, func() error { return runBatchOnView(ctx, c, work) })
+	return c.RunBatch(ctx, func() error { return runBatchOnView(ctx, c, work) })
 }
 
 // runBatchOnView refreshes the caller's identity on a view and runs work on that view. If the view was stale, work runs

@@ -102,7 +102,8 @@ func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 		k.regions.Report(id, pending)
 	}
 	if err != nil {
-		if !onlyWarns && !cli.IsPermissionDenied(err) && clierr.ExitCode(err) != clierr.ExitNotFound {
+		isPermanent := cli.IsPermissionDenied(err) || clierr.ExitCode(err) == clierr.ExitNotFound || remote.IsCorrupt(err)
+		if !onlyWarns && !isPermanent {
 			return clierr.Wrap(err, "comparing the regions of keys %s and %s: ", from, to)
 		}
 		s.WarnAlways("not checked: whether key %s is in all regions of key %s (%v)", to, from, err)

@@ -11,10 +11,12 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
 	"meridian/cmd/meridian/internal/outfile"
+	"meridian/crypto"
 )
 
 // Journal is the on-disk record that makes a run resumable. It is a file of lines:
@@ -104,11 +106,17 @@ const (
 	maxCheckpoints = 8192
 )
 
-// NewFailure describes a failed row, truncating long strings.
+// NewFailure describes a failed row, truncating long strings. It adds the row's key if a corrupt record is the cause,
+// because the region cannot tell to which key such a record belongs. No other row fails with that code.
 func NewFailure(row *rowfile.Row, rowErr *rowfile.RowError) Failure {
+	reason := rowErr.Reason
+	blob, err := crypto.ParseBlob(row.Blob)
+	if err == nil && rowErr.Code == protocol.CodeServiceUnavailableTemporary {
+		reason += " The row is under key " + blob.KeyID.String() + "."
+	}
 	return Failure{
 		Row: row.Number, Line: row.Line, ID: truncate(row.ID, maxFailureIDBytes),
-		Code: truncate(rowErr.Code, maxFailureIDBytes), Reason: truncate(rowErr.Reason, maxFailureReasonBytes),
+		Code: truncate(rowErr.Code, maxFailureIDBytes), Reason: truncate(reason, maxFailureReasonBytes),
 	}
 }
 

@@ -25,7 +25,7 @@ func (r *Region) Identify(ctx context.Context) error {
 	var apiErr *client.Error
 	switch {
 	// the region knows the action
-	case err == nil, errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden:
+	case err == nil, IsCorrupt(err), errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden:
 		r.isMeridian = true
 		return nil
 	case errors.Is(err, ErrNotMeridian), errors.As(err, &apiErr):

@@ -98,6 +98,9 @@ func (m Mapping) checkRules(ctx context.Context, region *Region) ([]KeyMove, err
 			continue
 		}
 		from, err := region.describeKey(ctx, rule.from)
+		if IsCorrupt(err) { // the rows report it
+			continue
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", rule.from, err)
 		}

@@ -268,6 +268,9 @@ func (r *router) sourceHolds(ctx context.Context, ref keyRef) (bool, error) {
 	}
 	isReplicated, _, err := r.shared.lookup(ref.key, func() (bool, error) {
 		k, err := r.from.probeKey(ctx, ref.key)
+		if IsCorrupt(err) { // the source may have the key, so the row fails for the real cause
+			return ref.region != r.to.ID, nil
+		}
 		return k.isReplicated, err
 	})
 	return isReplicated, err
@@ -349,7 +352,8 @@ func (r *router) describeSource(ctx context.Context, key string) (Key, error) {
 
 // SplitRowError separates an API error that concerns one row from an error that must stop the run. Status 400, 403, 404
 // and 409 fail only the row, even for a missing permission. The exceptions are errors that every row would get: a bad
-// access key, token, signature or timestamp, an unknown action, and a region that does not allow exports.
+// access key, token, signature or timestamp, an unknown action, and a region that does not allow exports. A corrupt
+// record also fails only the row.
 func SplitRowError(err error) (*rowfile.RowError, error) {
 	if rowErr, ok := errors.AsType[*rowfile.RowError](err); ok {
 		return rowErr, nil
@@ -361,7 +365,9 @@ func SplitRowError(err error) (*rowfile.RowError, error) {
 	switch apiErr.Status {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusForbidden:
 	default:
-		return nil, err
+		if !IsCorrupt(err) {
+			return nil, err
+		}
 	}
 	switch apiErr.Code {
 	case protocol.CodeForbiddenExportNotAllowed, protocol.CodeInvalidAccessKeyIdNotFound,

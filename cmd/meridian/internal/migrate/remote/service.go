@@ -197,10 +197,18 @@ func classifyAttempt(err error) attemptResult {
 	switch {
 	case !ok:
 		return attemptUnreachable
+	case IsCorrupt(err):
+		return attemptRejected
 	case strings.HasPrefix(apiErr.Code, protocol.CodeRejectedThrottling), strings.HasPrefix(apiErr.Code, "Throttling"):
 		return attemptThrottled
 	}
 	return classifyStatus(apiErr.Status)
+}
+
+// IsCorrupt reports whether a call needs a record that is corrupt, and that no node of the region can repair.
+func IsCorrupt(err error) bool {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && apiErr.Details.Reason == protocol.ReasonCorrupt
 }
 
 // classifyStatus maps the HTTP status of a failure to its class.

@@ -1,0 +1,75 @@
+package remote
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+)
+
+// corruptRegion returns a region in which every call meets a corrupt record.
+func corruptRegion(t *testing.T, id string) *Region {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		const body = `{"Code":"ServiceUnavailableTemporary","Message":"corrupt","Details":{"Reason":"Corrupt"}}`
+		http.Error(w, body, http.StatusServiceUnavailable)
+	}))
+	t.Cleanup(node.Close)
+	r, err := NewRegion(id, client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Close)
+	if err := r.Identify(t.Context()); err != nil || !r.IsMeridian() {
+		t.Fatalf("Identify returned %v and found Meridian: %t; want Meridian", err, r.IsMeridian())
+	}
+	return r
+}
+
+func TestCorruptRecordFailsTheRowAndNamesItsKey(t *testing.T) {
+	origin := newFakeRegion(t, "cn-a", 1)
+	to := newFakeRegion(t, "cn-b", 1).region(t)
+	id := origin.key.String()
+	parse := func(rule string) Mapping {
+		mapping, err := ParseMapping([]string{rule})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mapping
+	}
+	withinRegion, err := NewReEncrypt(t.Context(), corruptRegion(t, "cn-a"), parse(id+" => alias/pay"))
+	if err != nil {
+		t.Fatalf("the lookup of a rule's key stops the run: %v", err)
+	}
+	for name, move := range map[string]func(rows []*rowfile.Row) ([]rowfile.Outcome, error){
+		"in the lookup of aliases": func(rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+			return NewPlaintext(corruptRegion(t, "cn-a"), to, parse("alias/* => alias/*")).Move(t.Context(), rows)
+		},
+		"in the decryption": func(rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+			return NewPlaintext(corruptRegion(t, "cn-a"), to, parse(id+" => alias/pay")).Move(t.Context(), rows)
+		},
+		"in a replica": func(rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+			return NewPlaintext(corruptRegion(t, "cn-c"), to, parse(id+" => alias/pay")).Move(t.Context(), rows)
+		},
+		"within one region": func(rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+			return withinRegion.Move(t.Context(), rows)
+		},
+	} {
+		rows := rowsOf(t, origin.row(t, "1", ""))
+		outcomes, err := move(rows)
+		if err != nil || outcomes[0].Status != rowfile.Failed {
+			t.Fatalf("%s: got %+v and the error %v, want a failed row", name, outcomes, err)
+		}
+		failure := journal.NewFailure(rows[0], outcomes[0].Err)
+		if failure.Code != protocol.CodeServiceUnavailableTemporary {
+			t.Errorf("%s: the code is %s, want ServiceUnavailableTemporary", name, failure.Code)
+		}
+		if !strings.Contains(failure.Reason, id) {
+			t.Errorf("%s: the reason is %q, want one that names key %s", name, failure.Reason, id)
+		}
+	}
+}
