@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/fips140"
 	"encoding/json"
+	"errors"
 
 	"meridian/cluster"
 	"meridian/cluster/replicate"
@@ -34,10 +35,11 @@ func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, erro
 	}
 	profile.Waiting, profile.ServesFrom = s.describeStartupWait()
 	// A node that cannot read its state reports that in its status, and still has settings.
-	_ = s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
+	err := s.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
 		profile.Rejected, err = s.replication.service.RejectedChanges(v)
 		return err
 	})
+	profile.LacksState = errors.Is(err, cluster.ErrUnavailable) || s.cfg.Backend.Status().Disk.Corruption != ""
 	return json.Marshal(profile)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -20,6 +21,9 @@ func (s *Server) PairStatus() (status *protocol.PairStatus) {
 		status, err = s.replication.service.PairStatus(v)
 		return err
 	})
+	if status != nil && nodeerr.IsCorrupt(err) { // the counts may be too low, but the pair is this region's way out
+		err = nil
+	}
 	if err != nil || status.State == protocol.PairNone || status.State == protocol.PairEnded {
 		return nil
 	}

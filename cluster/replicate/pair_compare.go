@@ -17,10 +17,11 @@ import (
 
 // comparison lists how two regions differ. See protocol.PairStatus.Unready, Differences and UnusableKeys.
 type comparison struct {
-	unready, differences []string
-	unusableKeys         int
-	rejected             []protocol.PairProblem // the partner's changes that this region rejects
-	partnerTookOver      *bool
+	unready, differences    []string
+	unusableKeys            int
+	corrupt, partnerCorrupt bool
+	rejected                []protocol.PairProblem // the partner's changes that this region rejects
+	partnerTookOver         *bool
 }
 
 func (c *comparison) addUnready(format string, args ...any) {
@@ -43,6 +44,8 @@ func compare(self string, own profile, partner string, theirs profile) (c compar
 	}
 	c.rejected = theirs.rejectedChanges()
 	c.partnerTookOver = theirs.TookOver
+	c.corrupt = own.isCorrupt()
+	c.partnerCorrupt = theirs.isCorrupt()
 	name := sharedName(own, theirs)
 	servesAWS := slices.ContainsFunc(slices.Concat(own.Nodes, theirs.Nodes), func(n NodeProfile) bool { return n.AWS })
 	check := func(region string, p profile, other string, q profile) {
@@ -58,7 +61,9 @@ func compare(self string, own profile, partner string, theirs profile) (c compar
 			c.unusableKeys = own.unusableKeys
 			c.addDifference("%s is FIPS-only on %s, which cannot use %d of the paired keys", region, nodes, c.unusableKeys)
 		}
-		c.checkPinnedKey(region, p.PinnedKey, other, q.TransportKeys)
+		if len(q.TransportKeys) > 0 || !q.isCorrupt() { // a corrupt region may be unable to read them
+			c.checkPinnedKey(region, p.PinnedKey, other, q.TransportKeys)
+		}
 	}
 	check(self, own, partner, theirs)
 	check(partner, theirs, self, own)
@@ -131,6 +136,12 @@ func (p profile) nodesWithout(has func(NodeProfile) bool) string {
 // fipsOnlyNodes names the nodes that run in FIPS-only mode, or returns "".
 func (p profile) fipsOnlyNodes() string {
 	return p.nodesWithout(func(n NodeProfile) bool { return !n.FIPSOnly })
+}
+
+// isCorrupt reports whether no node that responds has an intact state. A corrupt node beside a healthy one repairs
+// itself. The node that sends the profile has opened its state, so it lacks one only if that is corrupt.
+func (p profile) isCorrupt() bool {
+	return p.nodesWithout(func(n NodeProfile) bool { return n.LacksState }) == ""
 }
 
 func (p profile) lowestLimit(setting string) int64 {

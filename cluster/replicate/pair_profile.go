@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
@@ -37,6 +38,8 @@ type NodeProfile struct {
 	Limits    map[string]int64 `json:"limits"` // by the name of the setting
 	// Unicode17 is set by nodes that accept a partner's text of that version, whatever their compiler.
 	Unicode17 bool `json:"unicode_17,omitempty"`
+	// LacksState is set if the node's state is corrupt and it cannot repair that, or if it has not opened its state yet.
+	LacksState bool `json:"lacks_state,omitempty"`
 	// Rejected has the first changes that the node leaves out of its requests, because the partner rejects them.
 	Rejected []protocol.PairProblem `json:"rejected,omitempty"`
 	// Waiting and ServesFrom are the results of [StartupWait.Describe].
@@ -93,6 +96,9 @@ func (s *Service) ownProfile(ctx context.Context, receiver string) (own profile,
 		own.PinnedKey = store.FindTrustedRegion(trusted, receiver).GetTransportKey()
 		return cmp.Or(errKeys, errTrusted, own.addHosts(v))
 	})
+	if own.Generation != 0 && nodeerr.IsCorrupt(err) { // the partner must learn of the damage, even from a part
+		err = nil
+	}
 	if err == nil && own.Generation != 0 {
 		own.Nodes, own.HasAllNodes = s.cfg.QueryNodes(ctx)
 	}

@@ -69,6 +69,8 @@ func (s *Service) PairStatus(v *store.View) (*protocol.PairStatus, error) {
 		status.Unready = memory.comparison.unready
 		status.Differences = memory.comparison.differences
 		status.UnusableKeys = memory.comparison.unusableKeys
+		status.Corrupt = memory.comparison.corrupt
+		status.PartnerCorrupt = memory.comparison.partnerCorrupt
 		s.describeHandover(status, p, memory)
 	}
 	for _, item := range memory.voidDenies {

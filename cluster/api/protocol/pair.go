@@ -84,6 +84,10 @@ type PairStatus struct {
 	// UnusableKeys counts the paired keys that FIPS-only nodes of either region cannot use. Differences names those
 	// nodes. It does not affect IsReady, for which commands wait.
 	UnusableKeys int `json:"unusable_keys,omitempty"`
+	// Corrupt is set while this region cannot repair its state, and PartnerCorrupt while the partner cannot. Neither
+	// affects IsReady, so that a rejoin or a handover can still end.
+	Corrupt        bool `json:"corrupt,omitempty"`
+	PartnerCorrupt bool `json:"partner_corrupt,omitempty"`
 	// VoidDenies names up to 20 policies and keys with a Deny that has no effect, because it names the partner. Only
 	// the leader reports them.
 	VoidDenies []PairObject `json:"void_denies,omitempty"`

@@ -43,6 +43,10 @@ func (r *Status) addPairStatus(members []*member, leader *member) {
 		return
 	}
 	pair := &Pair{PairStatus: *source.Status.Pair, Compared: leader != nil}
+	// The members' reports are newer than the last comparison of the regions.
+	pair.Corrupt = !slices.ContainsFunc(members, func(m *member) bool {
+		return reports(m) && m.Status.Disk.Corruption == ""
+	})
 	for _, m := range members {
 		if reports(m) && m.Status.Pair.ExportOff {
 			pair.ExportOffNodes = append(pair.ExportOffNodes, m.ID)
@@ -102,6 +106,10 @@ func (p *Pair) condition() string {
 		return "NOT READY"
 	case !p.Compared:
 		return "not compared without a leader"
+	case p.Ready && p.Corrupt:
+		return "ready, but " + p.region + " cannot repair its state"
+	case p.Ready && p.PartnerCorrupt:
+		return "ready, but " + p.Partner + " cannot repair its state"
 	case p.Ready && p.UnusableKeys > 0:
 		return "ready, but FIPS-only nodes cannot use some keys"
 	case p.Ready && p.Misdirected:

@@ -178,6 +178,9 @@ func (p *Pair) warnings() []Problem {
 			p.Partner, inParentheses(p.Error))
 		warnings = append(warnings, Problem{text + seeLostRegion, runbookPartnerDown})
 	}
+	if text := p.corruptionWarning(); text != "" {
+		warnings = append(warnings, Problem{text, runbookCorrupt})
+	}
 	if p.UnusableKeys > 0 {
 		text := fmt.Sprintf("FIPS-only nodes cannot use %s, so their region cannot replace its partner. Restart them "+
 			"with GODEBUG=fips140=on, or move to approved key specs", count(p.UnusableKeys, "paired key", "paired keys"))
@@ -193,6 +196,23 @@ func (p *Pair) warnings() []Problem {
 		warnings = append(warnings, Problem{text, runbookPairIncomplete})
 	}
 	return warnings
+}
+
+// corruptionWarning says what to do while a region of an active pair cannot repair its state, or returns "".
+func (p *Pair) corruptionWarning() string {
+	const advice = "%s cannot repair its state, so only %s may still have some paired keys. Unless a healthy node of " +
+		"%[1]s can be started, run in %[2]s: %[3]s" + seeLostRegion
+	switch {
+	case p.State != protocol.PairActive:
+	case p.Corrupt && p.PartnerCorrupt:
+		return fmt.Sprintf("neither %s nor %s can repair its state, and each may have keys that the other has lost. Keep "+
+			"both running, and move the data keys to a third region (meridian migrate)", p.region, p.Partner)
+	case p.Corrupt:
+		return fmt.Sprintf(advice, p.region, p.Partner, takeoverCommand(p.region))
+	case p.PartnerCorrupt:
+		return fmt.Sprintf(advice, p.Partner, p.region, takeoverCommand(p.Partner))
+	}
+	return ""
 }
 
 // nameExamples lists the first few names, and counts the rest of total.

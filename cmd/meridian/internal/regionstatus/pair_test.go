@@ -1,6 +1,7 @@
 package regionstatus
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -185,5 +186,37 @@ func TestStatusWarnsOfKeysThatFIPSOnlyNodesCannotUse(t *testing.T) {
 	}
 	if view.State != StateOK {
 		t.Errorf("the state is %s, want ok", view.State)
+	}
+}
+
+func TestStatusWarnsOfARegionThatCannotRepairItsState(t *testing.T) {
+	for name, tc := range map[string]struct {
+		corruptNodes   int
+		partnerCorrupt bool
+		want           string // REGION and PARTNER stand for their ids
+		wantState      string
+	}{
+		"one node":    {1, false, "either region can be lost", StateDegraded},
+		"all nodes":   {3, false, "run in PARTNER: meridian region takeover --lost REGION", StateDegraded},
+		"the partner": {0, true, "run in REGION: meridian region takeover --lost PARTNER", StateOK},
+		"both":        {3, true, "neither REGION nor PARTNER can repair", StateDegraded},
+	} {
+		all := pairedMembers("leader")
+		all[0].Status.Pair.PartnerCorrupt = tc.partnerCorrupt
+		for _, m := range all[:tc.corruptNodes] {
+			m.Status.Disk.Corruption = "a checksum is wrong"
+		}
+		view := statusFromFollower(all)
+		text := view.Pair.Summary() + fmt.Sprint(view.Problems)
+		want := strings.NewReplacer("REGION", view.ID, "PARTNER", view.Pair.Partner).Replace(tc.want)
+		if !strings.Contains(text, want) {
+			t.Errorf("%s: got %q, want a text with %q", name, text, want)
+		}
+		if !strings.Contains(want, "can be lost") && strings.Contains(text, "can be lost") {
+			t.Errorf("%s: status says that a region can be lost: %s", name, text)
+		}
+		if view.State != tc.wantState {
+			t.Errorf("%s: the state is %s, want %s", name, view.State, tc.wantState)
+		}
 	}
 }

@@ -116,7 +116,8 @@ type pairOutcome struct {
 	AccessKeyFile cli.AccessKeyFile   `json:"access_key_file,omitempty"` // stores this host's access key for the partner
 	User          string              `json:"user,omitempty"`            // whose access key that is
 
-	unusableKeys int // see protocol.PairStatus.UnusableKeys
+	unusableKeys int  // see protocol.PairStatus.UnusableKeys
+	isCorrupt    bool // one of the regions cannot repair its state
 }
 
 // finish waits until the pair is ready, and prepares this host for calling the other region.
@@ -128,6 +129,7 @@ func (p *pairSession) finish(ctx context.Context) (pairOutcome, error) {
 	}
 	outcome = pairOutcome{Ready: true, Local: here.Local, PartnerLocal: there.Local, Differences: here.Differences}
 	outcome.unusableKeys = max(here.UnusableKeys, there.UnusableKeys)
+	outcome.isCorrupt = here.Corrupt || there.Corrupt
 	file := cli.AccessKeyFileFor(p.Here.ID, p.There.ID)
 	if !p.here.Target.IsHostNode() && !file.Exists() {
 		return outcome, nil
@@ -180,6 +182,9 @@ func (o pairOutcome) write(w io.Writer, region, partner string) {
 	condition := "and either can be lost"
 	if o.unusableKeys > 0 {
 		condition = "but FIPS-only nodes cannot use some keys"
+	}
+	if o.isCorrupt {
+		condition = "but one of them cannot repair its state: see meridian status"
 	}
 	fmt.Fprintf(w, "%s and %s are paired, %s\n", region, partner, condition)
 	if o.Local.Total() > 0 {
