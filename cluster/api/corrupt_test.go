@@ -3,9 +3,12 @@ package api
 // These tests check what callers and the partner see of a state that cannot be repaired.
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -201,5 +204,56 @@ func TestPairKnowsOfARegionThatCannotRepairItsState(t *testing.T) {
 				t.Errorf("%s: a handover is rejected: %v", name, err)
 			}
 		}
+	}
+}
+
+func TestPartnerLearnsOfDamageToTheProfileItself(t *testing.T) {
+	a, b := pairedPeers(t)
+	(&failoverFixture{lost: a, partner: b}).settle(t)
+	public := unb64(t, b.ok(t, "GetTransportKey", nil).text("PublicKey"))
+	if err := b.store.Close(); err != nil { // it has cached the keys
+		t.Fatal(err)
+	}
+	content, err := os.ReadFile(b.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(b.path, bytes.ReplaceAll(content, public, make([]byte, len(public))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.store, err = store.Open(store.Config{Path: b.path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.store.Close() })
+	if err := b.view(func(v *store.View) error {
+		_, err := v.TransportKeys()
+		return err
+	}); !errors.Is(err, store.ErrCorrupt) {
+		t.Fatalf("reading the transport keys returned %v, want ErrCorrupt", err)
+	}
+	b.memories[profileTopic] = nil
+	b.server, b.identity = b.newServer(t, Limits{}, func(c *Config) { c.Backend = &corruptRegion{testRegion: b.testRegion} })
+	status := a.pairStatus(t)
+	if !status.PartnerCorrupt {
+		t.Errorf("got %+v, want PartnerCorrupt", status)
+	}
+	if len(status.Unready) > 0 {
+		t.Errorf("got the faults %q, want none", status.Unready)
+	}
+}
+
+// corruptAfterReads is a node whose reads all end at a corrupt record.
+type corruptAfterReads struct{ *testRegion }
+
+func (r corruptAfterReads) ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+	return cmp.Or[error](r.testRegion.ReadWith(ctx, o, f), &nodeerr.UnavailableError{Corrupt: true})
+}
+
+func TestNodeReportsItsPairIfItCannotCountEverything(t *testing.T) {
+	a, b := pairedPeers(t)
+	node := a.onNewNode(t, func(c *Config) { c.Backend = corruptAfterReads{a.testRegion} })
+	if status := node.server.PairStatus(); status == nil || status.Partner != b.id {
+		t.Errorf("got %+v, want the pair with %s", status, b.id)
 	}
 }

@@ -18,8 +18,13 @@ import (
 
 // deniedSession returns a session whose region denies every call.
 func deniedSession(t *testing.T, stderr io.Writer) *cli.Session {
+	return failingSession(t, stderr, http.StatusForbidden, `{"Code":"Forbidden.NoPermission","Message":"denied"}`)
+}
+
+// failingSession returns a session whose region responds to every call with an error.
+func failingSession(t *testing.T, stderr io.Writer, status int, body string) *cli.Session {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, `{"Code":"Forbidden.NoPermission","Message":"denied"}`, http.StatusForbidden)
+		http.Error(w, body, status)
 	}))
 	t.Cleanup(server.Close)
 	conn, err := client.New(client.Config{Endpoints: []string{server.URL}, AccessKeyID: "id", Secret: []byte("secret")})
@@ -31,6 +36,21 @@ func deniedSession(t *testing.T, stderr io.Writer) *cli.Session {
 	s.Conn = conn
 	s.ConvertError = func(err error, node string) error { return cli.CallError(err, node, "", time.Now()) }
 	return s
+}
+
+func TestCorruptKeyDoesNotStopTheComparison(t *testing.T) {
+	const body = `{"Code":"ServiceUnavailableTemporary","Message":"corrupt","Details":{"Reason":"Corrupt"}}`
+	var stderr strings.Builder
+	k := keyComparison{
+		session: failingSession(t, &stderr, http.StatusServiceUnavailable, body),
+		users:   func(context.Context, *cli.Session, string, string) []string { return nil },
+	}
+	if err := k.compare(t.Context(), "old", "new"); err != nil {
+		t.Fatal(err)
+	}
+	if want := "not checked: whether key new is in all regions of key old"; !strings.Contains(stderr.String(), want) {
+		t.Errorf("got the warnings %q, want %q", stderr.String(), want)
+	}
 }
 
 func TestOnlyRegionsAreComparedPastTheLimit(t *testing.T) {
