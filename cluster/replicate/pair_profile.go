@@ -202,6 +202,9 @@ func (s *Service) receiveProfile(
 	own, p, err := s.ownProfile(ctx, from)
 	if err == nil && areComparable(own, theirs) {
 		err = s.storeFacts(ctx, p, own, theirs, propose)
+		if nodeerr.IsCorrupt(err) { // the partner must still learn of the damage, which this region's status reports
+			err = nil
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (s *Service) Receive(
 	default:
 		response.Keys, err = s.receiveKeys(ctx, from, request, propose)
 	}
-	if unavailable, ok := errors.AsType[*nodeerr.UnavailableError](err); ok && unavailable.Corrupt {
+	if nodeerr.IsCorrupt(err) {
 		return Reply{}, reject("the request needs data that is corrupt in %s: run meridian status there", s.cfg.RegionID)
 	}
 	if err != nil {
