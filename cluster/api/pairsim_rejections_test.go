@@ -200,7 +200,7 @@ func TestUserStaysInServiceWhileItsNewPolicyIsRejected(t *testing.T) {
 	s.requireReady()
 }
 
-func TestRequestThatAnotherNodeHasOvertakenIsRepeated(t *testing.T) {
+func TestRequestThatAnotherNodeHasSupersededIsRepeated(t *testing.T) {
 	s := newPairScene(t, 0)
 	stuck := s.a.createKey(false)
 	s.b.rejectKey(stuck)

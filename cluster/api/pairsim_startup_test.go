@@ -101,6 +101,18 @@ func TestWaitingRegionServesOnlyRegionalCallers(t *testing.T) {
 	}
 }
 
+func TestWaitingRegionExchangesTokensOnlyForLocalUsers(t *testing.T) {
+	s := newPairScene(t, 0)
+	paired := s.a.newWorkload(t, podSubject)
+	local := paired.as(podSubject)
+	local.user = "local"
+	s.a.ok(t, "CreateUser", params{"UserName": local.user, "Local": "true"})
+	s.a.ok(t, "AddUserTrust", local.named())
+	s.a.boot()
+	paired.in(s.a.harness).exchange(t, protocol.CodeServiceUnavailableTemporary, paired.token(t))
+	local.in(s.a.harness).exchange(t, "", local.token(t))
+}
+
 func TestWhatEndsTheWaitForThePartner(t *testing.T) {
 	scenarios := map[string]func(*testing.T, *pairScene){
 		"the partner does not respond": func(_ *testing.T, s *pairScene) {

@@ -67,7 +67,8 @@ func hasHomes(p *storepb.Pair, memory partnerMemory) bool {
 		return p.Handover.To != p.Partner
 	}
 	hasRejoined := p.Split != nil
-	if tookOver := memory.comparison.partnerTookOver; p.Handover == nil && tookOver != nil && (*tookOver || !hasRejoined) {
+	tookOver := memory.comparison.partnerTookOver
+	if p.Handover == nil && tookOver != nil && (*tookOver || !hasRejoined) {
 		return !*tookOver
 	}
 	homes := memory.homes.homesIn(p)

@@ -160,7 +160,10 @@ func (x *pairExchange) awaitedPolicy(c *storepb.PairChange) string {
 	}
 	for _, a := range c.Attachments {
 		i := x.rejected.indexOf(policyItem(a.Attachment.Name))
-		if i >= 0 && !a.Attachment.System && (entry.Revocation == nil || a.Attachment.AttachedMs >= x.rejected[i].sinceMs) {
+		if i < 0 || a.Attachment.System {
+			continue
+		}
+		if entry.Revocation == nil || a.Attachment.AttachedMs >= x.rejected[i].sinceMs {
 			return a.Attachment.Name
 		}
 	}
@@ -190,7 +193,10 @@ func positionBefore(position, asOf, last []byte) []byte {
 // mayRejectOneOf reports whether one of a request's changes may be the cause of an error. The partner postpones text
 // beyond Unicode 15 with HTTP 503: see checkNodesApplyAlike.
 func mayRejectOneOf(changes []*storepb.PairChange, err error) bool {
-	return len(changes) > 0 && isRejected(err) || isErrorResponse(err) && slices.ContainsFunc(changes, pair.HasNewerCharacter)
+	if isRejected(err) {
+		return len(changes) > 0
+	}
+	return isErrorResponse(err) && slices.ContainsFunc(changes, pair.HasNewerCharacter)
 }
 
 // passRejectedChange follows an exchange that has failed with err. It halves the request until the partner accepts it,
@@ -242,13 +248,15 @@ func (s *Service) noteRejection(x *pairExchange, c *storepb.PairChange, err erro
 func (m *partnerMemory) rememberAccepted(x *pairExchange) {
 	m.passed = pair.Later(m.passed, x.through)
 	for _, r := range x.rejected {
-		if i := m.rejected.indexOf(r.item()); i < 0 || bytes.Compare(m.rejected[i].entry.Position, r.entry.Position) < 0 {
+		i := m.rejected.indexOf(r.item())
+		if i < 0 || bytes.Compare(m.rejected[i].entry.Position, r.entry.Position) < 0 {
 			m.rejected = m.rejected.with(r)
 		}
 	}
 	m.rejected = slices.DeleteFunc(slices.Clone(m.rejected), func(r rejectedChange) bool {
 		isSent := func(c *storepb.PairChange) bool { return proto.Equal(x.entries[c], r.entry) }
-		return slices.ContainsFunc(x.request.Changes, isSent) || !isAfter(r.entry.Position, x.report.Received, r.item().Kind)
+		isReceived := !isAfter(r.entry.Position, x.report.Received, r.item().Kind)
+		return isReceived || slices.ContainsFunc(x.request.Changes, isSent)
 	})
 }
 
@@ -314,8 +322,8 @@ func (p profile) rejectedChanges() (all []protocol.PairProblem) {
 			problem.Kind = protocol.PairObjectKind(plainWords(string(problem.Kind)))
 			problem.Name = plainText(problem.Name)
 			problem.Text = plainWords(problem.Text)
-			isListed := slices.ContainsFunc(all, func(o protocol.PairProblem) bool { return o.PairObject == problem.PairObject })
-			if !isListed && len(all) < maxExamples {
+			isSame := func(other protocol.PairProblem) bool { return other.PairObject == problem.PairObject }
+			if !slices.ContainsFunc(all, isSame) && len(all) < maxExamples {
 				all = append(all, problem)
 			}
 		}

@@ -54,7 +54,8 @@ func revocationOf(c *storepb.PairChange) *storepb.PairChange {
 	part := &storepb.PairChange{Item: c.Item, Revocations: pair.Active(c.Revocations)}
 	for _, k := range c.AccessKeys {
 		if storepb.IsRevoked(k.Revocations) {
-			part.AccessKeys = append(part.AccessKeys, &storepb.AccessKey{Id: k.Id, Revocations: pair.Active(k.Revocations)})
+			revoked := &storepb.AccessKey{Id: k.Id, Revocations: pair.Active(k.Revocations)}
+			part.AccessKeys = append(part.AccessKeys, revoked)
 		}
 	}
 	switch {

@@ -178,7 +178,7 @@ type pairExchange struct {
 }
 
 // hasAdvanced reports whether the partner has the changes of the request.
-func (x *pairExchange) hasAdvanced() bool { return x.hasReachedEnd() && !x.isOvertaken() }
+func (x *pairExchange) hasAdvanced() bool { return x.hasReachedEnd() && !x.mayBeSuperseded() }
 
 // offered returns the position up to which the partner has the outbox now, except for the changes in x.rejected.
 func (x *pairExchange) offered() *storepb.PairCursor {
@@ -193,9 +193,9 @@ func (x *pairExchange) hasReachedEnd() bool {
 		pair.Reaches(x.report.Received, x.request.Through)
 }
 
-// isOvertaken reports whether the request has changes beyond its end, and another node's request has moved the
+// mayBeSuperseded reports whether the request has changes beyond its end, and another node's request has moved the
 // partner's cursor further. The partner may then have ignored this one.
-func (x *pairExchange) isOvertaken() bool {
+func (x *pairExchange) mayBeSuperseded() bool {
 	if !x.hasReachedEnd() {
 		return false
 	}

@@ -114,12 +114,12 @@ func (s *Scrubber) checkState(ctx context.Context, subject string) {
 func (s *Scrubber) rebuildIfPossible(ctx context.Context, damage error) error {
 	d := s.Dir
 	d.damage.Store(&damage)
-	obstacle := s.checkRebuild(ctx)
+	errRebuild := s.checkRebuild(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if obstacle != nil {
-		return d.keepDamaged(damage, obstacle)
+	if errRebuild != nil {
+		return d.keepDamaged(damage, errRebuild)
 	}
 	d.env.Fail(errors.Join(damage, d.env.Disk.RemoveMarker(unrepairedMarker)))
 	return nil
