@@ -140,7 +140,7 @@ var rarePairMutants = []pairMutant{
 		mutant.Edit{Path: "store", Old: "a.featureLevel() >= FenceLevel", New: "false"},
 	},
 	{
-		"a new access key does not wait", "TestAccessKeyIsNeverInForceBeforeAnEarlierDisableOfAKey", neverAllowed,
+		"a new access key does not wait", "TestAccessKeyIsNeverInForceBeforeAnEarlierRevocationOfAKey", neverAllowed,
 		mutant.Edit{Path: "cluster/access", Old: " && !p.HoldsAccessKey(k)", New: ""},
 	},
 	{

@@ -173,18 +173,32 @@ func TestAllowIsNeverInForceBeforeAnEarlierDeny(t *testing.T) {
 	s.wantCode(forbidden, s.a, s.b)
 }
 
-func TestAccessKeyIsNeverInForceBeforeAnEarlierDisableOfAKey(t *testing.T) {
-	s := newPairScene(t, 1)
-	s.setCut(true)
-	s.a.disableKey(s.key)
-	s.a.createAccessKey(s.user)
-	s.setCut(false)
-	s.a.stepPair()
-	s.wantCode("", s.b) // the user's running applications do not wait
-	s.accessKey = s.accessKeys[1]
-	s.wantCode(protocol.CodeServiceUnavailableTemporary, s.b)
-	s.requireReady()
-	s.wantCode(protocol.CodeRejectedDisabled, s.a, s.b)
+func TestAccessKeyIsNeverInForceBeforeAnEarlierRevocationOfAKey(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		revoke        func(*pairScene)
+		during, after string // the codes for the user's running applications, which do not wait
+	}{
+		{"key policy", func(s *pairScene) { s.a.setKeyPolicy(s.key, s.user) }, "", forbidden},
+		{
+			"disable, which goes ahead", func(s *pairScene) { s.a.disableKey(s.key) },
+			protocol.CodeRejectedDisabled, protocol.CodeRejectedDisabled,
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newPairScene(t, 1)
+			s.setCut(true)
+			c.revoke(s)
+			s.a.createAccessKey(s.user)
+			s.setCut(false)
+			s.a.stepPair()
+			s.wantCode(c.during, s.b)
+			s.accessKey = s.accessKeys[1]
+			s.wantCode(protocol.CodeServiceUnavailableTemporary, s.b)
+			s.requireReady()
+			s.wantCode(c.after, s.a, s.b)
+		})
+	}
 }
 
 func TestReplayedRequestsOfThePartnerChangeNothing(t *testing.T) {
