@@ -77,13 +77,19 @@ func PagesOf(tx *bbolt.Tx) *Pages {
 	}
 	for id := range uint64(metaPages) {
 		// A commit may rewrite the page at any time, so read it only once. A torn copy fails the checksum.
-		meta := [metaBytes]byte(p.data[id*p.pageSize+headerBytes:])
+		meta := copyMeta(p.data[id*p.pageSize+headerBytes:])
 		if u64(meta[metaTxIDAt:]) == committed && isValidMeta(meta[:]) {
 			p.freelist = u64(meta[metaFreelistAt:])
 		}
 	}
 	return p
 }
+
+// copyMeta copies a meta page out of the mapping. If it were inlined, the compiler could read the copy's fields from the
+// mapping again, because it assumes that nothing else writes there. Go 1.27 does so.
+//
+//go:noinline
+func copyMeta(mapped []byte) [metaBytes]byte { return [metaBytes]byte(mapped) }
 
 func isValidMeta(meta []byte) bool {
 	sum := fnv.New64a()
