@@ -20,7 +20,10 @@ import (
 	"meridian/cluster/clustertest"
 )
 
-const admittedMessage = "the node was admitted"
+const (
+	admittedMessage = "the node was admitted"
+	oldDiskMetric   = `meridian_node_refuses{reason="old_disk"}`
+)
 
 // leaderAndFollowers returns the leader and the followers.
 func (r *run) leaderAndFollowers() (leader, second, third *node) {
@@ -102,6 +105,18 @@ func (r *run) mustNotElect(one, other *node, deadline time.Time) {
 	}
 }
 
+// awaitRefusalOrLeader waits until the node old reports that its disk was rolled back, or either node becomes the
+// leader. On a busy machine, the start of the two nodes can take much longer than an election.
+func (r *run) awaitRefusalOrLeader(old, other *node) {
+	r.Helper()
+	if !eventually(waitLimit, func() bool {
+		refuses, _ := old.metric(oldDiskMetric)
+		return refuses > 0 || old.leads() || other.leads()
+	}) {
+		r.Fatalf("%s does not report its rolled-back disk%s", old.id, old.logTail())
+	}
+}
+
 // restoreOldDisk checks that rolling a disk back to an older copy cannot lose an acknowledged write. It rolls back the
 // disk of one follower ("old"). The other follower ("away") was stopped before the latest write, so only the leader
 // ("witness") still has that write. While the leader is down or cut off, the two followers must not elect a new one.
@@ -124,10 +139,11 @@ func restoreOldDisk(r *run) {
 				r.region.start(witness)
 			}
 			r.region.start(away, old)
+			r.awaitRefusalOrLeader(old, away)
 			r.mustNotElect(away, old, time.Now().Add(3500*time.Millisecond)) // long enough for an election
 			r.waitForStatus(away, old.id+" is not admitted: this node's disk was rolled back")
 			r.waitForStatus(old, "Start "+witness.id+" at "+witness.cluster)
-			r.wantPositiveMetric(old, `meridian_node_refuses{reason="old_disk"}`)
+			r.wantPositiveMetric(old, oldDiskMetric)
 			r.region.links.heal()
 			if !late {
 				r.region.start(witness)
