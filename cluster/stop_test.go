@@ -46,6 +46,16 @@ func TestStopAfterACommandThatIsTooLarge(t *testing.T) {
 	})
 }
 
+func TestStoppedNodeDoesNotListTheMembers(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Nodes: 1})
+		stopsSoon(t, r)
+		if members, err := r.Node(0).Members(t.Context()); !errors.Is(err, cluster.ErrStopped) {
+			t.Errorf("Members returned %v, %v; want cluster.ErrStopped", members, err)
+		}
+	})
+}
+
 // stopsSoon shuts down the only node with a timeout of five seconds, and fails the test if that fails or hangs.
 func stopsSoon(t *testing.T, r *clustertest.Cluster) {
 	t.Helper()

@@ -1,0 +1,43 @@
+package cluster_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/cluster/clustertest"
+	"meridian/store/storetest/memdir"
+)
+
+// The nodes take turns at scheduled backups, and the first turn belongs to the lowest id. Here that node has restarted
+// with the wrong root key, and is sealed. It must write no file, and the next node must not wait for it.
+func TestSealedNodeLeavesScheduledBackupsToOthers(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var changeConfig func(*cluster.Config)
+		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
+			if changeConfig != nil {
+				changeConfig(c)
+			}
+		}})
+		sealedDir := memdir.New(t)
+		changeConfig = func(c *cluster.Config) {
+			c.Seal = otherRoot(t)
+			c.Backups = backup.Schedule{Every: time.Hour, To: sealedDir, Keep: 1}
+		}
+		r.Kill(0)
+		must(t, r.Start(0))
+		waitFor(t, func() bool { return r.Node(0).Status().SealError != "" })
+
+		next := r.Node(1)
+		next.Backups().Schedule(backup.Schedule{Every: time.Hour, To: memdir.New(t), Keep: 1})
+		waitFor(t, func() bool { return next.Status().Backups.Newest.Node == next.Status().NodeID })
+
+		files, err := os.ReadDir(sealedDir)
+		must(t, err)
+		if len(files) != 0 {
+			t.Errorf("the sealed node has written %v; want no files", files)
+		}
+	})
+}
