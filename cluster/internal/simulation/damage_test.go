@@ -210,3 +210,20 @@ func TestStatusNamesASnapshotThatCannotBeReplaced(t *testing.T) {
 		r.checkJoin()
 	})
 }
+
+// While both of its peers are down, a node cannot finish its start. Its status must say whether it waits for their
+// admission, or for a copy of the state that it has lost.
+func TestStartingNodeReportsWhatItWaitsFor(t *testing.T) {
+	simulateAged(t, 3, func(r *agedRegion) {
+		n := r.nodes[0]
+		r.kill(r.nodes...)
+		r.start(n)
+		r.await("the role waiting", func() bool { return n.status().Role == "waiting" })
+
+		r.kill(n)
+		r.must(os.Remove(filepath.Join(n.dir, "state.db")))
+		r.must(os.RemoveAll(filepath.Join(n.dir, "snapshots")))
+		r.start(n)
+		r.await("the role rebuilding", func() bool { return n.status().Role == "rebuilding" })
+	})
+}
