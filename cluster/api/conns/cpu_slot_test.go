@@ -84,3 +84,29 @@ func TestInterruptEndsTheWaitForACPUSlot(t *testing.T) {
 		time.Sleep(HeaderTimeout) // let the tasks that occupy the slots finish
 	})
 }
+
+// An unauthenticated connection takes the only CPU slot when it reads, and then blocks without releasing it. The next
+// task must get the slot after maxCPUSlice.
+func TestBlockedConnectionLosesItsCPUSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGuard(8, 8, &fairshare.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
+		g.unauthenticated.Slots = 1
+		ours, theirs := net.Pipe()
+		c := &Conn{Conn: ours, guard: g, remoteAddr: ours.RemoteAddr()}
+		c.ctx, c.cancel = context.WithCancel(t.Context())
+		c.abort = c.Abort
+		defer c.Close()
+		go theirs.Write([]byte("hello"))
+		if _, err := c.Read(make([]byte, 16)); err != nil {
+			t.Fatal(err)
+		}
+
+		began := time.Now()
+		if err := g.unauthenticated.Do(t.Context(), "others", func() {}); err != nil {
+			t.Fatal(err)
+		}
+		if waited := time.Since(began); waited != maxCPUSlice {
+			t.Errorf("the next task waited for %v; want %v", waited, maxCPUSlice)
+		}
+	})
+}
