@@ -30,6 +30,9 @@ type damagedCluster struct {
 // healLimit bounds each wait, in simulated time.
 const healLimit = time.Minute
 
+// checkDelay is how long after an unclean shutdown a restarted node begins to check its state.
+const checkDelay = 50 * time.Millisecond
+
 func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {
 	t.Helper()
 	if o.Nodes == 0 {
@@ -39,7 +42,7 @@ func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {
 	more := o.Configure
 	o.Configure = func(i int, c *cluster.Config) {
 		c.Timing.SnapshotInterval, c.Timing.SnapshotThreshold, c.Timing.TrailingLogs = 20*time.Millisecond, 16, 48
-		c.Timing.CheckDelay, c.Timing.StateCheck = 50*time.Millisecond, 300*time.Millisecond
+		c.Timing.CheckDelay, c.Timing.StateCheck = checkDelay, 300*time.Millisecond
 		// These tests are not about timeouts, so make elections fast, and let writes wait long for a leader.
 		c.Timing.Heartbeat, c.Timing.LeaderLease, c.Timing.Hold = 300*time.Millisecond, 150*time.Millisecond, time.Minute
 		registry := prometheus.NewRegistry()

@@ -162,15 +162,20 @@ func (r *run) mustRefuseOrBeDown(n *node) {
 	}
 }
 
+// damagedPrefix limits damage to the start of a state file. bbolt grows the file in steps of 16 MiB, so most of it is
+// unused.
+const damagedPrefix = 1 << 20
+
+// truncate cuts a file off at a random offset within damagedPrefix.
 func truncate(r *run, path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
-	return os.Truncate(path, r.rand.Int64N(info.Size()))
+	return os.Truncate(path, r.rand.Int64N(min(info.Size(), damagedPrefix)))
 }
 
-// flipBits flips eight random bits in the first MiB of a file.
+// flipBits flips eight random bits within damagedPrefix.
 func flipBits(r *run, path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -182,7 +187,7 @@ func flipBits(r *run, path string) error {
 		return err
 	}
 	for range 8 {
-		at := r.rand.Int64N(min(info.Size(), 1<<20))
+		at := r.rand.Int64N(min(info.Size(), damagedPrefix))
 		b := make([]byte, 1)
 		if _, err := f.ReadAt(b, at); err != nil {
 			return err
