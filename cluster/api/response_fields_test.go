@@ -38,8 +38,7 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 		}
 		isOptional := strings.HasPrefix(field.Note, "only") || strings.Contains(field.Note, "; only with") ||
 			strings.HasPrefix(field.Note, "never") || strings.HasPrefix(field.Note, "absent")
-		isInList := strings.Contains(field.Path, "[]") // such a field is absent if the list is empty
-		if len(values) == 0 && !isOptional && !isInList {
+		if !isOptional && len(values) < countOwners(r.body, field.Path) {
 			t.Errorf("the field %s is missing from %s", field.Path, r.raw)
 		}
 	}
@@ -48,6 +47,16 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 			t.Errorf("undocumented field %s in %s", path, r.raw)
 		}
 	}
+}
+
+// countOwners returns how often a response must have a required field: once in each item of the innermost list in its
+// path, or just once if the path has no list. A list of plain values may be empty.
+func countOwners(body any, path string) int {
+	end := strings.LastIndex(path, "[]")
+	if end < 0 {
+		return 1
+	}
+	return len(fieldsAt(body, strings.Split(path[:end]+"[]", ".")))
 }
 
 func checkField(t *testing.T, path, kind string, v any, xml bool) {
