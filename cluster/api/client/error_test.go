@@ -137,3 +137,14 @@ func TestWriteIsNotRepeatedAfterAGatewaysFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestGetTransportKeyReturnsTheServersError(t *testing.T) {
+	node := newFakeNode(t, respondWith(403, `{"Code":"Forbidden.NoPermission"}`))
+	response, err := newClient(t, nil, node.URL).GetTransportKey(t.Context())
+	if apiErr, ok := errors.AsType[*Error](err); !ok || apiErr.Code != "Forbidden.NoPermission" {
+		t.Errorf("got the error %v, want the code Forbidden.NoPermission", err)
+	}
+	if response != nil {
+		t.Errorf("got the response %+v, want none", response)
+	}
+}

@@ -103,3 +103,34 @@ func TestNoTermIsRaisedUnderAHeartbeatOnTheFastPath(t *testing.T) {
 		})
 	}
 }
+
+// The fast path handles one heartbeat at a time. A second one that arrives meanwhile must go to Raft's main loop.
+func TestSecondHeartbeatDoesNotShareTheFastPath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, _ := newLoopback(t, Config{Following: func(uint64) bool { return true }})
+		run(t, tr)
+		var onFastPath atomic.Int32
+		release := make(chan struct{})
+		tr.SetHeartbeatHandler(func(rpc raft.RPC) {
+			onFastPath.Add(1)
+			<-release
+			rpc.Respond(new(raft.AppendEntriesResponse), nil)
+		})
+		sent := make(chan error, 2)
+		for range 2 {
+			go func() { sent <- tr.AppendEntries("b", "b", heartbeat(7), new(raft.AppendEntriesResponse)) }()
+			synctest.Wait()
+		}
+		close(release)
+		if got := onFastPath.Load(); got != 1 {
+			t.Fatalf("%d heartbeats were on the fast path at once; want 1", got)
+		}
+		rpc := <-tr.Consumer() // stands in for Raft's main loop
+		rpc.Respond(new(raft.AppendEntriesResponse), nil)
+		for range 2 {
+			if err := <-sent; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -119,4 +120,38 @@ func TestVoteRequestsAreRetriedPastBrokenPooledStreams(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a restart, a node may know that its region has writes that a log lacks. The transport must then keep that log
+// from being elected, because Raft would compare it only with the voter's own log.
+func TestOldLogIsNotElected(t *testing.T) {
+	for name, ask := range map[string]func(voteSender) error{
+		"vote": func(s voteSender) error {
+			return s.RequestVote("b", "b", new(raft.RequestVoteRequest), new(raft.RequestVoteResponse))
+		},
+		"pre-vote": func(s voteSender) error {
+			return s.RequestPreVote("b", "b", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tr, _ := newLoopback(t, Config{Following: func(uint64) bool { return true }})
+				tr.cfg.Electable = func(_, _ uint64) bool { return false }
+				run(t, tr)
+				if err := ask(tr); !errors.Is(err, errOldLog) {
+					t.Errorf("as the candidate, the node returns %v; want errOldLog before it sends anything", err)
+				}
+				// Raft's own transport skips the candidate's check. The voter's error arrives as text.
+				if err := ask(tr.NetworkTransport); err == nil || err.Error() != errOldLog.Error() {
+					t.Errorf("as the voter, the node responds with %v; want %q", err, errOldLog)
+				}
+			})
+		})
+	}
+}
+
+// voteSender is a Raft transport that can request both votes and pre-votes.
+type voteSender interface {
+	raft.Transport
+	raft.WithPreVote
 }

@@ -33,3 +33,19 @@ func TestRetryThatTimesOutReturnsThePreviousError(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadlineEndsTheWaitForARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = retryInterval / 2
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		began := time.Now()
+		_, err := retry(ctx, func() (string, error) { return "", client.ErrUnreachable })
+		if !errors.Is(err, client.ErrUnreachable) {
+			t.Errorf("got %v; want client.ErrUnreachable", err)
+		}
+		if took := time.Since(began); took != timeout {
+			t.Errorf("retry returned after %v; want %v", took, timeout)
+		}
+	})
+}
