@@ -30,7 +30,7 @@ type damagedCluster struct {
 // healLimit bounds each wait, in simulated time.
 const healLimit = time.Minute
 
-// checkDelay is how long after an unclean shutdown a restarted node begins to check its state.
+// checkDelay is the longest time from a restart after a crash to the first check of the state.
 const checkDelay = 50 * time.Millisecond
 
 func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 )
 
 // wantSameLeader checks that the node that led when the test began still leads, and accepts a write.
@@ -63,7 +64,7 @@ func TestLeaderWithAFullDiskStaysUntilAFollowerCanLead(t *testing.T) {
 		r.Node(r.leader).LookAtDisk()
 		r.Node(r.leader).LookAtDisk()
 
-		time.Sleep(5 * time.Second) // simulated time, in which the leader tries several times
+		time.Sleep(3 * settings.DefaultTiming().Jobs) // The leader tries once in each interval of its background jobs.
 		if got := r.Leader(); got != r.leader {
 			t.Fatalf("node %d leads although it has declined; want node %d", got, r.leader)
 		}

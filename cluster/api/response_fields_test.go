@@ -38,7 +38,7 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 		}
 		isOptional := strings.HasPrefix(field.Note, "only") || strings.Contains(field.Note, "; only with") ||
 			strings.HasPrefix(field.Note, "never") || strings.HasPrefix(field.Note, "absent")
-		if !isOptional && len(values) < countOwners(r.body, field.Path) {
+		if !isOptional && len(values) < requiredCount(r.body, field.Path) {
 			t.Errorf("the field %s is missing from %s", field.Path, r.raw)
 		}
 	}
@@ -49,9 +49,9 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 	}
 }
 
-// countOwners returns how often a response must have a required field: once in each item of the innermost list in its
-// path, or just once if the path has no list. A list of plain values may be empty.
-func countOwners(body any, path string) int {
+// requiredCount returns how often a response must have a required field: once in each item of the innermost list in its
+// path, or just once if the path has no list. An absent list counts as an empty one.
+func requiredCount(body any, path string) int {
 	end := strings.LastIndex(path, "[]")
 	if end < 0 {
 		return 1

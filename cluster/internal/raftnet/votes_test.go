@@ -122,21 +122,24 @@ func TestVoteRequestsAreRetriedPastBrokenPooledStreams(t *testing.T) {
 	}
 }
 
-// After a restart, a node may know that its region has writes that a log lacks. The transport must then keep that log
-// from being elected, because Raft would compare it only with the voter's own log.
+// A restarted node may know of writes that a candidate's log lacks. It must refuse its vote, and must not campaign with
+// such a log itself. Raft alone would compare the candidate's log only with the voter's.
 func TestOldLogIsNotElected(t *testing.T) {
+	const electionTerm, oldTerm, oldIndex = 7, 3, 99
 	for name, ask := range map[string]func(voteSender) error{
 		"vote": func(s voteSender) error {
-			return s.RequestVote("b", "b", new(raft.RequestVoteRequest), new(raft.RequestVoteResponse))
+			request := &raft.RequestVoteRequest{Term: electionTerm, LastLogTerm: oldTerm, LastLogIndex: oldIndex}
+			return s.RequestVote("b", "b", request, new(raft.RequestVoteResponse))
 		},
 		"pre-vote": func(s voteSender) error {
-			return s.RequestPreVote("b", "b", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
+			request := &raft.RequestPreVoteRequest{Term: electionTerm, LastLogTerm: oldTerm, LastLogIndex: oldIndex}
+			return s.RequestPreVote("b", "b", request, new(raft.RequestPreVoteResponse))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tr, _ := newLoopback(t, Config{Following: func(uint64) bool { return true }})
-				tr.cfg.Electable = func(_, _ uint64) bool { return false }
+				tr.cfg.Electable = func(term, index uint64) bool { return term != oldTerm || index != oldIndex }
 				run(t, tr)
 				if err := ask(tr); !errors.Is(err, errOldLog) {
 					t.Errorf("as the candidate, the node returns %v; want errOldLog before it sends anything", err)

@@ -211,8 +211,8 @@ func TestStatusNamesASnapshotThatCannotBeReplaced(t *testing.T) {
 	})
 }
 
-// While both of its peers are down, a node cannot finish its start. Its status must say whether it waits for their
-// admission, or for a copy of the state that it has lost.
+// While both of its peers are down, a node cannot finish its start. Its status must say whether it waits for them to
+// admit it, or for a copy of the state that it has lost.
 func TestStartingNodeReportsWhatItWaitsFor(t *testing.T) {
 	simulateAged(t, 3, func(r *agedRegion) {
 		n := r.nodes[0]

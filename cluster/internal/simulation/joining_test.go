@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -378,26 +377,5 @@ func TestLeaderIsLostAfterAPromotionThatOneHasMissed(t *testing.T) {
 		}
 		r.kill(n1)
 		r.write(n3)
-	})
-}
-
-// All three nodes create a join token at the same moment, so their changes of the membership conflict. A node whose
-// change is rejected must repeat it, and no token may replace another.
-func TestConcurrentInvitationsAreAllStored(t *testing.T) {
-	simulate(t, 3, func(r *region) {
-		var invitations sync.WaitGroup
-		for _, n := range r.nodes {
-			invitations.Go(func() {
-				if _, _, err := n.members().Invite(r.Context(), 1, false); err != nil {
-					r.Errorf("%s cannot create a token: %v", n.id, err)
-				}
-			})
-		}
-		invitations.Wait()
-		view, err := r.nodes[0].members().View(r.Context())
-		r.must(err)
-		if got := len(view.Tokens); got != 3 {
-			r.Errorf("the region has %d tokens; want 3", got)
-		}
 	})
 }

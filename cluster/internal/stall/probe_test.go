@@ -29,6 +29,10 @@ func TestProbeReportsASlowSync(t *testing.T) {
 			sync: 251 * time.Millisecond,
 			want: "its disk is slow or failing: a sync takes more than 250ms",
 		},
+		"a probe cannot lower the limit": {
+			sync:    249 * time.Millisecond,
+			allowed: 100 * time.Millisecond,
+		},
 		"below the probe's limit": {
 			sync:    749 * time.Millisecond,
 			allowed: 750 * time.Millisecond,

@@ -10,8 +10,8 @@ import (
 	"meridian/cluster/api/client"
 )
 
-// The deadline passes during a retry, which therefore fails with a bare timeout. The API server must get the error of
-// the attempt before, because that names the cause.
+// The deadline passes during a retry, which therefore fails with a bare timeout. The Kubernetes API server must get the
+// error of the attempt before, because that names the cause.
 func TestRetryThatTimesOutReturnsThePreviousError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -1,0 +1,31 @@
+package cluster_test
+
+import (
+	"sync"
+	"testing"
+
+	"meridian/cluster/clustertest"
+)
+
+// All three nodes create a join token at the same moment. Each reads the membership locally, and a commit takes a round
+// trip, so their changes conflict. A node whose change is rejected must repeat it, and no token may replace another.
+func TestConcurrentJoinTokensAreAllStored(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		r.wantService(allRecover, "small", r.all()...)
+		var requests sync.WaitGroup
+		for _, i := range r.all() {
+			requests.Go(func() {
+				if _, _, err := r.Node(i).Membership().Invite(t.Context(), 1, false); err != nil {
+					t.Errorf("node %d cannot create a token: %v", i, err)
+				}
+			})
+		}
+		requests.Wait()
+		view, err := r.Node(r.leader).Membership().View(t.Context())
+		must(t, err)
+		if got := len(view.Tokens); got != 3 {
+			t.Errorf("the region has %d tokens; want 3", got)
+		}
+	})
+}
