@@ -4,8 +4,11 @@ package faults
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -13,92 +16,146 @@ import (
 var snapshotSettings = []string{"raft.snapshot_threshold=150", "raft.snapshot_interval=1s", "raft.snapshot_max_age=1h",
 	"raft.trailing_logs=100"}
 
-// snapshotSteps lists, in order, the system calls with which a follower installs a snapshot. strace kills the follower
-// as it enters the call. If the field "file" is set, only calls on that path count. The field "when" selects which of a
-// thread's matching calls triggers the kill: 1 for the first, 2 for the second, and so on.
-var snapshotSteps = []struct{ call, file, when string }{
-	{call: "mkdirat", when: "1"},                  // create the snapshot's directory
-	{call: "fsync", when: "2"},                    // sync its data
-	{call: "fsync", when: "3"},                    // sync its metadata
-	{call: "renameat", when: "1"},                 // give the directory its final name
-	{call: "fsync", file: "snapshots", when: "1"}, // sync the rename
-	{call: "fsync", file: "state.db.new", when: "1"},
-	{call: "renameat", file: "state.db.new", when: "1"},
-	{call: "fsync", file: ".", when: "1"},
-	{call: "fsync", file: "state.db", when: "1"}, // grow the new state file
+// snapshotStep is a system call with which a follower installs a snapshot. Either file or text identifies the call.
+type snapshotStep struct {
+	call string
+	file string // the call's path within the data directory
+	text string // a part of the call's line in the trace, for paths in the snapshot's directory, whose name varies
+	skip int    // the number of earlier calls with that text
 }
+
+// snapshotSteps lists the steps in order. The follower is killed as it enters one of them.
+var snapshotSteps = []snapshotStep{
+	{call: "mkdirat", text: `.tmp"`},                 // create the snapshot's directory
+	{call: "fsync", text: ".tmp/state.bin"},          // sync its data
+	{call: "fsync", text: ".tmp/meta.json", skip: 1}, // sync its final metadata
+	{call: "renameat", text: `.tmp"`},                // give the directory its final name
+	{call: "fsync", file: "snapshots"},               // sync the rename
+	{call: "fsync", file: "state.db.new"},
+	{call: "renameat", file: "state.db.new"},
+	{call: "fsync", file: "."},
+	{call: "fsync", file: "state.db"}, // grow the new state file
+}
+
+// A follower logs these messages for each snapshot from its leader. If it is killed between the two, its next start
+// installs the snapshot without the second message.
+const (
+	receivedMessage  = "copied to local snapshot"
+	installedMessage = "Installed remote snapshot"
+)
 
 // lagBehind makes a follower fall so far behind that it needs a snapshot, and kills it while it installs the snapshot.
 // A long test run kills it at each of snapshotSteps, and a short run only at some.
 func lagBehind(r *run) {
-	installed := 0
+	received := 0
 	killed := map[int]bool{}
 	first := r.rand.IntN(len(snapshotSteps))
 	steps := rounds(2, 45)
 	for i := range steps {
 		step := (first + 3*i + i/3) % len(snapshotSteps)
-		// Try up to ten times. The leader may send log entries instead of a snapshot, and the follower then never reaches
-		// the system call at which it is to be killed.
+		// Try up to ten times, because the call can return before the kill, and the state file may not need to grow.
 		for attempt := 0; attempt == 0 || attempt < 10 && !killed[step]; attempt++ {
-			fell, took := r.lagOnce(step)
-			installed += took
-			killed[step] = killed[step] || fell
+			wasKilled, snapshots := r.lagOnce(step)
+			received += snapshots
+			killed[step] = killed[step] || wasKilled
 			r.runLoadFor(r.between(200*time.Millisecond, time.Second))
 		}
 		if !killed[step] {
 			r.Errorf("no follower was killed at step %d of a snapshot, %+v", step, snapshotSteps[step])
 		}
 	}
-	r.addResult("snapshots installed", "%d", installed)
+	r.addResult("snapshots received", "%d", received)
 	r.addResult("steps killed at", "%d of %d", len(killed), len(snapshotSteps))
-	if installed == 0 {
-		r.Error("no snapshot was installed")
+	if received == 0 {
+		r.Error("no follower received a snapshot")
 	}
 	if steps >= len(snapshotSteps) && len(killed) < len(snapshotSteps) {
 		r.Errorf("followers were killed at %d of %d steps", len(killed), len(snapshotSteps))
 	}
 }
 
-// lagOnce keeps a follower down for 500 writes, and restarts it under strace, which kills it at snapshotSteps[step]. It
-// reports whether that kill happened, and how many snapshots the follower installed before it was ready again.
-func (r *run) lagOnce(step int) (killed bool, installed int) {
-	const mark = "Installed remote snapshot"
+// lagOnce cuts a follower off for 500 writes, reconnects it, and kills it at snapshotSteps[step]. It reports whether
+// that kill happened, and how many snapshots the follower received before it was ready again.
+//
+// The follower keeps running until then, because a start makes many of the same system calls.
+func (r *run) lagOnce(step int) (killed bool, received int) {
 	at := snapshotSteps[step]
 	victim := r.region.without(r.region.leader())[r.rand.IntN(2)]
-	r.withFault(fmt.Sprintf("lag behind, kill at %s %s %s", at.call, at.file, at.when), []*node{victim}, func() {
-		before := victim.logged(mark)
-		r.region.kill(victim)
-		r.writeMany(500)
-		r.region.prefix = func(n *node) []string {
-			command := []string{"strace", "-f", "-o", n.log + ".steps", "-y", "-e", "signal=none",
-				"-e", "trace=" + at.call, "-e", "inject=" + at.call + ":signal=SIGKILL:when=" + at.when}
-			if at.file != "" {
-				command = append(command, "-P", filepath.Join(n.data, at.file))
-			}
-			return command
+	r.withFault(fmt.Sprintf("lag behind, kill at %s %s%s", at.call, at.file, at.text), []*node{victim}, func() {
+		before := victim.logged(receivedMessage)
+		r.must(r.region.links.isolate(victim))
+		r.writeMany(500, victim)
+		r.awaitCompaction(r.region.leader())
+		if at.file != "" {
+			killed = r.reconnectAndKillAtFile(victim, at)
+		} else {
+			killed = r.reconnectAndKillAtText(victim, at)
 		}
-		r.region.start(victim)
-		r.region.prefix = nil
-		eventually(12*time.Second, func() bool {
-			ready, _ := victim.ready()
-			return ready || victim.proc.dead()
-		})
-		// The last step, growing state.db, happens only once that file has no free pages left. That may be long after
-		// the node is ready, so keep writing.
-		for more := 0; more < 8 && at.file == "state.db" && victim.logged(mark) > before && !victim.proc.dead(); more++ {
-			r.writeMany(500)
-		}
-		killed = victim.proc.dead()
 		victim.proc.kill()
 		r.region.start(victim)
 		r.region.waitReady(victim)
-		installed = victim.logged(mark) - before
+		received = victim.logged(receivedMessage) - before
 	})
-	return killed, installed
+	return killed, received
 }
 
-// writeMany makes many writes in a short time.
-func (r *run) writeMany(count int) {
+// awaitCompaction waits until a node next removes old entries from its Raft log.
+func (r *run) awaitCompaction(n *node) {
+	r.Helper()
+	const message = "compacting logs"
+	before := n.logged(message)
+	if !eventually(waitLimit, func() bool { return n.logged(message) > before }) {
+		r.Fatalf("%s does not compact its log%s", n.id, n.logTail())
+	}
+}
+
+// reconnectAndKillAtFile has strace kill a follower at its first call on the step's file. It reports whether the
+// follower died.
+func (r *run) reconnectAndKillAtFile(victim *node, at snapshotStep) bool {
+	before := victim.logged(installedMessage)
+	files := []string{filepath.Join(victim.data, at.file)}
+	t := r.trace(victim, at.call, files, "-e", "inject="+at.call+":signal=SIGKILL")
+	defer t.detach()
+	r.region.links.heal()
+	eventually(12*time.Second, func() bool {
+		ready, _ := victim.ready()
+		return ready || victim.proc.dead()
+	})
+	if at.file != "state.db" || victim.logged(installedMessage) == before {
+		return victim.proc.dead()
+	}
+	// The last step, growing state.db, happens only once that file has no free pages left. That may be long after the
+	// node is ready, so keep writing.
+	for more := 0; more < 8 && !victim.proc.dead(); more++ {
+		r.writeMany(500)
+	}
+	return victim.proc.dead()
+}
+
+// reconnectAndKillAtText kills a follower during the call that has the step's text. strace cannot select a call by a
+// part of its path, so it delays each one while this function watches the trace. The result is false if the call never
+// began, or returned before the kill.
+func (r *run) reconnectAndKillAtText(victim *node, at snapshotStep) bool {
+	t := r.trace(victim, at.call, nil, "-y", "-e", "signal=none", "-e", "inject="+at.call+":delay_enter=300ms")
+	defer t.kill()
+	traceAfterCall := func() (rest string, hasBegun bool) {
+		trace, err := os.ReadFile(t.out)
+		r.must(err)
+		parts := strings.SplitN(string(trace), at.text, at.skip+2)
+		return parts[len(parts)-1], len(parts) == at.skip+2
+	}
+	r.region.links.heal()
+	hasBegun := eventually(12*time.Second, func() bool {
+		_, hasBegun := traceAfterCall()
+		return hasBegun
+	})
+	victim.proc.signal(syscall.SIGKILL)
+	rest, _ := traceAfterCall()
+	return hasBegun && !strings.Contains(rest, "= 0")
+}
+
+// writeMany makes many writes in a short time. It avoids the given nodes, because one that is cut off makes writes wait.
+func (r *run) writeMany(count int, except ...*node) {
 	r.Helper()
 	const workers = 16
 	var group sync.WaitGroup
@@ -106,6 +163,7 @@ func (r *run) writeMany(count int) {
 		group.Go(func() {
 			c := r.load.caller("many")
 			defer c.close()
+			c.nodes = r.region.without(except...)
 			for range count / workers {
 				r.load.createKey(r.load.ctx, c, "")
 			}
