@@ -154,3 +154,15 @@ func TestSweepDetectsABranchPageThatHidesRows(t *testing.T) {
 		t.Errorf("got %v; want %v", err, boltfile.ErrCorrupt)
 	}
 }
+
+// The file does not exist before the first save, or after it was found corrupt. Maintenance then has nothing to do.
+func TestNoStepRunsWithoutAFile(t *testing.T) {
+	n := newRegion(t, 1).nodes[0]
+	must(t, n.runSteps(t.Context(), true, func(*fileTx) (bool, error) {
+		t.Error("a step ran; want none")
+		return false, nil
+	}))
+	if _, err := os.Stat(n.cfg.Path); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("Stat returned %v; want no file", err)
+	}
+}
