@@ -52,3 +52,14 @@ func TestSchedulerWaitsWhileTheNodeIsNotServing(t *testing.T) {
 		}
 	})
 }
+
+// A shutdown cancels a running backup. The resulting error is no fault of the backup directory, and must not be reported.
+func TestSchedulerReportsNoFailureDuringShutdown(t *testing.T) {
+	s := NewScheduler(Config{Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+	ctx, shutDown := context.WithCancel(t.Context())
+	shutDown()
+	s.setResult(ctx, &s.errBackup, "a scheduled backup failed", ctx.Err())
+	if got := s.Status().Error; got != "" {
+		t.Errorf("the status has the error %q; want none", got)
+	}
+}

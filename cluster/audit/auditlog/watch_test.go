@@ -144,6 +144,20 @@ func TestIdleLogNoticesAReadOnlyDisk(t *testing.T) {
 	})
 }
 
+// The periodic check of the disk rewrites the file's last byte. In a truncated file, that would restore the old size and
+// so hide the truncation.
+func TestProbeLeavesATruncatedFileAlone(t *testing.T) {
+	n := newNode(t, "a")
+	path := n.uses.file.Path
+	must(t, os.Truncate(path, 0))
+	must(t, n.uses.probe())
+	info, err := os.Stat(path)
+	must(t, err)
+	if info.Size() != 0 {
+		t.Errorf("the file has %d bytes after the probe; want 0", info.Size())
+	}
+}
+
 // Syncs hang while writes succeed. The log must accept records for five minutes from the first unsynced one, then
 // reject them, and accept them again once a sync completes.
 func TestRecordsAreAcceptedForFiveMinutesWithoutASync(t *testing.T) {
