@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/internal/jobs"
+	"meridian/cluster/internal/quorum"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -160,6 +161,19 @@ func (n *Node) HangApply() (release func()) { return n.hangCalls("state: apply")
 // TransferTo transfers leadership to the given node, in the same way as the code for membership changes does.
 func (n *Node) TransferTo(ctx context.Context, to *Node) error {
 	return n.raft.TransferTo(ctx, to.cfg.NodeID)
+}
+
+// ConfirmTerm asks a quorum to confirm that this node still leads the given term, as it does before a linearizable read.
+func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
+	confirmer := quorum.ForTerm(ctx, term, quorum.Config{
+		OtherVoters: n.raft.OtherVoters,
+		Heartbeat:   n.cfg.Timing.Heartbeat,
+		Now:         n.cfg.Now,
+		Life:        &n.life,
+		Members:     n.members,
+		Peers:       n.peers,
+	})
+	return confirmer.Confirm(ctx, context.Background())
 }
 
 // IsReady reports whether material of a key is in memory, ready to use.

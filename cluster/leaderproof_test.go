@@ -34,6 +34,21 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 	})
 }
 
+// A deposed leader that has not noticed its successor still reaches the other voters. Their responses have a higher term,
+// and must not count as confirmations.
+func TestVotersDoNotConfirmAnEarlierTerm(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		r.wantService(allRecover, "small", r.all()...)
+		leader := r.Node(r.leader)
+		term := r.term(r.leader)
+		must(t, leader.ConfirmTerm(within(t, time.Second), term))
+		if err := leader.ConfirmTerm(within(t, time.Second), term-1); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the confirmation of an earlier term ended with %v; want a timeout", err)
+		}
+	})
+}
+
 // A new leader grants no leases, not even to itself, until it has applied its whole log. Otherwise a read could miss a
 // write that the previous leader acknowledged.
 func TestNewLeaderServesNoReadsUntilItHasAppliedItsLog(t *testing.T) {
