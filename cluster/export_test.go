@@ -163,7 +163,8 @@ func (n *Node) TransferTo(ctx context.Context, to *Node) error {
 	return n.raft.TransferTo(ctx, to.cfg.NodeID)
 }
 
-// ConfirmTerm asks a quorum to confirm that this node still leads the given term, as it does before a linearizable read.
+// ConfirmTerm asks a quorum to confirm that this node still leads the given term, as it does before a linearizable
+// read.
 func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
 	confirmer := quorum.ForTerm(ctx, term, quorum.Config{
 		OtherVoters: n.raft.OtherVoters,

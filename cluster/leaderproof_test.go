@@ -34,8 +34,8 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 	})
 }
 
-// A deposed leader that has not noticed its successor still reaches the other voters. Their responses have a higher term,
-// and must not count as confirmations.
+// A deposed leader that has not noticed its successor still reaches the other voters. Their responses have a higher
+// term, and must not count as confirmations.
 func TestVotersDoNotConfirmAnEarlierTerm(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newLiveRegion(t, 3)

@@ -53,7 +53,8 @@ func TestSchedulerWaitsWhileTheNodeIsNotServing(t *testing.T) {
 	})
 }
 
-// A shutdown cancels a running backup. The resulting error is no fault of the backup directory, and must not be reported.
+// A shutdown cancels a running backup. The resulting error is no fault of the backup directory, and must not be
+// reported.
 func TestSchedulerReportsNoFailureDuringShutdown(t *testing.T) {
 	s := NewScheduler(Config{Logger: slog.New(slog.DiscardHandler), Now: time.Now})
 	ctx, shutDown := context.WithCancel(t.Context())

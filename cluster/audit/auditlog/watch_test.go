@@ -144,8 +144,8 @@ func TestIdleLogNoticesAReadOnlyDisk(t *testing.T) {
 	})
 }
 
-// The periodic check of the disk rewrites the file's last byte. In a truncated file, that would restore the old size and
-// so hide the truncation.
+// The periodic check of the disk rewrites the file's last byte. In a truncated file, that would restore the old size
+// and so hide the truncation.
 func TestProbeLeavesATruncatedFileAlone(t *testing.T) {
 	n := newNode(t, "a")
 	path := n.uses.file.Path

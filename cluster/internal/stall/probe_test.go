@@ -46,7 +46,8 @@ func TestProbeReportsASlowSync(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				onStall := func(err error) { t.Error(err) }
-				dir, err := disk.Open(t.Context(), memdir.New(t), disk.DefaultLimits(), slog.New(slog.DiscardHandler), onStall)
+				log := slog.New(slog.DiscardHandler)
+				dir, err := disk.Open(t.Context(), memdir.New(t), disk.DefaultLimits(), log, onStall)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -105,9 +105,9 @@ func (r *run) mustNotElect(one, other *node, deadline time.Time) {
 	}
 }
 
-// awaitRefusalOrLeader waits until the node old reports that its disk was rolled back, or either node becomes the
+// awaitRollbackOrLeader waits until the node old reports that its disk was rolled back, or either node becomes the
 // leader. On a busy machine, the start of the two nodes can take much longer than an election.
-func (r *run) awaitRefusalOrLeader(old, other *node) {
+func (r *run) awaitRollbackOrLeader(old, other *node) {
 	r.Helper()
 	if !eventually(waitLimit, func() bool {
 		refuses, _ := old.metric(oldDiskMetric)
@@ -139,7 +139,7 @@ func restoreOldDisk(r *run) {
 				r.region.start(witness)
 			}
 			r.region.start(away, old)
-			r.awaitRefusalOrLeader(old, away)
+			r.awaitRollbackOrLeader(old, away)
 			r.mustNotElect(away, old, time.Now().Add(3500*time.Millisecond)) // long enough for an election
 			r.waitForStatus(away, old.id+" is not admitted: this node's disk was rolled back")
 			r.waitForStatus(old, "Start "+witness.id+" at "+witness.cluster)

@@ -154,7 +154,8 @@ func (r *run) reconnectAndKillAtText(victim *node, at snapshotStep) bool {
 	return hasBegun && !strings.Contains(rest, "= 0")
 }
 
-// writeMany makes many writes in a short time. It avoids the given nodes, because one that is cut off makes writes wait.
+// writeMany makes many writes in a short time. It avoids the given nodes, because one that is cut off makes writes
+// wait.
 func (r *run) writeMany(count int, except ...*node) {
 	r.Helper()
 	const workers = 16
