@@ -232,17 +232,7 @@ func (s *server) drain() {
 	s.systemd.notifyStopping()
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
 	defer cancel()
-	s.api.Drain()
-	group := new(sync.WaitGroup)
-	for _, l := range s.listeners {
-		group.Go(func() {
-			if err := l.Shutdown(ctx); err != nil {
-				s.log.Warn("In-flight requests were aborted.",
-					"event", "drain_incomplete", "listener", l.name, "error", err.Error())
-			}
-		})
-	}
-	group.Wait()
+	drainListeners(ctx, s.listeners, s.api.Drain, s.log)
 }
 
 // stop shuts the node down, which transfers leadership, and closes the API. It must run after drain: a leader that

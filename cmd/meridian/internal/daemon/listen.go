@@ -5,8 +5,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +48,7 @@ func newAPIListener(name string, bound net.Listener, server *http.Server, config
 	return l
 }
 
-// serve serves requests until the listener fails or is shut down. It returns nil after Shutdown.
+// serve serves requests until the listener fails or is shut down. It returns nil after drainListeners.
 func (l *apiListener) serve() error {
 	var err error
 	if l.tls != nil {
@@ -60,20 +62,40 @@ func (l *apiListener) serve() error {
 	return fmt.Errorf("listen.%s: %w", l.name, err)
 }
 
-// Shutdown stops accepting connections and waits for requests in flight. If ctx is done first, it aborts those requests
-// and returns the error. The caller must have called api.Server.Drain.
+// drainListeners stops accepting connections and waits for requests in flight. If ctx is done first, it aborts those
+// requests and logs a warning. sendClientsAway must make each later response end its connection.
 //
 // http.Server drops a request that arrives just as it shuts down, and the client then cannot know whether its write was
 // executed. To avoid that, every response during the drain tells the client to use a new connection. That connection is
 // refused, so the client fails over to another node. The server closes only connections that stay idle for longer than
-// drainLinger. A connection that arrives at the moment the listener closes is reset before it is accepted.
-func (l *apiListener) Shutdown(ctx context.Context) error {
-	l.draining.Store(true)
-	_ = l.Close() // a listener has no data to lose
+// drainLinger.
+//
+// The kernel resets a connection that arrives at the moment a listener closes. So all listeners close before any client
+// is told to reconnect.
+func drainListeners(ctx context.Context, listeners []*apiListener, sendClientsAway func(), log *slog.Logger) {
+	for _, l := range listeners {
+		l.draining.Store(true)
+		_ = l.Close() // a listener has no data to lose
+	}
+	sendClientsAway()
+	group := new(sync.WaitGroup)
+	for _, l := range listeners {
+		group.Go(func() {
+			if err := l.shutdown(ctx); err != nil {
+				log.Warn("In-flight requests were aborted.",
+					"event", "drain_incomplete", "listener", l.name, "error", err.Error())
+			}
+		})
+	}
+	group.Wait()
+}
+
+// shutdown waits for the requests of a closed listener. If ctx is done first, it aborts them and returns the error.
+func (l *apiListener) shutdown(ctx context.Context) error {
 	l.waitForClientsToLeave(ctx)
 	err := l.server.Shutdown(ctx)
 	if errors.Is(err, net.ErrClosed) {
-		err = nil // the listener was already closed above
+		err = nil // the listener was already closed
 	}
 	if err != nil {
 		// The error of a forced close adds nothing to err.

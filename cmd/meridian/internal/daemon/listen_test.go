@@ -1,12 +1,16 @@
 package daemon
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -71,9 +75,10 @@ func TestShutdownMeetsNoRequest(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
-	draining.Store(true)
-	if err := l.Shutdown(ctx); err != nil {
-		t.Error(err)
+	var log bytes.Buffer
+	drainListeners(ctx, []*apiListener{l}, func() { draining.Store(true) }, slog.New(slog.NewTextHandler(&log, nil)))
+	if log.Len() > 0 {
+		t.Errorf("the drain logged %q, want nothing", &log)
 	}
 	group.Wait()
 	if reached.Load() != completed.Load() {
@@ -107,7 +112,40 @@ func TestShutdownAbortsRequestsAtItsDeadline(t *testing.T) {
 	<-arrived
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := l.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Shutdown returned %v, want context.DeadlineExceeded", err)
+	var log bytes.Buffer
+	drainListeners(ctx, []*apiListener{l}, func() {}, slog.New(slog.NewTextHandler(&log, nil)))
+	want := `event=drain_incomplete listener=http error="context deadline exceeded"`
+	if !strings.Contains(log.String(), want) {
+		t.Errorf("the drain logged %q, want %q", &log, want)
 	}
+}
+
+// A client that is told to reconnect while a listener is still open may have its new connection reset, and then cannot
+// know whether its write was executed.
+func TestListenersCloseBeforeClientsAreSentAway(t *testing.T) {
+	var steps []string
+	var listeners []*apiListener
+	for _, name := range []string{"api", "http"} {
+		bound := closeRecorder{onClose: func() { steps = append(steps, "close "+name) }}
+		listeners = append(listeners, newAPIListener(name, bound, new(http.Server), nil))
+	}
+	sendClientsAway := func() { steps = append(steps, "send clients away") }
+
+	drainListeners(t.Context(), listeners, sendClientsAway, slog.New(slog.DiscardHandler))
+
+	want := []string{"close api", "close http", "send clients away"}
+	if !slices.Equal(steps, want) {
+		t.Errorf("the steps are %q, want %q", steps, want)
+	}
+}
+
+// closeRecorder is a listener that only reports when it is closed.
+type closeRecorder struct {
+	net.Listener
+	onClose func()
+}
+
+func (r closeRecorder) Close() error {
+	r.onClose()
+	return nil
 }
