@@ -32,10 +32,15 @@ func TestStopLosesNoRequest(t *testing.T) {
 	region := r.Layout.Regions[0]
 	node := region.Nodes[0]
 	id := harness.CreateKey(t, r.Client(region))
+	// The clients connect first, because the kernel may reset a connection that arrives as the listener closes.
+	connected := make([]*client.Client, 8)
+	for i := range connected {
+		connected[i] = r.Client(region)
+		harness.Must[struct{}](t, connected[i], "DescribeKey", map[string]string{"KeyId": id})
+	}
 	var clients sync.WaitGroup
 	var completed atomic.Int64
-	for range 8 {
-		c := r.Client(region)
+	for _, c := range connected {
 		clients.Go(func() {
 			for {
 				_, err := c.Call(t.Context(), "EnableKey", map[string]string{"KeyId": id}, nil)
