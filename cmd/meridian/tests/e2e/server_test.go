@@ -28,7 +28,7 @@ import (
 // A server is stopped under load. Each request either gets a response, or its connection is refused.
 func TestStopLosesNoRequest(t *testing.T) {
 	t.Parallel()
-	r := harness.StartRegions(t, 1, 1)
+	r := harness.StartRegions(t, 1, 1, "shutdown.grace=10s") // long enough for a write to a slow disk
 	region := r.Layout.Regions[0]
 	node := region.Nodes[0]
 	id := harness.CreateKey(t, r.Client(region))
