@@ -136,6 +136,7 @@ func New(cfg Config) (_ *Server, err error) {
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 
 // Drain prepares the server for shutdown; see [actions.Service.Drain]. Each later response ends its connection.
+// Close the listeners first, so that the clients' new connections are refused instead of reset.
 func (s *Server) Drain() {
 	s.draining.Store(true)
 	s.service.Drain()

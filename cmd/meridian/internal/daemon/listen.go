@@ -70,8 +70,8 @@ func (l *apiListener) serve() error {
 // refused, so the client fails over to another node. The server closes only connections that stay idle for longer than
 // drainLinger.
 //
-// The kernel resets a connection that arrives at the moment a listener closes. So all listeners close before any client
-// is told to reconnect.
+// Closing a listener resets the connections that it has not accepted yet. So all listeners close before any client is
+// told to reconnect.
 func drainListeners(ctx context.Context, listeners []*apiListener, sendClientsAway func(), log *slog.Logger) {
 	for _, l := range listeners {
 		l.draining.Store(true)
