@@ -50,6 +50,22 @@ func (c *Client) RequirePrimary(ctx context.Context, k *Key, operation string) e
 	return k.CheckPrimary(operation)
 }
 
+// HasThirdRegion reports whether a paired key also has a replica outside its pair.
+func (c *Client) HasThirdRegion(ctx context.Context, k Key) bool {
+	switch {
+	case !k.IsShared():
+		return false
+	case len(k.MultiRegion.Regions) > 2:
+		return true
+	case k.Pairing.Home != k.Region:
+		return false
+	}
+	// The other region is the partner, unless a takeover has removed that from the key. The region enforces its own
+	// rules, so a caller who cannot look up the partner only misses advice.
+	trust, err := c.Probe().Trust(ctx)
+	return err == nil && !k.MultiRegion.Has(trust.Partner)
+}
+
 // sendToHome makes a call in the region that the client has turned to. If that region rejects the call and names the
 // other one as the home, the call is repeated there, once. No other error is safe to repeat.
 func (c *Client) sendToHome(p params, send func(*Client, params) (ResponseInfo, error)) (ResponseInfo, error) {

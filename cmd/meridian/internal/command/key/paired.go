@@ -11,22 +11,6 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// hasThirdRegion reports whether a paired key also has a replica outside its pair.
-func hasThirdRegion(ctx context.Context, s *cli.Session, k kms.Key) bool {
-	switch {
-	case !k.IsShared():
-		return false
-	case len(k.MultiRegion.Regions) > 2:
-		return true
-	case k.Pairing.Home != k.Region:
-		return false
-	}
-	// The other region is the partner, unless a takeover has removed that from the key. The region enforces its own
-	// rules, so a caller who cannot look up the partner only misses advice.
-	trust, err := s.Probe().Trust(ctx)
-	return err == nil && !k.MultiRegion.Has(trust.Partner)
-}
-
 // checkHome turns to the home of a paired key and updates k, or returns an error if the command cannot reach the home.
 // The region rejects such a change itself, but dry runs and previews do not send it.
 func checkHome(ctx context.Context, s *cli.Session, k *kms.Key) error {
@@ -71,7 +55,7 @@ func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, operatio
 		}
 	}
 	switch {
-	case !hasThirdRegion(ctx, s, *k):
+	case !s.HasThirdRegion(ctx, *k):
 	case operation == "delete", operation != "disable" && k.MultiRegion.IsBlocked():
 		return clierr.UsageError("key %s is in the regions %s, and not only in its pair: pass --everywhere to %s it",
 			k.ID, k.MultiRegion, operation)

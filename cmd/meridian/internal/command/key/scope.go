@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
@@ -25,6 +26,7 @@ it returns. The exit code is 1 if a region refused, and 5 if a result is unknown
 // scopeFlags say whether a change of a key's state applies to all its regions or only to this one.
 type scopeFlags struct{ everywhere, here bool }
 
+// addTo declares the flags on a command whose RunE is set, and explains a denial of --everywhere.
 func (f *scopeFlags) addTo(c *cobra.Command) {
 	c.Flags().BoolVar(&f.everywhere, "everywhere", false, "change a replicated key in all its regions")
 	c.Flags().BoolVar(&f.here, "here", false, "change a replicated key only in this region")
@@ -33,6 +35,15 @@ func (f *scopeFlags) addTo(c *cobra.Command) {
 			return clierr.UsageError("--everywhere and --here cannot be used together")
 		}
 		return nil
+	}
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		err := run(c, args)
+		if f.everywhere && cli.IsPermissionDenied(err) {
+			return clierr.Wrap(err, "--everywhere also needs %s, so omit it unless the key has replicas. A paired key "+
+				"changes in both regions without it. ", protocol.PermissionReplicateKey)
+		}
+		return err
 	}
 }
 
@@ -171,7 +182,7 @@ func warnMaterialIsRegional(ctx context.Context, s *cli.Session, k kms.Key) {
 func warnRegional(ctx context.Context, s *cli.Session, k kms.Key, reason string) {
 	affected := k.Region
 	if k.Pairing.IsPaired() {
-		if !hasThirdRegion(ctx, s, k) {
+		if !s.HasThirdRegion(ctx, k) {
 			return
 		}
 		affected = "the pair"

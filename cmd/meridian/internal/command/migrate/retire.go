@@ -51,9 +51,11 @@ type retirement struct {
 	kms.ResponseInfo
 	hasEnvelopes bool             // the census has found ciphertexts inside another format
 	knownRows    int64            // the rows whose keys the census has found
-	versions     []kms.KeyVersion // newest first
+	versions     []kms.KeyVersion // newest first; nil if the caller may not list them
+	primary      string           // the id of the version that encrypted when the census began
+	wasPreviewed bool             // a preview has shown the key's creation and last use
 	deletesKey   bool             // all versions are retired
-	everywhere   bool             // the key has replicas, so it is deleted in all its regions
+	everywhere   bool             // the key has replicas besides a partner, so its deletion needs kms.ScopeAll
 	incomplete   error            // set if a region has not confirmed the deletion
 	hasNonFiles  bool             // Census includes a directory or a table
 	empty        []string         // entries of Census that had no rows
@@ -91,7 +93,10 @@ is the only version, the key is deleted in the same way. Otherwise the command
 prints a statement and changes nothing, because a region cannot destroy one version
 and keep the others. The version that encrypts new data keys is refused.
 
-A key with replicas is deleted in all its regions, from its primary region.
+A paired key is deleted in both regions. The command needs the permissions of
+"meridian key delete", and for --version also kms:ListKeyVersions. A key with other
+replicas is deleted in all its regions, from its primary region, which also needs
+meridian:ReplicateKey.
 
 The command shows the key's last use. After the confirmation, it exits with code 6
 if the key was used since the census began, unless you pass --allow-in-use. It
@@ -160,12 +165,12 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err != nil {
 		return err
 	}
-	versions, err := s.Versions(ctx, k.ID)
+	versions, err := f.listVersions(ctx, s, k)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
-		return deleteRetired(ctx, s, f, ref, k, &retirement{everywhere: k.IsShared()})
+		return deleteRetired(ctx, s, f, ref, k, &retirement{})
 	}
 	r, err := f.findVersion(k, versions)
 	if err != nil {
@@ -185,7 +190,6 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	}
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
-	r.everywhere = k.IsShared()
 	if !r.deletesKey {
 		r.Use, err = s.KeyUsage(ctx, k, false)
 		if err != nil {
@@ -194,6 +198,19 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 		return s.Value(r, r.statement)
 	}
 	return deleteRetired(ctx, s, f, ref, k, r)
+}
+
+// listVersions returns the versions of a key. Without --version, a caller that may not list them gets none, because
+// the census and the deletion cover the whole key.
+func (f *retireFlags) listVersions(ctx context.Context, s *cli.Session, k kms.Key) ([]kms.KeyVersion, error) {
+	if f.version != "" {
+		return s.Versions(ctx, k.ID)
+	}
+	versions, err := s.Probe().Versions(ctx, k.ID)
+	if cli.IsPermissionDenied(err) {
+		return nil, nil
+	}
+	return versions, err
 }
 
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
@@ -206,7 +223,7 @@ func (f *retireFlags) findVersion(k kms.Key, versions []kms.KeyVersion) (*retire
 	}
 	r := &retirement{
 		Key: k.ID, Created: k.Created, Census: f.census, At: time.Now().UTC().Format(time.RFC3339),
-		versions: versions, deletesKey: f.version == "" || len(versions) == 1,
+		versions: versions, primary: k.PrimaryVersion, deletesKey: f.version == "" || len(versions) == 1,
 	}
 	if f.version == "" {
 		return r, nil
@@ -245,11 +262,12 @@ func (f *retireFlags) checkDir(c *cobra.Command) error {
 // With --dry-run it schedules nothing.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k kms.Key, r *retirement) error {
 	prompt := "delete it"
-	if r.everywhere {
+	if k.IsShared() || k.Pairing.IsPaired() {
 		prompt += " in all its regions"
 		if err := s.RequirePrimary(ctx, &k, "retiring the key"); err != nil {
 			return err
 		}
+		r.everywhere = !k.Pairing.IsPaired() || s.HasThirdRegion(ctx, k)
 	}
 	if !s.Explain {
 		if err := errors.Join(
@@ -259,13 +277,10 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.confirm(ctx, s, k, r, ref, prompt,
-		"  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)),
-		"  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "), "  destroyed",
-		cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
+	if err := f.confirm(ctx, s, k, r, ref, prompt, r.previewLines(at)...); err != nil {
 		return err
 	}
-	if err := checkNotRotated(ctx, s, k.ID, r); err != nil {
+	if err := checkNotRotated(ctx, s, r); err != nil {
 		return err
 	}
 	if err := f.checkIdle(ctx, s, k, r); err != nil {
@@ -293,26 +308,53 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 
 // checkNotRotated returns an error if the key was rotated during the census, which shows that it is still in use.
 // With s.Explain it checks nothing.
-func checkNotRotated(ctx context.Context, s *cli.Session, key string, r *retirement) error {
+func checkNotRotated(ctx context.Context, s *cli.Session, r *retirement) error {
 	if s.Explain {
 		return nil
 	}
-	versions, err := s.Versions(ctx, key)
-	if err == nil && !slices.Equal(versions, r.versions) {
+	isRotated, err := r.isRotated(ctx, s)
+	if err == nil && isRotated {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"key %s got a new version during the census, and the census did not cover it; run the command again", key,
+			"key %s got a new version during the census, and the census did not cover it; run the command again", r.Key,
 		))
 	}
 	return err
 }
 
+// isRotated reports whether the key has got a new version since the census began.
+func (r *retirement) isRotated(ctx context.Context, s *cli.Session) (bool, error) {
+	if r.versions == nil {
+		k, err := s.Describe(ctx, r.Key)
+		return k.PrimaryVersion != r.primary, err
+	}
+	versions, err := s.Versions(ctx, r.Key)
+	return !slices.Equal(versions, r.versions), err
+}
+
+// previewLines returns the label and value pairs that the preview adds to the key's description.
+func (r *retirement) previewLines(deleteAt string) (lines []string) {
+	if r.versions != nil {
+		lines = append(lines, "  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)))
+	}
+	if !r.DryRun { // the statement of a dry run follows immediately, and has these
+		lines = append(lines, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "))
+	}
+	return append(lines,
+		"  destroyed", cliout.FormatDate(deleteAt)+"; to cancel before then: meridian key undelete"+r.scopeFlag())
+}
+
+// scopeFlag returns the flag that cancelling the deletion needs, after a space, or "" if it needs none.
+func (r *retirement) scopeFlag() string {
+	if r.everywhere {
+		return " --everywhere"
+	}
+	return ""
+}
+
 // statement prints the retirement as text.
 func (r *retirement) statement(w io.Writer) {
 	outcome := "is not needed by the ciphertexts that were checked"
-	scope := ""
-	if r.everywhere {
-		scope = " --everywhere"
-	}
+	scope := r.scopeFlag()
 	switch {
 	case r.incomplete != nil:
 		outcome = "is not yet retired in all its regions"
@@ -330,8 +372,13 @@ func (r *retirement) statement(w io.Writer) {
 	} else {
 		fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
 	}
+	created := r.Created
+	if r.DryRun && r.wasPreviewed {
+		created = ""
+		lastUse = ""
+	}
 	cliout.Fields(
-		w, "  version", cmp.Or(r.Version, "all"), "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(),
+		w, "  version", cmp.Or(r.Version, "all"), "  created", created, "  checked", r.At, "  census", r.censusSummary(),
 		"  files", strings.Join(r.Census, ", "), "  last use", lastUse,
 	)
 	if len(r.Regions) > 0 {
@@ -356,7 +403,7 @@ func (r *retirement) statement(w io.Writer) {
 	switch {
 	case r.deletesKey:
 	case len(r.Needed) > 0:
-		fmt.Fprintf(w, "Keep the key: the census has found other ciphertexts (%s). Its newest version is %d.\n",
+		fmt.Fprintf(w, "The key stays, for the ciphertexts of its other versions (%s). Its newest version is %d.\n",
 			r.describeNeeded(), len(r.versions))
 	default:
 		fmt.Fprintln(w, "The census has found no ciphertext of this key at all. Check that you named the right key and places.")

@@ -57,7 +57,10 @@ func (f *retireFlags) confirm(
 	} else if len(k.Use.OtherRegions) > len(r.Use.OtherRegions) {
 		lines = append([]string{"  last use with replicas", r.Use.FormatKeyUse()}, lines...)
 	}
-	return f.Prompt(s, ref, action, func(w io.Writer) { cli.PreviewKey(w, k, ref, lines...) })
+	return f.Prompt(s, ref, action, func(w io.Writer) {
+		cli.PreviewKey(w, k, ref, lines...)
+		r.wasPreviewed = true
+	})
 }
 
 // checkIdle updates r.Use, and returns an error if the key was used since the census began. With s.Explain it checks
