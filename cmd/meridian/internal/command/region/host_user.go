@@ -48,7 +48,7 @@ func hostID(region string) (string, error) {
 func hostUserActions(home string, remote *kms.Trust) []string {
 	actions := []string{ // for migrate, into that region
 		"kms:DescribeKey", "kms:Encrypt", "kms:GetTransportKey", "kms:ListAliasesByKeyId", "kms:ListTrustedRegions",
-		"kms:RecordReport", "meridian:DescribeCluster",
+		"kms:DescribeKeyVersion", "kms:RecordReport", "meridian:DescribeCluster",
 	}
 	if remote.Find(home) != nil { // for migrate, out of that region
 		actions = append(actions, "kms:ExportDataKey")

@@ -26,6 +26,10 @@ type actionGroup struct {
 	// that the group does not apply to that kind.
 	symmetric, asymmetric, mac string
 	pairUsage                  string // the usage that an asymmetric key needs for the group; empty if any will do
+
+	// added has further permissions for symmetric keys, which the group lacked up to release 0.8.0. A user without
+	// them still counts as having the group.
+	added string
 }
 
 // versionLookupActions are the permissions that a command needs to find an asymmetric key's algorithm and versions.
@@ -64,12 +68,14 @@ var actionGroups = []actionGroup{
 		"DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions"),
 	groupForAllKeys("list", "key list, alias list: ids and aliases of all keys", "ListAliases ListKeys"),
 	{
-		name: "move-out", help: "migrate, in the source region; migrate verify also needs decrypt",
+		name: "move-out", help: "migrate and its rollback, in the source region",
 		symmetric: "DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId ListTrustedRegions",
+		added:     "DescribeKeyVersion",
 	},
 	{
 		name: "move-in", help: "migrate, in the destination region; migrate verify also needs decrypt",
 		symmetric: "DescribeKey Encrypt GetTransportKey ListAliasesByKeyId ListTrustedRegions",
+		added:     "DescribeKeyVersion",
 	},
 }
 
@@ -110,6 +116,17 @@ func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	cli.CompleteFlag(c, "allow", actionGroupNames())
 }
 
+// addedActions returns the permissions that --allow names only through the field added of its groups.
+func (g *grantFlags) addedActions() []string {
+	var added, others []string
+	for _, text := range g.allow {
+		group, _ := parseAllowValue(text) // buildDocument reports an invalid value
+		added = append(added, permissionNames(group.added)...)
+		others = append(others, permissionNames(group.symmetric)...)
+	}
+	return difference(added, others)
+}
+
 // permissionTraits summarizes what the API's action table says about one permission.
 type permissionTraits struct {
 	onKey, onAlias bool // the kinds of resource on which it is checked
@@ -123,6 +140,9 @@ func permissionName(name string) string {
 	}
 	return "kms:" + name
 }
+
+// permissionNames returns the full names of permissions that are separated by spaces.
+func permissionNames(list string) []string { return mapSlice(strings.Fields(list), permissionName) }
 
 // lookupPermission returns the traits of a permission, and whether any action needs that permission.
 func lookupPermission(name string) (traits permissionTraits, known bool) {
@@ -343,7 +363,7 @@ func (group actionGroup) actionsFor(k kms.Key) []string {
 	case isAsymmetric(k) && group.asymmetric != "":
 		return strings.Fields(group.asymmetric)
 	case crypto.AlgorithmOf(k.Spec).Kind() == crypto.KindCipher && group.symmetric != "":
-		return strings.Fields(group.symmetric)
+		return strings.Fields(group.symmetric + " " + group.added)
 	case crypto.AlgorithmOf(k.Spec).Kind() == crypto.KindMAC && group.mac != "":
 		return strings.Fields(group.mac)
 	}

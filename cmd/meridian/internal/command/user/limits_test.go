@@ -14,7 +14,7 @@ import (
 
 func TestEveryActionGroupNamesKnownPermissions(t *testing.T) {
 	for _, w := range actionGroups {
-		for name := range strings.FieldsSeq(w.symmetric + " " + w.asymmetric) {
+		for name := range strings.FieldsSeq(w.symmetric + " " + w.asymmetric + " " + w.added) {
 			if n, known := lookupPermission(name); !known || n.onAlias {
 				t.Errorf("%s: kms:%s is no permission that a grant can give", w.name, name)
 			}

@@ -79,17 +79,27 @@ func (a *accessChange) selectRemoved(held permissions) permissions {
 	})
 	rest := held.without(removed)
 	hasKeys := len(rest.onKey("")) < len(rest)
+	// Removing move-out must not end describe, although one of its added permissions is describe's own.
+	added := a.grant.addedActions()
+	remaining := slices.Concat(rest, a.named.filter(func(p permission) bool { return slices.Contains(added, p.action) }))
 	return removed.filter(func(p permission) bool {
 		switch {
-		case !slices.Contains(sharedLookups, p.action):
+		case !isLookup(p.action):
 			return true
 		case p.keyID() == "":
 			return !hasKeys
 		}
 		return !slices.ContainsFunc(a.keys, func(k kms.Key) bool {
 			before := append(held.onKey(k.ID), held.onKey("")...)
-			return k.ID == p.keyID() && needsLookup(k, p.action, before.actions(), rest.onKey(k.ID).actions())
+			return k.ID == p.keyID() && needsLookup(k, p.action, before.actions(), remaining.onKey(k.ID).actions())
 		})
+	})
+}
+
+// isLookup reports whether a keyword may need a permission besides its own.
+func isLookup(action string) bool {
+	return slices.Contains(sharedLookups, action) || slices.ContainsFunc(actionGroups, func(group actionGroup) bool {
+		return slices.Contains(permissionNames(group.added), action)
 	})
 }
 
@@ -97,8 +107,9 @@ func (a *accessChange) selectRemoved(held permissions) permissions {
 func needsLookup(k kms.Key, lookup string, before, after []string) bool {
 	return slices.ContainsFunc(actionGroups, func(group actionGroup) bool {
 		all := mapSlice(group.actionsFor(k), permissionName)
-		own := difference(all, sharedLookups)
-		isGranted := len(difference(all, before)) == 0
+		required := difference(all, permissionNames(group.added))
+		own := difference(required, sharedLookups)
+		isGranted := len(difference(required, before)) == 0
 		return slices.Contains(all, lookup) && isGranted && len(own) > 0 && len(difference(own, after)) == 0
 	})
 }

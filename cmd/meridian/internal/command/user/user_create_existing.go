@@ -101,7 +101,9 @@ func (uc *userCreation) comparePolicies(e existingUser, wanted permissions) (dif
 	case own.isEdited:
 		return append(differences, "policy "+own.name+" was edited")
 	}
-	if missing := wanted.without(e.generated.active()); len(missing) > 0 {
+	optional := uc.grant.addedActions()
+	required := wanted.filter(func(p permission) bool { return !slices.Contains(optional, p.action) })
+	if missing := required.without(e.generated.active()); len(missing) > 0 {
 		differences = append(differences, fmt.Sprintf("it lacks %s (see meridian user allow)", missing))
 	}
 	// After an alias has moved, the own policy names the former key, which the user needs for its old data.
