@@ -1,13 +1,14 @@
 """An application that keeps its data keys in the table data_keys: orders.py NAME read|write
 
-Each round decrypts every row, and adds a line to NAME.rounds. A writer first replaces or adds one row. No call is
-retried, so the first failure ends the program. Decrypt names the stored key until the file omit-key-id exists.
+Each round decrypts the writer's rows and some of the first ones, and adds a line to NAME.rounds. A writer first replaces
+or adds one row. No call is retried, so the first failure ends the program. Decrypt names the stored key until the file
+omit-key-id exists.
 """
 
 import base64
-import hashlib
 import itertools
 import os
+import random
 import subprocess
 import sys
 import time
@@ -16,9 +17,10 @@ from pathlib import Path
 import boto3
 from botocore.config import Config
 
-# The writer never changes the first rows again, so only the migration can move them.
-FIXED_ROWS = 20
+# The writer never changes the first rows, so only the migration can move them.
+FIXED_ROWS = 10_000
 CHANGING_ROWS = 10
+FIXED_ROWS_PER_READ = 10
 
 name, mode = sys.argv[1:]
 kms = boto3.client(
@@ -37,42 +39,37 @@ def context(row):
     return {"row": str(row)}
 
 
-def digest(response):
-    return hashlib.sha256(response["Plaintext"]).hexdigest()
+def encode(data):
+    return base64.b64encode(data).decode()
 
 
-def new_values(row):
+def write(row):
     key = kms.generate_data_key(KeyId="alias/orders", KeySpec="AES_256", EncryptionContext=context(row))
-    wrapped = base64.b64encode(key["CiphertextBlob"]).decode()
-    return f"({row}, '{wrapped}', '{key['KeyId']}', '{digest(key)}')"
-
-
-def write(rows):
-    values = ", ".join(new_values(row) for row in rows)
-    query(f"""INSERT INTO data_keys VALUES {values} ON CONFLICT (id) DO UPDATE
-        SET wrapped_key = excluded.wrapped_key, key_id = excluded.key_id, digest = excluded.digest""")
+    values = f"{row}, '{encode(key['CiphertextBlob'])}', '{key['KeyId']}', '{encode(key['Plaintext'])}'"
+    query(f"""INSERT INTO data_keys VALUES ({values}) ON CONFLICT (id) DO UPDATE
+        SET wrapped_key = excluded.wrapped_key, key_id = excluded.key_id, expected = excluded.expected""")
 
 
 def read():
-    rows = query("SELECT id, wrapped_key, key_id, digest FROM data_keys")
-    if len(rows) < FIXED_ROWS:
-        sys.exit(f"{name}: the table has only {len(rows)} rows")
+    ids = ", ".join(map(str, choose.sample(range(FIXED_ROWS), FIXED_ROWS_PER_READ)))
+    rows = query(f"SELECT id, wrapped_key, key_id, expected FROM data_keys WHERE id >= {FIXED_ROWS} OR id IN ({ids})")
+    if len(rows) < FIXED_ROWS_PER_READ:
+        sys.exit(f"{name}: some of the rows {ids} are missing")
     for row, wrapped, key_id, expected in rows:
         request = {"CiphertextBlob": base64.b64decode(wrapped), "EncryptionContext": context(row)}
         if not Path("omit-key-id").exists():
             request["KeyId"] = key_id
-        if digest(kms.decrypt(**request)) != expected:
+        if encode(kms.decrypt(**request)["Plaintext"]) != expected:
             sys.exit(f"{name}: the data key of row {row} has changed")
 
 
-if mode == "write":
-    write(range(FIXED_ROWS))
+choose = random.Random(name)
 with open(f"{name}.rounds", "a") as rounds:
     for number in itertools.count():
         if Path("stop").exists():
             break
         if mode == "write":
-            write([FIXED_ROWS + number % CHANGING_ROWS])
+            write(FIXED_ROWS + number % CHANGING_ROWS)
         read()
         print(number, file=rounds, flush=True)
         time.sleep(0.1)  # Limits the load.

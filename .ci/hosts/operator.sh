@@ -26,14 +26,15 @@ fail() {
 }
 
 # run_block PAGE NAME runs the page's blocks of that name on the operator's machine. Each call starts a new shell, which
-# inherits the exported variables and the functions of the previous call through the file named shell.
+# inherits the exported variables, the arrays and the functions of the previous call through the file named shell.
 run_block() {
   step "$1: $2"
   {
     [[ ! -e shell ]] || echo "source ./shell"
     echo "set -x"
     "$ci/docs/blocks" "$root/$1" "$2"
-    echo 'set +x; declare -p checkout >shell; export -p >>shell; declare -f >>shell'
+    # shellcheck disable=SC2016 # The new shell expands it. The shell's own arrays have names in upper case.
+    echo 'set +x; declare -p checkout $(compgen -A arrayvar | grep "^[a-z]") >shell; export -p >>shell; declare -f >>shell'
   } >"$folder/$2.sh"
   timeout --foreground 5m bash -euo pipefail "$folder/$2.sh" >"$folder/$2.log" 2>&1 || fail "$(<"$folder/$2.log")"
 }
