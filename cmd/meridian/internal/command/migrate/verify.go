@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
@@ -46,7 +47,8 @@ func newVerifyCommand() *cobra.Command {
 
 Between two Meridian regions, both regions compute tags of the data keys in
 INPUT and FILE, under a key that only they have. The tags of all rows are
-compared, and no data key leaves a region.
+compared, and no data key leaves a region. Besides the permissions of the run, the
+caller needs kms:Decrypt in the destination.
 
 Within one region, the command decrypts both ciphertexts with BatchDecrypt. The
 data keys are then briefly in plaintext in this process's memory.
@@ -69,7 +71,8 @@ replaced the files in place, they are compared with the undo file of --journal
 (default: DIR.journal).
 
 Exits with code 6 if the run is not done, or if a moved row holds its old
-ciphertext, an unreadable one, or another data key.` + externalHelp,
+ciphertext, an unreadable one, or another data key. If a comparison is denied, the
+command stops without a result, and exits with code 4.` + externalHelp,
 		Example: `  meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate verify --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2
   meridian migrate verify --db env://DB --journal keys.journal --from cn-local-1 --to cn-local-2`,
@@ -159,6 +162,12 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return clierr.Fail(clierr.ExitVerification, err)
 	case err != nil && ctx.Err() != nil:
 		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	case errors.As(err, new(*remote.DeniedError)), cli.IsPermissionDenied(err):
+		return clierr.Fail(clierr.ExitDenied, fmt.Errorf(
+			"%w. The verification has stopped without a result. It needs %s. To grant a permission: "+
+				"meridian user allow USER --key KEY --allow PERMISSION",
+			f.method.regions.callError(err), verifyPermissions(transfer.name),
+		))
 	case err != nil:
 		return f.method.regions.callError(err)
 	}
@@ -166,6 +175,19 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	return f.report(p, v, pairs)
+}
+
+// verifyPermissions describes the permissions that a method needs to compare data keys.
+func verifyPermissions(method string) string {
+	switch method {
+	case journal.MethodNative:
+		return "kms:ExportDataKey on the old keys, and kms:Decrypt on the new keys"
+	case journal.MethodStandard:
+		return "kms:ExportDataKey on the old and the new keys"
+	case journal.MethodReEncrypt:
+		return "kms:Decrypt on the old and the new keys"
+	}
+	return "the source's permission to decrypt, and kms:Decrypt on the new keys"
 }
 
 // check rejects an inconsistent command line. It also completes the output flags.

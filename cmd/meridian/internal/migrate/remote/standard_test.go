@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -270,6 +271,18 @@ func TestVerify(t *testing.T) {
 	}
 	if v, err := verify(string(output), 0); err != nil || v.Checked != 0 || v.Moved != 20 {
 		t.Errorf("none chosen: %+v, %v; want Checked = 0, Moved = 20 and no error", v, err)
+	}
+	for _, side := range []*fakeRegion{from, to} {
+		side.mu.Lock()
+		side.reject = func(string, int, map[string]string) (int, string) { return 403, "Forbidden.NoPermission" }
+		side.mu.Unlock()
+		v, err := verify(string(output), 1)
+		if v != nil || !errors.As(err, new(*DeniedError)) || errors.Is(err, context.Canceled) {
+			t.Errorf("%s denies exports: got %+v, %v; want only a DeniedError", side.id, v, err)
+		}
+		side.mu.Lock()
+		side.reject = nil
+		side.mu.Unlock()
 	}
 	lines := strings.SplitAfter(string(output), "\n")
 	other := strings.Replace(to.row(t, "another data key", ""), "{", `{"id":7,`, 1)

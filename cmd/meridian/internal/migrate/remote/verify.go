@@ -1,8 +1,8 @@
 package remote
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"io"
 	"sync"
 
@@ -44,12 +44,17 @@ type Skipped struct {
 // CodeDiffers is the error code of a row whose new blob holds a different data key.
 const CodeDiffers = "Differs"
 
+// DeniedError stops a verification, because the caller may not compare a row. It says nothing about the data key.
+type DeniedError struct{ Cause *rowfile.RowError }
+
+func (e *DeniedError) Error() string { return e.Cause.Error() }
+
 // Verifier compares data keys before and after a move.
 type Verifier interface {
 	// Verify compares the data keys of each moved row for which choose returns true, with up to workers concurrent
 	// calls. A data key that differs is a failure in the result, not an error. A row that has become unreadable is a
 	// failure regardless of choose. A row that another writer has replaced is a failure if its region cannot decrypt
-	// it.
+	// it. The first comparison that is denied ends the verification with a [*DeniedError].
 	Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error)
 }
 
@@ -89,7 +94,9 @@ func (v *verifyCollector) compareInChunks(
 		group.Go(func() error {
 			found, err := compare(ctx, chunk)
 			for i, rowErr := range found {
-				v.record(chunk.before[i], rowErr)
+				if err := v.recordComparison(chunk.before[i], rowErr); err != nil {
+					return err
+				}
 			}
 			return err
 		})
@@ -104,7 +111,12 @@ func (v *verifyCollector) compareInChunks(
 	if readErr == nil && len(next.before) > 0 {
 		start()
 	}
-	if err := errors.Join(group.Wait(), readErr); err != nil {
+	return v.finish(group, readErr)
+}
+
+// finish waits for the workers, and returns the result. A worker's error hides readErr, because it cancels the reading.
+func (v *verifyCollector) finish(workers *errgroup.Group, readErr error) (*Verification, error) {
+	if err := cmp.Or(workers.Wait(), readErr); err != nil {
 		return nil, err
 	}
 	return &v.result, nil
@@ -235,6 +247,16 @@ func (v *verifyCollector) recordUnreadable(row *rowfile.Row, rowErr *rowfile.Row
 	v.result.Rows++
 	v.result.Moved++
 	v.record(row, rowfile.RowErrorf(rowErr.Code, "the row was changed after the run and does not open: %s", rowErr.Reason))
+}
+
+// recordComparison is like record, but returns a [*DeniedError] instead of counting a row that could not be compared for
+// lack of a permission.
+func (v *verifyCollector) recordComparison(before *rowfile.Row, rowErr *rowfile.RowError) error {
+	if rowErr != nil && isDenied(rowErr) {
+		return &DeniedError{Cause: rowErr}
+	}
+	v.record(before, rowErr)
+	return nil
 }
 
 // record counts a checked row. rowErr is nil if its data keys are equal.

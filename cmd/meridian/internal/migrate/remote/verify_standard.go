@@ -8,7 +8,6 @@ import (
 	"crypto/subtle"
 	"crypto/x509"
 	"encoding/base64"
-	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
@@ -40,10 +39,7 @@ func (s *Standard) Verify(
 		group.Go(func() error { return v.compare(ctx, before, after) })
 		return ctx.Err()
 	})
-	if err := errors.Join(group.Wait(), readErr); err != nil {
-		return nil, err
-	}
-	return &v.result, nil
+	return v.finish(group, readErr)
 }
 
 type standardVerifier struct {
@@ -71,8 +67,7 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 	if rowErr == nil && subtle.ConstantTimeCompare(oldKey, newKey) != 1 {
 		rowErr = errDiffers()
 	}
-	v.record(before, rowErr)
-	return nil
+	return v.recordComparison(before, rowErr)
 }
 
 // decryptEach has a region decrypt rows, by asking it to export their data keys. It returns an error or nil for each.
