@@ -22,8 +22,14 @@ type aliasList struct {
 	Total   int         `json:"total"`
 }
 
-// LockOutCheck returns a warning for each user that would lose access if an alias pointed at the key with this id.
-type LockOutCheck func(ctx context.Context, s *cli.Session, alias, id string) []string
+// LockOutCheck returns a warning for each user that would lose access if an alias pointed at the key with this id,
+// and another if it could not check all users. locksOut reports whether it has found such a user.
+type LockOutCheck func(ctx context.Context, s *cli.Session, alias, id string) (warnings []string, locksOut bool)
+
+const retargetHelp = `Points an alias at another key. Policies do not follow an alias, so the command
+names each user that would lose access, and how to allow it. In a terminal, it
+then asks for confirmation. Without a terminal, or if it may not read the users
+and their policies, it only warns.`
 
 // NewAliasCommand returns `meridian alias` with its subcommands.
 func NewAliasCommand(findLockOuts LockOutCheck) *cobra.Command {
@@ -78,7 +84,7 @@ func parseAliasName(ctx context.Context, s *cli.Session, text string) (string, e
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command
 // reports outcome in its result.
 func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, findLockOuts LockOutCheck) *cobra.Command {
-	var dryRun bool
+	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     subcommand + " ALIAS KEY",
 		Short:   short,
@@ -101,6 +107,9 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 		if err != nil {
 			return err
 		}
+		if err := f.CheckOptional(s); err != nil {
+			return err
+		}
 		id, err := s.KeyID(ctx, args[1])
 		if err != nil {
 			return err
@@ -115,17 +124,25 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 		if !isPrimary {
 			warnRegional(ctx, s, k, "Only the primary region's aliases are replicated")
 		}
-		set := s.CheckOnlyIf(dryRun).CreateAlias
-		var lockOuts []string
-		if subcommand == "retarget" {
-			if !s.Explain {
-				lockOuts = findLockOuts(ctx, s, name, id)
-			}
-			set = s.CheckOnlyIf(dryRun).UpdateAlias
+		var warnings []string
+		var locksOut bool
+		if subcommand == "retarget" && !s.Explain {
+			warnings, locksOut = findLockOuts(ctx, s, name, id)
 		}
-		result := changeResult{Done: outcome, Alias: name, Key: id}
+		if locksOut && f.WillPrompt(s) {
+			if err := confirmLockOuts(ctx, s, name, id, warnings); err != nil {
+				return err
+			}
+			warnings = nil
+		}
+		client := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason)
+		set := client.CreateAlias
+		if subcommand == "retarget" {
+			set = client.UpdateAlias
+		}
+		result := changeResult{Done: outcome, Alias: name, Key: id, Reason: f.Reason}
 		result.ResponseInfo, err = set(ctx, name, id)
-		if err == nil && dryRun && !s.Explain {
+		if err == nil && f.DryRun && !s.Explain {
 			err = dryRunSetAlias(ctx, s, subcommand, name, id)
 		} else {
 			err = printOutcome(s, err, result, fmt.Sprintf("%s points to key %s", name, id))
@@ -133,16 +150,36 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 		if err != nil {
 			return err
 		}
-		for _, warning := range lockOuts {
+		for _, warning := range warnings {
 			s.WarnAlways("%s", warning)
 		}
-		if isPrimary && !dryRun {
+		if isPrimary && !f.DryRun {
 			warnAliasConflicts(ctx, s, k.ID, name)
 		}
 		return nil
 	})
-	cli.AddDryRun(c, &dryRun)
+	if subcommand == "retarget" {
+		c.Long = retargetHelp
+		f.AddTo(c)
+	} else {
+		cli.AddDryRun(c, &f.DryRun)
+	}
 	return c
+}
+
+// confirmLockOuts prints the warnings about the users that a retarget locks out, and asks for confirmation. It first
+// makes the checks of a dry run, which also turn to the home of a paired alias.
+func confirmLockOuts(ctx context.Context, s *cli.Session, name, id string, warnings []string) error {
+	if _, err := s.CheckOnlyIf(true).UpdateAlias(ctx, name, id); err != nil {
+		return err
+	}
+	if _, _, err := checkSetAlias(ctx, s, "retarget", name, id); err != nil {
+		return err
+	}
+	for _, warning := range warnings {
+		s.WarnAlways("%s", warning)
+	}
+	return s.ConfirmByTyping(name, "move it anyway")
 }
 
 // warnAliasConflicts names the regions of a key in which an alias that was just set keeps naming another key.
@@ -160,33 +197,39 @@ func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
 	}
 }
 
-// dryRunSetAlias prints the effect that `alias create` or `alias retarget` would have. It fails if the key is pending
-// deletion, if create finds that the alias exists, or if retarget finds that it does not.
+// dryRunSetAlias prints the effect that `alias create` or `alias retarget` would have.
 func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) error {
-	k, err := describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
-	if err != nil {
+	old, k, err := checkSetAlias(ctx, s, subcommand, name, id)
+	switch {
+	case err != nil:
 		return err
+	case subcommand == "create":
+		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	}
-	old, err := s.Probe().Describe(ctx, name)
+	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
+}
+
+// checkSetAlias describes the current and the new key of an alias, and turns to their home. It fails if the new key is
+// pending deletion, if create finds that the alias exists, or if retarget finds that it does not.
+func checkSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) (old, k kms.Key, err error) {
+	k, err = describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
+	if err != nil {
+		return old, k, err
+	}
+	old, err = s.Probe().Describe(ctx, name)
 	switch {
 	case subcommand == "create" && err == nil:
-		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+		return old, k, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"%s already exists and points to key %s; nothing was done", name, old.ID,
 		))
 	case subcommand == "create" && clierr.ExitCode(err) == clierr.ExitNotFound:
-		if err := checkAliasHome(ctx, s, name, &k); err != nil {
-			return err
-		}
-		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
-		return err
+		return old, k, err
 	case name != protocol.FirstAlias && homeOf(old) != homeOf(k):
-		return errors.New(protocol.ExplainAliasHomes(name, homeOf(old), homeOf(k)))
+		return old, k, errors.New(protocol.ExplainAliasHomes(name, homeOf(old), homeOf(k)))
 	}
-	if err := checkAliasHome(ctx, s, name, &k); err != nil {
-		return err
-	}
-	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
+	err = checkAliasHome(ctx, s, name, &k)
+	return old, k, err
 }
 
 func newAliasListCommand(v *cli.APICommand) *cobra.Command {

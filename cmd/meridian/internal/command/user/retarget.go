@@ -15,15 +15,18 @@ import (
 
 // RetargetWarnings names the users who may use the current key of an alias, but not the key to, each with the commands
 // that give it access. A failed lookup becomes a warning too, because moving an alias needs no permission to read.
-func RetargetWarnings(ctx context.Context, s *cli.Session, alias, to string) []string {
+// locksOut reports whether a user was found.
+func RetargetWarnings(ctx context.Context, s *cli.Session, alias, to string) (warnings []string, locksOut bool) {
 	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
 	defer cancel()
 	r := retargetCheck{from: alias, subject: alias, actions: keyPermissions(), policies: map[kms.PolicyRef]*policy.Policy{}}
-	if err := r.run(ctx, s.Probe(), to); err != nil {
+	err := r.run(ctx, s.Probe(), to)
+	locksOut = len(r.warnings) > 0
+	if err != nil {
 		r.warn("could not check which users are locked out of %s (%s). Policies do not follow an alias, so each of "+
 			"its users needs: meridian user allow USER --key %s --allow WORDS", alias, cli.PreviewErrorText(err), to)
 	}
-	return r.warnings
+	return r.warnings, locksOut
 }
 
 // DecryptWarnings is like RetargetWarnings for rows that move between two keys, and considers only Decrypt.
