@@ -88,7 +88,11 @@ func (r *layer) readSection(
 		case f == nil:
 			near := nearestKey(keyPath)
 			r.unparsed[near] = true
-			r.fail(key.Line, "unknown key %q%s", keyPath, suggestion(near, fields))
+			advice := suggestion(near, fields)
+			if strings.Contains(key.Value, ".") {
+				advice = nestingAdvice(keyPath, near, advice)
+			}
+			r.fail(key.Line, "unknown key %q%s", keyPath, advice)
 		case f.kind == kindSection:
 			r.readSection(content, f.fields, keyPath, readValue)
 		default:
@@ -108,6 +112,34 @@ func suggestion(near string, siblings []*field) string {
 		names[i] = f.name
 	}
 	return "; valid keys here are " + strings.Join(names, ", ")
+}
+
+// nestingAdvice returns the end of the message about a key with dots: the nested form of the setting that it means. If
+// no setting is near, the advice is a general rule, followed by fallback.
+func nestingAdvice(path, near, fallback string) string {
+	const rule = ": write nested keys instead of dots"
+	walkLeaves(schema(), func(f *field) {
+		if f.kind == kindStringMap && strings.HasPrefix(path, f.path+".") {
+			near = path // the rest names an entry
+		}
+	})
+	if near == "" {
+		return rule + fallback
+	}
+	return fmt.Sprintf("%s, as in %q", rule, nestedForm(near, schema()))
+}
+
+// nestedForm writes the dotted path of a setting among fields as YAML on one line.
+func nestedForm(path string, fields []*field) string {
+	name, rest, isNested := strings.Cut(path, ".")
+	f := fieldNamed(fields, name)
+	switch {
+	case !isNested, f == nil:
+		return path + ": ..."
+	case f.kind == kindSectionList:
+		return name + ": [{ " + nestedForm(rest, f.fields) + " }]"
+	}
+	return name + ": { " + nestedForm(rest, f.fields) + " }"
 }
 
 // readValue parses and stores the value of a field that is not a section. line is the line of its key. A null value

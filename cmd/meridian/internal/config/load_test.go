@@ -131,6 +131,24 @@ func TestMistakesAreReportedWithTheirLocation(t *testing.T) {
 			want: `meridian.yaml:18: unknown key "log.colours_of_the_rainbow"; valid keys here are level, format`},
 		{name: "unknown key in a list", old: "region: cn-shanghai-self", new: "region: cn-shanghai-self, regoin: x",
 			want: `meridian.yaml:17: unknown key "peers[0].regoin", did you mean "peers.region"?`},
+		{name: "dotted key", old: "log: { level: warn }", new: "export.keys: on",
+			want: `meridian.yaml:18: unknown key "export.keys": write nested keys instead of dots, ` +
+				`as in "export: { keys: ... }"`},
+		{name: "misspelled dotted key", old: "log: { level: warn }", new: "export.kyes: on",
+			want: `meridian.yaml:18: unknown key "export.kyes": write nested keys instead of dots, ` +
+				`as in "export: { keys: ... }"`},
+		{name: "dotted key of a list", old: "log: { level: warn }", new: "peers.region: a",
+			want: `meridian.yaml:18: unknown key "peers.region": write nested keys instead of dots, ` +
+				`as in "peers: [{ region: ... }]"`},
+		{name: "dotted key of a map", old: "log: { level: warn }", new: "cluster.dial.a.example: b",
+			want: `meridian.yaml:18: unknown key "cluster.dial.a.example": write nested keys instead of dots, ` +
+				`as in "cluster: { dial: { a.example: ... } }"`},
+		{name: "dotted key far from any", old: "log: { level: warn }", new: "log: { colours.of_the_rainbow: 7 }",
+			want: `meridian.yaml:18: unknown key "log.colours.of_the_rainbow": write nested keys instead of dots; ` +
+				`valid keys here are level, format`},
+		{name: "dotted key in a section", old: `http:    { address: "127.0.0.1:9413" }`, new: `http.address: ":9413"`,
+			want: `meridian.yaml:5: unknown key "listen.http.address": write nested keys instead of dots, ` +
+				`as in "listen: { http: { address: ... } }"`},
 		{name: "key twice", old: "log: { level: warn }", new: "log: { level: warn }\nlog: { level: info }",
 			want: `meridian.yaml:19: "log" is set twice, first on line 18`},
 		{name: "value for a section", old: "log: { level: warn }", new: "log: warn",
