@@ -84,8 +84,8 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, i
 	if pinned == nil {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"region %s does not trust a region %q (see meridian region list). To trust it, "+
-				"run this with a HOST in that region: %s",
-			trust.Region, id, TrustCommand))
+				"run this with a HOST in that region: ssh HOST meridian region describe | meridian region trust -",
+			trust.Region, id))
 	}
 	d := *pinned
 	keyFile := AccessKeyFileFor(trust.Region, id)

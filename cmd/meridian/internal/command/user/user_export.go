@@ -85,7 +85,7 @@ The file also has each user's trusts and their issuers, but no secret of a trust
 A workload exchanges its token again in the destination region, and you must
 revoke it in both.`,
 		Example: `  meridian user export payments-app --to cn-shanghai --without-access-keys > users.json
-  meridian user import users.json --region cn-shanghai`,
+  meridian user import users.json    # on a host of cn-shanghai`,
 		ValidArgsFunction: completeUsers(v),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, names []string) error { return f.run(ctx, v, s, names) })
@@ -200,7 +200,8 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 	if n := file.trustCount(); n > 0 {
 		exported += ", and " + cliout.FormatCount(uint64(n), "trust with its issuer", "trusts with their issuers")
 	}
-	s.Warn("Exported %s. Next: meridian user import FILE --region %s --sha256 %s", exported, file.To, exportDigest(text))
+	s.Warn("Exported %s. Next, as root on a host of %s: meridian user import FILE --sha256 %s",
+		exported, file.To, exportDigest(text))
 	return nil
 }
 

@@ -73,8 +73,8 @@ a guess, as for a user that the source has deleted, the command imports the rest
 names what is left to do, and exits with code 1.
 
 The file is encrypted, but not authenticated: verify it with --sha256.`,
-		Example: `  meridian user import users.json --region cn-shanghai
-  meridian user import users.json --region cn-shanghai --sha256 "$SUM" --yes --reason "second region"`,
+		Example: `  meridian user import users.json
+  meridian user import users.json --sha256 "$SUM" --yes --reason "second region"`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	im.confirm.AddTo(c)
