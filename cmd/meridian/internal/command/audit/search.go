@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -108,6 +110,7 @@ warning names it. The partner does not affect the exit code.`,
 			limit:         limit,
 			view:          searchView{Lines: []kms.AuditRecord{}},
 			pendingWrites: map[string]int{},
+			notesSampling: isAffectedBySampling(query),
 		}
 		if err := search.fetch(ctx, query); err != nil {
 			return err
@@ -124,6 +127,22 @@ warning names it. The partner does not affect the exit code.`,
 	return c
 }
 
+// isAffectedBySampling reports whether a search looks for requests that may only have been counted. Changes and other
+// successful operations are not sampled. A search for write actions is taken to be about changes, unless it asks for a
+// rejection.
+func isAffectedBySampling(q kms.AuditQuery) bool {
+	switch {
+	case q.Outcome == auditsearch.OutcomeOK, q.File == string(auditlog.Changes):
+		return false
+	case q.Outcome != "", q.Request != "", q.File != "", q.ActionName == "":
+		return true
+	}
+	names := strings.Split(q.ActionName, ",")
+	return slices.ContainsFunc(protocol.Actions(), func(a protocol.Action) bool {
+		return a.Kind != protocol.KindWrite && slices.Contains(names, a.Name)
+	})
+}
+
 // searchRun is the state of one run of `meridian audit search`.
 type searchRun struct {
 	*cli.Session
@@ -132,6 +151,7 @@ type searchRun struct {
 	view          searchView
 	pendingWrites map[string]int // request id of a begun write -> its index in view.Lines
 	outage        error          // why the session's region was not searched to the end, if the partner was
+	notesSampling bool           // see isAffectedBySampling
 	nextTime      string         // the time of the first record beyond the limit
 }
 
@@ -264,7 +284,7 @@ func (s *searchRun) warnAboutMissingRecords(prefix string, c Coverage) {
 	for _, g := range c.Gaps {
 		s.WarnAlways("%s%s", prefix, g)
 	}
-	if callers := c.SampledCallers; len(callers) > 0 {
+	if callers := c.SampledCallers; len(callers) > 0 && s.notesSampling {
 		s.Warn(
 			"%sSome rejected requests of %s were only counted; --all --user NAME shows the counts.",
 			prefix, strings.Join(callers, ", "),
