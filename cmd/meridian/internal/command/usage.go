@@ -35,9 +35,10 @@ func groupByName(parent *cobra.Command, title string, names ...string) {
 
 // FlagSections divides the flags of a command as its help lists them.
 type FlagSections struct {
-	Own        *pflag.FlagSet // the flags that are specific to the command or its parent
-	Output     *pflag.FlagSet // the flags that select the output format
-	Connection *pflag.FlagSet // the flags of every command that calls the API
+	Groups     []*pflag.FlagSet // the flags of each cli.FlagGroup, in a set that has its title as the name
+	Own        *pflag.FlagSet   // the other flags that are specific to the command or its parent
+	Output     *pflag.FlagSet   // the flags that select the output format
+	Connection *pflag.FlagSet   // the flags of every command that calls the API
 }
 
 // SplitFlags sorts the local and inherited flags of a command into sections.
@@ -54,9 +55,20 @@ func SplitFlags(c *cobra.Command) FlagSections {
 	for _, set := range []**pflag.FlagSet{&sections.Own, &sections.Output, &sections.Connection} {
 		*set = pflag.NewFlagSet(c.Name(), pflag.ContinueOnError)
 	}
+	isGrouped := map[string]bool{}
+	for _, group := range cli.FlagGroups(c) {
+		set := pflag.NewFlagSet(group.Title, pflag.ContinueOnError)
+		set.SortFlags = false
+		for _, name := range group.Names {
+			set.AddFlag(cli.AsDeclared(c.Flag(name)))
+			isGrouped[name] = true
+		}
+		sections.Groups = append(sections.Groups, set)
+	}
 	add := func(flag *pflag.Flag) {
 		flag = cli.AsDeclared(flag)
 		switch {
+		case isGrouped[flag.Name]:
 		case declares(&withOutput, flag):
 			sections.Output.AddFlag(flag)
 		case declares(&withAPI, flag):
@@ -88,7 +100,12 @@ func printUsage(c *cobra.Command) error {
 	}
 	section(ungrouped, commandList(c, ""))
 	flags := SplitFlags(c)
-	section("Flags", flags.Own.FlagUsages())
+	ownTitle := "Flags"
+	for _, group := range flags.Groups {
+		section(group.Name(), group.FlagUsages())
+		ownTitle = "Other flags"
+	}
+	section(ownTitle, flags.Own.FlagUsages())
 	section("Output flags", flags.Output.FlagUsages())
 	section("Connection flags", connectionSummary(flags.Connection))
 	if c.HasAvailableSubCommands() {

@@ -110,7 +110,14 @@ func TestCommandReferenceIsComplete(t *testing.T) {
 		level := strings.Repeat("#", len(strings.Fields(c.CommandPath())))
 		fmt.Fprintf(&page, "\n%s %s\n\n%s.\n", level, c.CommandPath(), c.Short)
 		flags := command.SplitFlags(c)
-		block("text", strings.TrimSpace(c.UseLine()+"\n\n"+c.Long)+"\n\n"+flags.Own.FlagUsages())
+		var grouped string
+		for _, group := range flags.Groups {
+			grouped += group.Name() + ":\n" + group.FlagUsages() + "\n"
+		}
+		if grouped != "" {
+			grouped += "Other flags:\n"
+		}
+		block("text", strings.TrimSpace(c.UseLine()+"\n\n"+c.Long)+"\n\n"+grouped+flags.Own.FlagUsages())
 		block("sh", regexp.MustCompile(`(?m)^  `).ReplaceAllString(c.Example, ""))
 		switch {
 		case c.HasSubCommands():

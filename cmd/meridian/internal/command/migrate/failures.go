@@ -12,21 +12,55 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/report"
 )
 
-// maxShownFailures is the number of failures that table output lists.
-const maxShownFailures = 20
+// Limits of table output.
+const (
+	maxShownErrors = 20 // different errors
+	maxNamedRows   = 10 // for each error
+)
 
-// writeFailures prints the first failures of a list. If there are more, including the omitted ones that the list lacks,
-// it prints their number and a hint on how to see them.
+// writeFailures prints the first errors of a list, each once. If that leaves rows unnamed, including the omitted ones
+// that the list lacks, it prints their number and a hint on how to see them.
 func writeFailures(w io.Writer, list []journal.Failure, omitted int64, hint string) {
-	shown := list[:min(len(list), maxShownFailures)]
-	for _, failure := range shown {
-		fmt.Fprintln(w, failureLine(failure))
+	groups := report.GroupFailures(list)
+	unnamed := int64(len(list)) + omitted
+	for _, rows := range groups[:min(len(groups), maxShownErrors)] {
+		named := min(len(rows), maxNamedRows)
+		writeSharedError(w, rows, named, omitted > 0)
+		unnamed -= int64(named)
 	}
-	if more := int64(len(list)-len(shown)) + omitted; more > 0 {
-		fmt.Fprintf(w, "and %s more: %s\n", cliout.FormatNumber(uint64(more)), hint)
+	if unnamed > 0 {
+		fmt.Fprintf(w, "%s not named here: %s\n", formatRows(unnamed), hint)
 	}
+}
+
+// writeSharedError prints an error with the number of its rows, and names the first of them. For isPartial, see
+// [report.SharedError.Count].
+func writeSharedError(w io.Writer, rows report.SharedError, named int, isPartial bool) {
+	first := rows[0]
+	if len(rows) == 1 {
+		fmt.Fprintln(w, failureLine(withoutRepeatedID(first)))
+		return
+	}
+	var names []string
+	for _, f := range rows[:named] {
+		names = append(names, failureName(f))
+	}
+	if named < len(rows) {
+		names = append(names, "...")
+	}
+	fmt.Fprintln(w, cliout.Printable(fmt.Sprintf("%s: %s: %s", rows.Count(isPartial), first.Code, first.Reason)))
+	fmt.Fprintln(w, cliout.Printable("  "+strings.Join(names, ", ")))
+}
+
+// withoutRepeatedID drops the id of a table's row if the row's number is the same.
+func withoutRepeatedID(f journal.Failure) journal.Failure {
+	if failurePosition(f) == "row "+f.ID {
+		f.ID = ""
+	}
+	return f
 }
 
 // jsonHint returns the hint that JSON output lists more failures.
@@ -39,12 +73,24 @@ func jsonHint(list []journal.Failure, omitted int64) string {
 
 // failureLine describes a failed row in one line.
 func failureLine(f journal.Failure) string {
-	position := fmt.Sprintf("line %d", f.Line)
-	if f.Line == 0 { // a table or directory has no lines
-		position = fmt.Sprintf("row %d", f.Row)
-	}
-	parts := []string{position, f.ID, f.Code + ":", f.Reason}
+	parts := []string{failurePosition(f), f.ID, f.Code + ":", f.Reason}
 	return cliout.Printable(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " "))
+}
+
+// failureName identifies a failed row in a list of rows.
+func failureName(f journal.Failure) string {
+	if f.ID != "" && f.Line > 0 {
+		return fmt.Sprintf("%s (line %d)", f.ID, f.Line)
+	}
+	return cmp.Or(f.ID, failurePosition(f))
+}
+
+// failurePosition says where a failed row is in the input.
+func failurePosition(f journal.Failure) string {
+	if f.Line == 0 { // a table or directory has no lines
+		return fmt.Sprintf("row %d", f.Row)
+	}
+	return fmt.Sprintf("line %d", f.Line)
 }
 
 // failureStream prints failures as they are found, without holding them in memory. A nil stream prints nothing.

@@ -73,9 +73,9 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 		}
 		// Without flags, "migrate status" shows the first few failed rows, and then the command that lists them all.
 		short := runMigrate(t, "status", journalPath)
-		omitted := cliout.FormatNumber(uint64(failed - maxShownFailures))
-		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", omitted, journalPath)
-		if !strings.HasSuffix(short, "line 21 id19 Code: a reason\n"+advice) {
+		omitted := cliout.FormatNumber(uint64(failed - maxNamedRows))
+		advice := fmt.Sprintf("%s rows not named here: meridian migrate status '%s' --list-failed\n", omitted, journalPath)
+		if !strings.HasSuffix(short, "id9 (line 11), ...\n"+advice) {
 			t.Errorf("%d failed:\n%s\nwant at its end\n%s", failed, short, advice)
 		}
 
@@ -106,6 +106,70 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 		}
 		if v.Failed != int64(failed) || len(v.Failures) != 0 || v.Omitted != 0 {
 			t.Errorf("the summary is %+v; want it to count %d failed rows, and to list or omit none", v, failed)
+		}
+	}
+}
+
+func TestWriteFailuresPrintsEachErrorOnce(t *testing.T) {
+	shared := []journal.Failure{
+		{Row: 1, ID: "a", Code: "Code", Reason: "shared"},
+		{Row: 2, ID: "2", Code: "Code", Reason: "alone"},
+		{Row: 3, Code: "Code", Reason: "shared"},
+	}
+	var different []journal.Failure
+	for i := range maxShownErrors + 1 {
+		different = append(different, journal.Failure{Row: 7, ID: "x", Code: fmt.Sprint("Code", i), Reason: "alone"})
+	}
+	for name, test := range map[string]struct {
+		list    []journal.Failure
+		omitted int64
+		wantEnd string
+	}{
+		"complete list": {shared, 0, "\n2 rows: Code: shared\n  a, row 3\nrow 2 Code: alone\n"},
+		"truncated list": {shared, 5,
+			"at least 2 rows: Code: shared\n  a, row 3\nrow 2 Code: alone\n5 rows not named here: hint\n"},
+		"too many errors": {different, 0, "row 7 x Code19: alone\n1 row not named here: hint\n"},
+	} {
+		out := bytes.NewBufferString("\n")
+		writeFailures(out, test.list, test.omitted, "hint")
+		if !strings.HasSuffix(out.String(), test.wantEnd) {
+			t.Errorf("%s: got%s\nwant at its end\n%s", name, out, test.wantEnd)
+		}
+	}
+}
+
+func TestStatusExplainsTheKeptRowsOfAResumedRunInPlace(t *testing.T) {
+	for name, test := range map[string]struct {
+		view runView
+		want bool
+	}{
+		"resumed in place": {runView{Starts: 2, Kept: 1}, true},
+		"one start":        {runView{Starts: 1, Kept: 1}, false},
+		"nothing kept":     {runView{Starts: 2}, false},
+		"with an output":   {runView{Starts: 2, Kept: 1, Output: "out"}, false},
+	} {
+		var out strings.Builder
+		test.view.table(&out)
+		if got := strings.Contains(out.String(), "that this run moved"); got != test.want {
+			t.Errorf("%s: the note is shown: %t, want %t", name, got, test.want)
+		}
+	}
+}
+
+func TestJournalIsAnArgumentOrAFlag(t *testing.T) {
+	path := journalOf(t, 1)
+	for _, command := range []string{"status", "report"} {
+		if got, want := runMigrate(t, command, "--journal", path), runMigrate(t, command, path); got != want {
+			t.Errorf("%s --journal printed\n%s\nwant\n%s", command, got, want)
+		}
+		for _, args := range [][]string{{command}, {command, path, "--journal", path}} {
+			c := NewCommand(nil)
+			c.SetOut(t.Output())
+			c.SetErr(t.Output())
+			c.SetArgs(args)
+			if err := c.Execute(); err == nil {
+				t.Errorf("migrate %q succeeded; want an error, because it needs exactly one journal", args)
+			}
 		}
 	}
 }

@@ -20,6 +20,7 @@ func newReportCommand() *cobra.Command {
 	var output cliout.PrinterFlags
 	var out string
 	var record recordFlags
+	var source journalArgument
 	failures := 100
 	c := &cobra.Command{
 		Use:   "report JOURNAL",
@@ -38,9 +39,8 @@ destination region, where "meridian audit verify REPORT" finds it. This requires
 the kms:RecordReport permission. Without --record, no region is called.`,
 		Example: `  meridian migrate report keys2.jsonl.journal --out report.md --record
   meridian migrate report keys2.jsonl.journal --output json`,
-		Args: cobra.ExactArgs(1),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := output.Check(c); err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 			return clierr.UsageError(
 				"--failures must be 0 to %d; to list all failed rows, use meridian migrate status %s --list-failed",
 				journal.MaxListed,
-				cliout.ShellQuote(args[0]),
+				cliout.ShellQuote(source.path),
 			)
 		}
 		if err := record.check(); err != nil {
@@ -59,18 +59,18 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 		}
 		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
-		header, history, status, err := observeJournal(args[0], nil)
+		header, history, status, err := observeJournal(source.path, nil)
 		if err != nil {
 			return err
 		}
 		files := []namedFile{
-			{"JOURNAL", args[0]}, {"its undo file", undo.Path(args[0])}, {"the input", header.Input},
+			{"JOURNAL", source.path}, {"its undo file", undo.Path(source.path)}, {"the input", header.Input},
 			{"the output", header.Output}, {"--out", out},
 		}
 		if err := checkDistinct(files); err != nil {
 			return err
 		}
-		runReport, err := report.New(ctx, args[0], header, history, failures)
+		runReport, err := report.New(ctx, source.path, header, history, failures)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
@@ -91,6 +91,7 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 	}
 	output.AddTo(c)
 	record.addTo(c)
+	source.addTo(c)
 	c.Flags().StringVar(&out, "out", "", "`FILE` to write the report to (default: standard output)")
 	c.Flags().IntVar(
 		&failures, "failures", failures,

@@ -21,6 +21,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/program"
 	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -49,8 +50,22 @@ func newRunCommand(users UserCheck) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run INPUT --out FILE --from ID --to ID",
 		Short: "Move the data keys in a file, a directory or a table",
-		Long: `Moves the data keys in INPUT to the destination region. INPUT has one JSON object
-per line, with the ciphertext in Base64:
+		Long: `Moves stored data keys to another region or key. For a table:
+
+    meridian migrate run --from old --to new --regions regions.json \
+      --db env://DB --table orders --key id --column wrapped_key \
+      --context app=shop --context-from order=id --journal orders.journal
+
+--key names the columns that identify a row, not a KMS key. The context must be
+the one that the application uses. --regions has the endpoints and access keys of
+both regions. --journal is required for tables and programs. To resume an
+interrupted run, run the same command again.
+
+For the other stores, replace --db and its columns with INPUT --out FILE, with
+--dir DIR --glob PATTERN, or with --exec PROGRAM. Before you move the data of a
+running application, read docs/guides/move-region.md.
+
+Rows in a file: INPUT has one JSON object per line, with the ciphertext in Base64:
 
   {"id":"42","ciphertext":"...","context":{"app":"pay"},"to":"alias/pay"}
 
@@ -101,15 +116,14 @@ Other storage: --exec runs your own program to read and write the rows. Stop
 all other writers first, or pass --exec-swap if the program supports it. See
 docs/guides/migrate-tables.md.
 
-To resume an interrupted run, run the same command again. A finished run only
-repeats that check, unless you pass --restart to start over. With --shard I/N,
-several machines share one input: each reads all of it and writes its own part,
-chosen by a hash of the row ids.
+A finished run only repeats its final check, unless you pass --restart to start
+over. With --shard I/N, several machines share one input: each reads all of it and
+writes its own part, chosen by a hash of the row ids.
 
 Exits with code 7 if any row failed.` + comparisonHelp + externalHelp,
 		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   zcat keys.csv.gz | meridian migrate run - --format csv --out keys2.csv.zst --from cn-local-1 --to cn-local-2
-  meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --journal keys.journal --from cn-local-1 --to cn-local-2
+  meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --context-from row=id --journal keys.journal --from cn-local-1 --to cn-local-2
   meridian migrate run keys.jsonl --out keys2.jsonl --from cn-hangzhou --to cn-local-2 --regions both.yaml --transport-key alias/transport
   meridian migrate run keys.jsonl --out keys2.jsonl --from vault:transit/orders --to cn-local-1 --allow-plaintext`,
 		Args: f.args,
@@ -130,7 +144,7 @@ Exits with code 7 if any row failed.` + comparisonHelp + externalHelp,
 	)
 	fl.StringVar(
 		&f.journal, "journal", "",
-		"`FILE` for the run's journal (default: the --out or --dir path plus .journal)",
+		"`FILE` for the run's journal; required with --db and --exec, and otherwise the --out or --dir path plus .journal",
 	)
 	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of concurrent calls")
 	fl.StringVar(
@@ -154,7 +168,23 @@ Exits with code 7 if any row failed.` + comparisonHelp + externalHelp,
 	cli.AddKeepModTime(c, &f.dir.keepModTime)
 	f.window.addTo(c)
 	f.metrics.addTo(c)
+	groupRunFlags(c)
 	return c
+}
+
+// groupRunFlags makes the help list the flags of a first move first, and then the others by kind of store.
+func groupRunFlags(c *cobra.Command) {
+	cli.AddFlagGroup(c, "Flags for every run", "from", "to", "regions", "journal", "map")
+	cli.AddFlagGroup(c, "Flags for a table",
+		"db", "table", "key", "column", "context", "context-from", "context-column", "to-column", "where")
+	cli.AddFlagGroup(c, "Flags for a file of rows",
+		"out", "format", "compression", "col-id", "col-ciphertext", "col-context", "col-context-to", "col-to",
+		"map-context", "compare-ids", "unordered")
+	cli.AddFlagGroup(c, "Flags for a directory, besides --context and --out", "dir", "glob", "to-key", "keep-mtime")
+	cli.AddFlagGroup(c, "Flags for a program, besides those for its rows", "exec", "exec-swap", "exec-env")
+	cli.AddFlagGroup(c, "Flags for Vault and AWS KMS",
+		"allow-plaintext", "source-key-column", "vault-context", "vault-associated-data", "col-source-key",
+		"col-associated-data", "aws-instance-metadata")
 }
 
 // runMemory returns the GC settings for a run. They collect less often than Go's default while rows are small, and as
@@ -248,8 +278,8 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	if f.toStdout() {
 		p.Out = p.Err
 		cfg.Failed = func(failures []journal.Failure) {
-			for _, failure := range failures {
-				fmt.Fprintln(p.Err, failureLine(failure))
+			for _, rows := range report.GroupFailures(failures) {
+				writeSharedError(p.Err, rows, len(rows), false) // there is no journal that could name them later
 			}
 		}
 	}

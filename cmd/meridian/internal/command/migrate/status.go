@@ -5,20 +5,42 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
+// journalArgument is the journal of a command that takes it as its only argument, or as --journal like a run.
+type journalArgument struct{ path string }
+
+// addTo declares the flag, and the check of the arguments that sets the path.
+func (j *journalArgument) addTo(c *cobra.Command) {
+	c.Flags().StringVar(&j.path, "journal", "", "`FILE` of the run's journal, instead of the argument JOURNAL")
+	cli.OnlyOnce(c, "journal")
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case j.path != "" && len(args) > 0:
+			return clierr.UsageError("pass either JOURNAL or --journal, not both")
+		case j.path != "":
+			return nil
+		case len(args) == 1:
+			j.path = args[0]
+		}
+		return cobra.ExactArgs(1)(c, args)
+	}
+}
+
 func newStatusCommand() *cobra.Command {
 	var output cliout.PrinterFlags
+	var source journalArgument
 	listFailed := false
 	c := &cobra.Command{
 		Use:   "status JOURNAL",
 		Short: "Show the progress of a running or finished run",
 		Example: `  meridian migrate status keys2.jsonl.journal
   meridian migrate status keys2.jsonl.journal --list-failed --output jsonl`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			if err := output.Check(c); err != nil {
 				return err
 			}
@@ -27,10 +49,11 @@ func newStatusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeStatus(p, args[0], failures)
+			return writeStatus(p, source.path, failures)
 		},
 	}
 	output.AddTo(c)
+	source.addTo(c)
 	c.Flags().BoolVar(
 		&listFailed, "list-failed", false,
 		"list every failed row with its reason, not just the first few; with --output jsonl, print one object per line "+

@@ -84,6 +84,9 @@ func (v runView) table(w io.Writer) {
 		fmt.Fprint(w, ", with the plaintext method")
 	}
 	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))
+	if note := report.KeptNote(v.Output == "", v.Starts, v.Kept); note != "" {
+		fmt.Fprintln(w, note)
+	}
 	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf(
 		"meridian migrate status %s --list-failed", cliout.ShellQuote(v.Journal),
 	))

@@ -20,6 +20,9 @@ func (r Report) Markdown(w io.Writer) error {
 	p.line("# Data keys moved from %s to %s", escapeCell(r.From), escapeCell(r.To))
 	p.line("")
 	p.table([]string{"", ""}, r.summaryRows())
+	if note := KeptNote(r.InPlace, len(r.Starts), r.Counts.Kept); note != "" {
+		p.line("\n%s", note)
+	}
 	p.section("Rows by source key")
 	p.keys(r.Sources, true)
 	p.section("Moved rows by destination key")
@@ -156,8 +159,17 @@ func (p *markdownDoc) failures(r Report) {
 	p.table([]string{"code", "rows"}, rows)
 	p.line("")
 	rows = nil
-	for _, f := range r.Failures {
-		rows = append(rows, []string{formatCount(f.Row), formatCount(f.Line), f.ID, f.Code, f.Reason})
+	// The unlisted rows come last, so they extend the groups of the listed ones without changing their order.
+	known := GroupFailures(slices.Concat(r.Failures, r.unlisted))
+	for i, listed := range GroupFailures(r.Failures) {
+		reason := listed[0].Reason
+		if len(known[i]) > 1 {
+			reason = known[i].Count(r.Omitted > int64(len(r.unlisted))) + ": " + reason
+		}
+		for _, f := range listed {
+			rows = append(rows, []string{formatCount(f.Row), formatCount(f.Line), f.ID, f.Code, reason})
+			reason = "as above"
+		}
 	}
 	p.table([]string{"row", "line", "id", "code", "reason"}, rows)
 	if r.Omitted > 0 {

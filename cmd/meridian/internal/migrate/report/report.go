@@ -56,6 +56,8 @@ type Report struct {
 	// run through a program, which has none.
 	InPlace bool       `json:"in_place,omitempty"`
 	Output  FileDigest `json:"output"` // as it is now
+
+	unlisted []journal.Failure // the omitted failures that the history has
 }
 
 // KeyCount counts the outcomes of the rows under one key version.
@@ -100,6 +102,7 @@ func New(
 		Failures: h.Failures[:min(len(h.Failures), maxFailures)],
 		Input:    FileDigest{Name: header.Input, Bytes: last.Input, Digest: last.Digest},
 	}
+	r.unlisted = h.Failures[len(r.Failures):]
 	r.Omitted = r.Counts.Failed - int64(len(r.Failures))
 	for code, rows := range h.Codes {
 		r.Codes = append(r.Codes, CodeCount{code, rows})
@@ -154,6 +157,16 @@ func State(done bool, status journal.RunStatus, rollback undo.Status) string {
 		return fmt.Sprintf("%s, and rolled back except for %s rows", state, formatCount(rollback.Left))
 	}
 	return state + ", and rolled back"
+}
+
+// KeptNote explains the number of kept rows of a run in place that was resumed, and returns "" for any other run. The
+// rows that a killed process has written since its last checkpoint are found under their new key, and count as kept.
+func KeptNote(isInPlace bool, starts int, kept int64) string {
+	if !isInPlace || starts < 2 || kept == 0 {
+		return ""
+	}
+	return "The kept rows were already under their new key. They include any that this run moved just before it was " +
+		"interrupted."
 }
 
 // keyCounts sums the groups by the key version that keyOf selects.
