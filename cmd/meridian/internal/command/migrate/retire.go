@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
@@ -299,11 +299,33 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	}
 	r.ResponseInfo = change.ResponseInfo
 	r.Regions = change.Regions
-	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+" --everywhere")
+	if len(r.Regions) == 0 && k.IsShared() {
+		r.Regions = pairResults(k, change.Pending.Region)
+	}
+	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+r.scopeFlag())
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason
 	return cmp.Or(s.Value(r, r.statement), r.incomplete)
+}
+
+// pairResults returns the result of a paired key's deletion in each region, the called one first. The response names
+// only pendingRegion, the partner, and only if that has not confirmed the deletion.
+func pairResults(k kms.Key, pendingRegion string) []kms.RegionResult {
+	deleted := func(region string) kms.RegionResult {
+		return kms.RegionResult{Region: region, Result: protocol.OrderDone, State: "PendingDeletion"}
+	}
+	results := []kms.RegionResult{deleted(k.Region)}
+	for _, region := range k.MultiRegion.Regions {
+		switch region {
+		case k.Region:
+		case pendingRegion:
+			results = append(results, kms.RegionResult{Region: region, Result: protocol.OrderUnknown})
+		default:
+			results = append(results, deleted(region))
+		}
+	}
+	return results
 }
 
 // checkNotRotated returns an error if the key was rotated during the census, which shows that it is still in use.
@@ -329,83 +351,4 @@ func (r *retirement) isRotated(ctx context.Context, s *cli.Session) (bool, error
 	}
 	versions, err := s.Versions(ctx, r.Key)
 	return !slices.Equal(versions, r.versions), err
-}
-
-// previewLines returns the label and value pairs that the preview adds to the key's description.
-func (r *retirement) previewLines(deleteAt string) (lines []string) {
-	if r.versions != nil {
-		lines = append(lines, "  versions", fmt.Sprintf("%d; retiring all of them deletes the key", len(r.versions)))
-	}
-	if !r.DryRun { // the statement of a dry run follows immediately, and has these
-		lines = append(lines, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "))
-	}
-	return append(lines,
-		"  destroyed", cliout.FormatDate(deleteAt)+"; to cancel before then: meridian key undelete"+r.scopeFlag())
-}
-
-// scopeFlag returns the flag that cancelling the deletion needs, after a space, or "" if it needs none.
-func (r *retirement) scopeFlag() string {
-	if r.everywhere {
-		return " --everywhere"
-	}
-	return ""
-}
-
-// statement prints the retirement as text.
-func (r *retirement) statement(w io.Writer) {
-	outcome := "is not needed by the ciphertexts that were checked"
-	scope := r.scopeFlag()
-	switch {
-	case r.incomplete != nil:
-		outcome = "is not yet retired in all its regions"
-	case r.Destroyed:
-		outcome = "is retired"
-	case r.DryRun && r.deletesKey:
-		outcome = "would be retired"
-	case r.Unreadable > 0:
-		outcome = "was not found, but the census is incomplete"
-	}
-	lastUse := r.Use.FormatVersionUse(r.Version)
-	if r.Version == "" {
-		lastUse = r.Use.FormatKeyUse()
-		fmt.Fprintf(w, "Key %s %s.\n\n", r.Key, outcome)
-	} else {
-		fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
-	}
-	created := r.Created
-	if r.DryRun && r.wasPreviewed {
-		created = ""
-		lastUse = ""
-	}
-	cliout.Fields(
-		w, "  version", cmp.Or(r.Version, "all"), "  created", created, "  checked", r.At, "  census", r.censusSummary(),
-		"  files", strings.Join(r.Census, ", "), "  last use", lastUse,
-	)
-	if len(r.Regions) > 0 {
-		fmt.Fprintln(w)
-		cli.WriteRegionResults(w, r.Regions)
-	}
-	switch {
-	case r.incomplete != nil:
-		fmt.Fprintf(w, "\nTo cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
-	case r.Destroyed:
-		fmt.Fprintf(
-			w,
-			"\nThe key is now unusable and will be destroyed on %s. To cancel before then: "+
-				"meridian key undelete %s%s\n",
-			cliout.FormatDate(r.DeleteAt), r.Key, scope,
-		)
-	case r.DryRun:
-		fmt.Fprint(w, "\nNothing was done.\n")
-	default:
-		fmt.Fprintln(w, "\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.")
-	}
-	switch {
-	case r.deletesKey:
-	case len(r.Needed) > 0:
-		fmt.Fprintf(w, "The key stays, for the ciphertexts of its other versions (%s). Its newest version is %d.\n",
-			r.describeNeeded(), len(r.versions))
-	default:
-		fmt.Fprintln(w, "The census has found no ciphertext of this key at all. Check that you named the right key and places.")
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"
 )
 
@@ -112,5 +114,18 @@ func TestRetireDeletesOnlyAnUnneededKey(t *testing.T) {
 				t.Errorf("deleted is %t, want %t", got, wantDeleted)
 			}
 		})
+	}
+}
+
+// A partner that has not confirmed a deletion may still serve the key, so its result must not be "done".
+func TestPairResultsNameAPendingPartner(t *testing.T) {
+	k := kms.Key{MultiRegion: &kms.KeyRegions{Regions: []string{"east", "west"}}}
+	k.Region = "west"
+	want := []kms.RegionResult{
+		{Region: "west", Result: protocol.OrderDone, State: "PendingDeletion"},
+		{Region: "east", Result: protocol.OrderUnknown},
+	}
+	if got := pairResults(k, "east"); !slices.Equal(got, want) {
+		t.Errorf("pairResults = %+v, want %+v", got, want)
 	}
 }
