@@ -3,6 +3,7 @@ package cli
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"net/url"
@@ -16,9 +17,9 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// --context and --to-context accept a JSON object instead of NAME=VALUE. But any text with a literal "=" is read as one
+// --context and --to-context accept a JSON object instead of NAME=VALUE. Any other text with "=" is read as one
 // NAME=VALUE pair, with a warning if it looks like JSON. Other flags never read JSON.
-func TestContextFlagsReadJSONOnlyWithoutAnEqualsSign(t *testing.T) {
+func TestContextFlagsReadValidJSONAsJSON(t *testing.T) {
 	for _, tc := range []struct {
 		flag, text  string
 		want        []string
@@ -27,7 +28,13 @@ func TestContextFlagsReadJSONOnlyWithoutAnEqualsSign(t *testing.T) {
 		{"context", `{"a":"1","b":"x\ny"}`, []string{"a=1", "b=x\ny"}, ""},
 		{"to-context", "\ufeff {\r\n \"a\": \"\"\r\n}\r", []string{"a="}, ""},
 		{"context", `{"a":"YQ\u003d\u003d"}`, []string{"a=YQ=="}, ""},
-		{"context", `{"a":"YQ=="}`, []string{`{"a":"YQ=="}`}, "read as one NAME=VALUE pair"},
+		{"context", `{"a":"YQ=="}`, []string{"a=YQ=="}, ""},
+		{"to-context", "\ufeff {\r\n \"a\": \"=\",\n\"b\": \"c=d\"}\r", []string{"a==", "b=c=d"}, ""},
+		{"context", `a={"b":"="}`, []string{`a={"b":"="}`}, ""},
+		{"context", `{"a":"YQ==","b":1}`, nil, "or a JSON object of strings"},
+		{"context", `{"a":"=","a":"2"}`, nil, "or a JSON object of strings"},
+		{"context", `{"a=b":"1"}`, nil, `has a name with "="`},
+		{"map-context", `{"a":"="}`, []string{`{"a":"="}`}, "does not read JSON"},
 		{"context", `{'a':'YQ=='}`, []string{`{'a':'YQ=='}`}, "read as one NAME=VALUE pair"},
 		{"context", `{"a":"YQ==",}`, []string{`{"a":"YQ==",}`}, "read as one NAME=VALUE pair"},
 		{"context", `{a}=1`, []string{`{a}=1`}, ""},
@@ -44,7 +51,7 @@ func TestContextFlagsReadJSONOnlyWithoutAnEqualsSign(t *testing.T) {
 		c.SetErr(&stderr)
 		c.Flags().StringArrayVar(&got, tc.flag, nil, "`NAME=VALUE`")
 		checkValues(c, c.Flags().Lookup(tc.flag))
-		if err := c.Flags().Set(tc.flag, tc.text); err != nil {
+		if err := errors.Join(c.Flags().Set(tc.flag, tc.text), checkContextFlags(c)); err != nil {
 			stderr.WriteString(err.Error())
 		}
 		if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -53,6 +60,43 @@ func TestContextFlagsReadJSONOnlyWithoutAnEqualsSign(t *testing.T) {
 		if message := stderr.String(); !strings.Contains(message, tc.wantMessage) || tc.wantMessage == "" && message != "" {
 			t.Errorf("--%s %q: got the message %q, want %q", tc.flag, tc.text, message, tc.wantMessage)
 		}
+	}
+}
+
+// The former reading exists only if it differs from the current one, and if 0.8.0 accepted it.
+func TestFormerReadingOfContext(t *testing.T) {
+	for _, tc := range []struct{ texts, want []string }{
+		{[]string{"a=1", `{"b":"2"}`, `{'c':'='}`}, nil},
+		{[]string{`{"b":"2"}`, " {\"a\":\"=\"}\n", "c=3"}, []string{"b=2", " {\"a\":\"=\"}\n", "c=3"}},
+		{[]string{`{"a":"="}`, "a=1"}, []string{`{"a":"="}`, "a=1"}},
+		{[]string{`{"a":"="}`, `{"a":"=="}`}, nil}, // both pairs have the name {"a":"
+	} {
+		c := new(cobra.Command)
+		c.SetErr(new(strings.Builder))
+		c.Flags().StringArray("context", nil, "`NAME=VALUE`")
+		checkValues(c, c.Flags().Lookup("context"))
+		for _, text := range tc.texts {
+			if err := c.Flags().Set("context", text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if diff := cmp.Diff(tc.want, ReadingsOfContext(c).Former()); diff != "" {
+			t.Errorf("%q: former pairs (-want +got):\n%s", tc.texts, diff)
+		}
+	}
+}
+
+// The advised flag can be pasted into a shell, and then has the former reading.
+func TestSpellingOfTheFormerContext(t *testing.T) {
+	const text = ` {"it's":"a\\b=\"<"}`
+	r := &ContextReadings{flag: "context", former: []string{text}}
+	object := strings.TrimSuffix(strings.TrimPrefix(r.FormerSpelling(), "--context '"), "'")
+	if strings.Contains(object, "'") || strings.Contains(object, `\\`) {
+		t.Errorf("a shell would change %s", r.FormerSpelling())
+	}
+	got, err := checkedValue{}.splitJSONContext(object)
+	if diff := cmp.Diff([]string{text}, got); diff != "" {
+		t.Errorf("%s: error %v, pairs (-want +got):\n%s", object, err, diff)
 	}
 }
 

@@ -168,7 +168,8 @@ rows of other keys fail.
 		if batch {
 			return data.decryptBatch(ctx, c, s, args, contexts, asymmetric.key, yes)
 		}
-		contextJSON, err := cli.ContextJSON(contexts)
+		readings := cli.ReadingsOfContext(c)
+		contextJSON, err := decryptContext(contexts, readings)
 		if err != nil {
 			return err
 		}
@@ -196,7 +197,7 @@ rows of other keys fail.
 			}
 		}
 		request := decryptRequest{blob: blob, context: contextJSON, asymmetric: asymmetric, dryRun: dryRun}
-		result, err := request.sendWithFailover(ctx, s, failover)
+		result, err := request.sendWithEitherContext(ctx, s, failover, readings)
 		defer result.Plaintext.Wipe()
 		switch {
 		case err != nil:
@@ -210,6 +211,7 @@ rows of other keys fail.
 	cli.FailOverToPartner(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
+	cli.AcceptFormerContext(c)
 	addBatchFlag(c, &batch)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")

@@ -116,11 +116,12 @@ of the plaintext.`,
 		PreRunE: dataio.FileCheck{IsReversible: true}.Run,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		contextJSON, err := cli.ContextJSON(contexts)
+		readings := cli.ReadingsOfContext(c)
+		contextJSON, err := decryptContext(contexts, readings)
 		if err != nil {
 			return err
 		}
-		calls := &fileKeyCalls{session: s, context: contextJSON}
+		calls := &fileKeyCalls{session: s, context: contextJSON, readings: readings}
 		if c.Flags().Changed("failover") {
 			calls.failover, err = v.NewFailover(ctx, s, failoverID)
 			if err != nil {
@@ -146,6 +147,7 @@ of the plaintext.`,
 	cli.FailOverToPartner(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
+	cli.AcceptFormerContext(c)
 	addFailoverFlag(c, &failoverID)
 	addShowPlaintextFlag(c, &yes)
 	return c
