@@ -83,6 +83,7 @@ command stops without a result, and exits with code 4.` + externalHelp,
 	f.output.AddTo(c)
 	f.sourceFlags.addTo(c)
 	f.dir.addContextTo(c)
+	cli.AcceptFormerContext(c)
 	fl := c.Flags()
 	fl.StringVar(&f.out, "out", "", "output `FILE` or directory of the run")
 	fl.StringVar(
@@ -111,6 +112,9 @@ command stops without a result, and exits with code 4.` + externalHelp,
 // first try to record the exposure in the journal.
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	f.dropUnusedColumns(&f.method.regions)
+	if err := f.keepMeaningOfContext(c, f.output.Printer(c), f.resultFlags, false); err != nil {
+		return err
+	}
 	if err := f.check(c); err != nil {
 		return err
 	}
