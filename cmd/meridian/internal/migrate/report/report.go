@@ -152,7 +152,7 @@ func State(done bool, status journal.RunStatus, rollback undo.Status) string {
 	case !rollback.Begun:
 		return state
 	case !rollback.Ended:
-		return state + ", and partly rolled back: run the rollback again to finish it"
+		return state + ", and partly rolled back, or redone after a rollback: rollback --dry-run counts the moved rows"
 	case rollback.Left > 0:
 		return fmt.Sprintf("%s, and rolled back except for %s rows", state, formatCount(rollback.Left))
 	}

@@ -39,11 +39,12 @@ func TestReportEscapesUserText(t *testing.T) {
 
 // The report's summary of a finished run also says whether the run has been rolled back, partly or fully.
 func TestStateOfARollback(t *testing.T) {
+	const partly = "done, and partly rolled back, or redone after a rollback: rollback --dry-run counts the moved rows"
 	for want, rollback := range map[string]undo.Status{
 		"done": {},
-		"done, and partly rolled back: run the rollback again to finish it": {Begun: true},
-		"done, and rolled back except for 1 rows":                           {Begun: true, Ended: true, Left: 1},
-		"done, and rolled back":                                             {Begun: true, Ended: true},
+		partly: {Begun: true},
+		"done, and rolled back except for 1 rows": {Begun: true, Ended: true, Left: 1},
+		"done, and rolled back":                   {Begun: true, Ended: true},
 	} {
 		if got := State(true, journal.RunStatus{}, rollback); got != want {
 			t.Errorf("%+v: %q, want %q", rollback, got, want)

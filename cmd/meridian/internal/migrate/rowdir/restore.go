@@ -71,7 +71,7 @@ func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	case dry:
 		return undo.StateAfter, nil
 	}
-	rowErr, err = f.replace(undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
+	rowErr, err = f.replace(c.Reversed(), info)
 	switch {
 	case err != nil:
 		return "", err

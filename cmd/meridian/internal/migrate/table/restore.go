@@ -21,7 +21,7 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 	}
 	back := make([]change, len(changes))
 	for i, c := range changes {
-		back[i].Change = undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}
+		back[i].Change = c.Reversed()
 	}
 	results, err := t.swapAll(ctx, back, false)
 	if err != nil {

@@ -56,6 +56,12 @@ type Change struct {
 	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
+// Reversed returns the change that undoes c.
+func (c Change) Reversed() Change {
+	c.Before, c.After = c.After, c.Before
+	return c
+}
+
 // logLine is one line of the log: a header, a change, or a rollback marker.
 type logLine struct {
 	Synced int64   `json:"synced"` // bytes of the file that were synced before this line's group
@@ -87,6 +93,8 @@ type File struct {
 	Input   string // as the journal's header names it
 	Covered int64  // bytes that the last checkpoint covers
 	Journal string // path of the journal, which lists the rows that failed; optional
+
+	redo *redoPlan // set by Reversed
 }
 
 // FileOf locates the undo log that belongs to a journal. It does not check that the file exists.

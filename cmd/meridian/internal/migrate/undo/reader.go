@@ -119,6 +119,9 @@ func EachBatch(f File, do func([]Change) error, corrupt func(error)) error {
 		return err
 	}
 	defer r.Close()
+	if f.redo != nil {
+		return f.redo.eachBatch(r, do, corrupt)
+	}
 	return r.eachBatch(do, corrupt)
 }
 

@@ -54,16 +54,33 @@ type DelayedStore interface {
 	AwaitDurable(ctx context.Context) error
 }
 
-// Result counts the outcomes of a rollback. Changes is the sum of the next four fields.
+// Result counts the outcomes of a rollback or a redo. Changes is the sum of the next four fields and of those in Redo.
 type Result struct {
 	Changes  int64 `json:"changes"`   // in the undo log, including corrupt lines
 	Restored int64 `json:"restored"`  // rows that have their old blob again
 	AsBefore int64 `json:"as_before"` // changes never applied, or rolled back earlier
 	Repeated int64 `json:"repeated"`  // duplicates, which a killed and resumed run logs
 	Left     int64 `json:"left"`      // changed, deleted or rejected rows, and corrupt lines
+	// Redo is set only for a redo, whose Restored and AsBefore are 0.
+	Redo *RedoCounts `json:"redo,omitempty"`
 	// Failures lists the rows counted in Left, up to [journal.MaxReported].
 	Failures []journal.Failure `json:"failures,omitempty"`
 	Omitted  int64             `json:"failures_cut,omitempty"` // failures that are not listed
+}
+
+// RedoCounts are the outcomes that only a redo has.
+type RedoCounts struct {
+	Redone  int64 `json:"redone"`   // rows that have their new blob again
+	AsAfter int64 `json:"as_after"` // rows never rolled back, or redone earlier
+	Skipped int64 `json:"skipped"`  // changes that the run withdrew, or whose rows failed in the run
+}
+
+// Written returns the number of rows that were restored or redone.
+func (r Result) Written() int64 {
+	if r.Redo != nil {
+		return r.Redo.Redone
+	}
+	return r.Restored
 }
 
 // Limits that a run and a rollback share.
@@ -88,6 +105,8 @@ var ErrNotKept = errors.New("rows did not keep the ciphertext that was written")
 // A database can lose committed writes in a failover. So RollBack finally reads all rows once more, and restores those
 // that have the new blob again.
 //
+// If file is from [File.Reversed], RollBack redoes the run in the same way.
+//
 // RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
 // the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], [ErrNotKept], the restorer's
 // errors, and I/O errors.
@@ -99,7 +118,9 @@ func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress fu
 	if err := r.Close(); err != nil {
 		return nil, err
 	}
-	b := &rollback{to: to, dry: dry, left: map[string]leftRow{}, locked: map[string]Change{}, progress: progress}
+	b := &rollback{
+		to: to, dry: dry, redo: file.redo, left: map[string]leftRow{}, locked: map[string]Change{}, progress: progress,
+	}
 	end := func() error { return nil }
 	if dry {
 		if err := unix.Access(file.Path, unix.W_OK); err != nil {
@@ -116,35 +137,56 @@ func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress fu
 			return nil, err
 		}
 		defer log.Close()
-		end = func() error { return log.MarkRollbackEnded(b.Left) }
+		if file.redo == nil {
+			end = func() error { return log.MarkRollbackEnded(b.Left) }
+		}
 	}
 	if err := b.restoreAll(ctx, file); err != nil {
-		return &b.Result, err
+		return new(b.result()), err
 	}
 	b.finish()
-	return &b.Result, end()
+	return new(b.result()), end()
 }
 
-// beginRollback locks the undo log and appends the marker that prevents the run from ever being resumed.
+// beginRollback locks the undo log and appends the marker that prevents the run from ever being resumed. A redo appends
+// that marker only after a rollback that has ended, so that the log no longer says that the rows hold their old blobs.
 func beginRollback(file File) (*Log, error) {
 	u, err := openForRollback(file)
 	if err != nil {
 		return nil, err
 	}
-	if err := u.MarkRollbackStarted(); err != nil {
+	status, err := file.Status()
+	if err == nil && (file.redo == nil || status.Ended) {
+		err = u.MarkRollbackStarted()
+	}
+	if err != nil {
 		return nil, errors.Join(err, u.Close())
 	}
 	return u, nil
 }
 
-// rollback is the state of a rollback in progress.
+// rollback is the state of a rollback in progress. In a redo, old and new blobs have changed places.
 type rollback struct {
 	Result
 	to       Restorer
 	dry      bool
+	redo     *redoPlan // nil unless this is a redo
 	progress func(Result)
 	locked   map[string]Change  // by key: changes that wait for their row's lock, and are not counted yet
 	left     map[string]leftRow // by key: rows that match none of their changes so far
+}
+
+// result returns the counts so far. It moves those of a redo to their own fields.
+func (b *rollback) result() Result {
+	r := b.Result
+	if b.redo != nil {
+		r.Redo = &RedoCounts{Redone: r.Restored, AsAfter: r.AsBefore, Skipped: b.redo.skipped}
+		r.Restored = 0
+		r.AsBefore = 0
+		r.Repeated += b.redo.repeated
+		r.Changes += b.redo.repeated + b.redo.skipped
+	}
+	return r
 }
 
 type leftRow struct {
@@ -163,7 +205,7 @@ func (l leftRow) failure(key string) journal.Failure {
 		f.Reason = "another writer deleted the row after the run"
 	case StateRejected, StateLocked:
 		f.Code = CodeRejected
-		f.Reason = "the row is locked, access was denied, or the old value was rejected; you can retry the rollback"
+		f.Reason = "the row is locked, access was denied, or the value was rejected; you can repeat the command"
 	}
 	return f
 }
@@ -183,7 +225,7 @@ func (b *rollback) restoreAll(ctx context.Context, file File) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: another writer or the database keeps bringing the new ciphertexts back", ErrNotKept)
+	return fmt.Errorf("%w: another writer or the database keeps bringing the replaced ciphertexts back", ErrNotKept)
 }
 
 func (b *rollback) countCorrupt(err error) {
@@ -240,7 +282,7 @@ func (b *rollback) restoreBatch(ctx context.Context, batch []Change) error {
 		return err
 	}
 	if b.progress != nil {
-		b.progress(b.Result)
+		b.progress(b.result())
 	}
 	if len(b.locked) >= MaxLockedRows {
 		return b.awaitLocked(ctx)

@@ -8,7 +8,8 @@ import (
 	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
-// Status says whether a run has been rolled back.
+// Status says whether a run has been rolled back. After a redo, it is that of a rollback that has not ended, because
+// the log has no marker for a redo.
 type Status struct {
 	Begun bool  `json:"rolled_back"`
 	Ended bool  `json:"rollback_ended,omitempty"` // the last rollback processed all changes
