@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"os/exec"
 	"slices"
 	"strings"
@@ -82,6 +83,15 @@ func TestTableFinishesARotation(t *testing.T) {
 		m.killRun(rotate, "undone")
 		m.finish(m.command("run", "undone"), clierr.ExitOK)
 		m.finish(m.command("verify", "undone"), clierr.ExitOK)
+		moved := app.read()
+		m.finish(m.command("rollback", "undone"), clierr.ExitOK)
+		app.checkCiphertexts()
+
+		// A redo must bring back the later of the two ciphertexts.
+		m.finish(m.command("rollback", "undone", "--redo"), clierr.ExitOK)
+		if !maps.Equal(app.read(), moved) {
+			t.Error("after the redo, the table differs from what the run left")
+		}
 		m.finish(m.command("rollback", "undone"), clierr.ExitOK)
 		app.checkCiphertexts()
 

@@ -275,7 +275,31 @@ func TestTableChecks(t *testing.T) {
 	})
 }
 
-// A run that an earlier release has started is resumed, verified and rolled back by this build.
+// Up to 0.8.0, a JSON --context with "=" was one NAME=VALUE pair. A run with that reading keeps it, even if the JSON
+// reading would conflict with --context-from.
+func TestTableRunKeepsTheFormerContext(t *testing.T) {
+	d := startDev(t, "--regions", "2")
+	const argument = `{"id":"NDI="}`
+	const former = `{"{\"id\":\"NDI":"\"}"}`
+	eachDatabase(t, func(t *testing.T, s *databaseServer) {
+		m := newTableMigration(t, d, s, "--key", "id", "--context-from", "id=id")
+		blob, err := exec.CommandContext(t.Context(), harness.Binary, "datakey", "alias/demo", "--regions", m.regions,
+			"--context", former, "--context", "id=1").Output()
+		s.must(err)
+		s.exec("CREATE TABLE TABLE_NAME (id INT PRIMARY KEY, wrapped TEXT)")
+		s.exec("INSERT INTO TABLE_NAME VALUES (1, ?)", strings.TrimSpace(string(blob)))
+		m.finish(m.command("run", "j", "--context", argument), clierr.ExitUsage)
+		m.finish(m.command("run", "j", "--context", former), clierr.ExitOK)
+		m.finish(m.command("run", "j", "--context", argument), clierr.ExitOK)
+		m.finish(m.command("rollback", "j", "--context", argument), clierr.ExitOK)
+		m.finish(m.command("rollback", "j", "--context", argument, "--redo"), clierr.ExitOK)
+		if r := m.finish(m.command("verify", "j", "--context", argument), clierr.ExitOK); r.Equal != 1 {
+			t.Errorf("verify: %+v; want one equal row", r)
+		}
+	})
+}
+
+// A run that an earlier release has started is resumed, verified, rolled back and redone by this build.
 func TestTableRunsOfReleases(t *testing.T) {
 	if *tableReleases == "" {
 		t.Skip("needs -tables.releases")
@@ -307,6 +331,10 @@ func TestTableRunsOfReleases(t *testing.T) {
 				t.Errorf("%s: resumed %+v, verified %+v, restored %+v; want %d rows", binary, resumed, verified, restored, want)
 			}
 			app.checkCiphertexts()
+			m.finish(m.command("rollback", "old", "--redo"), clierr.ExitOK)
+			if redone := m.finish(m.command("verify", "old"), clierr.ExitOK); redone.Equal != verified.Equal {
+				t.Errorf("%s: after the redo, %d rows are equal, want %d", binary, redone.Equal, verified.Equal)
+			}
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,68 +19,84 @@ import (
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-const forceAdvice = "pass --force to roll back anyway"
+func (f *rollbackFlags) forceAdvice() string { return "pass --force to " + f.words().verb + " anyway" }
 
-// checkOldKeys returns an error unless the source would decrypt the ciphertexts that a rollback restores. It
-// only warns if there is no source to ask or the caller may not ask, so that scripts without access to a region still
-// work. A regions file that the user has passed must work, and so must the credentials of an external source.
-func (f *rollbackFlags) checkOldKeys(
+// checkKeys returns an error if the ciphertexts that the command writes would not decrypt. If there is no side to ask
+// or the caller may not ask, it returns that reason instead, so that scripts without access to a region still work. A
+// regions file that the user has passed must work, and so must the credentials of an external source.
+func (f *rollbackFlags) checkKeys(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, header journal.Header,
 	groups []journal.GroupCount, oldRows remote.OldRows,
-) error {
-	warn := func(reason string) {
-		p.WarnAlways("It was not checked that %s can still decrypt the old ciphertexts: %s", f.regions.from, reason)
-	}
+) (unchecked string, err error) {
 	if f.force {
-		warn("--force is set")
-		return nil
+		return "--force is set", nil
 	}
-	mayLackAccess := !remote.IsExternal(f.regions.from) && f.regions.regionsFile == ""
-	check, err := f.openSource(ctx, c, p, header.Options[optionSourceAddress], oldRows)
+	mayLackAccess := !remote.IsExternal(f.asked) && f.regions.regionsFile == ""
+	check, err := f.openAsked(ctx, c, p, header.Options[optionSourceAddress], oldRows)
 	switch {
 	case errors.Is(err, external.ErrNotConfigured):
-		warn(err.Error())
-		return nil
+		return err.Error(), nil
 	case mayLackAccess && isNotConfigured(err):
-		warn(fmt.Sprintf("%v. To check it, pass --regions FILE.", err))
-		return nil
+		return fmt.Sprintf("%v. To check it, pass --regions FILE", err), nil
 	case err != nil:
-		return sourceError(err)
+		return "", f.checkError(err)
 	}
 	keys, err := remote.OldKeys(undoLog, groups)
 	if err != nil || len(keys) == 0 {
-		return err
+		return "", err
 	}
 	err = check(keys)
 	if rowErr, ok := errors.AsType[*remote.OldRowError](err); ok {
-		return f.oldRowError(header, rowErr)
+		return "", f.oldRowError(header, rowErr)
 	}
 	switch err := f.regions.callError(err); {
 	case ctx.Err() != nil:
-		return sourceError(clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted")))
+		return "", f.checkError(clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted")))
 	case mayLackAccess && clierr.ExitCode(err) == clierr.ExitDenied:
-		warn(err.Error())
-		return nil
+		return err.Error(), nil
 	case err != nil:
-		return sourceError(err)
+		return "", f.checkError(err)
 	}
 	unusable := slices.DeleteFunc(slices.Clone(keys), func(k *remote.OldKey) bool { return !isUnusable(k) })
 	if len(unusable) > 0 {
 		commands := " (meridian key undelete, meridian key enable)"
-		if remote.IsExternal(f.regions.from) {
+		if remote.IsExternal(f.asked) {
 			commands = ""
 		}
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"nothing was restored, because %s cannot decrypt under %d of the %d old key versions, such as %s: %s. Make "+
+		return "", clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"nothing was %s, because %s cannot decrypt under %d of the %d %s key versions, such as %s: %s. Make "+
 				"them usable again%s, or %s",
-			f.regions.from, len(unusable), len(keys), describeOldKey(unusable[0]), unusable[0].Unusable, commands,
-			forceAdvice,
+			f.words().done, f.asked, len(unusable), len(keys), f.words().age, describeOldKey(unusable[0]),
+			unusable[0].Unusable, commands, f.forceAdvice(),
 		))
 	}
 	if at := slices.IndexFunc(keys, func(k *remote.OldKey) bool { return k.Unchecked != "" }); at >= 0 {
-		warn(describeOldKey(keys[at]) + ": " + keys[at].Unchecked)
+		return describeOldKey(keys[at]) + ": " + keys[at].Unchecked, nil
 	}
-	return nil
+	return "", nil
+}
+
+// confirmUnchecked warns that the keys were not checked. At a terminal, it then returns an error unless the user
+// confirms. It does not ask with --force or --dry-run.
+func (f *rollbackFlags) confirmUnchecked(c *cobra.Command, p *cliout.Printer, reason string) error {
+	words := f.words()
+	p.WarnAlways(
+		"It was not checked that %s can still decrypt the %s ciphertexts: %s. If it cannot, %s.",
+		f.asked, words.age, strings.TrimSuffix(reason, "."), words.remedy,
+	)
+	if f.force || f.dryRun || !cliout.IsTerminal(c.InOrStdin()) {
+		return nil
+	}
+	return cli.ConfirmInRegion(c.InOrStdin(), p.Err, f.asked, "yes", words.verb+" without that check")
+}
+
+// reversedGroups returns the groups with their sources and targets exchanged.
+func reversedGroups(groups []journal.GroupCount) []journal.GroupCount {
+	reversed := make([]journal.GroupCount, len(groups))
+	for i, g := range groups {
+		reversed[i] = journal.GroupCount{Source: g.Target, Target: g.Source, Counts: g.Counts}
+	}
+	return reversed
 }
 
 // isNotConfigured reports whether an error from looking up a region comes from this machine's setup, and not from an
@@ -89,12 +106,12 @@ func isNotConfigured(err error) bool {
 	return err != nil && !isOutage && !errors.Is(err, context.Canceled)
 }
 
-// openSource returns a function that has the source of the run check keys and old rows, and then closes the
+// openAsked returns a function that has the side in f.asked check keys and rows, and then closes the
 // connections. An external source must have the address that the run has used.
-func (f *rollbackFlags) openSource(
+func (f *rollbackFlags) openAsked(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, address string, oldRows remote.OldRows,
 ) (check func([]*remote.OldKey) error, err error) {
-	if remote.IsExternal(f.regions.from) {
+	if remote.IsExternal(f.asked) {
 		source, err := f.regions.openExternal(ctx, p, func(string, ...any) {}) // no row gets a new ciphertext
 		if err == nil && source.Address() != address {
 			err = clierr.UsageError("the run has used the source at %s, not at %s", address, source.Address())
@@ -107,9 +124,9 @@ func (f *rollbackFlags) openSource(
 			return remote.DecryptOldRows(ctx, source, oldRows)
 		}, err
 	}
-	targets, err := f.regions.targets(ctx, c, f.regions.from)
+	targets, err := f.regions.targets(ctx, c, f.asked)
 	return func(keys []*remote.OldKey) error {
-		region, err := f.regions.newRegion(f.regions.from, targets[0], p)
+		region, err := f.regions.newRegion(f.asked, targets[0], p)
 		if err != nil {
 			return err
 		}
@@ -117,16 +134,23 @@ func (f *rollbackFlags) openSource(
 		if err := f.regions.identify(ctx, region); err != nil {
 			return err
 		}
-		if err := region.CheckKeys(ctx, keys); err != nil || slices.ContainsFunc(keys, isUnusable) {
+		checkKeys := region.CheckKeys
+		if f.redo {
+			checkKeys = region.CheckNewKeys
+		}
+		if err := checkKeys(ctx, keys); err != nil || slices.ContainsFunc(keys, isUnusable) {
 			return err
 		}
 		return region.TryReimportedKeys(ctx, keys, oldRows)
 	}, err
 }
 
-// sourceError explains an error that has kept the old keys from being checked.
-func sourceError(err error) error {
-	return clierr.Wrap(err, "nothing was restored, because the old keys could not be checked (%s): ", forceAdvice)
+// checkError explains an error that has kept the keys from being checked.
+func (f *rollbackFlags) checkError(err error) error {
+	return clierr.Wrap(
+		err, "nothing was %s, because the %s keys could not be checked (%s): ", f.words().done, f.words().age,
+		f.forceAdvice(),
+	)
 }
 
 func isUnusable(k *remote.OldKey) bool { return k.Unusable != "" }

@@ -17,8 +17,8 @@ import (
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-// oldRows returns the rows that the rollback would restore. They are opened only when they are read, so that a rollback
-// that decrypts nothing does not need their contexts.
+// oldRows returns the rows that the rollback or redo would write. They are opened only when they are read, so that a
+// command that decrypts nothing does not need their contexts.
 func (f *rollbackFlags) oldRows(
 	ctx context.Context, p *cliout.Printer, h journal.Header, undoLog undo.File, to undo.Restorer,
 ) remote.OldRows {
@@ -38,7 +38,7 @@ func (f *rollbackFlags) oldRows(
 		return tableError(pairs.EachRestorable(ctx, to, func(rows []*rowfile.Row) error {
 			if !p.NoProgress && time.Now().After(next) {
 				next = time.Now().Add(progressInterval)
-				p.Warn("checked %d, restored 0", checked)
+				p.Warn("checked %d, %s 0", checked, f.words().done)
 			}
 			checked += len(rows)
 			return do(rows)
@@ -82,10 +82,10 @@ func (f *rollbackFlags) contextAdvice(h journal.Header) string {
 	return fmt.Sprintf("pass the same --context as for the run, which used %q", recorded)
 }
 
-// oldRowError explains why an old ciphertext that the source has not decrypted stops the rollback.
+// oldRowError explains why a ciphertext that has not decrypted stops the rollback or redo.
 func (f *rollbackFlags) oldRowError(h journal.Header, err *remote.OldRowError) error {
 	if err.Cause.Code == remote.CodeDenied {
-		return sourceError(clierr.Fail(clierr.ExitDenied, err))
+		return f.checkError(clierr.Fail(clierr.ExitDenied, fmt.Errorf("the %s %w", f.words().age, err)))
 	}
 	advice := f.contextAdvice(h)
 	if advice == "" {
@@ -93,7 +93,7 @@ func (f *rollbackFlags) oldRowError(h journal.Header, err *remote.OldRowError) e
 	}
 	failure := strings.TrimSuffix(err.Error(), "; "+external.EnvelopeAdvice) // a row that has moved is no envelope
 	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-		"nothing was restored, because %s does not decrypt %s; %s, or %s",
-		f.regions.from, strings.TrimSuffix(failure, "."), advice, forceAdvice,
+		"nothing was %s, because %s does not decrypt the %s %s; %s, or %s",
+		f.words().done, f.asked, f.words().age, strings.TrimSuffix(failure, "."), advice, f.forceAdvice(),
 	))
 }

@@ -18,7 +18,7 @@ import (
 	"meridian/crypto"
 )
 
-// OldKey is a key version that the old blobs of a run are under.
+// OldKey is a key version that the old blobs of a run are under. In a redo, the new blobs take their place.
 type OldKey struct {
 	Key, Version string // either is empty if another service has not revealed it
 	// Unusable says why the source would not decrypt under the version. Unchecked says why that is unknown.
@@ -70,6 +70,24 @@ func OldKeys(log undo.File, groups []journal.GroupCount) ([]*OldKey, error) {
 // Unchecked. It decrypts nothing. An error means that the region did not respond, or does not accept the access key.
 func (r *Region) CheckKeys(ctx context.Context, keys []*OldKey) error {
 	return checkKeys(ctx, keys, r.checkKey)
+}
+
+// CheckNewKeys is [Region.CheckKeys] for the keys of a redo. The caller may not decrypt in a destination, so it first
+// describes each key, which settles the question for the primary version.
+func (r *Region) CheckNewKeys(ctx context.Context, keys []*OldKey) error {
+	return checkKeys(ctx, keys, func(ctx context.Context, k *OldKey) error {
+		if !r.isMeridian {
+			return r.checkKey(ctx, k)
+		}
+		described, err := r.probeKey(ctx, k.Key)
+		switch {
+		case isForbidden(err), err == nil && described.State == "Enabled" && described.primary != k.Version:
+			return r.checkKey(ctx, k)
+		case err == nil && described.State != "Enabled":
+			k.Unusable = "the key's state is " + described.State
+		}
+		return err
+	})
 }
 
 // CheckSourceKeys is [Region.CheckKeys] for an external source. It leaves Unchecked empty, because [DecryptOldRows]

@@ -21,9 +21,7 @@ type OldRowError struct {
 	Cause *rowfile.RowError
 }
 
-func (e *OldRowError) Error() string {
-	return fmt.Sprintf("the old ciphertext of %q: %v", e.ID, e.Cause)
-}
+func (e *OldRowError) Error() string { return fmt.Sprintf("ciphertext of %q: %v", e.ID, e.Cause) }
 
 // DecryptOldRows has an external source decrypt the first row of each key version, and every row that does not show its
 // version. A key's description proves too little: Vault creates a deleted key again, with the same name and version.
