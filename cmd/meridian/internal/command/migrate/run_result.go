@@ -28,6 +28,8 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 			return clierr.Fail(clierr.ExitInterrupted, fmt.Errorf(
 				"stopped after %s rows%s; %s", cliout.FormatNumber(uint64(last.Rows)), f.orMore(), advice,
 			))
+		case errors.Is(runErr, journal.ErrOtherRun):
+			return clierr.UsageError("%w; repeat that run's flags to resume it, or pass --restart to start over", runErr)
 		case isUsageError(runErr):
 			return clierr.UsageError("%w", runErr)
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
