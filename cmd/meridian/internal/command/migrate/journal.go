@@ -62,9 +62,9 @@ func journalError(path string, err error) error {
 	return clierr.Wrap(err, "%s: ", path)
 }
 
-// warnOfEarlierRuns names the runs in place that --restart has set aside and that are not rolled back. The journal of
-// the latest run does not cover the rows that they have moved.
-func warnOfEarlierRuns(p *cliout.Printer, journalPath string) {
+// warnOfEarlierRuns names the runs in place that --restart has set aside and that are not rolled back, or for a redo
+// those that are. The journal of the latest run does not cover the rows that they have moved.
+func warnOfEarlierRuns(p *cliout.Printer, journalPath string, isRedo bool) {
 	for n := 1; ; n++ {
 		earlier := fmt.Sprintf("%s.%d", journalPath, n)
 		header, history, err := journal.Read(earlier)
@@ -72,7 +72,11 @@ func warnOfEarlierRuns(p *cliout.Printer, journalPath string) {
 			return
 		}
 		status, err := undo.ReadStatus(earlier, header, history)
-		if moved := history.Last().Counts.Moved; moved > 0 && (err != nil || !status.Ended) {
+		isLeft := !status.Ended
+		if isRedo {
+			isLeft = status.Begun
+		}
+		if moved := history.Last().Counts.Moved; moved > 0 && (err != nil || isLeft) {
 			p.WarnAlways(
 				"Before --restart, another run moved %s. To cover these too, repeat the command with --journal %s.",
 				formatRows(moved), cliout.ShellQuote(earlier),

@@ -173,9 +173,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return rollbackError(r, tableError(err))
 	}
-	if !f.redo {
-		warnOfEarlierRuns(p, f.journal)
-	}
+	warnOfEarlierRuns(p, f.journal, f.redo)
 	return f.report(p, r)
 }
 

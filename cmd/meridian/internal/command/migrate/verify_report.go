@@ -23,7 +23,7 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs mi
 	found := v.Moved
 	if inPlace, ok := pairs.(*undo.Pairs); ok {
 		found = inPlace.Total()
-		warnOfEarlierRuns(p, f.journal)
+		warnOfEarlierRuns(p, f.journal, false)
 		v.Skipped.Deleted = inPlace.Deleted
 		v.Skipped.RolledBack = inPlace.RolledBack
 		v.Skipped.NotMoved = max(run.Counts.InShard()-found, 0)
