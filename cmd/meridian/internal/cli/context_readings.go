@@ -62,6 +62,12 @@ func (r *ContextReadings) FormerSpelling() string {
 	return fmt.Sprintf("--%s '%s'", r.flag, object)
 }
 
+// Advice says how to write the former reading, which must differ from the current one.
+func (r *ContextReadings) Advice() string {
+	return `Up to 0.8.0, a JSON object with "=" was read as one NAME=VALUE pair. That context is now written ` +
+		r.FormerSpelling()
+}
+
 // Err returns a usage error if the current reading is not valid.
 func (r *ContextReadings) Err() error {
 	if r.jsonErr != nil {
@@ -104,10 +110,7 @@ func adviseOnFormerContext(c *cobra.Command, err error) error {
 		if r.Former() == nil || r.UsesFormer || r.Err() == nil && !MayBeWrongContext(err) {
 			continue
 		}
-		err = fmt.Errorf(
-			`%w. Up to 0.8.0, a JSON object with "=" was read as one NAME=VALUE pair. That context is now written %s`,
-			err, r.FormerSpelling(),
-		)
+		err = fmt.Errorf("%w. %s", err, r.Advice())
 	}
 	return err
 }

@@ -19,6 +19,8 @@ type accessChange struct {
 	grant   grantFlags
 	remove  bool
 	confirm cli.ConfirmFlags
+	// formerContext is the reading of --context up to 0.8.0, or nil if that is the same.
+	formerContext []string
 
 	user    kms.User
 	keys    []kms.Key   // a deleted key has only its ID
@@ -52,7 +54,10 @@ activate policy versions.
 	a.grant.addTo(c, v)
 	c.Flags().BoolVar(&a.remove, "remove", false, "take the permissions back")
 	a.confirm.AddTo(c)
-	return withOneArg(v, c, completeUsers(v), a.run)
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		a.formerContext = cli.ReadingsOfContext(c).Former()
+		return a.run(ctx, s, name)
+	})
 }
 
 func (a *accessChange) run(ctx context.Context, s *cli.Session, name string) error {
@@ -117,9 +122,20 @@ func (a *accessChange) resolveKeys(ctx context.Context, s *cli.Session) (err err
 	if a.remove && (existing.keys == nil || len(existing.allow)+len(existing.context) == 0) {
 		return nil
 	}
-	document, err := existing.buildDocument(ctx, s)
-	a.named, _ = parsePermissions(a.adopter.Policy(document)) // it has just been generated
-	return err
+	contexts := [][]string{existing.context}
+	if a.remove && a.formerContext != nil { // a revocation must also reach what an older version has granted
+		contexts = append(contexts, a.formerContext)
+	}
+	for _, pairs := range contexts {
+		existing.context = pairs
+		document, err := existing.buildDocument(ctx, s)
+		if err != nil {
+			return err
+		}
+		named, _ := parsePermissions(a.adopter.Policy(document)) // it has just been generated
+		a.named = append(a.named, named...)
+	}
+	return nil
 }
 
 // add gives the user the permissions that it lacks.
