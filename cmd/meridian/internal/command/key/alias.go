@@ -29,7 +29,8 @@ type LockOutCheck func(ctx context.Context, s *cli.Session, alias, id string) (w
 const retargetHelp = `Points an alias at another key. Policies do not follow an alias, so the command
 names each user that would lose access, and how to allow it. In a terminal, it
 then asks for confirmation. Without a terminal, or if it may not read the users
-and their policies, it only warns.`
+and their policies, it only warns. It checks only the called region's users, so not
+those of a replica's region or the local users of a partner.`
 
 // NewAliasCommand returns `meridian alias` with its subcommands.
 func NewAliasCommand(findLockOuts LockOutCheck) *cobra.Command {

@@ -299,10 +299,12 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	}
 	r.ResponseInfo = change.ResponseInfo
 	r.Regions = change.Regions
+	advice := "to try again, run meridian key delete " + r.Key + " --everywhere"
 	if len(r.Regions) == 0 && k.IsShared() {
 		r.Regions = pairResults(k, change.Pending.Region)
+		advice = "this region keeps sending it, and meridian status shows why it is pending"
 	}
-	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+r.scopeFlag())
+	r.incomplete = cli.CheckAllDone(r.Regions, advice)
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -168,9 +169,9 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	case errors.As(err, new(*remote.DeniedError)), cli.IsPermissionDenied(err):
 		return clierr.Fail(clierr.ExitDenied, fmt.Errorf(
-			"%w. The verification has stopped without a result. It needs %s. To grant a permission: "+
+			"%s. The verification has stopped without a result. It needs %s. To grant a permission: "+
 				"meridian user allow USER --key KEY --allow PERMISSION",
-			f.method.regions.callError(err), verifyPermissions(transfer.name),
+			strings.TrimSuffix(f.method.regions.callError(err).Error(), "."), verifyPermissions(transfer.name),
 		))
 	case err != nil:
 		return f.method.regions.callError(err)
