@@ -2,7 +2,7 @@
 # These functions create a pair of regions behind two HAProxy balancers, and check where the balancers send calls.
 declare -g folder
 declare -gA address
-setup=docs/operations/one-name.md
+setup=docs/operations/second-region.md
 
 # as_kms_user USER COMMAND... runs a command in an environment that has only the variables of USER.env and the root CA.
 as_kms_user() {
@@ -58,16 +58,16 @@ create_pair_behind_balancers() {
   echo "${address[lb-1]} kms.example.internal" >"$folder/etc-hosts"
   add_aws_api
   run_block_on_hosts docs/operations/production.md form
-  run_block_on_hosts docs/operations/second-region.md second
+  run_block_on_hosts "$setup" second
   await_voters hz-{1,2,3}
   await_voters sh-{1,2,3}
   eventually on hz-1 "meridian status --check"
   run_block docs/operations/production.md balancer
-  run_block docs/operations/second-region.md proxies
+  run_block "$setup" proxies
   run_block "$setup" root
   run_block "$setup" intermediates
   fails_with '*503' curl -fsS http://10.0.1.11:9412/readyz/pair
-  run_block docs/operations/second-region.md pair
+  run_block "$setup" pair
   run_block "$setup" balancers
   await_balancers cn-hangzhou-self UP UP
 }
