@@ -14,9 +14,9 @@ let browser;
 let root; // a tab of root's console, with its URL and process
 let viewer;
 
-async function openConsole(flags, user) {
-  const { url, child } = await world.startConsole(flags, user);
-  return Object.assign(await Tab.open(browser, world, url), { url, child });
+async function openConsole(flags, user, where = world) {
+  const { url, child } = await where.startConsole(flags, user);
+  return Object.assign(await Tab.open(browser, where, url), { url, child });
 }
 
 before(async () => {
@@ -277,6 +277,39 @@ test('a user with few permissions is told in place what is missing', async () =>
     await intern.shows('Missing permission', permission);
   }
   await intern.inspect('intern-users');
+});
+
+// The user is local, so the partner rejects its access key.
+test('without access to the partner, a ready pair and a lost partner look different', async (t) => {
+  const pair = new World();
+  t.after(() => pair.close());
+  const readyFile = path.join(pair.dir, 'ready.json');
+  const dev = pair.spawn(['dev', '--regions', '2', '--nodes', '1', '--pair', '--ready-file', readyFile]);
+  dev.stdout.resume();
+  await eventually('the pair has started', () => fs.existsSync(readyFile) || dev.exitCode !== null);
+  const partner = JSON.parse(fs.readFileSync(readyFile, 'utf8')).regions[1];
+  pair.createUser('local', '--local', '--policy', 'MeridianViewerAccess');
+  const both = await openConsole([], 'local', pair);
+  const one = await openConsole(['--region', 'cn-local-1'], 'local', pair);
+  const awaitState = (tab, state) =>
+    eventually(`the partner is shown as ${state}`, async () => {
+      await tab.goto('');
+      return (await tab.text()).includes(`cn-local-2 ${state} according to cn-local-1`);
+    });
+
+  for (const tab of [both, one]) {
+    await awaitState(tab, 'Ready');
+    await tab.shows('This state comes from the pair status of cn-local-1');
+    assert.equal(await tab.page.locator('#live .bad, #live .link.troubled').count(), 0, await tab.text());
+  }
+  await both.inspect('pair-ready');
+
+  process.kill(partner.nodes[0].pid, 'SIGKILL');
+  pair.run('region takeover --lost cn-local-2 --yes --reason test');
+  await awaitState(one, 'Declared lost');
+  await one.shows('pair is not ready');
+  await one.inspect('pair-lost');
+  await Promise.all([both.page.close(), one.page.close()]);
 });
 
 test('the overview notices a killed node by itself, and every page still works', async () => {

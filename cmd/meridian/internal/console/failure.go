@@ -24,7 +24,7 @@ func newResult[T any](value T, err error) result[T] {
 type failure struct {
 	Title    string
 	Text     string
-	Denied   bool // a permission is missing, so nothing is wrong with the region
+	Denied   bool // credentials or a permission are missing, so nothing is wrong with the region
 	Rejected bool // the access key or the token does not work, so every call fails
 }
 
@@ -35,6 +35,10 @@ func newFailure(err error) *failure {
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && kms.IsPermissionCode(apiErr.Code) {
 		return &failure{Title: "Missing permission", Text: cli.PlainMessage(apiErr), Denied: true}
+	}
+	if errors.Is(err, cli.ErrNoAccessKey) {
+		text := "start the console on a host of this region, or with a login or an access key that this region accepts"
+		return &failure{Title: "No credentials for this region", Text: text, Denied: true}
 	}
 	if cli.IsUnknownAction(err) {
 		return &failure{Title: "The region runs an older build", Text: "upgrade all its nodes to see this part"}

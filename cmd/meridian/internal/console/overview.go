@@ -27,6 +27,8 @@ type regionOverview struct {
 	Region
 	shell
 	regionReport
+	ReportedBy     string // the partner whose pair status stands in for Status, if any
+	reportedHealth health
 }
 
 // regionReport is the health of one region.
@@ -60,12 +62,36 @@ func loadOverview(ctx context.Context, f *frame, pollers []poller) overview {
 		loaders = append(loaders, func() { r.regionReport = pollers[i].report(ctx) })
 	}
 	concurrently(loaders...)
+	page.Regions = describePartners(page.Regions)
 	page.Wide = drawRegions(page.Regions, wideLayout)
 	if len(page.Wide.Boxes) <= 2 {
 		page.Tall = new(drawRegions(page.Regions, tallLayout))
 	}
 	page.Updated = time.Now().UTC().Format(time.TimeOnly)
 	return page
+}
+
+// describePartners takes the state of each partner that the console cannot inspect from the other region's pair status.
+// It appends the partners that are not among the regions.
+func describePartners(regions []regionOverview) []regionOverview {
+	for _, r := range regions {
+		if r.Status.Pair == nil {
+			continue
+		}
+		at := slices.IndexFunc(regions, func(other regionOverview) bool { return r.IsPairedWith(other.ID) })
+		if at < 0 {
+			at = len(regions)
+			regions = append(regions, regionOverview{Region: Region{ID: r.Status.Pair.Partner}})
+		}
+		partner := &regions[at]
+		if !partner.Slow && !partner.HasDetails() && partner.Status.Pair == nil && len(partner.Status.Problems) == 0 {
+			partner.Status = regionstatus.Status{} // A probe also succeeds in a region that was declared lost.
+			partner.Time = r.Time
+			partner.ReportedBy = r.ID
+			partner.reportedHealth = r.partnerHealth()
+		}
+	}
+	return regions
 }
 
 // RefreshSeconds returns the refresh interval. It is short while a report is missing. It is long if a permission is
@@ -76,7 +102,7 @@ func (page overview) RefreshSeconds() int {
 	}
 	for _, r := range page.Regions {
 		for _, f := range []*failure{r.StatusFailure, r.Holders.Failure, r.Trust.Failure} {
-			if f != nil && (f.Denied || f.Rejected) {
+			if r.Err == nil && f != nil && (f.Denied || f.Rejected) {
 				return 120
 			}
 		}
@@ -149,6 +175,9 @@ func (r regionOverview) Health() health {
 	if r.IsAwaited() {
 		return awaited
 	}
+	if r.ReportedBy != "" {
+		return r.reportedHealth
+	}
 	switch r.Status.State {
 	case regionstatus.StateOK:
 		if r.Slow { // The region may have failed since its report.
@@ -170,6 +199,21 @@ func (r regionOverview) Health() health {
 		return unavailable
 	}
 	return health{"Unknown", "plain"}
+}
+
+// partnerHealth returns the state of the region's partner. The region must be paired.
+func (r regionOverview) partnerHealth() health {
+	switch pair := r.Status.Pair; {
+	case pair.State == protocol.PairSurvivor:
+		return health{"Declared lost", "bad"}
+	case pair.Unreachable:
+		return health{"Unreachable", "bad"}
+	case r.Slow || !pair.Compared: // The report may be out of date, or is not the leader's.
+		return health{"Unknown", "plain"}
+	case !pair.Ready || pair.HasFaults() || pair.PartnerCorrupt || pair.UnusableKeys > 0:
+		return health{"Not ready", "warn"}
+	}
+	return health{"Ready", "good"}
 }
 
 // HasDetails reports whether a member reported on the region, so that lag, backups and certificates are known.

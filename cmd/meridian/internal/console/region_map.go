@@ -117,6 +117,8 @@ func newRegionBox(r regionOverview) regionBox {
 	switch {
 	case r.IsAwaited():
 		box.Caption = "still waiting"
+	case r.ReportedBy != "":
+		box.Caption = "according to " + r.ReportedBy
 	case r.Status.State == "":
 		box.Caption = "cannot be called"
 	case tolerance == nil || r.Status.State == regionstatus.StateUnavailable:
@@ -155,7 +157,7 @@ func (m *regionMap) addLinks(from int, r regionOverview) {
 	}
 	for _, other := range r.Trust.Value.Trusted {
 		link := m.findLink(from, m.findBox(other.ID))
-		link.Mutual = link.from != from
+		link.Mutual = link.from != from || r.IsPairedWith(other.ID)
 		link.Replicas = link.Replicas || r.Trust.Value.IsLinked(other.ID)
 		link.Paired = link.Paired || r.IsPairedWith(other.ID)
 		isCut := m.Boxes[link.from].Health.isUnreachable() || m.Boxes[link.to].Health.isUnreachable()

@@ -76,7 +76,7 @@ forward the same port with ssh -L.`,
 
 func regionSummary(r console.Region) string {
 	if r.Err != nil {
-		return r.ID + " cannot be shown: " + cliout.Printable(r.Err.Error())
+		return r.ID + " cannot be viewed directly: " + cliout.Printable(r.Err.Error())
 	}
 	return r.ID + " is viewed as " + r.Caller
 }

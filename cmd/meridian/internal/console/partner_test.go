@@ -1,0 +1,100 @@
+package console
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/regionstatus"
+)
+
+// pairedRegion returns the overview of region a, which reports a ready pair with region b.
+func pairedRegion() regionOverview {
+	r := trusting("a", "b")
+	status := protocol.PairStatus{State: protocol.PairActive, Partner: "b", PartnerState: protocol.PairActive}
+	pair := &regionstatus.Pair{PairStatus: status, Ready: true, Compared: true}
+	r.Status = regionstatus.Status{State: regionstatus.StateOK, Voters: 1, Pair: pair}
+	return r
+}
+
+func TestPartnerStateFollowsThePairStatus(t *testing.T) {
+	type pair = regionstatus.Pair
+	notReady := health{"Not ready", "warn"}
+	for name, c := range map[string]struct {
+		change func(*pair)
+		want   health
+	}{
+		"ready":             {func(*pair) {}, health{"Ready", "good"}},
+		"unreachable":       {func(p *pair) { p.Unreachable = true }, health{"Unreachable", "bad"}},
+		"a took over":       {func(p *pair) { p.State = protocol.PairSurvivor }, health{"Declared lost", "bad"}},
+		"b took over":       {func(p *pair) { p.State = protocol.PairLost }, notReady},
+		"a has no leader":   {func(p *pair) { p.Compared = false }, health{"Unknown", "plain"}},
+		"not ready":         {func(p *pair) { p.Ready = false }, notReady},
+		"a fault":           {func(p *pair) { p.Mismatch = "the generations differ" }, notReady},
+		"b is corrupt":      {func(p *pair) { p.PartnerCorrupt = true }, notReady},
+		"keys are unusable": {func(p *pair) { p.UnusableKeys = 1 }, notReady},
+	} {
+		a := pairedRegion()
+		c.change(a.Status.Pair)
+		if got := describePartners([]regionOverview{a})[1].Health(); got != c.want {
+			t.Errorf("%s: the partner is shown as %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestOldReportDoesNotShowThePartnerAsReady(t *testing.T) {
+	a := pairedRegion()
+	a.Slow = true
+	if got := describePartners([]regionOverview{a})[1].Health().Label; got != "Unknown" {
+		t.Errorf("the partner is shown as %q, want Unknown", got)
+	}
+}
+
+// Region a reports a ready pair. The console has also called region b, and a probe of its endpoints has succeeded.
+func TestPairStatusDoesNotHideThePartnersOwnFindings(t *testing.T) {
+	type region = regionOverview
+	problems := []regionstatus.Problem{{Text: "a node is down"}}
+	for name, c := range map[string]struct {
+		change func(*region)
+		want   string
+	}{
+		"only the probe":  {func(*region) {}, "Ready"},
+		"slow":            {func(b *region) { b.Slow = true }, "Slow to respond"},
+		"its status":      {func(b *region) { b.Status.Voters = 1 }, "Serving, without a backup"},
+		"its pair status": {func(b *region) { b.Status.Pair = pairedRegion().Status.Pair }, "Serving"},
+		"a problem":       {func(b *region) { b.Status.Problems = problems }, "Serving, with warnings"},
+	} {
+		b := trusting("b", "a")
+		b.Status.State = regionstatus.StateOK
+		c.change(&b)
+		if got := describePartners([]region{pairedRegion(), b})[1].Health().Label; got != c.want {
+			t.Errorf("%s: the partner is shown as %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestPairHasArrowsInBothDirections(t *testing.T) {
+	links := drawRegions(describePartners([]regionOverview{pairedRegion()}), wideLayout).Links
+	if len(links) != 1 || !links[0].Mutual {
+		t.Errorf("got the links %+v, want one that is mutual", links)
+	}
+}
+
+// The test's proxy adds a ready pair with region sh to the node's status. The console has no access key for sh.
+func TestPartnerWithoutAnAccessKeyIsNoError(t *testing.T) {
+	r := startRegion(t)
+	const pair = `"pair":{"state":"active","partner":"sh","partner_state":"active"},`
+	quoted := strings.NewReplacer(`"`, `\"`).Replace // the status is JSON in a JSON string
+	r.edit.Store(strings.NewReplacer(quoted(`"node_id":`), quoted(pair+`"node_id":`)))
+	partner := Region{ID: "sh", Err: clierr.UsageError("%w for region sh", cli.ErrNoAccessKey)}
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}, partner))
+	b.shows(t, "", http.StatusOK, `class="badge good">Ready<`, "according to "+regionID,
+		"comes from the pair status of "+regionID, `<p class="muted">No credentials for this region.`,
+		`data-refresh-seconds="10"`)
+	for _, path := range []string{"keys", "key", "users", "user", "audit", "request"} {
+		b.shows(t, path+"?region=sh", http.StatusOK, `class="notice plain"> <p><strong>No credentials for this region.`)
+	}
+}
