@@ -98,3 +98,15 @@ func TestPartnerWithoutAnAccessKeyIsNoError(t *testing.T) {
 		b.shows(t, path+"?region=sh", http.StatusOK, `class="notice plain"> <p><strong>No credentials for this region.`)
 	}
 }
+
+// Region b responds to a probe, although region a has taken over.
+func TestLostPartnerShowsNoServingNodes(t *testing.T) {
+	a := pairedRegion()
+	a.Status.Pair.State = protocol.PairSurvivor
+	b := trusting("b", "a")
+	b.Status = regionstatus.Status{State: regionstatus.StateOK, Nodes: []regionstatus.Node{{ID: "b1"}}}
+	box := newRegionBox(describePartners([]regionOverview{a, b})[1])
+	if len(box.Nodes) > 0 {
+		t.Errorf("the lost partner is drawn with the nodes %v, want none", box.Nodes)
+	}
+}
