@@ -48,8 +48,8 @@ func TestEachDeploymentHasOneLogin(t *testing.T) {
 		"a restored copy":    {settingsOf("1", region("east", "x", "X")), "east@x"},
 	} {
 		d := Dir(t.TempDir())
-		must(t, d.SaveLogin(settingsOf("1", east, west), "east", newSession("first", time.Hour)))
-		must(t, d.SaveLogin(c.next, c.next.Regions[0].ID, newSession("next", time.Hour)))
+		must(t, d.SaveLogin(settingsOf("1", east, west), "east", "east", newSession("first", time.Hour)))
+		must(t, d.SaveLogin(c.next, c.next.Regions[0].ID, c.next.Regions[0].ID, newSession("next", time.Hour)))
 		all, err := d.ReadLogins()
 		must(t, err)
 		var got []string
@@ -72,7 +72,7 @@ func TestConcurrentLoginsAreAllStored(t *testing.T) {
 	for i := range 8 {
 		id := strconv.Itoa(i)
 		commands.Go(func() {
-			if err := d.SaveLogin(settingsOf(id, region(id, id, id)), id, newSession(id, time.Hour)); err != nil {
+			if err := d.SaveLogin(settingsOf(id, region(id, id, id)), id, id, newSession(id, time.Hour)); err != nil {
 				t.Error(err)
 			}
 		})

@@ -31,7 +31,7 @@ func must(t *testing.T, err error) {
 
 func logIn(t *testing.T, d Dir, id string) *Login {
 	t.Helper()
-	must(t, d.SaveLogin(*newSettings("https://idp.test"), "east", newSession(id, time.Hour)))
+	must(t, d.SaveLogin(*newSettings("https://idp.test"), "east", "east", newSession(id, time.Hour)))
 	l, err := d.ReadLogin()
 	must(t, err)
 	return l
@@ -125,7 +125,7 @@ func TestRunningCommandFollowsTheLogin(t *testing.T) {
 		wantDenial(t, err, "Log in again")
 		// The command picks up a new login, and ignores a later one to another deployment with the same region id.
 		logIn(t, d, "second")
-		must(t, d.SaveLogin(settingsOf("2", region("east", "twin", "")), "east", newSession("twin", time.Hour)))
+		must(t, d.SaveLogin(settingsOf("2", region("east", "twin", "")), "east", "east", newSession("twin", time.Hour)))
 		if id, err := later(time.Second); id != "second" {
 			t.Errorf("after a new login: got the session %q, %v; want second", id, err)
 		}
@@ -137,7 +137,7 @@ func TestRunningCommandFollowsTheLogin(t *testing.T) {
 		// The command must not pick up a new login that is for another user.
 		other := newSettings("https://idp.test")
 		other.User = "auditors"
-		must(t, d.SaveLogin(*other, "east", newSession("third", time.Hour)))
+		must(t, d.SaveLogin(*other, "east", "east", newSession("third", time.Hour)))
 		_, err = later(time.Second)
 		wantDenial(t, err, "other settings")
 	})
@@ -223,7 +223,7 @@ func TestConcurrentCommandsNeverSeeAPartialFile(t *testing.T) {
 			s := newSession(strings.Repeat("k", 1+1000*i), time.Hour)
 			for range 10 {
 				c.Save(token, s)
-				errSave := d.SaveLogin(*newSettings("https://idp.test"), "east", s)
+				errSave := d.SaveLogin(*newSettings("https://idp.test"), "east", "east", s)
 				_, isCached := c.Load(token)
 				if l, err := d.ReadLogin(); !isCached || !l.IsActive() {
 					t.Errorf("cached: %t; the login failed with %v and %v", isCached, errSave, err)
@@ -232,4 +232,29 @@ func TestConcurrentCommandsNeverSeeAPartialFile(t *testing.T) {
 		})
 	}
 	commands.Wait()
+}
+
+func TestNextLoginStartsAtTheChosenRegion(t *testing.T) {
+	east := region("east", "east", "")
+	west := region("west", "west", "")
+	for _, c := range []struct {
+		name           string
+		settings       Settings
+		chosen, served string
+		want           string
+	}{
+		{"no failover", settingsOf("1", east, west), "west", "west", "west"},
+		{"failover", settingsOf("1", east, west), "east", "west", "east"},
+		{"chosen region has left the pair", settingsOf("1", west), "east", "west", "west"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			d := Dir(filepath.Join(t.TempDir(), "logins"))
+			must(t, d.SaveLogin(c.settings, c.chosen, c.served, newSession("first", time.Hour)))
+			l, err := d.ReadLogin()
+			must(t, err)
+			if got := l.ChosenRegion(); got != c.want {
+				t.Errorf("the next login starts at %s, want %s", got, c.want)
+			}
+		})
+	}
 }

@@ -30,6 +30,16 @@ type Login struct {
 	Name     string         `json:"name"`              // unique in the directory; later logins keep it
 	// CADir is the subdirectory for the deployment's CA files. It is empty for the first deployment.
 	CADir string `json:"ca_dir,omitempty"`
+	// FailedOverFrom is the region that the person chose, if its partner served the login instead.
+	FailedOverFrom string `json:"failed_over_from,omitempty"`
+}
+
+// ChosenRegion returns the region at which the next login starts. A region that has left the pair no longer counts.
+func (l *Login) ChosenRegion() string {
+	if l.Settings.HasRegion(l.FailedOverFrom) {
+		return l.FailedOverFrom
+	}
+	return l.Region
 }
 
 // storedLogins is the content of loginFile. The latest login is at the top level, where release 0.4.0 has its only one.
@@ -99,8 +109,8 @@ func (d Dir) ReadLogin() (*Login, error) {
 }
 
 // SaveLogin stores a login as the latest. It replaces the login to the same deployment, or both logins to regions that
-// have been paired since.
-func (d Dir) SaveLogin(settings Settings, region string, s client.Session) error {
+// have been paired since. chosen is the region that the person asked for, and region has served the login.
+func (d Dir) SaveLogin(settings Settings, chosen, region string, s client.Session) error {
 	lock, err := d.lockLogins()
 	if err != nil {
 		return err
@@ -108,6 +118,9 @@ func (d Dir) SaveLogin(settings Settings, region string, s client.Session) error
 	defer lock.Close()
 	all, _ := d.ReadLogins() // a new login replaces an unusable file
 	l := Login{Settings: settings, Region: region, Stored: newStoredSession(s), Name: settings.newLoginName(all)}
+	if chosen != region {
+		l.FailedOverFrom = chosen
+	}
 	isReplaced := func(old *Login) bool { return old.Settings.IsSameDeployment(&settings) }
 	for _, old := range all {
 		if isReplaced(old) && !settings.HasRegion(old.Region) { // a former pair: the old login keeps its own region

@@ -72,7 +72,7 @@ func printCredentials(p *cliout.Printer, regionID string, aws bool) error {
 	}
 	if l != nil && !l.IsActive() {
 		return clierr.Fail(clierr.ExitDenied,
-			fmt.Errorf("you are not logged in to %s: run meridian login --region %s", l.Name, l.Region))
+			fmt.Errorf("you are not logged in to %s: run meridian login --region %s", l.Name, l.ChosenRegion()))
 	}
 	session, err := l.Session()
 	if err != nil {

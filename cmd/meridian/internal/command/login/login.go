@@ -100,7 +100,8 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 	if err != nil {
 		return err
 	}
-	in, err := cli.ExchangeLoginToken(ctx, p, &settings, cmp.Or(region, last.Region), token)
+	chosen := cmp.Or(region, last.ChosenRegion())
+	in, err := cli.ExchangeLoginToken(ctx, p, &settings, chosen, token)
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 		p.WarnAlways("if the region's nodes or partner have changed, ask for a new file from meridian user "+
 			"login-settings. The login could not check them: %v", err)
 	}
-	l, err := store(p, settings, in)
+	l, err := store(p, settings, chosen, in)
 	if err != nil {
 		return fmt.Errorf("cannot store the session: %w", err)
 	}
@@ -135,14 +136,14 @@ func (f *loginFlags) run(ctx context.Context, p *cliout.Printer, args []string) 
 }
 
 // store saves a login with its CA files, and says so if that changes where commands go by default.
-func store(p *cliout.Printer, settings signin.Settings, in *cli.SignedIn) (*signin.Login, error) {
+func store(p *cliout.Printer, settings signin.Settings, chosen string, in *cli.SignedIn) (*signin.Login, error) {
 	dir := cli.LoginDir()
 	earlier, _ := dir.ReadLogins() // ReadLogin has the same error
 	before, err := dir.ReadLogin()
 	if err != nil {
 		p.WarnAlways("your earlier logins are unusable, and this one replaces them")
 	}
-	if err := dir.SaveLogin(settings, in.Region, in.Session); err != nil {
+	if err := dir.SaveLogin(settings, chosen, in.Region, in.Session); err != nil {
 		return nil, err
 	}
 	all, err := dir.ReadLogins()
@@ -155,6 +156,9 @@ func store(p *cliout.Printer, settings signin.Settings, in *cli.SignedIn) (*sign
 		p.WarnAlways("all terminals now call %s as user %s, and no longer as %s", l.Region, settings.User, old.Settings.User)
 	}
 	switch {
+	case l.ChosenRegion() != l.Region:
+		p.WarnAlways("until your next login, the default in all terminals is %s (login %s), which becomes the home of new "+
+			"keys and users. When %s is back, run meridian login --region %[3]s", l.Region, l.Name, chosen)
 	case before != nil && (before.Name != l.Name || before.Region != l.Region):
 		p.WarnAlways("the default in all terminals is now %s (login %s), and no longer %s (login %s). To keep a "+
 			"terminal on one deployment, set %s or %s",
