@@ -58,8 +58,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 				"check whether the change was applied before you retry (%w)", err))
 	}
 	if isNetworkError(err) && keySource == keySourceLogin {
-		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"no node responded: %w. If the region has a partner, pass its id with --region", err))
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("no node responded: %w", err))
 	}
 	if isNetworkError(err) {
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(

@@ -25,6 +25,7 @@ type endpointProbe struct {
 	region    string
 	peers     []string
 	hasLeader bool // a linearizable read did not fail as unavailable
+	isSilent  bool // the endpoint did not respond at all
 	problems  []Problem
 
 	report    *cli.OpsStatus // the response to DescribeStatus; nil if reportErr is set or the call was not sent
@@ -66,6 +67,7 @@ func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
 	if len(reports) > 0 {
 		return statusFromReports(reports, &view)
 	}
+	view.isSilent = !slices.ContainsFunc(probes, func(probe endpointProbe) bool { return !probe.isSilent })
 	view.evaluateProbes(hasLeader, reached)
 	if i := slices.IndexFunc(probes, func(probe endpointProbe) bool { return probe.node.NotServing == "" }); i >= 0 {
 		view.explainMissingReport(probes[i].reportErr)
@@ -244,7 +246,8 @@ func (probe endpointProbe) asDown(err error) endpointProbe {
 	text := err.Error()
 	if cause := networkCause(err); cause != nil {
 		// The session's message is about all nodes, but only this endpoint was tried.
-		text = cause.Error() + ". Check --endpoint and that the node is running" + cli.PortHint(cause)
+		text = cause.Error() + ". Check the address, and that the node is running" + cli.PortHint(cause)
+		probe.isSilent = true
 	}
 	if !strings.Contains(text, probe.node.Address) {
 		text = probe.node.Address + ": " + text
@@ -254,12 +257,15 @@ func (probe endpointProbe) asDown(err error) endpointProbe {
 }
 
 // networkCause returns the client's error inside a session's error for an unreachable endpoint, and nil for any other
-// error. The session wraps the client's error twice: in an explanation, and then in an exit code.
+// error. The session wraps the client's error in an explanation, then in an exit code, and in a pair also in a hint.
 func networkCause(err error) error {
 	if clierr.ExitCode(err) != clierr.ExitUnavailable || errors.As(err, new(*client.Error)) {
 		return nil
 	}
-	return errors.Unwrap(errors.Unwrap(err))
+	for clierr.HasExitCode(err) {
+		err = errors.Unwrap(err)
+	}
+	return errors.Unwrap(err)
 }
 
 // unavailableReason returns why a call found the node unavailable: the message of a 503 response, or "timed out" for

@@ -51,6 +51,7 @@ type Status struct {
 
 	unknownAdvice string // how to find out the facts in Unknown
 
+	isSilent   bool // no endpoint has responded, so the region may still serve other callers
 	hasMembers bool // a node has reported on all members, so Nodes are not just the endpoints
 	hasLeader  bool // a quorum follows a leader
 	electing   bool // there is no such leader, but an election may produce one soon
@@ -123,6 +124,9 @@ func (r *Status) WorstProblem() string {
 	return r.Problems[0].Text
 }
 
+// IsSilent reports whether none of the region's endpoints has responded.
+func (r *Status) IsSilent() bool { return r.isSilent }
+
 // countDown returns the number of nodes that did not respond.
 func (r *Status) countDown() int {
 	n := 0
@@ -139,6 +143,9 @@ func (r *Status) countDown() int {
 func (r *Status) ServiceSummary() []string {
 	if len(r.Nodes) == 0 {
 		return nil
+	}
+	if r.isSilent {
+		return []string{"UNREACHABLE"}
 	}
 	parts := []string{"reads and crypto ok", "writes ok"}
 	switch r.Reads {

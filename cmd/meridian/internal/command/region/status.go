@@ -121,6 +121,10 @@ func printStatus(
 	if check {
 		return view.printCheck(p)
 	}
+	if s := regions[0].Session; view.Regions[0].IsSilent() && s.Target.Partner != nil {
+		p.WarnAlways("region %s is unreachable. To call its partner instead, pass --region %s",
+			regions[0].ID, s.Target.Partner.ID)
+	}
 	return view.print(p)
 }
 
