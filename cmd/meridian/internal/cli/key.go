@@ -28,6 +28,7 @@ func WriteKey(w io.Writer, k kms.Key) {
 		"arn", k.ARN,
 		"aws arn", k.AWSARN,
 		"aliases", strings.Join(k.Aliases, ", "),
+		"alias/default in", k.DefaultInPartner,
 		"state", k.State,
 		"to be deleted", k.DeleteAt,
 		"spec", k.Spec + "  " + k.Usage,

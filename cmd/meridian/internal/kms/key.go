@@ -35,6 +35,8 @@ type Key struct {
 	MultiRegion        *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
 	Pairing            *Pairing    `json:"pairing,omitempty"`      // set if the key is local or paired
 	Use                *KeyUsage   `json:"use,omitempty"`          // set only by key describe and by previews
+	// DefaultInPartner is the partner's id if alias/default names the key there. Only key describe sets it.
+	DefaultInPartner string `json:"default_in_partner,omitempty" api:"-"`
 	ResponseInfo
 }
 

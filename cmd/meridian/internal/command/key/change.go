@@ -238,6 +238,10 @@ func confirmAndApply(
 	if err != nil {
 		return err
 	}
+	if change.deleteAt != "" {
+		warnOfPartnerDefault(ctx, s, k)
+	}
+	describedIn := k.Region
 	var scope scopeFlags
 	if change.scope != nil {
 		scope = *change.scope
@@ -255,6 +259,9 @@ func confirmAndApply(
 		if err := change.check(k); err != nil {
 			return err
 		}
+	}
+	if change.deleteAt != "" && k.Region != describedIn { // in the key's home, the partner is the region first called
+		warnOfPartnerDefault(ctx, s, k)
 	}
 	prompt := change.prompt
 	if scope.everywhere {

@@ -74,6 +74,10 @@ func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			k.DefaultInPartner, err = s.PartnerWithDefaultKey(ctx, k)
+			if err != nil {
+				return err
+			}
 		}
 		return printKey(s, k)
 	})

@@ -104,7 +104,11 @@ func allowFlagHelp() string {
 }
 
 // grantFlags are the flags of `user create` and `user allow` from which a policy is built.
-type grantFlags struct{ keys, allow, context []string }
+type grantFlags struct {
+	keys, allow, context []string
+
+	resolved map[string]kms.Key // by reference; set by buildDocument
+}
 
 func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	c.Flags().StringArrayVar(&g.keys, "key", nil, "`KEY` that the user may use (repeatable)")
@@ -229,11 +233,13 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		allowed = append(allowed, group)
 	}
 	var keys []kms.Key
+	g.resolved = map[string]kms.Key{}
 	for _, text := range g.keys {
-		_, k, err := s.Find(ctx, text)
+		ref, k, err := s.Find(ctx, text)
 		if err != nil {
 			return "", err
 		}
+		g.resolved[ref] = k
 		keys = append(keys, k)
 	}
 	if s.Explain {

@@ -93,6 +93,9 @@ func (a *accessChange) run(ctx context.Context, s *cli.Session, name string) err
 	if err != nil {
 		return err
 	}
+	if !a.remove && a.user.Pairing.IsPaired() {
+		a.grant.warnOfDefaultKeys(ctx, s, name)
+	}
 	return a.result.report(s, "the access of user "+name, a.confirm.DryRun)
 }
 
@@ -135,6 +138,7 @@ func (a *accessChange) resolveKeys(ctx context.Context, s *cli.Session) (err err
 		named, _ := parsePermissions(a.adopter.Policy(document)) // it has just been generated
 		a.named = append(a.named, named...)
 	}
+	a.grant.resolved = existing.resolved
 	return nil
 }
 

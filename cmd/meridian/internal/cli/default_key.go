@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// PartnerWithDefaultKey returns the id of the region's partner if alias/default names k there, or else "". It resolves
+// that alias's ARN, because DescribePair needs another permission, and waits for the partner.
+func (s *Session) PartnerWithDefaultKey(ctx context.Context, k kms.Key) (string, error) {
+	if !k.Pairing.IsPaired() {
+		return "", nil
+	}
+	names, err := s.RegionNames(ctx)
+	partner := names.Partner
+	if err != nil || partner.RegionID == "" {
+		return "", err
+	}
+	arn := awsARN{region: partner.RegionID, account: partner.AccountID, resource: protocol.FirstAlias}
+	found, err := s.Describe(ctx, arn.native())
+	switch {
+	case IsPermissionDenied(err), clierr.ExitCode(err) == clierr.ExitNotFound: // it is not k, which the caller can describe
+		return "", nil
+	case kms.HasErrorCode(err, protocol.CodeInvalidParameterWrongRegion): // the partner shares no default key
+		return "", nil
+	case err != nil, found.ID != k.ID:
+		return "", err
+	}
+	return partner.RegionID, nil
+}
+
+// DefaultKeyWarning returns the warning for a paired user whose permission names k, the default key of either region.
+// The remedy is an alias that both regions have: one of k.Aliases, or a new one.
+func DefaultKeyWarning(user string, k kms.Key) string {
+	home := k.Region
+	if k.Pairing.IsPaired() {
+		home = k.Pairing.Home
+	}
+	remedy := fmt.Sprintf("an alias of its own. To create one, run in %s: meridian alias create alias/key-%.8s %[2]s",
+		home, k.ID)
+	if i := slices.IndexFunc(k.Aliases, func(alias string) bool { return alias != protocol.FirstAlias }); i >= 0 {
+		remedy = k.Aliases[i] + " instead."
+	}
+	return fmt.Sprintf("user %s has a permission for key %s, which is %s in only one region of the pair. Calls with that "+
+		"name can fail after a failover, so let the application use %s", user, k.ID, protocol.FirstAlias, remedy)
+}
