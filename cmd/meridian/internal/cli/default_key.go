@@ -34,6 +34,18 @@ func (s *Session) PartnerWithDefaultKey(ctx context.Context, k kms.Key) (string,
 	return partner.RegionID, nil
 }
 
+// WarnOfPartnerDefault warns before a deletion if the key is the partner's default key, which its aliases in
+// this region do not show.
+func (s *Session) WarnOfPartnerDefault(ctx context.Context, k kms.Key) {
+	partner, err := s.PartnerWithDefaultKey(ctx, k)
+	if err != nil {
+		s.WarnAlways("could not check whether key %s is %s in the partner: %v", k.ID, protocol.FirstAlias, err)
+	} else if partner != "" {
+		s.WarnAlways("key %s is %s in %s. That alias stops working when the key is deleted there.",
+			k.ID, protocol.FirstAlias, partner)
+	}
+}
+
 // DefaultKeyWarning returns the warning for a paired user whose permission names k, the default key of either region.
 // The remedy is an alias that both regions have: one of k.Aliases, or a new one.
 func DefaultKeyWarning(user string, k kms.Key) string {

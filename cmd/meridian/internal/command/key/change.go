@@ -239,7 +239,7 @@ func confirmAndApply(
 		return err
 	}
 	if change.deleteAt != "" {
-		warnOfPartnerDefault(ctx, s, k)
+		s.WarnOfPartnerDefault(ctx, k)
 	}
 	describedIn := k.Region
 	var scope scopeFlags
@@ -261,7 +261,7 @@ func confirmAndApply(
 		}
 	}
 	if change.deleteAt != "" && k.Region != describedIn { // in the key's home, the partner is the region first called
-		warnOfPartnerDefault(ctx, s, k)
+		s.WarnOfPartnerDefault(ctx, k)
 	}
 	prompt := change.prompt
 	if scope.everywhere {

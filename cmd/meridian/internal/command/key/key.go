@@ -76,7 +76,7 @@ func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 			}
 			k.DefaultInPartner, err = s.PartnerWithDefaultKey(ctx, k)
 			if err != nil {
-				return err
+				s.WarnAlways("could not check whether the key is the partner's default key: %v", err)
 			}
 		}
 		return printKey(s, k)

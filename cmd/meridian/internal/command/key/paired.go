@@ -66,17 +66,6 @@ func checkChangeOfPair(ctx context.Context, s *cli.Session, k *kms.Key, operatio
 	return nil
 }
 
-// warnOfPartnerDefault warns if a key is the partner's default key, which its aliases in this region do not show.
-func warnOfPartnerDefault(ctx context.Context, s *cli.Session, k kms.Key) {
-	partner, err := s.PartnerWithDefaultKey(ctx, k)
-	if err != nil {
-		s.WarnAlways("could not check whether key %s is %s in the partner: %v", k.ID, protocol.FirstAlias, err)
-	} else if partner != "" {
-		s.WarnAlways("key %s is %s in %s. That alias stops working when the key is deleted there.",
-			k.ID, protocol.FirstAlias, partner)
-	}
-}
-
 // skipPairedKeys removes the paired keys from those that --all has selected, except for those that keep returns true
 // for. It says how many it removed, followed by advice.
 func skipPairedKeys(s *cli.Session, keys []kms.Key, keep func(kms.Key) bool, advice string) []kms.Key {

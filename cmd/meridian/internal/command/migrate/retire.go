@@ -267,6 +267,9 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		if err := s.RequirePrimary(ctx, &k, "retiring the key"); err != nil {
 			return err
 		}
+		if !s.Explain {
+			s.WarnOfPartnerDefault(ctx, k)
+		}
 		r.everywhere = !k.Pairing.IsPaired() || s.HasThirdRegion(ctx, k)
 	}
 	if !s.Explain {
