@@ -6,6 +6,8 @@ package api
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,12 +18,15 @@ import (
 )
 
 // boot restarts all nodes of the region, which then wait for the partner's changes. They contact the partner only when
-// the test calls askPartner.
-func (r *simRegion) boot() {
+// the test calls askPartner. It returns the log of their waits.
+func (r *simRegion) boot() *strings.Builder {
 	r.restart(Limits{})
+	log := new(strings.Builder)
+	logger := slog.New(slog.NewTextHandler(log, nil))
 	for _, node := range []*harness{r.harness, r.follower, r.spare} {
-		node.server.replication.startup = node.server.replication.service.NewStartupWait()
+		node.server.replication.startup = node.server.replication.service.NewStartupWait(logger)
 	}
+	return log
 }
 
 func (r *simRegion) startup() *replicate.StartupWait { return r.server.replication.startup }
@@ -136,11 +141,6 @@ func TestWaitingRegionExchangesTokensOnlyForLocalUsers(t *testing.T) {
 // asserts that region a is still waiting, and false that it is not.
 func TestConditionsThatEndTheWaitForThePartner(t *testing.T) {
 	scenarios := map[string]func(*testing.T, *pairScene){
-		"the partner does not respond": func(_ *testing.T, s *pairScene) {
-			s.a.askPartner(true)
-			s.setCut(true)
-			s.a.askPartner(false)
-		},
 		"the partner has taken over": func(t *testing.T, s *pairScene) {
 			s.b.takeOver()
 			s.a.askPartner(false)
@@ -148,6 +148,8 @@ func TestConditionsThatEndTheWaitForThePartner(t *testing.T) {
 		},
 		"the partner was restored": func(_ *testing.T, s *pairScene) {
 			s.b.restore(s.b.backUp(), true)
+			s.a.askPartner(true) // a restored region rejects the link
+			s.advance(replicate.ReplyTimeout)
 			s.a.askPartner(false)
 		},
 		"a minute has passed with a quorum": func(_ *testing.T, s *pairScene) {

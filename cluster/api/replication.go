@@ -66,7 +66,7 @@ func newReplication(s *Server) *replication {
 	}
 	r.service = replicate.New(service)
 	if cfg.AsksPartnerFirst {
-		r.startup = r.service.NewStartupWait()
+		r.startup = r.service.NewStartupWait(cfg.Logger)
 	}
 	cfg.Backend.SetPurgeConfirmer(r.service.ConfirmPurges)
 	return r

@@ -117,6 +117,10 @@ type PairStatus struct {
 type PairWait struct {
 	Pending   PairCounts    `json:"pending"`      // as of the partner's last response
 	Remaining time.Duration `json:"remaining_ns"` // after this time, the region serves without those changes
+	// PartnerResponds is set if the partner has just responded to the reporting node.
+	PartnerResponds bool `json:"partner_responds,omitempty"`
+	// LostChanges is set if the region lacks changes that it had confirmed. Remaining then does not apply.
+	LostChanges bool `json:"lost_changes,omitempty"`
 }
 
 // HeldKeys are the deleted keys that a region does not purge yet, because its partner may have undeleted them.
