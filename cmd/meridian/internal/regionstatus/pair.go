@@ -100,6 +100,8 @@ func (p *Pair) condition() string {
 		return "NOT READY, " + p.region + " is rejoining"
 	case p.Unreachable:
 		return "NOT READY, unreachable for " + duration(p.UnreachableAge)
+	case p.Waiting != nil && p.Waiting.LostChanges:
+		return "NOT READY, " + p.region + " has lost changes, and waits for a rejoin"
 	case p.Waiting != nil:
 		return "NOT READY, " + p.region + " has just started, and waits for its partner"
 	case p.HasFaults():

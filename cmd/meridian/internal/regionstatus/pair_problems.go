@@ -142,7 +142,11 @@ func backlogFaults(receiver, sender string, b protocol.PairBacklog, reportPendin
 // warnings returns the problems that usually end by themselves, or that a fault accounts for.
 func (p *Pair) warnings() []Problem {
 	var warnings []Problem
-	if w := p.Waiting; w != nil {
+	if w := p.Waiting; w != nil && w.LostChanges {
+		text := fmt.Sprintf("%s has lost changes, as after a rollback of its disks, so it serves no paired user. To bring "+
+			"it back, %s. First add --dry-run, which lists what changes", p.region, rejoinAdvice(p.Partner, p.region))
+		warnings = append(warnings, Problem{text, runbookPairSplit})
+	} else if w != nil {
 		awaited := "a response from " + p.Partner
 		if w.Pending.Total() > 0 {
 			awaited = fmt.Sprintf("the changes that %s has made to %s", p.Partner, countsText(w.Pending))

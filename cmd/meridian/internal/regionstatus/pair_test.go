@@ -99,6 +99,10 @@ func TestStatusSaysWhatAPairLacksAndWhatToRun(t *testing.T) {
 		{"pairing", func(r *report) { r.Converting = true }, StateDegraded, 1, []string{"that are not paired yet"}},
 		{"mismatch", func(r *report) { r.Mismatch = "sh has another pair." }, StateDegraded, 1,
 			[]string{"exchange no changes: sh has another pair. See " + page}},
+		{"a start after a rollback", func(r *report) {
+			r.Mismatch = "hz has lost changes"
+			r.Waiting = &protocol.PairWait{Remaining: time.Minute, LostChanges: true}
+		}, StateDegraded, 2, []string{"hz has lost changes, and waits for a rejoin", "serves no paired user", rejoinThere}},
 		{"a restored partner", func(r *report) { r.PartnerState = protocol.PairRestored }, StateDegraded, 1,
 			[]string{"sh is in the state restored", page}},
 		{"held users", func(r *report) { r.HeldUsers = []string{"a", "b", "c", "d"} }, StateOK, 1,
