@@ -182,7 +182,7 @@ func (c *Call) findResolvedKey(v *store.View, id crypto.KeyID, action, alias str
 	if c.batch != nil {
 		if k := c.grantedKey(id, action); k != nil {
 			c.noteKey(k)
-			return k, nil
+			return k, c.checkAliasIsCurrent(v, k, alias)
 		}
 	}
 	if err := c.AuthorizeKey(v, action, id, alias); err != nil {
@@ -192,7 +192,10 @@ func (c *Call) findResolvedKey(v *store.View, id crypto.KeyID, action, alias str
 	if err == nil && c.batch != nil {
 		err = c.rememberGrant(v, k, action)
 	}
-	return k, err
+	if err != nil {
+		return k, err
+	}
+	return k, c.checkAliasIsCurrent(v, k, alias)
 }
 
 // LoadKey reads a key without checking any permission.

@@ -1,6 +1,8 @@
 package actions
 
 import (
+	"time"
+
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
@@ -12,6 +14,19 @@ func (c *Call) CheckKeyState(k *store.Key) error {
 		return c.errKeyState(code, k)
 	}
 	return nil
+}
+
+// checkAliasIsCurrent returns HTTP 503 if an alias names a key of the partner whose state the action does not allow,
+// while the partner's changes are still arriving. Revocations go ahead of those, so the alias may have moved already.
+func (c *Call) checkAliasIsCurrent(v *store.View, k *store.Key, alias string) error {
+	if alias == "" || c.Action.States.errorCode(k.State) == "" {
+		return nil
+	}
+	p, err := v.Pair()
+	if err != nil || !p.GetCatchingUp() || k.Replication.GetPrimaryRegion() != p.Partner {
+		return err
+	}
+	return wire.Unavailable("the alias's key is out of use, but the partner's changes are still arriving", time.Second)
 }
 
 // KeyState returns a key's state at this node's current time, which accounts for expired key material.
