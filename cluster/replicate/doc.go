@@ -48,6 +48,14 @@
 // receiver stores a problem for it, both regions report the problem, and the sender offers the object again until it is
 // accepted.
 //
+// # Moved aliases
+//
+// A key's share lists its aliases, and the receiver removes all others. So an alias would vanish if its old key arrived
+// while the new one is in a later request, or cannot be stored. The receiver therefore asks about each alias that it
+// would remove, in the report that asks for secrets. If the alias has only moved, the sender adds it to the old key's
+// share, and gives that change a problem. The old key is thus offered again, and the question repeated, until the new
+// key has taken the alias or the alias is deleted.
+//
 // # Rejected changes
 //
 // A receiver can also reject a whole request because of one change, and then stores nothing. The sender finds that change

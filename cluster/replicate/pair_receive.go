@@ -95,6 +95,9 @@ func prepareChanges(v *store.View, request *storepb.SyncRequest, mode pair.Mode,
 		case c.Key != nil:
 			share = shares[crypto.KeyID(c.Item.Name)]
 			err = prepareKey(v, c, share, needs)
+			if err == nil && mode == pair.ModeFollow {
+				err = askAboutAliases(v, share, needs)
+			}
 		case c.User != nil:
 			ours, err = prepareUser(v, c, needs)
 		case c.Policy != nil:

@@ -177,6 +177,9 @@ type pairExchange struct {
 
 	report     *storepb.PairReport
 	errSecrets error // why the request has gone without the secrets that the partner lacks
+
+	// aliasMoves has the new and the old key of each alias that the partner keeps, unless the request has the new key.
+	aliasMoves []*storepb.PairItem
 }
 
 // hasAdvanced reports whether the partner has the changes of the request.
@@ -344,12 +347,25 @@ func (s *Service) exchangeWithPartner(ctx context.Context, x *pairExchange) (err
 	if err != nil || len(x.report.MissingVersions)+len(x.report.MissingSecrets) == 0 {
 		return err
 	}
+	needs := x.report
+	if err := s.cfg.Region.Read(ctx, func(v *store.View) error { return x.keepMovedAliases(v, needs) }); err != nil {
+		x.report = nil
+		return asLocal(err)
+	}
 	if s.cfg.ExportToPartner() {
 		request.TransportVersion = trusted.Link.TransportVersion
-		request.SealedMaterial, x.errSecrets = d.sealMissing(ctx, request, x.report)
+		request.SealedMaterial, x.errSecrets = d.sealMissing(ctx, request, needs)
 	}
 	request.Pair.Final = true
 	x.report, err = d.exchangePair(ctx, request)
+	if err != nil && len(request.SealedMaterial) > 0 && len(needs.MissingVersions) > 0 && len(needs.MissingSecrets) > 0 {
+		// A partner with a low disk stores no key material, but does store access keys.
+		var errSeal error
+		needs.MissingVersions = nil
+		request.SealedMaterial, errSeal = d.sealMissing(ctx, request, needs)
+		x.errSecrets = cmp.Or(errSeal, err)
+		x.report, err = d.exchangePair(ctx, request)
+	}
 	if err != nil && len(request.SealedMaterial) > 0 { // the partner may be unable to decrypt or store them
 		x.errSecrets = err
 		request.SealedMaterial = nil

@@ -287,6 +287,9 @@ func explainProblem(p *storepb.PairProblem, object protocol.PairObject, in, othe
 	case storepb.PairProblem_NAME_TAKEN:
 		return fmt.Sprintf("%s has another %s of that name: rename or delete one of them", in, object.Kind)
 	case storepb.PairProblem_ALIAS_TAKEN:
+		if p.Detail == "" { // see keepMovedAliases
+			return fmt.Sprintf("in %s, a moved alias still names this key, until the alias's new key is stored there", in)
+		}
 		return fmt.Sprintf("in %s, %s names another key: delete the alias in one of the regions", in, detail)
 	case storepb.PairProblem_ACCESS_KEY_TAKEN:
 		return fmt.Sprintf("in %s, access key %s belongs to another user: delete it in one of the regions", in, detail)

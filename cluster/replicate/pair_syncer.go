@@ -40,6 +40,7 @@ type PairSyncer struct {
 	// An attempt at the partner's problems goes through them in pages.
 	nextPage      *storepb.PairItem // nil between attempts
 	hasProgressed bool              // the last attempt has solved a problem, so the next one follows at once
+	secretsFail   bool              // the partner has not stored the secrets of an earlier page
 	lastAttempt   time.Time
 	triedAt       [2]uint64 // the applied indexes of both regions after the last attempt
 }
@@ -231,6 +232,7 @@ func (y *PairSyncer) retry(ctx context.Context, view pairView) bool {
 			return false
 		}
 		y.hasProgressed = false
+		y.secretsFail = false
 		y.lastAttempt = now
 	}
 	from := y.nextPage
@@ -242,7 +244,8 @@ func (y *PairSyncer) retry(ctx context.Context, view pairView) bool {
 	page := listing.report.Problems
 	var again []*storepb.PairItem
 	for _, problem := range page {
-		if !store.IsOwnProblem(problem.Kind) && !view.rejected.has(problem.Item) {
+		wouldFail := y.secretsFail && problem.Kind != storepb.PairProblem_ALIAS_TAKEN
+		if !wouldFail && !store.IsOwnProblem(problem.Kind) && !view.rejected.has(problem.Item) {
 			again = append(again, problem.Item)
 		}
 	}
@@ -253,11 +256,14 @@ func (y *PairSyncer) retry(ctx context.Context, view pairView) bool {
 	if x == nil {
 		return false
 	}
+	if len(x.aliasMoves) > 0 { // a new key that the partner has stored is on no page
+		y.call(ctx, pairCall{changes: true, again: x.aliasMoves})
+	}
 	y.triedAt = [2]uint64{view.index, x.report.AppliedIndex}
 	y.hasProgressed = y.hasProgressed || x.report.ProblemCount < listing.report.ProblemCount
 	sent := len(x.request.Changes)
+	y.secretsFail = y.secretsFail || x.errSecrets != nil && !y.hasProgressed
 	switch {
-	case x.errSecrets != nil && !y.hasProgressed: // the other pages would fail too
 	case sent > 0 && sent < len(again): // the rest did not fit
 		y.nextPage = again[sent]
 	case len(page) == maxReportedProblems:
