@@ -7,11 +7,15 @@ import (
 
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/peers"
+	"meridian/crypto"
 )
 
 // Topic names a kind of peer query: a request for data that each node keeps for itself, outside the replicated state,
 // such as usage counts and audit records. Queries and responses are opaque bytes.
 type Topic string
+
+// EvictKeyTopic is the peer query that removes a key from a node's cache. The query is the key's id as text.
+const EvictKeyTopic Topic = "evict-key"
 
 // PeerQueryHandler responds to the peer queries of one topic from a node's local data. See [Node.HandlePeerQuery].
 type PeerQueryHandler func(ctx context.Context, query []byte) (response []byte, err error)
@@ -78,6 +82,15 @@ func (n *Node) QueryLeader(ctx context.Context, topic Topic, query []byte) ([]by
 		return nil, fmt.Errorf("%w: there is no leader", ErrUnavailable)
 	}
 	return n.QueryPeer(ctx, string(id), topic, query)
+}
+
+func (n *Node) handleEvictKey(_ context.Context, query []byte) ([]byte, error) {
+	id, ok := crypto.ParseKeyID(string(query))
+	if !ok {
+		return nil, fmt.Errorf("cluster: the query %q has no key id", EvictKeyTopic)
+	}
+	n.store.EvictCachedKey(id)
+	return nil, nil
 }
 
 func errNoHandler(id string, topic Topic) error {

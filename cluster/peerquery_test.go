@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/store"
 )
 
 // QueryPeers must return one result for each node. The result is an error if the node is down, or if its handler fails,
@@ -45,5 +47,39 @@ func TestQueryPeersReportsEachPeersResponseOrError(t *testing.T) {
 		defer close(release)
 		r.Node(1).HandlePeerQuery("t", func(context.Context, []byte) ([]byte, error) { <-release; return nil, nil })
 		wantResponses("n1=q1,true n2=,false n3=,false") // n2's handler hangs, and n3 is down.
+	})
+}
+
+// A cached key is shared between reads, so a different pointer shows that a node has read the key from its file again.
+func TestEvictKeyQueryReachesTheCacheOfEveryNode(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		id, err := clustertest.CreateKey(t.Context(), r.Node(0), regionName)
+		if err != nil {
+			t.Fatal(err)
+		}
+		read := func(i int) (k *store.Key) {
+			err := r.Node(i).Read(t.Context(), func(v *store.View) (err error) {
+				k, err = v.Key(id)
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return k
+		}
+		for query, wantEvicted := range map[string]bool{id.String(): true, "no id": false} {
+			cached := []*store.Key{read(0), read(1), read(2)}
+			for _, response := range r.Node(0).QueryPeers(t.Context(), cluster.EvictKeyTopic, []byte(query)) {
+				if (response.Err == nil) != wantEvicted {
+					t.Errorf("query %q: %s returned %v, want success: %t", query, response.Node, response.Err, wantEvicted)
+				}
+			}
+			for i, before := range cached {
+				if isEvicted := read(i) != before; isEvicted != wantEvicted {
+					t.Errorf("query %q: node %d has evicted the key: %t, want %t", query, i, isEvicted, wantEvicted)
+				}
+			}
+		}
 	})
 }

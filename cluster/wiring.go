@@ -31,6 +31,7 @@ import (
 func (n *Node) wireParts() {
 	n.peers = peers.NewClients(n.cfg.NodeID, n.transport, n.Status)
 	n.HandlePeerQuery(probeNodeKeyTopic, n.custody.ServeProbe)
+	n.HandlePeerQuery(EvictKeyTopic, n.handleEvictKey)
 	n.clockGuard = clockguard.NewGuard(clockguard.GuardConfig{
 		NodeID:        n.cfg.NodeID,
 		Heartbeat:     n.cfg.Timing.Heartbeat,

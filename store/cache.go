@@ -80,6 +80,15 @@ func (s *Store) PinCachedKeys() {
 	s.caches.attributes.pin()
 }
 
+// EvictCachedKey removes a key's record from the cache, even if it is pinned. Views then read it from the file, so a key
+// whose record is corrupt is no longer usable.
+func (s *Store) EvictCachedKey(id crypto.KeyID) {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	applied, _ := s.Applied()
+	s.caches.keys.invalidate(id, applied)
+}
+
 // recordCache is a slotCache. With fields of that type, each importer of this package would compile all its instances
 // again.
 type recordCache[K comparable, V any] interface {

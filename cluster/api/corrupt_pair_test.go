@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/replicate"
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
@@ -341,5 +342,62 @@ func TestCorruptRecordFailsTheWholeBatchBesideAnIntactPartner(t *testing.T) {
 	want := protocol.CodeServiceUnavailableTemporary + " OK"
 	if got := f.damaged.ok(t, "BatchGenerateDataKey", batch).codes(); got != want {
 		t.Errorf("without an active pair, the items have the codes %q, want %q", got, want)
+	}
+}
+
+// A key's record becomes corrupt while the key is cached. Only a revocation of that key may remove it from the cache.
+func TestCorruptPartnerEvictsOnlyARevokedKey(t *testing.T) {
+	const unavailable = protocol.CodeServiceUnavailableTemporary
+	for _, test := range []struct {
+		action string
+		params params
+		want   string
+	}{
+		{"DisableKey", params{}, unavailable},
+		{"ScheduleKeyDeletion", params{"PendingWindowInDays": "7"}, unavailable},
+		{"DeleteKeyMaterial", params{}, unavailable},
+		{"UpdateKeyDescription", params{"Description": "new"}, ""},
+	} {
+		t.Run(test.action, func(t *testing.T) {
+			f := newDamagedPair(t)
+			p := f.damaged
+			key := f.healthy.importedKey(t)
+			f.healthy.ok(t, "UpdateKeyDescription", params{"KeyId": key, "Description": damageMark})
+			other := f.newMarkedKey()
+			f.restart(func([]byte) {})
+			p.HandlePeerQuery(cluster.EvictKeyTopic, func(_ context.Context, query []byte) ([]byte, error) {
+				id, _ := crypto.ParseKeyID(string(query))
+				p.store.EvictCachedKey(id)
+				return nil, nil
+			})
+			use := func(key string) string { return p.call(t, "GenerateDataKey", params{"KeyId": key}).code }
+			use(key)
+			p.store.PinCachedKeys()
+			f.editInPlace(flip(damageMark))
+
+			f.healthy.ok(t, "DisableKey", params{"KeyId": other})
+			if got := use(key); got != "" {
+				t.Fatalf("after the disable of another corrupt key, the key gets %q, want success", got)
+			}
+			f.healthy.ok(t, test.action, with(test.params, "KeyId", key))
+			p.store.PinCachedKeys()
+			if got := use(key); got != test.want {
+				t.Errorf("the key gets %q, want %q", got, test.want)
+			}
+		})
+	}
+}
+
+// editInPlace edits the state file of the damaged region while that is running, so that its caches stay.
+func (f *damagedPair) editInPlace(change func(content []byte)) {
+	content, errRead := os.ReadFile(f.damaged.path)
+	change(content)
+	file, err := os.OpenFile(f.damaged.path, os.O_WRONLY, 0)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	_, errWrite := file.Write(content)
+	if err := errors.Join(errRead, errWrite, file.Close()); err != nil {
+		f.t.Fatal(err)
 	}
 }

@@ -59,6 +59,7 @@ func newReplication(s *Server) *replication {
 		},
 		PollIssuer: func(ctx context.Context, id string) bool { return s.issuers.poller.RefreshForPartner(ctx, id) },
 		QueryNodes: s.queryProfiles,
+		EvictKey:   s.evictKey,
 		Now:        cfg.Now,
 	}
 	if cfg.adjustReplication != nil {
@@ -70,6 +71,19 @@ func newReplication(s *Server) *replication {
 	}
 	cfg.Backend.SetPurgeConfirmer(r.service.ConfirmPurges)
 	return r
+}
+
+// evictKey implements replicate.Config.EvictKey. The timeout is short, because the partner's other revocations wait
+// meanwhile. The partner repeats a rejected change, which reaches a node that has missed the query.
+func (s *Server) evictKey(ctx context.Context, id crypto.KeyID) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	for _, response := range s.cfg.Backend.QueryPeers(ctx, cluster.EvictKeyTopic, id.AppendTo(nil)) {
+		if response.Err != nil {
+			s.cfg.Logger.Warn("a node may still use a corrupt key that the partner has revoked",
+				"key", id.String(), "peer", response.Node, "error", response.Err)
+		}
+	}
 }
 
 // findLink returns the identity of a linked region, or nil if the region has no usable link.

@@ -33,7 +33,7 @@ const maxReportedProblems = MaxKeysPerRequest
 // merged after a takeover. A request therefore describes the current state of each changed object, and can be repeated.
 func (s *Service) receivePair(
 	ctx context.Context, from string, request *storepb.SyncRequest, propose ProposeFunc,
-) (*storepb.PairReport, error) {
+) (_ *storepb.PairReport, err error) {
 	r := request.Pair
 	p, err := s.readPair(ctx)
 	if err != nil || p.GetPartner() != from {
@@ -42,6 +42,7 @@ func (s *Service) receivePair(
 	if err := s.heedNotice(ctx, p, r.State, r.Generation, propose); err != nil {
 		return nil, err
 	}
+	defer func() { s.evictIfRevoked(ctx, r, err) }()
 	mode, needs, err := s.prepareRequest(ctx, request)
 	if err != nil {
 		return nil, err
@@ -62,6 +63,18 @@ func (s *Service) receivePair(
 		return nil, err
 	}
 	return s.reportOnPair(ctx, r)
+}
+
+// evictIfRevoked takes a key out of use if its revocation has failed with err because of damage. A corrupt record cannot
+// be changed, so the key would keep serving from the nodes' caches. Those are not its last copy, because the partner has
+// it. A request with several changes does not show which one has failed, but the sender then halves it.
+func (s *Service) evictIfRevoked(ctx context.Context, r *storepb.PairRequest, err error) {
+	if !nodeerr.IsCorrupt(err) || len(r.Changes) != 1 {
+		return
+	}
+	if c := r.Changes[0]; c.Item.Kind == storepb.PairItem_KEY && storepb.IsRevoked(c.Revocations) {
+		s.cfg.EvictKey(ctx, crypto.KeyID(c.Item.Name))
+	}
 }
 
 // prepareRequest returns the mode in which this region accepts a request, and the secrets that it lacks for the

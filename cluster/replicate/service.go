@@ -64,7 +64,9 @@ type Config struct {
 	PollIssuer func(ctx context.Context, issuerID string) bool
 	// QueryNodes returns the profiles of the region's nodes that respond, and whether those are all.
 	QueryNodes func(context.Context) (nodes []NodeProfile, isComplete bool)
-	Now        func() time.Time
+	// EvictKey removes a key from the caches of the region's nodes that respond.
+	EvictKey func(context.Context, crypto.KeyID)
+	Now      func() time.Time
 }
 
 // VersionRef names a key version.
