@@ -84,7 +84,10 @@ func describePartners(regions []regionOverview) []regionOverview {
 			regions = append(regions, regionOverview{Region: Region{ID: r.Status.Pair.Partner}})
 		}
 		partner := &regions[at]
-		if !partner.Slow && !partner.HasDetails() && partner.Status.Pair == nil && len(partner.Status.Problems) == 0 {
+		hasOwnReport := partner.HasDetails() || partner.Status.Pair != nil || len(partner.Status.Problems) > 0
+		isSilent := partner.Slow && r.Status.Pair.Unreachable // any report of its own is out of date
+		if isSilent || !partner.Slow && !hasOwnReport {
+			partner.Slow = false
 			partner.Status = regionstatus.Status{} // A probe also succeeds in a region that was declared lost.
 			partner.Time = r.Time
 			partner.ReportedBy = r.ID

@@ -76,6 +76,17 @@ func TestPairStatusDoesNotHideThePartnersOwnFindings(t *testing.T) {
 	}
 }
 
+// The console has an access key for region b, whose calls have not yet timed out.
+func TestSlowPartnerIsUnreachableIfThePairStatusSaysSo(t *testing.T) {
+	a := pairedRegion()
+	a.Status.Pair.Unreachable = true
+	b := regionOverview{Region: Region{ID: "b"}}
+	b.Slow = true
+	if got := describePartners([]regionOverview{a, b})[1].Health().Label; got != "Unreachable" {
+		t.Errorf("the partner is shown as %q, want Unreachable", got)
+	}
+}
+
 func TestPairHasArrowsInBothDirections(t *testing.T) {
 	links := drawRegions(describePartners([]regionOverview{pairedRegion()}), wideLayout).Links
 	if len(links) != 1 || !links[0].Mutual {
@@ -92,7 +103,7 @@ func TestPartnerWithoutAnAccessKeyIsNoError(t *testing.T) {
 	partner := Region{ID: "sh", Err: clierr.UsageError("%w for region sh", cli.ErrNoAccessKey)}
 	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}, partner))
 	b.shows(t, "", http.StatusOK, `class="badge good">Ready<`, "according to "+regionID,
-		"comes from the pair status of "+regionID, `<p class="muted">No credentials for this region.`,
+		"comes from the pair status of "+regionID, `<p class="muted">To see those, start the console`,
 		`data-refresh-seconds="10"`)
 	for _, path := range []string{"keys", "key", "users", "user", "audit", "request"} {
 		b.shows(t, path+"?region=sh", http.StatusOK, `class="notice plain"> <p><strong>No credentials for this region.`)

@@ -3,6 +3,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -75,6 +76,9 @@ forward the same port with ssh -L.`,
 }
 
 func regionSummary(r console.Region) string {
+	if errors.Is(r.Err, cli.ErrNoAccessKey) { // usual for a partner, and the error's advice grants no permission to view
+		return r.ID + " is not viewed directly, because there is no access key for it"
+	}
 	if r.Err != nil {
 		return r.ID + " cannot be viewed directly: " + cliout.Printable(r.Err.Error())
 	}
