@@ -178,6 +178,23 @@ func TestDeletedAliasIsNotKept(t *testing.T) {
 	}
 }
 
+// The survivor, region b, has the alias on a local key. That key is never sent, so the returning region must drop its
+// own alias of that name instead of keeping it.
+func TestRejoinKeepsNoAliasForALocalKey(t *testing.T) {
+	s := newPairScene(t, 0)
+	local := s.b.createUntrackedKey(params{"Local": "true"})
+	s.b.ok(t, "CreateAlias", params{"AliasName": movedAlias, "KeyId": local.id})
+	s.a.ok(t, "CreateAlias", params{"AliasName": movedAlias, "KeyId": s.key.id})
+	s.setCut(true)
+	s.b.takeOver()
+	s.setCut(false)
+	s.b.rejoin()
+	s.requireReady()
+	if got := s.a.call(t, "DescribeKey", params{"KeyId": movedAlias}).code; got != protocol.CodeForbiddenAliasNotFound {
+		t.Errorf("the returning region responds to the alias with the code %q, want none found", got)
+	}
+}
+
 // The partner stores the new key with the first request. The old key's change comes before or after it, in the same
 // request or another.
 func TestAliasWorksThroughoutABacklog(t *testing.T) {

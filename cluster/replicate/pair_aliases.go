@@ -50,8 +50,8 @@ func lacksVersions(needs *storepb.PairReport, key []byte) bool {
 }
 
 // keepMovedAliases adds each alias that the partner has asked about to the share of its old key, unless the alias was
-// deleted or the partner can move it now.
-func (x *pairExchange) keepMovedAliases(v *store.View, needs *storepb.PairReport) error {
+// deleted, its new key is not sent from this region, or the partner can move it now.
+func (x *pairExchange) keepMovedAliases(v *store.View, region string, needs *storepb.PairReport) error {
 	r := x.request
 	shares := store.SharesByKey(x.shares)
 	for _, asked := range needs.Asked {
@@ -66,6 +66,12 @@ func (x *pairExchange) keepMovedAliases(v *store.View, needs *storepb.PairReport
 		case err != nil:
 			return err
 		case created.UnixMilli() > asked.SinceMs: // it was deleted and created again
+			continue
+		}
+		switch k, err := v.Key(target); {
+		case err != nil:
+			return err
+		case !k.Pairing.IsPaired(), k.Replication.GetPrimaryRegion() != region:
 			continue
 		case shares[target] == nil:
 			x.aliasMoves = append(x.aliasMoves, store.KeyItem(target), asked.Item)

@@ -348,7 +348,8 @@ func (s *Service) exchangeWithPartner(ctx context.Context, x *pairExchange) (err
 		return err
 	}
 	needs := x.report
-	if err := s.cfg.Region.Read(ctx, func(v *store.View) error { return x.keepMovedAliases(v, needs) }); err != nil {
+	err = s.cfg.Region.Read(ctx, func(v *store.View) error { return x.keepMovedAliases(v, s.cfg.RegionID, needs) })
+	if err != nil {
 		x.report = nil
 		return asLocal(err)
 	}
