@@ -75,7 +75,7 @@ func TestPartnerWithALowDiskReceivesAnAccessKeyBesideANewKey(t *testing.T) {
 }
 
 func TestAliasStaysOnItsOldKeyUntilThePartnerStoresTheNewOne(t *testing.T) {
-	obstacles := map[string]func(b *simRegion, isFull bool){
+	causes := map[string]func(b *simRegion, isFull bool){
 		"low disk": (*simRegion).setDiskLow,
 		"limits.keys": func(b *simRegion, isFull bool) {
 			var limits Limits
@@ -99,10 +99,10 @@ func TestAliasStaysOnItsOldKeyUntilThePartnerStoresTheNewOne(t *testing.T) {
 			return next
 		},
 	}
-	for obstacle, setFull := range obstacles {
+	for cause, setFull := range causes {
 		for name, step := range steps {
 			for _, maxChanges := range []int{0, 1} {
-				t.Run(fmt.Sprintf("%s, %s, page %d", obstacle, name, maxChanges), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s, %s, page %d", cause, name, maxChanges), func(t *testing.T) {
 					s := newAliasScene(t, maxChanges)
 					setFull(s.b, true)
 					want := step(s, s.moveToNewKey())

@@ -18,8 +18,8 @@ import (
 // This file keeps a moved alias on its old key until the partner has stored the new one. The package documentation
 // explains how.
 
-// askAboutAliases adds to needs the aliases that a share would remove from its key. Their number is limited, because each
-// can enlarge the request.
+// askAboutAliases adds to needs the aliases that a share would remove from its key. Their number is limited, because
+// each can enlarge the request.
 func askAboutAliases(v *store.View, share *storepb.KeyShare, needs *storepb.PairReport) error {
 	id := crypto.KeyID(share.KeyId)
 	aliases, _, err := v.AliasesOf(id, 0, math.MaxInt32)

@@ -30,8 +30,8 @@ type ContextReadings struct {
 
 const formerContextAnnotation = "meridian-former-context"
 
-// AcceptFormerContext lets a command start with a --context of which only the former reading is valid. Unless the command
-// ignores the context, it must then use that reading, or return [ContextReadings.Err].
+// AcceptFormerContext lets a command start with a --context of which only the former reading is valid. Unless the
+// command ignores the context, it must then use that reading, or return [ContextReadings.Err].
 func AcceptFormerContext(c *cobra.Command) { annotate(c, formerContextAnnotation, []string{"context"}) }
 
 // ReadingsOfContext returns the readings of the command's --context.

@@ -24,8 +24,8 @@ func (s *Session) PartnerWithDefaultKey(ctx context.Context, k kms.Key) (string,
 	arn := awsARN{region: partner.RegionID, account: partner.AccountID, resource: protocol.FirstAlias}
 	found, err := s.Describe(ctx, arn.native())
 	switch {
-	case IsPermissionDenied(err), clierr.ExitCode(err) == clierr.ExitNotFound: // it is not k, which the caller can describe
-		return "", nil
+	case IsPermissionDenied(err), clierr.ExitCode(err) == clierr.ExitNotFound:
+		return "", nil // it is not k, which the caller can describe
 	case kms.HasErrorCode(err, protocol.CodeInvalidParameterWrongRegion): // the partner shares no default key
 		return "", nil
 	case err != nil, found.ID != k.ID:
