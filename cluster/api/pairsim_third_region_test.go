@@ -186,6 +186,22 @@ func TestThirdRegionGetsNoKeyWhileThePartnerRejectsTheChange(t *testing.T) {
 	}
 }
 
+// Region b has destroyed its copy of a key, so it never learns of a later replica, and can never take that key over. The
+// third region must get the key regardless. Otherwise it would never confirm a deletion, and the key would stay.
+func TestThirdRegionGetsAKeyThatThePartnerHasDestroyed(t *testing.T) {
+	s := newPairScene(t, 0)
+	s.addThirdRegion()
+	s.succeeds(s.b.deleteCopy(s.key))
+	s.skipDays()
+	s.skipDays()
+	s.a.addReplica(s.key)
+	s.settle()
+	s.wantProblem(s.b, "has destroyed its copy")
+	if s.third.findKey(s.key) == nil {
+		t.Error("the third region has not got the key")
+	}
+}
+
 // Region a adds a replica of a key in a third region while it is cut off from its partner, region b. Region b then
 // declares region a lost, and rotates the key. After region a has rejoined the pair, region b must know of the replica.
 // Once the third region has accepted region b as the key's primary region, the replica must get the new version, and

@@ -34,6 +34,13 @@ type sharedDelivery struct {
 // partner's name unless those changes are in force on all nodes there. It does not wait for a partner that is known to be
 // away, and nothing is pending for one that was declared lost.
 func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendingIn string, _ error) {
+	return s.deliverUnless(ctx, items, blocksChange)
+}
+
+// deliverUnless is like Deliver, but blocks decides which of the partner's problems make a change pending.
+func (s *Service) deliverUnless(
+	ctx context.Context, items []*storepb.PairItem, blocks func(*storepb.PairProblem) bool,
+) (pendingIn string, _ error) {
 	p, err := s.readPair(ctx)
 	if err != nil || p.HasTakenOver() {
 		return "", err
@@ -48,7 +55,7 @@ func (s *Service) Deliver(ctx context.Context, items []*storepb.PairItem) (pendi
 		return p.Partner, nil
 	}
 	isRejected := func(problem *storepb.PairProblem) bool {
-		return blocksChange(problem) && slices.ContainsFunc(items, func(item *storepb.PairItem) bool {
+		return blocks(problem) && slices.ContainsFunc(items, func(item *storepb.PairItem) bool {
 			return proto.Equal(item, problem.Item)
 		})
 	}
@@ -191,7 +198,8 @@ func (s *Service) prepareForPartner(ctx context.Context, peer string, keys []*sn
 }
 
 // announceReplica returns an error unless the partner has the key's last change, and with it the list of its regions.
-// Otherwise the partner could take over, and disable the key "everywhere" while the replica serves.
+// Otherwise the partner could take over, and disable the key "everywhere" while the replica serves. A partner that has
+// destroyed its copy can do neither, and never accepts a change of the key, so it is not waited for.
 func (s *Service) announceReplica(ctx context.Context, id crypto.KeyID, third string) error {
 	item := store.KeyItem(id)
 	var isAccepted bool
@@ -204,7 +212,9 @@ func (s *Service) announceReplica(ctx context.Context, id crypto.KeyID, third st
 	if err != nil || isAccepted {
 		return err
 	}
-	pendingIn, err := s.Deliver(ctx, []*storepb.PairItem{item})
+	pendingIn, err := s.deliverUnless(ctx, []*storepb.PairItem{item}, func(p *storepb.PairProblem) bool {
+		return blocksChange(p) && p.Kind != storepb.PairProblem_DESTROYED_HERE
+	})
 	if err != nil || pendingIn == "" {
 		return err
 	}
