@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
@@ -29,6 +30,7 @@ func TestReleasedPair(t *testing.T) {
 	forReleasesWith(t, "pair", func(t *testing.T, release string) {
 		r := startReleased(t, filepath.Join(release, "pair"))
 		r.compareRecordedOutput()
+		r.awaitPairedUsers()
 		for _, region := range r.Layout.Regions {
 			r.decryptFiles(region)
 			r.exchangeTokens(region)
@@ -142,6 +144,20 @@ func (r *releasedRegions) decryptFiles(region *devregion.Region) {
 	decrypt := []string{"file", "decrypt", "--regions", r.file, "--region", region.ID}
 	r.wantOutput(message, append(decrypt, "--in", "files/plain.age")...)
 	r.wantOutput(message, append(decrypt, "--in", "files/context.age", "--context", "db=orders")...)
+}
+
+// awaitPairedUsers waits until every node has stopped waiting for its partner, which it cannot reach at the stored port.
+func (r *releasedRegions) awaitPairedUsers() {
+	r.T.Helper()
+	for _, n := range r.Layout.Nodes() {
+		serves := func() bool {
+			status, _ := r.Get(n, "/readyz/pair")
+			return status == http.StatusOK
+		}
+		if !clitest.Eventually(serves) {
+			r.T.Fatalf("%s serves no paired user", n.ID)
+		}
+	}
 }
 
 // exchangeTokens presents two OIDC tokens from the release's test data. The region must accept the token of the subject

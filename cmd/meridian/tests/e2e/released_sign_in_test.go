@@ -35,6 +35,7 @@ func TestReleasedSignIn(t *testing.T) {
 		wantAllFields(t, login, readTrimmed(t, "sessions/login.json"))
 		wantAllFields(t, readLoginSettings(t), readTrimmed(t, "people/settings.json"))
 
+		r.awaitPairedUsers()
 		for _, region := range r.Layout.Regions {
 			r.useSession(region, session)
 			r.checkPeople(region)
