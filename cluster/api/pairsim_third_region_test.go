@@ -186,8 +186,8 @@ func TestThirdRegionGetsNoKeyWhileThePartnerRejectsTheChange(t *testing.T) {
 	}
 }
 
-// Region b has destroyed its copy of a key, so it never learns of a later replica, and can never take that key over. The
-// third region must get the key regardless. Otherwise it would never confirm a deletion, and the key would stay.
+// Region b has destroyed its copy of a key, so it never learns of a later replica, and can never take that key over.
+// The third region must get the key regardless. Otherwise it would never confirm a deletion, and the key would stay.
 func TestThirdRegionGetsAKeyThatThePartnerHasDestroyed(t *testing.T) {
 	s := newPairScene(t, 0)
 	s.addThirdRegion()

@@ -65,9 +65,9 @@ func (s *Service) receivePair(
 	return s.reportOnPair(ctx, r)
 }
 
-// evictIfRevoked takes a key out of use if its revocation has failed with err because of damage. A corrupt record cannot
-// be changed, so the key would keep serving from the nodes' caches. Those are not its last copy, because the partner has
-// it. A request with several changes does not show which one has failed, but the sender then halves it.
+// evictIfRevoked takes a key out of use if its revocation has failed with err because of damage. A corrupt record
+// cannot be changed, so the key would keep serving from the nodes' caches. Those are not its last copy, because the
+// partner has it. A request with several changes does not show which one has failed, but the sender then halves it.
 func (s *Service) evictIfRevoked(ctx context.Context, r *storepb.PairRequest, err error) {
 	if !nodeerr.IsCorrupt(err) || len(r.Changes) != 1 {
 		return

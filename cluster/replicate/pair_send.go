@@ -359,7 +359,8 @@ func (s *Service) exchangeWithPartner(ctx context.Context, x *pairExchange) (err
 	}
 	request.Pair.Final = true
 	x.report, err = d.exchangePair(ctx, request)
-	if err != nil && len(request.SealedMaterial) > 0 && len(needs.MissingVersions) > 0 && len(needs.MissingSecrets) > 0 {
+	needsBothKinds := len(needs.MissingVersions) > 0 && len(needs.MissingSecrets) > 0
+	if err != nil && len(request.SealedMaterial) > 0 && needsBothKinds {
 		// A partner with a low disk stores no key material, but does store access keys.
 		var errSeal error
 		needs.MissingVersions = nil

@@ -117,7 +117,9 @@ func (w *StartupWait) Describe() (_ *protocol.PairWait, index uint64) {
 		remaining = max(0, w.deadline.Sub(w.service.cfg.Now()))
 	}
 	responds := w.service.cfg.Now().Sub(w.respondedAt) < recentResponseAge
-	return &protocol.PairWait{Pending: w.pending, Remaining: remaining, PartnerResponds: responds, LostChanges: w.hasLost}, 0
+	return &protocol.PairWait{
+		Pending: w.pending, Remaining: remaining, PartnerResponds: responds, LostChanges: w.hasLost,
+	}, 0
 }
 
 // FollowNodes ends the wait if another node of the region serves paired users, as an older build always does, unless
