@@ -162,6 +162,7 @@ func newCertRotator(n *Node) *certs.Rotator {
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
 		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership) },
+		AfterCheck:    func() error { return membership.DropPreviousRoot(n.life.Ctx, n.membership) },
 		ReadDesired:   readDesired,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,

@@ -17,9 +17,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// previousCAOverlap is how long clients on the hosts continue to trust the API's previous CA, because the nodes do not
-// all switch at the same instant.
+// previousCAOverlap is the longest that clients on the hosts continue to trust the API's previous root, because the
+// nodes do not all switch at the same instant. The record drops that root as soon as all have switched.
 const previousCAOverlap = time.Hour
+
+// TrustsPreviousRoot reports whether clients should still trust the root that record has replaced. record may be nil.
+func TrustsPreviousRoot(record *storepb.Authority, now time.Time) bool {
+	return len(record.GetPrevious()) > 0 && now.Sub(time.UnixMilli(record.SinceMs)) < previousCAOverlap
+}
 
 // CAs wraps and unwraps the region's CAs with the keyring.
 type CAs struct {
@@ -79,7 +84,7 @@ func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.CA, trus
 		return nil, nil, err
 	case use == authority.Nodes:
 		return a, authority.Encode(a.Certificate()), nil
-	case c.cfg.Now().Sub(time.UnixMilli(record.SinceMs)) < previousCAOverlap:
+	case TrustsPreviousRoot(record, c.cfg.Now()):
 		return a, append(authority.Encode(a.Root()), record.Previous...), nil
 	}
 	return a, authority.Encode(a.Root()), nil

@@ -58,6 +58,7 @@ type Env struct {
 	RetryInterval time.Duration // wait after a check that failed or could not run
 	CanCheck      func() bool   // true while the node is unsealed and has a lease
 	BeforeCheck   func() error  // runs before each periodic check
+	AfterCheck    func() error  // runs after each periodic check that has succeeded
 	// ReadDesired reads the desired membership under a lease, from a state that has reached minIndex.
 	ReadDesired   func(ctx context.Context, minIndex uint64) (*storepb.Roster, error)
 	ReloadCA      func() error // makes the cluster transport read its CA file again
@@ -113,6 +114,9 @@ func (c *Rotator) Run() {
 		err := c.env.BeforeCheck()
 		if err == nil {
 			_, err = c.Check(c.env.Life.Ctx, new(clusterpb.CertifyRequest))
+		}
+		if err == nil {
+			err = c.env.AfterCheck()
 		}
 		if err == nil {
 			pause = checkInterval

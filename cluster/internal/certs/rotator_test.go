@@ -26,6 +26,7 @@ func TestFailedCheckIsLoggedAndRetried(t *testing.T) {
 			RetryInterval: time.Second,
 			CanCheck:      func() bool { return true },
 			BeforeCheck:   func() error { return nil },
+			AfterCheck:    func() error { return nil },
 			ReadDesired:   func(context.Context, uint64) (*storepb.Roster, error) { return nil, errors.New(cause) },
 			Life:          life,
 			LimitedLogger: slog.New(slog.NewTextHandler(&log, nil)),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"slices"
 	"sync"
 
@@ -121,7 +122,38 @@ func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateRes
 			return nil, err
 		}
 	}
-	return m.certify(ctx, all, true), nil
+	responses := m.certify(ctx, all, true)
+	if slices.ContainsFunc(responses, func(c CertificateResponse) bool { return c.Error != "" }) {
+		return responses, nil
+	}
+	if err := DropPreviousRoot(ctx, m); err != nil {
+		m.cfg.Logger.Warn("failed to check the certificates", "error", err) // the periodic check tries again
+	}
+	return responses, nil
+}
+
+// DropPreviousRoot removes the API's previous root from the hosts' CA files, and so from the settings that they print,
+// once every member serves a certificate of the current CA. That root may have been stolen.
+func DropPreviousRoot(ctx context.Context, m *Membership) error {
+	s, err := m.readSurvey(ctx)
+	if err != nil || !certs.TrustsPreviousRoot(s.Api, s.Now) {
+		return err
+	}
+	current, _, err := m.cfg.Certificates.Unwrap(s.Roster, authority.API)
+	if err != nil {
+		return err
+	}
+	for _, c := range m.certify(ctx, s.Members, false) {
+		if c.Error != "" || c.API != nil && !current.Signed(c.API) {
+			return nil
+		}
+	}
+	s.Api.Previous = nil
+	if err := m.commit(ctx, s); err != nil && !errors.Is(err, errConflict) {
+		return err
+	}
+	m.certify(ctx, s.Members, false) // a member that misses this call rewrites its file at its next check
+	return nil
 }
 
 // applyImport puts the imported CA into s. results are the members' current certificates.
@@ -230,4 +262,17 @@ func (m *Membership) crossSign(
 	return func(c *x509.Certificate) bool {
 		return next.Signed(c) || crossSigned && old.Signed(c)
 	}, authority.Encode(old.Root()), err
+}
+
+// RootChange returns the API's root and the bridge from the roots that it has replaced, as PEM. Both are nil if there
+// is no bridge, or if a member may still serve a certificate of the previous root.
+func (s *View) RootChange() (root, bridge []byte, err error) {
+	if len(s.Api.GetBridge()) == 0 || certs.TrustsPreviousRoot(s.Api, s.Now) {
+		return nil, nil, nil
+	}
+	chain, err := authority.Decode(s.Api.Chain)
+	if err != nil {
+		return nil, nil, err
+	}
+	return authority.Encode(chain[len(chain)-1]), s.Api.Bridge, nil
 }

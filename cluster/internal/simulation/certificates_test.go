@@ -134,3 +134,55 @@ func TestRegionWithManualCertificatesCanImportACA(t *testing.T) {
 		r.restart(r.nodes...)
 	})
 }
+
+// trusts reports whether the CA file of a node's host has exactly these roots.
+func (r *region) trusts(n *node, roots ...*x509.Certificate) bool {
+	return slices.EqualFunc(r.certificates(n.id+"-ca.crt"), roots, (*x509.Certificate).Equal)
+}
+
+// The hosts print their CA files into the clients' settings, so a replaced root must leave those files at once.
+func TestImportDropsThePreviousRootFromEveryHost(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		_, n2, _ := r.grownToThree()
+		company := r.externalCA()
+		r.must(r.importCA(n2, company))
+		for _, n := range r.nodes {
+			if !r.trusts(n, company.Root()) {
+				r.Errorf("%s trusts %d roots after the import, want only the new one", n.id, len(r.certificates(n.id+"-ca.crt")))
+			}
+		}
+	})
+}
+
+// A node that was down during an import still has a certificate of the previous root.
+func TestPreviousRootStaysUntilTheLastNodeHasSwitched(t *testing.T) {
+	for name, end := range map[string]func(r *region, away *node){
+		"the node returns": func(r *region, away *node) { r.start(away) },
+		"an hour passes": func(r *region, _ *node) {
+			r.kill(r.nodes[:2]...) // Simulating an hour of running nodes is slow.
+			time.Sleep(time.Hour)
+			r.start(r.nodes[:2]...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				n1, n2, away := r.grownToThree()
+				old := r.certificates("n1-ca.crt")[0]
+				company := r.externalCA()
+				r.kill(away)
+				r.must(r.importCA(n2, company))
+				r.advance(25 * time.Second)
+				if !r.trusts(n1, company.Root(), old) {
+					r.Error("n1 does not trust both roots while a node is down")
+				}
+				view, err := n1.members().View(r.Context())
+				r.must(err)
+				if root, _, err := view.RootChange(); root != nil || err != nil {
+					r.Errorf("RootChange returned %q and %v while a node is down, want nothing", root, err)
+				}
+				end(r, away)
+				r.await("n1 trusts only the new root", func() bool { return r.trusts(n1, company.Root()) })
+			})
+		})
+	}
+}

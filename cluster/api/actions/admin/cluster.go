@@ -54,12 +54,18 @@ var describeClusterAction = actions.Action{
 		{Path: "Nodes.Node[].Pending", Type: "string", Note: "the pending membership change"},
 		{Path: "RemovedNodes.NodeId[]", Type: "string", Note: "ids that can never be reused"},
 		{Path: "JoinSecretId", Type: "string", Note: "identifies the join secret that the region accepts; empty if none"},
+		{Path: "NewRoot", Type: "string", Note: "PEM: the API's root CA, once it has replaced another on every node"},
+		{Path: "Bridge", Type: "string", Note: "PEM: the certificates that link NewRoot to the replaced roots"},
 	}),
 	Handle: handleDescribeCluster,
 }
 
 func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 	s, err := c.Config().Backend.Membership().View(ctx)
+	if err != nil {
+		return err
+	}
+	root, bridge, err := s.RootChange()
 	if err != nil {
 		return err
 	}
@@ -78,6 +84,8 @@ func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 	}
 	c.WriteNodeIDs("RemovedNodes", removed)
 	c.Response.Text("JoinSecretId", joinsecret.Verifier(s.JoinSecret).ID())
+	c.Response.Text("NewRoot", string(root))
+	c.Response.Text("Bridge", string(bridge))
 	return nil
 }
 

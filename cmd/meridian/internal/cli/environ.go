@@ -162,19 +162,27 @@ func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	}
 	t := s.Target
 	r := &ReadyRegion{ID: info.Region, Account: caller.AccountID, Endpoints: t.advertised(t.Endpoints...)}
+	trusted, err := t.caPEM()
+	if err != nil {
+		return nil, err
+	}
+	r.CA = trusted
 	endpoints, err := s.UpdatedEndpoints(ctx)
 	switch {
 	case err == nil:
 		r.Endpoints = endpoints
+		if r.CA, err = s.updatedCA(ctx, trusted); err != nil {
+			return nil, err
+		}
 	case !IsPermissionDenied(err):
 		return nil, err
 	case t.Login != nil:
-		s.WarnAlways("you lack meridian:DescribeCluster, so the output has the nodes of your file from " +
+		s.WarnAlways("you lack meridian:DescribeCluster, so the output has the nodes and the CA of your file from " +
 			"meridian user login-settings, which may be out of date")
 	}
-	r.CA, err = t.caPEM()
-	if err == nil && t.caFile != "" {
-		r.CAFile, err = filepath.Abs(t.caFile)
+	if t.caFile == "" || r.CA != trusted {
+		return r, nil
 	}
+	r.CAFile, err = filepath.Abs(t.caFile)
 	return r, err
 }

@@ -23,7 +23,7 @@ func (r *ReadyRegion) Descriptor() (*kms.RegionDescriptor, error) {
 }
 
 // RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
-// Its CA is the one that this session trusts; the region does not report it.
+// Its CA is the one that this session trusts, unless the region has replaced that.
 func (s *Session) RegionDescriptor(ctx context.Context) (*kms.RegionDescriptor, error) {
 	key, _, err := s.GetTransportKey(ctx)
 	if err != nil {
@@ -34,6 +34,9 @@ func (s *Session) RegionDescriptor(ctx context.Context) (*kms.RegionDescriptor, 
 		return nil, err
 	}
 	ca, err := s.Target.caPEM()
+	if err == nil {
+		ca, err = s.updatedCA(ctx, ca)
+	}
 	return &kms.RegionDescriptor{
 		ID:           key.RegionID,
 		Endpoints:    slices.DeleteFunc(endpoints, LacksTLS),

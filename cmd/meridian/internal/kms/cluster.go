@@ -33,6 +33,9 @@ type Members struct {
 	Removed []string `json:"removed" api:"RemovedNodes"`
 	// JoinSecretID identifies the join secret that the region accepts, if any.
 	JoinSecretID string `json:"join_secret_id,omitempty"`
+	// NewRoot is the API's root CA if it has replaced another, and Bridge links it to the replaced ones. Both are PEM.
+	NewRoot string `json:"-"`
+	Bridge  string `json:"-"`
 	ResponseInfo
 }
 
