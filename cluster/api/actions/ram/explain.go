@@ -46,7 +46,7 @@ var explainRefusalAction = actions.Action{
 		{Path: "Action", Type: "string", Note: "empty if the action does not exist"},
 		{Path: "RefusedWith", Type: "string", Note: "the error code"},
 		{Path: "Parameter", Type: "string", Note: "only if a parameter that the action knows was rejected: its name"},
-		{Path: "Problem", Type: "string", Note: "only if a parameter was rejected: the reason, without any value of the request"},
+		{Path: "Problem", Type: "string", Note: "only if a parameter, a key or an access key was rejected: the reason"},
 		{Path: "ExchangeDenial", Type: "string", Note: "only for a workload's token that was not exchanged: the reason"},
 		{Path: "TriedTrusts.TriedTrust[].Trust", Type: "string", Note: "only then: each trust of the user, with its claims"},
 		{Path: "TriedTrusts.TriedTrust[].IssuerName", Type: "string"},
@@ -90,7 +90,8 @@ func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 		e.Message += " These nodes did not respond: " + strings.Join(unreachable, ", ") + "."
 	}
 	e.Recommend = "Until it stops, each node keeps its last " + actions.Decimal(access.MaxRejections) +
-		" rejected requests from known access keys, and as many rejected exchanges of tokens."
+		" rejected requests from known access keys, and as many rejected exchanges of tokens. " +
+		"For a deleted or unknown access key, run: meridian audit search --request " + actions.Quoted(id)
 	return e
 }
 

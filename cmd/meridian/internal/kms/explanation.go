@@ -26,7 +26,7 @@ type Explanation struct {
 	Action      string `json:"action"`
 
 	Parameter string `json:"parameter,omitempty"` // the parameter that was rejected, if the action knows it
-	Problem   string `json:"problem,omitempty"`   // why a parameter was rejected
+	Problem   string `json:"problem,omitempty"`   // why a parameter, a key or an access key was rejected
 
 	Permission *MissingPermission `json:"permission,omitempty"` // set if a permission was missing
 	// ExchangeDenial says why a workload's token was not exchanged for a session.

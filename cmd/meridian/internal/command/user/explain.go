@@ -22,7 +22,8 @@ func NewExplainCommand() *cobra.Command {
 		Long: `Shows the policy statement that denied a request, or the statement that came
 closest to allowing it, and the caller's clock skew. For a workload's token that
 got no session, it shows the reason. For an invalid parameter, it shows the
-parameter's name and its problem. You need ram:GetPolicy on all policies.
+parameter's name and its problem, and for an unusable key or access key, its
+state. You need ram:GetPolicy on all policies.
 
 Each node keeps its last 10,000 denied requests from known access keys, without
 the values of their parameters, and as many denied tokens, until it stops. The
