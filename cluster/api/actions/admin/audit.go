@@ -118,7 +118,7 @@ var searchAuditTrailAction = actions.Action{
 			Note: "entries of Who that match no current user or user's access key",
 		},
 		{Path: "RestoreDate", Type: "timestamp", Note: "set if the region was restored or recovered after Since"},
-		{Path: "Warning", Type: "string", Note: "only if the node could not check UnknownCallers and RestoreDate"},
+		{Path: "Warning", Type: "string", Note: "only if UnknownCallers, RestoreDate or a user's access keys were not checked"},
 	},
 	Errors: []string{
 		protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion,
@@ -140,7 +140,8 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 	if err := parseSearchBounds(c, &q); err != nil {
 		return err
 	}
-	if err := parseSearchFilter(c, r, &q.Filter); err != nil {
+	accessKeys, errKeys := accessKeyFields(ctx, c)
+	if err := parseSearchFilter(c, r, &q.Filter, accessKeys); err != nil {
 		return err
 	}
 	key, err := filterByKey(ctx, c, &q.Filter)
@@ -156,7 +157,8 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 			return err
 		}
 		writeSearchPage(c, page, key)
-		writeSearchWarnings(ctx, c, q.After.Since)
+		seeksRejections := q.Filter.Outcome != "" && q.Filter.Outcome != auditsearch.OutcomeOK
+		writeSearchWarnings(ctx, c, q.After.Since, seeksRejections && errKeys != nil)
 		return nil
 	})
 }
@@ -194,7 +196,7 @@ func timeParam(c *actions.Call, param string) (time.Time, error) {
 // parseSearchFilter adds the request's conditions, except for the key and the times, to f. The values of an encryption
 // context are replaced by digests, so they are not sent to other nodes. A sealed node cannot compute those digests, and
 // fails.
-func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) error {
+func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter, accessKeys []string) error {
 	names, err := auditsearch.ParseActions(c.Param("ActionName"))
 	if err != nil {
 		return wire.InvalidQuoting("ActionName", err.Error(), "it names no action")
@@ -214,7 +216,7 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 	f.Requests = actions.IsTrue(c.Param("OnlyRequests"))
 	f.RequireAny(auditsearch.EncodeField("request", request))
 	f.RequireAny(auditsearch.EncodeField("Digest", strings.ToLower(c.Param("ReportDigest"))))
-	f.RequireAny(callerFields(c.Config().Account, auditsearch.SplitList(c.Param("Who")))...)
+	f.RequireAny(append(callerFields(c.Config().Account, auditsearch.SplitList(c.Param("Who"))), accessKeys...)...)
 	if strings.Contains(c.Param(actions.ParamSubject), "*") {
 		return wire.Invalid(actions.ParamSubject, "a search takes no wildcard: name the whole subject, or search by user")
 	}
@@ -233,12 +235,15 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 }
 
 const warningNotChecked = "This node could not read the region's state, so it did not check whether the callers " +
-	"exist or whether the region was restored."
+	"exist or whether the region was restored, and did not look up their access keys."
+
+const warningNoAccessKeys = "Calls that failed authentication may be missing. To find them, name the access key " +
+	"instead of its user, or search with ram:ListAccessKeys on that user."
 
 // writeSearchWarnings writes possible reasons for an empty result: callers that do not exist, and a restore of the
 // region after since. A search must also work without a quorum, so a failure to read the state does not fail it. The
 // response then has the field Warning, which says that these reasons were not checked.
-func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) {
+func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, lacksAccessKeys bool) {
 	var unknown []string
 	var restored time.Time
 	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
@@ -262,6 +267,8 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 	c.Response.Time("RestoreDate", restored)
 	if err != nil {
 		c.Response.Text("Warning", warningNotChecked)
+	} else if lacksAccessKeys {
+		c.Response.Text("Warning", warningNoAccessKeys)
 	}
 }
 
@@ -272,10 +279,45 @@ func isCaller(c *actions.Call, v *store.View, who string) (bool, error) {
 	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
 		return true, nil
 	}
-	name := strings.TrimPrefix(strings.TrimPrefix(who, policy.UserARN(account, "")), "user/")
-	user, errUser := v.User(name)
+	user, errUser := findUser(c, v, who)
 	owner, _, errOwner := v.Owner(who)
 	return user != nil || owner != nil || access.IsSessionKeyID(who), cmp.Or(errUser, errOwner)
+}
+
+// findUser returns the user with a name or ARN, or nil.
+func findUser(c *actions.Call, v *store.View, who string) (*storepb.User, error) {
+	return v.User(strings.TrimPrefix(strings.TrimPrefix(who, policy.UserARN(c.Config().Account, "")), "user/"))
+}
+
+// accessKeyFields returns the record fields of the access keys of the callers in Who, because a call that failed
+// authentication is recorded without its user. It omits the access keys that the searcher may not list. After an error,
+// the result is valid but incomplete.
+func accessKeyFields(ctx context.Context, c *actions.Call) (fields []string, err error) {
+	for _, who := range auditsearch.SplitList(c.Param("Who")) {
+		if who == "root" && c.Identity.IsRoot() {
+			fields = append(fields, auditsearch.EncodeField("access_key", c.Identity.AccessKeyID))
+		}
+		if who == "root" || who == cluster.Principal {
+			continue
+		}
+		errUser := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+			user, err := findUser(c, v, who)
+			if user == nil {
+				return err
+			}
+			if err := c.Authorize(v, "ram:ListAccessKeys", c.UserARN(user.Name)); err != nil {
+				c.Denial = nil // the search itself is not denied
+				return err
+			}
+			for _, k := range user.AccessKeys {
+				fields = append(fields, auditsearch.EncodeField("access_key", k.Id))
+			}
+			return nil
+		})
+		err = cmp.Or(err, errUser)
+	}
+	slices.Sort(fields)
+	return slices.Compact(fields), err
 }
 
 // fieldsWith encodes each of the named fields with the same value.
