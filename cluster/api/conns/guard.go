@@ -33,6 +33,8 @@ const HeaderTimeout = 5 * time.Second
 
 // Guard enforces shared limits on the connections of one or more listeners.
 type Guard struct {
+	OptionalHeader bool // proxies may omit the PROXY header; set it before the first connection
+
 	open            fairshare.Pool // slots of the connections that are served
 	spare           fairshare.Pool // slots of connections that await a PROXY header or a "too many" error
 	spareFreed      chan struct{}  // wakes a listener that is waiting for a spare slot
@@ -89,8 +91,8 @@ func (g *Guard) reject(reason error) error {
 }
 
 // Listener wraps l so that its connections count against the guard's limits. Connections from the networks in proxies
-// must start with a PROXY protocol header. Other connections are never checked for one. On Linux, Listener also sets
-// socket options on l that limit the kernel's buffering of unsent data.
+// must start with a PROXY protocol header, unless OptionalHeader is set. Other connections are never checked for one.
+// On Linux, Listener also sets socket options on l that limit the kernel's buffering of unsent data.
 func (g *Guard) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
 	if err := limitUnsentBytes(l); err != nil {
 		g.log.Warn("cannot limit the kernel's buffering of unread responses", "event", "api.socket_options", "error", err.Error())

@@ -2,6 +2,7 @@ package conns
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -56,7 +57,9 @@ func (c *Conn) initReader() {
 		return // probably a load balancer's TCP health check
 	}
 	header, err := proxyproto.Read(reader)
-	if err != nil {
+	if c.guard.OptionalHeader && errors.Is(err, proxyproto.ErrNoProxyProtocol) { // Read has consumed nothing
+		header = &proxyproto.Header{Command: proxyproto.LOCAL}
+	} else if err != nil {
 		c.drop(fmt.Errorf("%s is a configured proxy but sent no PROXY header: %w", c.owner, err))
 		return
 	}

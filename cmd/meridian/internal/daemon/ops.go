@@ -64,7 +64,9 @@ func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger)
 		}
 		memory := &fairshare.Pool{Size: maxOpsMemory}
 		guard := conns.NewGuard(maxOpsConnections, maxOpsConnections, memory, log.With("listener", "ops"))
-		o.start(guard.Listener(l, nil), limitConnections(o.handler(metrics)), log)
+		guard.OptionalHeader = true                    // only some balancers send it with their health checks
+		proxies, _ := config.Prefixes(cfg.API.Proxies) // validated when the configuration was loaded
+		o.start(guard.Listener(l, proxies), limitConnections(o.handler(metrics)), log)
 	}
 	if socket := cfg.Pprof.Socket; socket != "" {
 		if err := removeSocket(socket); err != nil {

@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -12,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -167,4 +170,60 @@ func TestPprofSocketReplacesOnlySockets(t *testing.T) {
 	if text, err := os.ReadFile(file); err != nil || string(text) != "precious" {
 		t.Errorf(`the file now holds %q, %v; want "precious" and no error`, text, err)
 	}
+}
+
+func TestHealthPortAcceptsAnOptionalPROXYHeaderOnlyFromProxies(t *testing.T) {
+	const (
+		v1      = "PROXY TCP4 192.0.2.1 192.0.2.9 1 9412\r\n"
+		v2Local = "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"
+		v2      = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c\xc0\x00\x02\x01\xc0\x00\x02\x09\x00\x01\x24\xc4"
+	)
+	for _, tc := range []struct {
+		proxies, header string
+		isServed        bool
+	}{
+		{"127.0.0.0/8", "", true},
+		{"127.0.0.0/8", v1, true},
+		{"127.0.0.0/8", v2, true},
+		{"127.0.0.0/8", v2Local, true},
+		{"127.0.0.0/8", "PROXY TCP4 192.0.2.1\r\n", false},
+		{"127.0.0.0/8", v1 + v1, false},
+		{"192.0.2.0/24", "", true},
+		{"192.0.2.0/24", v1, false},
+		{"192.0.2.0/24", v2, false},
+	} {
+		if got := passesHealthCheck(t, tc.proxies, tc.header); got != tc.isServed {
+			t.Errorf("with the proxies %s and the header %q: served is %v, want %v", tc.proxies, tc.header, got, tc.isServed)
+		}
+	}
+}
+
+// passesHealthCheck starts an ops listener, and reports whether it serves /healthz after the header.
+func passesHealthCheck(t *testing.T, proxies, header string) bool {
+	t.Helper()
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listen config.Listen
+	listen.Ops.Address = free.Addr().String()
+	listen.API.Proxies = []string{proxies}
+	if err := free.Close(); err != nil {
+		t.Fatal(err)
+	}
+	o, err := startOps(listen, prometheus.NewRegistry(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer o.Close()
+	conn, err := net.DialTimeout("tcp", listen.Ops.Address, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := io.WriteString(conn, header+"GET /healthz HTTP/1.0\r\n\r\n"); err != nil {
+		return false // the server has reset the connection
+	}
+	status, err := bufio.NewReader(conn).ReadString('\n')
+	return err == nil && strings.Contains(status, " 200 ")
 }
