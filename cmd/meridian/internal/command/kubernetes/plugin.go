@@ -4,6 +4,8 @@ package kubernetes
 import (
 	"context"
 	"log/slog"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -40,6 +42,7 @@ survives a reboot.`,
 			if err := k8splugin.CheckSocketPath(cfg.Socket); err != nil {
 				return clierr.UsageError("--socket: %w", err)
 			}
+			signal.Ignore(syscall.SIGPIPE) // losing the reader of the log must not kill the plugin
 			cfg.Log = slog.New(slog.NewJSONHandler(s.Err, nil))
 			logRegions(cfg.Log, s)
 			key, err := s.KeyRef(ctx, args[0])

@@ -10,10 +10,12 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -373,6 +375,7 @@ func evidenceInBackups(dir, region string) (string, error) {
 
 // findRegion runs the search. Meanwhile it responds to health checks, and prints each new reason for waiting.
 func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *config.Config) (*join.Response, error) {
+	signal.Ignore(syscall.SIGPIPE) // as in the server, because the wait has no limit
 	opsListener, err := transport.Listen("tcp", cfg.Listen.Ops.Address)
 	if err != nil {
 		return nil, err
