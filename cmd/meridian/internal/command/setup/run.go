@@ -171,7 +171,8 @@ func ownNodeError(err error) error {
 		return err
 	}
 	return clierr.Fail(clierr.ExitCode(err),
-		fmt.Errorf("%w. Check that --address names this host, and that the port is open", failed))
+		fmt.Errorf("%w. Check that --address names this host, and that the port is open. Behind NAT, give the "+
+			"host's own address, and add --set listen.api.advertise=PUBLIC:PORT", failed))
 }
 
 // waitUntilReady polls the node's status until it can decrypt. It fails once the node has been unreachable or blocked

@@ -19,6 +19,9 @@ func TestUnreachableOwnNodeBlamesTheAddress(t *testing.T) {
 	if text := err.Error(); !strings.Contains(text, "--address") || strings.Contains(text, "--endpoint") {
 		t.Errorf("got %q; want advice about --address, and none about --endpoint", text)
 	}
+	if text := err.Error(); !strings.Contains(text, "listen.api.advertise") {
+		t.Errorf("got %q; want the setting for a host behind NAT", text)
+	}
 	if code := clierr.ExitCode(err); code != clierr.ExitUnavailable {
 		t.Errorf("got the exit code %d; want %d", code, clierr.ExitUnavailable)
 	}
