@@ -81,7 +81,7 @@ type waitView struct{ rotationResult }
 
 func newWaitCommand() *cobra.Command {
 	var v cli.APICommand
-	var wait waitFlags
+	wait := waitFlags{follows: true}
 	c := &cobra.Command{
 		Use:   "wait",
 		Short: "Wait for the end of a running rotation",

@@ -31,6 +31,7 @@ const (
 type waitFlags struct {
 	noWait  bool
 	timeout time.Duration
+	follows bool // the command starts no rotation
 }
 
 func (f *waitFlags) addTo(c *cobra.Command) {
@@ -57,9 +58,10 @@ func (f *waitFlags) openSession(ctx context.Context, s *cli.Session) (*cli.Sessi
 	return withAllEndpoints(ctx, s)
 }
 
-// progress describes the state of a wait. The zero value means that the wait is over.
+// progress describes the state of a wait. Without a text, the wait is over.
 type progress struct {
 	text        string
+	steps       int    // how many of rotationSteps have begun
 	stage       string // differs after each advance, but not after a change of error messages
 	done, total uint64
 	remedy      string // advice for the operator, if the wait will not end by itself
@@ -92,6 +94,9 @@ func (f *waitFlags) poll(
 			return nil, p.err
 		}
 		if p.text == "" {
+			if stage != "" || !f.follows {
+				display.show(p) // the steps since the last poll
+			}
 			return &report.Keyring, nil
 		}
 		if p.remedy != "" && !advised {
@@ -165,6 +170,10 @@ func nodeKeyProgress(k *protocol.Keyring, holder *protocol.KeyHolder) progress {
 	return progress{text: text, stage: text}
 }
 
+var rotationSteps = []protocol.RotationStep{
+	protocol.StepReplaceNodeKeys, protocol.StepRewrap, protocol.StepReplaceNodeKeysAgain,
+}
+
 // rotationProgress waits for the end of a rotation.
 func rotationProgress(k *protocol.Keyring) progress {
 	r := k.Rotation
@@ -172,13 +181,14 @@ func rotationProgress(k *protocol.Keyring) progress {
 		return progress{err: errors.New("the keyring has never been rotated: run meridian seal rotate")}
 	}
 	if r == nil {
-		return progress{}
+		return progress{steps: len(rotationSteps)}
 	}
 	if r.Damaged > 0 && !r.GiveUpDamaged {
 		return progress{err: fmt.Errorf("%s. Those secrets are unusable already. Restore a backup in which they work, "+
 			"or give them up: meridian seal rotate --give-up-damaged", kms.RotationText(r))}
 	}
 	p := progress{text: kms.RotationText(r), stage: fmt.Sprint(k.Generation, r.Done), done: r.Done, total: r.Total}
+	p.steps = slices.Index(rotationSteps, r.Step) + 1
 	for _, node := range k.Nodes {
 		if problem := nodeProblem(node); problem != "" && slices.Contains(r.WaitingFor, node.NodeID) {
 			p.text += "; " + node.NodeID + ": " + problem

@@ -3,8 +3,10 @@ package keyring
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // A keyring rotation finds a corrupt secret that it cannot rewrap. Waiting for the rotation fails with the secret's
@@ -71,5 +73,32 @@ func TestARemovalWaitsForNodeKeysThatAreBeingStored(t *testing.T) {
 		if p := nodeKeyProgress(k, c.removed); (p.text != "") != c.waits {
 			t.Errorf("%s: the progress is %q, want a wait: %v", c.name, p.text, c.waits)
 		}
+	}
+}
+
+// The polls miss step 2, see the rotation start over, and see the same step with different nodes to wait for.
+func TestEachStepOfARotationIsPrintedOnceAndInOrder(t *testing.T) {
+	var out strings.Builder
+	d := newDisplay(&cliout.Printer{Err: &out})
+	for _, r := range []*protocol.KeyringRotation{
+		{Step: protocol.StepReplaceNodeKeys, WaitingFor: []string{"a", "b"}},
+		{Step: protocol.StepReplaceNodeKeys, WaitingFor: []string{"b"}},
+		{Step: protocol.StepReplaceNodeKeys, WaitingFor: []string{"b"}},
+		{Step: protocol.StepReplaceNodeKeys},
+		{Step: protocol.StepReplaceNodeKeysAgain, WaitingFor: []string{"b"}},
+		{Step: protocol.StepReplaceNodeKeys},
+		nil,
+	} {
+		d.show(rotationProgress(&protocol.Keyring{Rotation: r, Rotated: time.Unix(1, 0)}))
+	}
+	const want = `step 1 of 3: replacing the node keys
+waiting for a, b
+waiting for b
+step 2 of 3: rewrapping the secrets
+step 3 of 3: replacing the node keys again
+waiting for b
+`
+	if out.String() != want {
+		t.Errorf("printed:\n%s\nwant:\n%s", &out, want)
 	}
 }
