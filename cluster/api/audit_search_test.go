@@ -178,13 +178,11 @@ func TestAuditSearchRejectsAPartialRequestIDAndAWildcard(t *testing.T) {
 	h.ok(t, "SearchAuditTrail", params{"Subject": podSubject})
 }
 
-// A call that fails authentication is recorded without its user. Only a searcher who may list the user's access keys
-// finds it by that user's name. Any other gets a warning.
+// A call that fails authentication is recorded without its user. An auditor still finds it by that user's name.
 func TestSearchByUserFindsCallsThatFailedAuthentication(t *testing.T) {
 	h := newHarness(t, Limits{})
 	u, other := h.newUser(t), h.newUser(t)
 	auditor := h.newUser(t, allow("meridian:SearchAuditTrail", "*"))
-	admin := h.newUser(t, allow("meridian:SearchAuditTrail ram:ListAccessKeys", "*"))
 	callWithWrongSecret := func(caller harness) string {
 		caller.secret += "x"
 		return caller.fails(t, protocol.CodeSignatureDoesNotMatch, "ListKeys", nil).text("RequestId")
@@ -199,21 +197,15 @@ func TestSearchByUserFindsCallsThatFailedAuthentication(t *testing.T) {
 		searcher *harness
 		who      string
 		want     []string
-		warns    bool
 	}{
-		{"by name", h, u.user, ofUser, false},
-		{"by ARN", admin, principal + "user/" + u.user, ofUser, false},
-		{"root", h, "root", ofRoot, false},
-		{"root, for a user", admin, "root", nil, false},
-		{"without the permission", auditor, u.user, nil, true},
-		{"by access key, without the permission", auditor, u.accessKey, ofUser, false},
+		{"by name", auditor, u.user, ofUser},
+		{"by ARN", auditor, principal + "user/" + u.user, ofUser},
+		{"by access key", auditor, u.accessKey, ofUser},
+		{"root", h, "root", ofRoot},
 	} {
 		p := params{"Who": tc.who, "ActionName": "ListKeys", "Outcome": "refused", "Last": "100"}
 		if got := tc.searcher.searches(t, p); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: found %v, want %v", tc.name, got, tc.want)
-		}
-		if _, warns := tc.searcher.ok(t, "SearchAuditTrail", p).body["Warning"]; warns != tc.warns {
-			t.Errorf("%s: has a warning: %v, want %v", tc.name, warns, tc.warns)
 		}
 	}
 }

@@ -118,7 +118,7 @@ var searchAuditTrailAction = actions.Action{
 			Note: "entries of Who that match no current user or user's access key",
 		},
 		{Path: "RestoreDate", Type: "timestamp", Note: "set if the region was restored or recovered after Since"},
-		{Path: "Warning", Type: "string", Note: "only if UnknownCallers, RestoreDate or a user's access keys were not checked"},
+		{Path: "Warning", Type: "string", Note: "only if the node could not check UnknownCallers and RestoreDate"},
 	},
 	Errors: []string{
 		protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion,
@@ -157,8 +157,7 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 			return err
 		}
 		writeSearchPage(c, page, key)
-		seeksRejections := q.Filter.Outcome != "" && q.Filter.Outcome != auditsearch.OutcomeOK
-		writeSearchWarnings(ctx, c, q.After.Since, seeksRejections && errKeys != nil)
+		writeSearchWarnings(ctx, c, q.After.Since, errKeys)
 		return nil
 	})
 }
@@ -237,13 +236,11 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter, acce
 const warningNotChecked = "This node could not read the region's state, so it did not check whether the callers " +
 	"exist or whether the region was restored, and did not look up their access keys."
 
-const warningNoAccessKeys = "Calls that failed authentication may be missing. To find them, name the access key " +
-	"instead of its user, or search with ram:ListAccessKeys on that user."
-
 // writeSearchWarnings writes possible reasons for an empty result: callers that do not exist, and a restore of the
 // region after since. A search must also work without a quorum, so a failure to read the state does not fail it. The
-// response then has the field Warning, which says that these reasons were not checked.
-func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, lacksAccessKeys bool) {
+// response then has the field Warning, which says that these reasons were not checked. It also has that field if the
+// lookup of the callers' access keys has failed with errKeys.
+func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, errKeys error) {
 	var unknown []string
 	var restored time.Time
 	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
@@ -265,10 +262,8 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time, 
 	})
 	c.WriteStrings("UnknownCallers", "Who", unknown)
 	c.Response.Time("RestoreDate", restored)
-	if err != nil {
+	if err != nil || errKeys != nil {
 		c.Response.Text("Warning", warningNotChecked)
-	} else if lacksAccessKeys {
-		c.Response.Text("Warning", warningNoAccessKeys)
 	}
 }
 
@@ -290,8 +285,7 @@ func findUser(c *actions.Call, v *store.View, who string) (*storepb.User, error)
 }
 
 // accessKeyFields returns the record fields of the access keys of the callers in Who, because a call that failed
-// authentication is recorded without its user. It omits the access keys that the searcher may not list. After an error,
-// the result is valid but incomplete.
+// authentication is recorded without its user. After an error, the result is valid but incomplete.
 func accessKeyFields(ctx context.Context, c *actions.Call) (fields []string, err error) {
 	for _, who := range auditsearch.SplitList(c.Param("Who")) {
 		if who == "root" && c.Identity.IsRoot() {
@@ -302,17 +296,10 @@ func accessKeyFields(ctx context.Context, c *actions.Call) (fields []string, err
 		}
 		errUser := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
 			user, err := findUser(c, v, who)
-			if user == nil {
-				return err
-			}
-			if err := c.Authorize(v, "ram:ListAccessKeys", c.UserARN(user.Name)); err != nil {
-				c.Denial = nil // the search itself is not denied
-				return err
-			}
-			for _, k := range user.AccessKeys {
+			for _, k := range user.GetAccessKeys() {
 				fields = append(fields, auditsearch.EncodeField("access_key", k.Id))
 			}
-			return nil
+			return err
 		})
 		err = cmp.Or(err, errUser)
 	}
