@@ -34,14 +34,15 @@ run_block() {
     echo "set -x"
     "$ci/docs/blocks" "$root/$1" "$2"
     # shellcheck disable=SC2016 # The new shell expands it. The shell's own arrays have names in upper case.
-    echo 'set +x; declare -p checkout $(compgen -A arrayvar | grep "^[a-z]") >shell; export -p >>shell; declare -f >>shell'
+    echo 'set +x; declare -p checkout ${leaked:+leaked} $(compgen -A arrayvar | grep "^[a-z]") >shell; export -p >>shell; declare -f >>shell'
   } >"$folder/$2.sh"
   timeout --foreground 5m bash -euo pipefail "$folder/$2.sh" >"$folder/$2.log" 2>&1 || fail "$(<"$folder/$2.log")"
 }
 
 # run_block_on_hosts PAGE NAME [HOST] runs each line of a block on the host that its comment "# on HOST" names. With
 # HOST, it runs only the lines of that host. It replaces the word TOKEN with the join token that a command printed most
-# recently. A line that ends in a backslash continues on the next one. Each meridian init also gets $init_flags.
+# recently. A line that ends in a backslash continues on the next one. Each meridian init also gets $init_flags, and
+# each meridian join gets $join_flags.
 run_block_on_hosts() {
   local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
@@ -51,6 +52,7 @@ run_block_on_hosts() {
     [[ $line =~ $where ]] || fail "this line lacks the comment that names its host: $line" || return
     name=${BASH_REMATCH[1]} line=${line/TOKEN/${token:-}}
     line=${line/#meridian init /meridian init $init_flags }
+    line=${line/#meridian join /meridian join ${join_flags:-} }
     [[ $name == "${3:-$name}" ]] || continue
     count=$((count + 1)) said=$folder/$2-$name-$count.log
     if [[ -n ${BASH_REMATCH[2]} ]]; then
