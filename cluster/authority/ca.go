@@ -19,6 +19,7 @@ const (
 	Lifetime   = 90 * day
 	caLifetime = 3650 * day
 	backdate   = time.Hour // allows for clock skew
+	caBackdate = 2 * day   // allows for a clock that is set to the wrong time zone or day when a region is created
 )
 
 // CA is a certificate authority with its private key.
@@ -37,7 +38,7 @@ func New(name string, now time.Time) (*CA, error) {
 	template := &x509.Certificate{
 		// The random serial number makes the subject unique, because clients look up an issuer by its subject.
 		Subject:               pkix.Name{Organization: []string{"Meridian"}, CommonName: name, SerialNumber: rand.Text()},
-		NotBefore:             now.Add(-backdate),
+		NotBefore:             now.Add(-caBackdate),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,

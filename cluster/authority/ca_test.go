@@ -243,3 +243,10 @@ func TestRenewerReportsADirectoryThatItCannotWriteTo(t *testing.T) {
 		}
 	}
 }
+
+// A region that was created with a fast clock must work once that clock is corrected.
+func TestNewCAIsBackdatedByTwoDays(t *testing.T) {
+	if got, want := must(New("root", now)).Root().NotBefore, now.AddDate(0, 0, -2); !got.Equal(want) {
+		t.Errorf("the CA is valid from %v, want %v", got, want)
+	}
+}
