@@ -99,3 +99,29 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 		waitFor(t, func() bool { return gather(t, registries[i])["meridian_cluster_clock_alarm"] == 0 })
 	}
 }
+
+// Leader or follower, only the node with the wrong clock finds an offset. It needs both other voters for that.
+func TestClockOffsetComparesWithTheMajority(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		clocks := make([]shiftedClock, 3)
+		r := clustertest.New(t, clustertest.Options{Configure: func(i int, c *cluster.Config) { c.Now = clocks[i].now }})
+		check := func(node int, want time.Duration, wantOK bool) {
+			t.Helper()
+			if got, ok := r.Node(node).ClockOffset(t.Context()); got.Round(time.Second) != want || ok != wantOK {
+				t.Errorf("node %d: got %v, %v; want %v, %v", node, got, ok, want, wantOK)
+			}
+		}
+		leader, follower := r.Leader(), r.Follower()
+		clocks[leader].offset.Store(int64(8 * time.Hour))
+		check(leader, -8*time.Hour, true)
+		check(follower, 0, true)
+
+		clocks[leader].offset.Store(0)
+		clocks[follower].offset.Store(int64(-7 * time.Minute))
+		check(leader, 0, true)
+		check(follower, 7*time.Minute, true)
+
+		r.Kill(leader)
+		check(follower, 0, false)
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -54,6 +55,12 @@ func (n *Node) Ready(ctx context.Context) error {
 // IsServing reports whether the node knows of no reason for Ready to fail. Unlike Ready, it never waits for a lease.
 func (n *Node) IsServing() bool {
 	return len(n.status.notReadyReasons()) == 0 && !slices.Contains(n.status.awaitingPromotion(), n.cfg.NodeID)
+}
+
+// ClockOffset asks the voters for their clocks, and returns how far the time on which a majority agrees is ahead of
+// this node's. The offset is zero if it is within five minutes. ok is false if no majority responds and agrees.
+func (n *Node) ClockOffset(ctx context.Context) (offset time.Duration, ok bool) {
+	return n.clockGuard.MajorityOffset(ctx)
 }
 
 // awaitingPromotion returns the ids of the voters' replacements whose promotion this node has not applied. That is not

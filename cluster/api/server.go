@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -25,6 +27,7 @@ type Server struct {
 	draining      atomic.Bool
 	nodeOutage    *outage // of /readyz
 	pairOutage    *outage // of a region that serves no paired user
+	clock         clockCheck
 	pair          pairCache
 	misdirected   misdirectedChanges
 	held          *fairshare.Pool // the responses that wait for a handover, by connection
@@ -128,6 +131,9 @@ func New(cfg Config) (_ *Server, err error) {
 	cfg.Backend.HandlePeerQuery(profileTopic, s.handleProfileQuery)
 	s.replication.start(s)
 	s.issuers.start()
+	var ctx context.Context
+	ctx, s.clock.stop = context.WithCancel(context.Background())
+	s.clock.running.Go(func() { s.clock.run(ctx, &s.cfg) })
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
@@ -143,9 +149,12 @@ func (s *Server) Drain() {
 	s.issuers.poller.Drain()
 }
 
-// Ready returns an error if a request that is dated now could be rejected as a replay, or if the audit log has failed.
-// It does not check the backend. If the reason is that the server has just started, it ends within a second.
+// Ready returns an error if the clock is wrong, a request that is dated now could be rejected as a replay, or the audit
+// log has failed. It does not check the backend. If the server has merely just started, the error ends within a second.
 func (s *Server) Ready() error {
+	if problem := s.clock.problem.Load(); problem != nil {
+		return errors.New(*problem)
+	}
 	now := s.cfg.Now()
 	if since := s.nonces.Since(now); now.Before(since) {
 		return fmt.Errorf(
@@ -182,6 +191,8 @@ func (s *Server) close(now time.Time, older bool) {
 	s.service.Drain()
 	s.replication.close()
 	s.issuers.close()
+	s.clock.stop()
+	s.clock.running.Wait()
 	s.nonces.Close(now, older)
 	s.stopSaving()
 	s.uses.Close()

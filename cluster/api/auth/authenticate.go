@@ -164,6 +164,12 @@ func CheckUsable(id *access.Identity, c access.Credential, now time.Time) error 
 	return nil
 }
 
+// IsTimely reports whether a node whose clock shows now accepts the request's timestamp.
+func IsTimely(x *wire.Request, now time.Time) bool {
+	_, err := checkTime(x, now)
+	return err == nil
+}
+
 // checkTime parses the request's timestamp and checks that it is within NonceWindow of now. It returns a timestamp that
 // is outside the window together with the error.
 func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {

@@ -101,6 +101,7 @@ func (s *server) openAPI() (err error) {
 		FirstStart:   s.node.FirstStart(),
 		Restored:     s.node.Restored(),
 		IsReady:      s.node.IsServing,
+		ClockOffset:  s.node.ClockOffset,
 		Logger:       s.log,
 		Metrics:      s.metrics,
 

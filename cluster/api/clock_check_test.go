@@ -1,0 +1,135 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+// skewedNode is a node whose clock is ahead of the harness's, by which callers date their requests.
+type skewedNode struct {
+	*harness
+	ahead      atomic.Int64
+	offset     atomic.Int64 // of the majority's time from the node's
+	noMajority atomic.Bool
+}
+
+// newSkewedNode starts a node that is ahead of the callers and of the other voters. It needs a simulated clock.
+func newSkewedNode(t *testing.T, h *harness, ahead time.Duration) *skewedNode {
+	n := new(skewedNode)
+	n.harness = h.onNewNode(t, func(c *Config) {
+		c.Now = func() time.Time { return h.clock.now().Add(time.Duration(n.ahead.Load())) }
+		c.ClockOffset = func(context.Context) (time.Duration, bool) {
+			return time.Duration(n.offset.Load()), !n.noMajority.Load()
+		}
+	})
+	n.setClocks(ahead, -ahead)
+	return n
+}
+
+// setClocks sets the node's clock and the majority's offset from it, and waits until the node has compared them.
+func (n *skewedNode) setClocks(ahead, offset time.Duration) {
+	n.ahead.Store(int64(ahead))
+	n.offset.Store(int64(offset))
+	time.Sleep(clockCheckInterval)
+	synctest.Wait()
+}
+
+func (n *skewedNode) wantInService(t *testing.T, want bool) {
+	t.Helper()
+	if err := n.server.Ready(); (err == nil) != want {
+		t.Fatalf("Ready() = %v; want in service: %v", err, want)
+	}
+}
+
+func TestNodeWithAWrongClockLeavesServiceUntilItIsCorrected(t *testing.T) {
+	for _, ahead := range []time.Duration{8 * time.Hour, -16 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newSkewedNode(t, newHarness(t, Limits{}), ahead)
+			n.wantInService(t, true)
+			r := n.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
+			r.messageContains(t, "its clock is wrong by "+ahead.Abs().String())
+			n.wantInService(t, false)
+
+			// The loss of another voter does not bring the node back.
+			n.noMajority.Store(true)
+			n.setClocks(ahead, 0)
+			n.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
+
+			n.noMajority.Store(false)
+			n.setClocks(0, 0)
+			n.wantInService(t, true)
+			n.ok(t, "ListKeys", params{})
+		})
+	}
+}
+
+func TestSevenMinutesTakeANodeOutOfServiceOnlyWithAnAWSCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSkewedNode(t, newHarness(t, Limits{}), -7*time.Minute)
+		n.ok(t, "ListKeys", params{})
+		n.wantInService(t, true)
+		n.callAWS(t, "ListKeys", fields{}).statusIs(t, http.StatusServiceUnavailable)
+		n.wantInService(t, false)
+		n.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
+	})
+}
+
+// A fast clock expires a session before the node looks at the request's timestamp.
+func TestSessionTakesAFastNodeOutOfService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t, Limits{})
+		session := h.newWorkload(t, podSubject).newSession(t)
+		n := newSkewedNode(t, h, 24*time.Hour)
+		session.signingIn(n.harness).wantSession(t, protocol.CodeServiceUnavailableTemporary)
+		n.wantInService(t, false)
+	})
+}
+
+func TestUnauthenticatedCallerCannotTakeANodeOutOfService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSkewedNode(t, newHarness(t, Limits{}), 8*time.Hour)
+		n.secret = strings.Repeat("x", len(testSecret))
+		n.failsAWS(t, "InvalidSignatureException", "ListKeys", fields{})
+		n.accessKey = "unknown"
+		n.fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "ListKeys", params{})
+		n.wantInService(t, true)
+	})
+}
+
+func TestCallerWithAWrongClockIsBlamed(t *testing.T) {
+	for name, offset := range map[string]time.Duration{
+		"the majority agrees with the node":    0,
+		"the majority rejects the caller too":  -8*time.Hour + 15*time.Minute + time.Second,
+		"the majority is on the opposite side": 8 * time.Hour,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newSkewedNode(t, newHarness(t, Limits{}), 0)
+				n.setClocks(8*time.Hour, offset)
+				n.fails(t, protocol.CodeInvalidTimeStampExpired, "ListKeys", params{})
+				n.wantInService(t, true)
+			})
+		})
+	}
+}
+
+// Two slow nodes would still accept a session that has just expired. Its caller's clock is right, so it confirms nothing.
+func TestOutvotedNodeStaysInService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t, Limits{})
+		session := h.newWorkload(t, podSubject).newSession(t, "DurationSeconds", "900")
+		h.clock.advance(901 * time.Second)
+		n := newSkewedNode(t, h, 0)
+		n.setClocks(0, -10*time.Minute)
+		n.ok(t, "ListKeys", params{})
+		session.signingIn(n.harness).wantSession(t, protocol.CodeInvalidSecurityTokenExpired)
+		n.wantInService(t, true)
+	})
+}
