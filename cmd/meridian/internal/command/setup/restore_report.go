@@ -112,9 +112,14 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	}
 	fmt.Fprintf(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
 		"them%s. Everything else is as it was at that time.\n", exception)
+	listed := ""
+	keys := len(s.Destroyed) + len(s.Disabled) + len(s.WithoutMaterial)
+	if keys+len(s.Lockouts)+len(s.RemovedIssuers)+len(s.WithdrawnGrants)+len(s.PeopleLockedOut) > 0 {
+		listed = " The revocations listed above still apply."
+	}
 	fmt.Fprintf(w, "! Deletions and revocations after %s are unknown: keys, users and access keys that were destroyed "+
 		"or disabled after that time are usable again, and so are trusts, issuers and grants. People who were locked out "+
-		"after that time can log in again. The revocations listed above still apply.\n", cliout.FormatTime(s.Known))
+		"after that time can log in again.%s\n", cliout.FormatTime(s.Known), listed)
 	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
 		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {

@@ -37,3 +37,15 @@ func TestRestoreSummaryShortensOnlyTheLockOutsThatNeedNoAction(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreSummaryRefersToRevocationsOnlyIfItListsSome(t *testing.T) {
+	report := new(cluster.RecoveryReport)
+	for _, issuers := range [][]string{nil, {"company"}} {
+		report.RemovedIssuers = issuers
+		var out strings.Builder
+		printRestoreSummary(&out, report)
+		if got, want := strings.Contains(out.String(), "listed above"), issuers != nil; got != want {
+			t.Errorf("the summary refers to a list: %v, want %v:\n%s", got, want, &out)
+		}
+	}
+}
