@@ -143,7 +143,8 @@ func (d Dir) FindBackup(region string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	list := ""
+	var list, newest string
+	var origin Origin // of newest
 	for _, e := range slices.Backward(entries) {
 		path := d.path(e.Name())
 		if name, isList := strings.CutSuffix(e.Name(), listSuffix); isList && (region == "" || name == region) {
@@ -153,10 +154,13 @@ func (d Dir) FindBackup(region string) (string, error) {
 			continue
 		}
 		m, errManifest := ReadManifest(path)
-		if region == "" || errManifest == nil && m.Region == region ||
-			errManifest != nil && strings.HasPrefix(e.Name(), region+"-") {
-			return path, nil
+		switch {
+		case errManifest != nil && (region == "" || strings.HasPrefix(e.Name(), region+"-")):
+			newest = cmp.Or(newest, path)
+		case errManifest == nil && (region == "" || m.Region == region) && origin.Before(m.Origin):
+			newest = path // by index, because the name depends on a node's clock
+			origin = m.Origin
 		}
 	}
-	return list, err
+	return cmp.Or(newest, list), err
 }

@@ -190,3 +190,14 @@ func TestFindBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestFindBackupPrefersTheHigherIndexToTheLaterName(t *testing.T) {
+	r, dir := newRegion(t), Dir(t.TempDir())
+	older := dir.path("r1-29990101T000000Z.backup")
+	newer := dir.path("r1-20260101T000000Z.backup")
+	r.ok(os.WriteFile(older, r.backup(), 0o600))
+	r.ok(os.WriteFile(newer, r.backup(func(m *Manifest) { m.Index++ }), 0o600))
+	if got, err := dir.FindBackup(r.manifest().Region); got != newer || err != nil {
+		t.Errorf("got %q, %v; want %q", got, err, newer)
+	}
+}

@@ -110,6 +110,16 @@ func (m *Manifest) unwrapSettings(ring keys.Ring) (s join.Settings, err error) {
 // CompleteUntil returns the time up to which the backup has every acknowledged write.
 func (m *Manifest) CompleteUntil() time.Time { return cmp.Or(m.StaleSince, m.Time) }
 
+// DateWarning returns a warning if the backup is dated in the future, and "" otherwise.
+func (m *Manifest) DateWarning(now time.Time) string {
+	const tolerance = 5 * time.Minute // as between the nodes
+	if m.Time.Sub(now) <= tolerance {
+		return ""
+	}
+	return "The backup is dated in the future, so its node's clock or this host's is wrong. A backup with an earlier " +
+		"name may be newer: use the one for which meridian backup check shows the highest index"
+}
+
 // RootKeys returns the ids of the root keys that can open the backup, joined with "or". An id is the "id" line of a
 // root key file.
 func (m *Manifest) RootKeys() string {

@@ -80,6 +80,9 @@ func planRestore(
 	if err := b.UnwrapError(); err != nil {
 		r.Warnings = append(r.Warnings, backup.WithFileName("The backup", err).Error())
 	}
+	if warning := b.DateWarning(cfg.Now()); warning != "" {
+		r.Warnings = append(r.Warnings, warning)
+	}
 	r.setTime()
 	r.makeSoleMember(former)
 	return r, cmp.Or(r.certifyNode(nodeKey), r.certifyAPI(apiKey))

@@ -369,3 +369,22 @@ func TestRestoreFindsNodesThatJoinedAfterTheBackup(t *testing.T) {
 		r.checkRejected(err, "n2 still responds")
 	})
 }
+
+// The plan's warnings appear in the dry run and in the final report.
+func TestRestoreWarnsOfABackupFromTheFuture(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		b := r.backUp(n3, false)
+		r.kill(n1, n2, n3)
+		for _, behind := range []time.Duration{0, 7 * time.Minute} {
+			cfg := r.newHost("new").config()
+			cfg.Now = func() time.Time { return time.Now().Add(-behind) }
+			plan, err := cluster.PlanRestore(r.Context(), cfg, b.Checked, n1.key.Public(), nil)
+			r.must(err)
+			warnings := strings.Join(plan.Warnings, "\n")
+			if got, want := strings.Contains(warnings, "dated in the future"), behind > 0; got != want {
+				r.Errorf("%v behind: warned of the date: %v, want %v:\n%s", behind, got, want, warnings)
+			}
+		}
+	})
+}

@@ -57,6 +57,9 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is intact but older than the backup, so a restore would not use it\n", destroyed)
 		}
+		if warning := o.checked.DateWarning(o.start); warning != "" {
+			fmt.Fprintln(o.Err, "!", warning)
+		}
 		if err := o.findRestoreNeeds(); err != nil {
 			return err
 		}
