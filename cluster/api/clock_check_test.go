@@ -120,7 +120,7 @@ func TestCallerWithAWrongClockIsBlamed(t *testing.T) {
 	}
 }
 
-// Two slow nodes would still accept a session that has just expired. Its caller's clock is right, so it confirms nothing.
+// Two slow nodes would still accept a session that has just expired. Its caller's clock is right, so the node stays.
 func TestOutvotedNodeStaysInService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, Limits{})
