@@ -255,8 +255,8 @@ func checkFile(path string, info fs.FileInfo) error {
 			Path:    path,
 			Problem: fmt.Sprintf("owned by another user (uid %d), who can access it", uid),
 			Fix: fmt.Sprintf(
-				"it must be owned by the user of this process (uid %d) or by root; generate a new key if the other "+
-					"user may have read it",
+				"it must be owned by the user of this process (uid %d) or by root. If the other user runs the "+
+					"node, keep the key: that user must also own the node's data, and run this command",
 				os.Geteuid()),
 		}
 	}

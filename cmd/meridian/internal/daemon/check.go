@@ -28,6 +28,9 @@ func CheckFiles(l *config.Loaded) error {
 	problems := certificateProblems(l)
 	report := problemReporter(l, &problems)
 	cfg := &l.Config
+	if err := checkCA(cfg.Listen.API.TLS.CA); errors.Is(err, fs.ErrPermission) { // the node starts without this file
+		report("listen.api.tls.ca", err)
+	}
 	report("access.root.secret", checkSecret(cfg.Access.Root.Secret))
 	report("access.root.previous.secret", checkSecret(cfg.Access.Root.Previous.Secret))
 	if cfg.Cluster.JoinSecret != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/daemon"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/store/bounded"
 )
 
 // NewConfigCommand returns the `meridian config` command.
@@ -48,7 +50,8 @@ func newConfigCheckCommand() *cobra.Command {
 		Long: `Load a configuration as the server would, including environment variables and
 the certificates, secrets and keys that it refers to, and print up to 50 errors
 with their locations. Nothing is changed. Without FILE, the command checks the
-configuration of this host's node, which may be the environment alone.`,
+configuration of this host's node, which may be the environment alone. Run as
+root, it checks as the user that owns the node's data.`,
 		Example: "  meridian config check /etc/meridian/meridian.yaml",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -59,7 +62,7 @@ configuration of this host's node, which may be the environment alone.`,
 			if err != nil {
 				return err
 			}
-			if err := daemon.CheckFiles(l); err != nil {
+			if err := checkAsNodeUser(l, flags.File); err != nil {
 				return err
 			}
 			if err := install.CheckBackupDir(&l.Config); err != nil {
@@ -71,6 +74,23 @@ configuration of this host's node, which may be the environment alone.`,
 	}
 	flags.AddTo(c)
 	return c
+}
+
+// checkAsNodeUser checks the configuration's file and the files that it names, as the user that runs the node.
+func checkAsNodeUser(l *config.Loaded, file string) error {
+	info, err := os.Stat(file)
+	isRegular := err == nil && info.Mode().IsRegular() // a pipe cannot be read again
+	uid, err := install.BecomeNodeUser(l.Config.Node.Data)
+	if uid == 0 {
+		return daemon.CheckFiles(l)
+	}
+	if err == nil && isRegular {
+		_, err = bounded.ReadFile(file, bounded.MaxConfigBytes)
+	}
+	if err = errors.Join(err, daemon.CheckFiles(l)); err != nil {
+		return fmt.Errorf("as uid %d, which owns the data in %s:\n%w", uid, l.Config.Node.Data, err)
+	}
+	return nil
 }
 
 func newConfigShowCommand() *cobra.Command {
