@@ -65,6 +65,8 @@ type Config struct {
 	NonceUsage func() protocol.LimitUsage
 	// Listeners is like Replication, for the API and health ports.
 	Listeners func() protocol.ListenerStatus
+	// Files is like Replication, for the node's configuration, secrets and certificates.
+	Files func() protocol.FileStatus
 	// AuditHistory, unless nil, returns the value of protocol.NodeStatus.AuditHistory. It must not block.
 	AuditHistory func() time.Duration
 	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot

@@ -61,6 +61,9 @@ func (n *Node) Status() protocol.NodeStatus {
 	if n.cfg.Listeners != nil {
 		s.Listeners = n.cfg.Listeners()
 	}
+	if n.cfg.Files != nil {
+		s.Files = n.cfg.Files()
+	}
 	if n.cfg.AuditHistory != nil {
 		s.AuditHistory = n.cfg.AuditHistory()
 	}

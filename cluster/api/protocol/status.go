@@ -113,6 +113,8 @@ type NodeStatus struct {
 	Nonces LimitUsage `json:"nonces,omitzero"`
 	// Listeners is zero in releases before 0.6.0.
 	Listeners ListenerStatus `json:"listeners,omitzero"`
+	// Files is zero in releases before 0.9.0.
+	Files FileStatus `json:"files,omitzero"`
 	// AuditHistory is the age of the oldest audit record of a use. It is zero until the process has evicted one.
 	AuditHistory time.Duration `json:"audit_history_ns,omitempty"`
 	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
@@ -131,6 +133,15 @@ type NodeStatus struct {
 
 // SettingNames is the entry of NodeStatus.Settings that lists host names: sorted, in lower case and separated by spaces.
 const SettingNames = "listen.names"
+
+// FileStatus says what is wrong with the files that a running node is configured with.
+type FileStatus struct {
+	// NotReloaded names the parts whose last reload failed, such as "root secret". It omits the errors, which can quote
+	// the configuration, because the status needs no credentials.
+	NotReloaded []string `json:"not_reloaded,omitempty"`
+	// VerifyError says why commands on the node's host cannot verify the API certificate that the node serves.
+	VerifyError string `json:"verify_error,omitempty"`
+}
 
 // ListenerStatus says whether clients and balancers get through to a node.
 type ListenerStatus struct {

@@ -64,7 +64,7 @@ func (c *Dialer) Statuses(
 	}
 	ask := func(id string) (*protocol.NodeStatus, error) {
 		if id == c.NodeID {
-			return nil, errors.New("skipped because it is the local node")
+			return nil, errors.New("it is down on this host")
 		}
 		conn, err := connect(id, "")
 		if err != nil {

@@ -70,6 +70,8 @@ func (s *server) bind() (err error) {
 		if err != nil {
 			return fmt.Errorf("listen.api: %w", err)
 		}
+		s.certificate.endpoint = s.cfg.Endpoint()
+		s.certificate.caFile = listen.API.TLS.CA
 		s.sockets.api, err = reservePort("listen.api.address", listen.API.Address)
 		if err != nil {
 			return err

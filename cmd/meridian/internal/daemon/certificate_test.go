@@ -9,8 +9,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -164,4 +167,80 @@ func TestInvalidNewCertificateKeepsTheOldOneInUse(t *testing.T) {
 	if _, err := openAPICertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry()); err == nil {
 		t.Error("a broken key was accepted at start")
 	}
+}
+
+// The status says why the host's commands cannot verify the served certificate, and follows changes of the CA file.
+func TestStatusReportsACertificateThatTheHostCannotVerify(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		write := func(name string, text []byte) string {
+			t.Helper()
+			path := filepath.Join(dir, name)
+			if err := os.WriteFile(path, text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return path
+		}
+		issue := func(host string) (ca []byte) {
+			t.Helper()
+			issuer, err := clustertransport.NewCA("here-1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			cert, key, err := issuer.Issue("n1", []string{host})
+			if err != nil {
+				t.Fatal(err)
+			}
+			write("api.crt", cert)
+			write("api.key", key)
+			return issuer.CertPEM()
+		}
+		caFile := write("ca.crt", issue("::1"))
+		c, err := openAPICertificate(filepath.Join(dir, "api.crt"), filepath.Join(dir, "api.key"),
+			slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.endpoint = "https://[::1]:9410"
+		c.caFile = caFile
+		s := &server{certificate: c}
+		s.serving.Store(true)
+		want := func(situation, text string) {
+			t.Helper()
+			if got := s.fileStatus().VerifyError; !strings.Contains(got, text) || text == "" && got != "" {
+				t.Errorf("%s: got %q, want %q", situation, got, text)
+			}
+		}
+		verifyForASecond := func() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second+time.Millisecond)
+			defer cancel()
+			c.KeepVerifying(ctx)
+		}
+		verifyForASecond()
+		want("at the start", "")
+
+		ca := issue("::1")
+		c.Reload()
+		want("another issuer", "unknown authority")
+		write("ca.crt", nil)
+		verifyForASecond()
+		want("an empty CA file", "no PEM certificate")
+		write("ca.crt", ca)
+		verifyForASecond()
+		want("the issuer was added", "")
+
+		time.Sleep(400 * 24 * time.Hour)
+		verifyForASecond()
+		want("expired, which has its own warning", "")
+
+		write("ca.crt", issue("kms.example"))
+		c.Reload()
+		want("another name", "::1")
+		c.caFile = ""
+		c.Reload()
+		want("another name, without a CA file", "::1")
+		issue("::1")
+		c.Reload()
+		want("the address, without a CA file", "")
+	})
 }

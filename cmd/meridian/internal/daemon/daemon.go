@@ -67,6 +67,7 @@ type server struct {
 	ops      *opsServer
 
 	comparedSettings atomic.Pointer[map[string]string] // see publishSettings
+	notReloaded      atomic.Pointer[[]string]          // the parts that the last SIGHUP failed to reload
 
 	systemd systemdNotifier
 	serving atomic.Bool      // the API listeners are being served
@@ -202,6 +203,7 @@ func (s *server) serve(ctx context.Context) error {
 	background.Go(func() { s.checkJoinSecret(ctx) })
 	background.Go(func() { s.logPairEvents(ctx) })
 	if s.certificate != nil {
+		background.Go(func() { s.certificate.KeepVerifying(ctx) })
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {
 				s.log.Warn("Certificate changes will not be detected; send SIGHUP to reload them.",

@@ -52,6 +52,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.IssuerProblems = s.issuerProblems
 	c.NonceUsage = s.nonceUsage
 	c.Listeners = s.listenerStatus
+	c.Files = s.fileStatus
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.ComparedSettings = func() map[string]string { return *s.comparedSettings.Load() }

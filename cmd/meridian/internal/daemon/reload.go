@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -17,24 +18,30 @@ var reloadableSettings = []string{
 }
 
 // reload handles SIGHUP. It reads the configuration, certificates, secrets and root key again. If one of them is
-// invalid, the old value stays in use and the error is logged. Changed settings that need a restart are logged too.
+// invalid, the old value stays in use, the error is logged, and the status names that part. Changed settings that need
+// a restart are logged too.
 func (s *server) reload() {
+	var failed []string
+	defer s.notReloaded.Store(&failed)
 	if s.certificate != nil {
 		s.certificate.Reload()
 	}
 	if err := s.node.ReloadCA(); err != nil {
 		s.log.Error("Failed to reload the cluster certificates; keeping the old ones.",
 			"event", "cluster_certificate_reload_failed", "error", err.Error())
+		failed = append(failed, "cluster certificates")
 	}
 	if err := s.node.TryRootKey(); err != nil {
 		s.log.Error("Neither the root key file nor the node key can unseal this region: a sealed node stays sealed, "+
 			"and an unsealed node would be sealed after a restart.",
 			"event", "root_key_wrong", "path", s.cfg.Seal.Path, "node_key", s.cfg.Seal.NodeKey, "error", joinLines(err))
+		failed = append(failed, "root key or node key")
 	}
 	l, err := s.loadConfig()
 	if err != nil {
 		s.log.Error("Failed to reload the configuration; keeping the old one.",
 			"event", "config_reload_failed", "error", joinLines(err))
+		failed = append(failed, "configuration", "root secret") // the configuration names the secret
 		return
 	}
 	s.cfgMu.Lock()
@@ -60,7 +67,25 @@ func (s *server) reload() {
 	}
 	if accessReloaded {
 		s.log.Info("Configuration reloaded.", "event", "config_reloaded")
+	} else {
+		failed = append(failed, "root secret")
 	}
+}
+
+// fileStatus reports the parts whose last reload failed, and an API certificate that this host cannot verify.
+func (s *server) fileStatus() (status protocol.FileStatus) {
+	if failed := s.notReloaded.Load(); failed != nil {
+		status.NotReloaded = slices.Clone(*failed)
+	}
+	if s.serving.Load() && s.certificate != nil {
+		if err := s.certificate.verifyError.Load(); err != nil && *err != nil {
+			status.VerifyError = (*err).Error()
+		}
+		if s.certificate.reloadFailed.Load() { // a change of its files reloads it too
+			status.NotReloaded = append(status.NotReloaded, "API certificate")
+		}
+	}
+	return status
 }
 
 // reloadRootAccessKeys replaces the root user's access keys, and s.cfg.Access, with those of cfg and reports whether

@@ -125,7 +125,11 @@ func (s *server) reportReadiness(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.systemd.notifyStatus(s.statusText(err))
+		text := s.statusText(err)
+		if failed := s.fileStatus().NotReloaded; len(failed) > 0 {
+			text += "; reload failed: " + strings.Join(failed, ", ")
+		}
+		s.systemd.notifyStatus(text)
 		if err == nil && !wasReady {
 			wasReady = true
 			s.log.Info("The node can decrypt.", "event", "server_ready", "after_ms", time.Since(start).Milliseconds())

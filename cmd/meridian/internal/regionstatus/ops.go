@@ -211,6 +211,11 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addMisdirectedChanges(members)
 	view.addShortAuditLogs(members)
 	view.addDifferingSettings(members)
+	view.addFileProblems(members)
+	if view.Voters == 2 && view.hasLeader { // without a leader, no host can join
+		view.addProblem(runbookOneFaultAway, "the region has two voters, so it stops if either fails. To add a third, "+
+			"promote a non-voter, or run meridian cluster token, then on a new host: meridian join TOKEN")
+	}
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
 			"%s of region %s is not a member of region %s: query nodes of one region at a time",

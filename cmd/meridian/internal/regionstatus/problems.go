@@ -74,6 +74,21 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 	}
 }
 
+// addFileProblems warns of failed reloads and unverifiable API certificates. It does not change the region's state.
+func (r *Status) addFileProblems(members []*member) {
+	for _, m := range members {
+		if m.Status != nil && len(m.Status.Files.NotReloaded) > 0 {
+			r.addProblem(runbookSettings, m.ID+" failed to reload its "+strings.Join(m.Status.Files.NotReloaded, " and its ")+
+				", so the old values stay in use, and a restart may fail. Fix the cause that its log names, and reload it")
+		}
+		if m.Status != nil && m.Status.Files.VerifyError != "" {
+			r.addProblem(runbookCertificate, "commands on the host of "+m.ID+" cannot verify its API certificate: "+
+				m.Status.Files.VerifyError+". The certificate must name the node's address, and the host's ca.crt "+
+				"(listen.api.tls.ca) must have its issuer")
+		}
+	}
+}
+
 // addCorruption reports damage that a member has not repaired.
 func (r *Status) addCorruption(id string, d protocol.DiskStatus) {
 	switch {

@@ -44,6 +44,7 @@ const (
 	runbookNotAdmitted    Runbook = "node-not-let-in"
 	runbookNotReady       Runbook = "node-not-ready"
 	runbookOldDisk        Runbook = "old-disk"
+	runbookOneFaultAway   Runbook = "one-fault-away"
 	runbookHandoverStuck  Runbook = "handover-stuck"
 	runbookOtherPrimary   Runbook = "primary-region-differs"
 	runbookOverdueKeys    Runbook = "keys-overdue"

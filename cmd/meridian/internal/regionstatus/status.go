@@ -116,14 +116,6 @@ func (r *Status) Name() string {
 	return r.ID
 }
 
-// WorstProblem returns the first problem, or the region's state if there is none.
-func (r *Status) WorstProblem() string {
-	if len(r.Problems) == 0 {
-		return r.State
-	}
-	return r.Problems[0].Text
-}
-
 // IsSilent reports whether none of the region's endpoints has responded.
 func (r *Status) IsSilent() bool { return r.isSilent }
 

@@ -10,6 +10,14 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
+// WorstProblem returns the first problem, or the region's state if there is none.
+func (r *Status) WorstProblem() string {
+	if len(r.Problems) == 0 {
+		return r.State
+	}
+	return r.Problems[0].Text
+}
+
 // serving returns the status of a healthy voter that serves all calls. applied is its last applied Raft index.
 func serving(id, role string, applied uint64) protocol.MemberStatus {
 	s := &protocol.NodeStatus{
@@ -100,6 +108,8 @@ func rebuilding(id string) protocol.MemberStatus {
 func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 	leader, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
 	d, e := serving("d", "follower", 10), serving("e", "follower", 10)
+	learner := serving("f", "follower", 10)
+	learner.Voter = false
 	type members = []protocol.MemberStatus
 	for _, tc := range []struct {
 		name                 string
@@ -111,7 +121,12 @@ func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 		{"whole", members{leader, b, c}, "ok", "all", "taken", FailureTolerance{1, 1}, ""},
 		{"five, whole", members{leader, b, c, d, e}, "ok", "all", "taken", FailureTolerance{2, 2}, ""},
 		{"one node", members{leader}, "ok", "all", "taken", FailureTolerance{0, 0}, ""},
-		{"two nodes", members{leader, b}, "ok", "all", "taken", FailureTolerance{0, 0}, ""},
+		{"two nodes", members{leader, b}, "ok", "all", "taken", FailureTolerance{0, 0}, "the region has two voters"},
+		{"one voter of two nodes", members{leader, learner}, "ok", "all", "taken", FailureTolerance{0, 0}, ""},
+		{
+			"two voters of three nodes", members{leader, b, learner},
+			"ok", "all", "taken", FailureTolerance{0, 0}, "the region has two voters",
+		},
 		{"four nodes", members{leader, b, c, d}, "ok", "all", "taken", FailureTolerance{1, 1}, ""},
 
 		{

@@ -184,3 +184,27 @@ func TestServerStartsAndStopsIfSystemdHangs(t *testing.T) {
 	r.WaitReady(node)
 	r.Stop(node)
 }
+
+// `systemctl reload` only sends a signal, and cannot fail. The status text shows a failure until a reload succeeds.
+func TestSystemdShowsAFailedReload(t *testing.T) {
+	t.Parallel()
+	r := harness.PrepareRegions(t, 1, 1)
+	node := r.Layout.Nodes()[0]
+	s := startUnder(r, t, node)
+	s.wait(t, "STATUS=ready, leader")
+	if err := os.Rename(node.ConfigFile, node.ConfigFile+".away"); err != nil {
+		t.Fatal(err)
+	}
+	r.Running[node].Signal(syscall.SIGHUP)
+	s.wait(t, "STATUS=ready, leader; reload failed: configuration")
+	if err := os.Rename(node.ConfigFile+".away", node.ConfigFile); err != nil {
+		t.Fatal(err)
+	}
+	r.Running[node].Signal(syscall.SIGHUP)
+	if !clitest.Eventually(func() bool {
+		sent := s.notifications()
+		return sent[len(sent)-1] == "STATUS=ready, leader"
+	}) {
+		t.Errorf("systemd got %q, want the failure to end", s.notifications())
+	}
+}

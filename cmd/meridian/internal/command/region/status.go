@@ -178,7 +178,7 @@ func (view statusView) print(p *cliout.Printer) error {
 	}
 	for _, r := range view.checked() {
 		if r.State == regionstatus.StateUnavailable {
-			return clierr.Fail(clierr.ExitUnavailable, errors.New("region "+r.Name()+": "+r.WorstProblem()))
+			return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("region %s is unavailable", r.Name()))
 		}
 	}
 	return nil
