@@ -88,7 +88,7 @@ func checkAsNodeUser(l *config.Loaded, file string) error {
 		_, err = bounded.ReadFile(file, bounded.MaxConfigBytes)
 	}
 	if err = errors.Join(err, daemon.CheckFiles(l)); err != nil {
-		return fmt.Errorf("as uid %d, which owns the data in %s:\n%w", uid, l.Config.Node.Data, err)
+		return fmt.Errorf("%w (checked as uid %d, which owns the node's data)", err, uid)
 	}
 	return nil
 }
