@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -135,14 +137,22 @@ func TestFollowersWithAShortTimeoutKeepTheirLeader(t *testing.T) {
 }
 
 // On the slow nodes, each disk transaction takes 1.2 s, which is over half a read lease. Under constant writes, every
-// node must still serve reads within 200 ms, even a slow follower that never catches up with a fast leader.
+// node must still serve reads within 200 ms, even slow followers that never catch up with a fast leader.
 func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
 	tier.Slow(t)
 	const writers = 8
-	for name, slow := range map[string][]int{"all nodes": {0, 1, 2}, "both followers": {1, 2}, "one follower": {1}} {
+	for name, c := range map[string]struct {
+		nodes int
+		slow  []int
+	}{
+		"all nodes":                 {3, []int{0, 1, 2}},
+		"both followers":            {3, []int{1, 2}},
+		"the leader and a follower": {3, []int{0, 1}},
+		"three followers of four":   {5, []int{1, 2, 3}},
+	} {
 		runSimulated(t, name, func(t *testing.T) {
-			r := newMixedRegion(t, 2*time.Second, 2*time.Second, 2*time.Second)
-			r.slowSyncs(600*time.Millisecond, slow...)
+			r := newMixedRegion(t, slices.Repeat([]time.Duration{2 * time.Second}, c.nodes)...)
+			r.slowSyncs(600*time.Millisecond, c.slow...)
 			for range writers {
 				r.repeat(func(ctx context.Context) error { return r.write(ctx, r.leader, "small") })
 				time.Sleep(370 * time.Millisecond)
@@ -150,6 +160,49 @@ func TestFollowersReadUnderWritesOnSlowDisks(t *testing.T) {
 			for range 200 {
 				must(t, r.readWithin(t.Context(), 200*time.Millisecond, r.all()...))
 				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
+}
+
+// medianWriteTime starts ten writes a second on the leader. It returns their median duration, without those of the
+// first nine seconds, in which a slow follower may hold a lease from this leader or an earlier one.
+func (r *liveRegion) medianWriteTime() time.Duration {
+	const warmUp, measured = 90, 40
+	took := make([]time.Duration, warmUp+measured)
+	var writers sync.WaitGroup
+	for i := range took {
+		writers.Go(func() {
+			began := time.Now()
+			if err := r.write(r.t.Context(), r.leader, "small"); err != nil {
+				r.t.Errorf("write %d failed: %v", i, err)
+			}
+			took[i] = time.Since(began)
+		})
+		time.Sleep(100 * time.Millisecond)
+	}
+	writers.Wait()
+	slices.Sort(took[warmUp:])
+	return took[warmUp+measured/2]
+}
+
+// Steady writes must not wait for a minority of followers with slow disks, whatever the heartbeat timeout.
+func TestSlowMinorityDoesNotDelayWrites(t *testing.T) {
+	tier.Slow(t)
+	for name, c := range map[string]struct {
+		heartbeat time.Duration
+		nodes     int
+		slow      []int
+	}{
+		"one of three at 1s": {time.Second, 3, []int{1}},
+		"one of three at 2s": {2 * time.Second, 3, []int{1}},
+		"two of five at 1s":  {time.Second, 5, []int{1, 2}},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := newMixedRegion(t, slices.Repeat([]time.Duration{c.heartbeat}, c.nodes)...)
+			r.slowSyncs(300*time.Millisecond, c.slow...)
+			if got, limit := r.medianWriteTime(), 100*time.Millisecond; got >= limit {
+				t.Errorf("the median write takes %v, want less than %v", got, limit)
 			}
 		})
 	}

@@ -46,6 +46,9 @@ func newLeases(n *Node) (*leases, error) {
 		MaxLength: t.MaxLease(),
 		MaxMargin: t.MaxLeaseMargin(),
 		Grace:     gracePeriod(t),
+
+		// A follower needs two transactions for a write, and is behind if they outlast the time between renewals.
+		DiskIsSlow: func() bool { return 2*n.raftLog.AppendTime() > t.LeaseRenewal },
 	})
 	if err != nil {
 		return nil, err

@@ -73,6 +73,8 @@ type server struct {
 	start   uint64
 	grace   time.Duration
 
+	hasFastDisk bool // if set, this leader gives no grace while a majority keeps up
+
 	// in memory
 	role    role
 	commit  uint64
@@ -176,7 +178,8 @@ func (s *server) powerWithShorterLease(divisor time.Duration) {
 		Self: s.id, Start: s.start,
 		Length: simLength / divisor, Margin: simMargin / divisor, Renewal: 50 / divisor,
 		MaxLength: simLength, MaxMargin: simMargin, Grace: s.grace,
-		Clock: s, Raft: s, Machine: s, interleave: s.interleaved,
+		DiskIsSlow: func() bool { return !s.hasFastDisk },
+		Clock:      s, Raft: s, Machine: s, interleave: s.interleaved,
 	})
 	if err != nil {
 		panic(err)
