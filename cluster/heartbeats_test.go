@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/settings"
 	"meridian/store"
 	"meridian/store/storetest/tier"
@@ -102,6 +103,21 @@ func TestNewLeaderWaitsForTheLongLeaseOfAnOlderVersion(t *testing.T) {
 		must(t, clustertest.ProposeWithRetry(within(t, time.Minute), r.Node(1), clustertest.Disable(r.key)))
 		if err := r.read(t.Context(), 0); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("after the disable, a read on the former leader returned %v, want ErrUnavailable", err)
+		}
+	})
+}
+
+// The API counts rejected reads by the type of their error, whether or not they wait for a lease.
+func TestReadWithoutALeaseFailsWithNoLeaseError(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newLiveRegion(t, 3)
+		r.Cut(r.followers[0])
+		time.Sleep(2 * settings.CommonLease)
+		for _, o := range []cluster.ReadOptions{{}, {AtOnce: true}} {
+			err := r.Node(r.followers[0]).ReadWith(t.Context(), o, func(*store.View) error { return nil })
+			if !errors.As(err, new(nodeerr.NoLeaseError)) {
+				t.Errorf("a read with %+v returned %v, want a NoLeaseError", o, err)
+			}
 		}
 	})
 }

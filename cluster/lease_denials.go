@@ -45,7 +45,9 @@ func (l *leases) isBehind() bool {
 }
 
 // unavailableError returns an ErrUnavailable that says why no lease covers a read.
-func (l *leases) unavailableError() error {
+func (l *leases) unavailableError() error { return nodeerr.NoLeaseError{Err: l.diagnose()} }
+
+func (l *leases) diagnose() error {
 	n := l.node
 	switch {
 	case l.layer.Live() || l.isBehind():

@@ -108,7 +108,6 @@ func (l *leases) await(ctx context.Context) error {
 			if err := n.life.Err(); err != nil {
 				return err
 			}
-			n.metrics.readsWithoutLease.Inc()
 			err := l.unavailableError()
 			if errCaller := caller.Err(); errCaller != nil {
 				err = fmt.Errorf("%w: %w", err, errCaller)

@@ -34,8 +34,7 @@ type nodeMetrics struct {
 
 	jobs *jobs.Metrics
 
-	readsWithoutLease prometheus.Counter
-	renewals          *prometheus.CounterVec
+	renewals *prometheus.CounterVec
 
 	rebuild    *datadir.Metrics
 	stateCheck *statecheck.Metrics
@@ -108,9 +107,6 @@ func (m *nodeMetrics) addRequestMetrics() {
 		"1 on a leader that has paused key rotation, key destruction and key material expiry because no quorum of "+
 			"voters has a clock close to its own.",
 	)
-	m.readsWithoutLease = m.registry.Counter(
-		"meridian_lease_refused_reads_total", "Reads rejected because this node had no lease.",
-	)
 	m.renewals = m.registry.CounterVec(
 		"meridian_lease_renewals_total",
 		"Lease renewals sent to the leader, by outcome: granted, denied (the recipient is not, or not yet, the "+
@@ -137,6 +133,12 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 			return 0
 		}
 		return float64(len(n.raft.Servers()))
+	})
+	gauge("meridian_cluster_voters", "Voters of the region, or 0 until this node runs Raft.", func() float64 {
+		if !n.life.Running.Load() {
+			return 0
+		}
+		return float64(len(members.SplitBySuffrage(n.raft.Servers(), 0).Voters))
 	})
 	gauge("meridian_cluster_applied_index", "Index of the last applied command.", func() float64 {
 		return float64(n.Applied())

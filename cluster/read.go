@@ -138,13 +138,11 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 			return err
 		}
 	}
-	n.metrics.readsWithoutLease.Inc()
 	if !n.leases.layer.Live() {
 		return n.leases.unavailableError()
 	}
-	return &nodeerr.UnavailableError{
-		Reason: fmt.Sprintf("all %d read attempts conflicted with concurrent writes", maxReadAttempts),
-	}
+	reason := fmt.Sprintf("all %d read attempts conflicted with concurrent writes", maxReadAttempts)
+	return nodeerr.NoLeaseError{Err: &nodeerr.UnavailableError{Reason: reason}}
 }
 
 // runAndClose calls f and closes the view even if f panics. A view that stays open pins its pages and blocks shutdown

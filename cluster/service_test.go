@@ -312,7 +312,9 @@ func TestMetricsShowTheNodeAndRaft(t *testing.T) {
 			t.Errorf("%s is missing", name)
 		}
 	}
-	for name, want := range map[string]float64{"meridian_raft_is_leader": 1, "meridian_cluster_sealed": 0, "meridian_cluster_healthy": 1} {
+	for name, want := range map[string]float64{
+		"meridian_raft_is_leader": 1, "meridian_cluster_sealed": 0, "meridian_cluster_healthy": 1, "meridian_cluster_voters": 1,
+	} {
 		if got, ok := values[name]; !ok || got != want {
 			t.Errorf("%s is %v, want %v", name, got, want)
 		}

@@ -28,6 +28,7 @@ type metrics struct {
 	duration *prometheus.HistogramVec
 	inFlight prometheus.Gauge
 	panics   prometheus.Counter
+	noLease  prometheus.Counter
 
 	unknown *actionMetrics
 	actions sync.Map // *Action to *actionMetrics
@@ -64,6 +65,9 @@ func newMetrics(s *Server) (*metrics, error) {
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "meridian_api_panics_total", Help: "Requests whose handler panicked.",
 		}),
+		noLease: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "meridian_lease_refused_reads_total", Help: "Callers' requests rejected because this node had no lease.",
+		}),
 	}
 	m.unknown = m.newAction(actionUnknown)
 	// export the series at zero, for alerting
@@ -80,7 +84,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	var problems []error
 	for _, c := range []prometheus.Collector{
 		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport}, pairCollector{s},
-		s.issuers.unknownKeys,
+		m.noLease, s.issuers.unknownKeys,
 		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", s.issuers.countFailing),
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())

@@ -17,6 +17,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -155,6 +156,49 @@ func TestOtherMethodsAndPathsAreRejected(t *testing.T) {
 		if w.Code != http.StatusNotFound || e.Code != protocol.CodeInvalidActionNotFound {
 			t.Errorf("%s: got %d %+v, want 404 InvalidAction.NotFound", path, w.Code, e)
 		}
+	}
+}
+
+// A request counts as a rejected read only if a caller has sent it, and it has failed for lack of a lease.
+func TestOnlyCallersCountAsRejectedReads(t *testing.T) {
+	noLease := nodeerr.NoLeaseError{Err: cluster.ErrUnavailable}
+	ofUser := func(action string) params {
+		return bareServerParams("Version", protocol.MeridianVersion, "Action", action, "AccessKeyId", "user")
+	}
+	for name, c := range map[string]struct {
+		request params
+		err     error
+		want    float64
+	}{
+		"a read of root":          {bareServerParams(), noLease, 1},
+		"a user's authentication": {bareServerParams("AccessKeyId", "user"), noLease, 1},
+		"another cause":           {bareServerParams(), cluster.ErrUnavailable, 0},
+		"a probe":                 {bareServerParams("Action", "ListAliases", protocol.ParamProbe, "true"), noLease, 0},
+		"the status":              {ofUser(protocol.ActionDescribeStatus), noLease, 0},
+		"the members":             {ofUser(protocol.ActionDescribeCluster), noLease, 0},
+		"replication":             {ofUser(protocol.ActionSyncKeys), noLease, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, registry := newFaultyServer(t, func() error { return c.err })
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, signForBareServer(c.request, faceSecret))
+			if w.Code != http.StatusServiceUnavailable {
+				t.Fatalf("got %d %s, want 503", w.Code, w.Body)
+			}
+			families, err := registry.Gather()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := -1.0
+			for _, family := range families {
+				if family.GetName() == "meridian_lease_refused_reads_total" {
+					got = family.Metric[0].Counter.GetValue()
+				}
+			}
+			if got != c.want {
+				t.Errorf("counted %v rejected reads, want %v", got, c.want)
+			}
+		})
 	}
 }
 

@@ -32,6 +32,7 @@ type Call struct {
 	TriedTrusts    []access.TriedTrust  // the details of ExchangeDenial
 	Record         *audit.PendingRecord // the audit record, which Wipe does not clear
 	Pending        string               // the value of protocol.HeaderPending, if any
+	LacksLease     bool                 // the call has failed because no lease covered a read
 
 	// NewHome is set for a write in a region that has handed over, and names the partner. PredatesHandover is set if a
 	// paired user has sent that write on an older connection, and must repeat it on a new one.

@@ -22,6 +22,7 @@ import (
 // sent to the caller.
 func (c *Call) Failure(err error) *wire.Error {
 	e := ToAPIError(c, err)
+	c.LacksLease = errors.As(err, new(nodeerr.NoLeaseError))
 	if e.Code == protocol.CodeInternalFailure {
 		c.Config().Logger.Error(
 			"request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),

@@ -40,6 +40,12 @@ func (e *UnavailableError) Error() string {
 
 func (e *UnavailableError) Unwrap() error { return ErrUnavailable }
 
+// NoLeaseError wraps the ErrUnavailable of a read that no lease has covered, and keeps its message.
+type NoLeaseError struct{ Err error }
+
+func (e NoLeaseError) Error() string { return e.Err.Error() }
+func (e NoLeaseError) Unwrap() error { return e.Err }
+
 // Errors about the node's data.
 var (
 	// ErrStateDiffers means that a majority has a different state at the same index.
