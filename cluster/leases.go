@@ -47,8 +47,9 @@ func newLeases(n *Node) (*leases, error) {
 		MaxMargin: t.MaxLeaseMargin(),
 		Grace:     gracePeriod(t),
 
-		// A follower needs two transactions for a write, and is behind if they outlast the time between renewals.
-		DiskIsSlow: func() bool { return 2*n.raftLog.AppendTime() > t.LeaseRenewal },
+		// A commit needs the disks of the leader and of a majority. If it takes less than half the time between two
+		// renewals, a follower that falls behind is slower than that majority, and would delay every write.
+		CommitsAreSlow: func() bool { return n.raft.RecentCommitDelay(t.MaxLease()) > t.LeaseRenewal/2 },
 	})
 	if err != nil {
 		return nil, err

@@ -70,9 +70,9 @@
 //     a grant, including the grant that rule 11 assumes. (leave.go)
 //  16. Slow servers. A server gets a grant of nonzero length only if it has applied everything that the leader had
 //     applied when it handled that server's previous renewal, or during a grace period after that. A new period begins
-//     if the server, while it may hold a grant, reaches the leader's index from the start of the last one. There is
-//     no grace while the leader's disk is fast and a majority of the voters keeps up. For a server that is behind, c
-//     covers only the barrier and the writes that the leader has released. (grant.go)
+//     if the server, while it may hold a grant, reaches the leader's index from the start of the last one. The period
+//     counts only while commits are slow, so that a slow minority does not delay every write. For a server that is
+//     behind, c covers only the barrier and the writes that the leader has released. (grant.go)
 //  17. Restoring. The owner never restores a state into a running region. Restoring a backup creates a new cluster, and
 //     a recovery waits until all grants have expired, by D* and m*.
 //  18. Different settings. D and m may differ between servers, and change at a restart. But no server's D or m ever

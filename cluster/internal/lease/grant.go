@@ -43,8 +43,7 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 		r.graceEnd = now + n.cfg.Grace
 		r.graceIndex = n.cfg.Machine.Index()
 	}
-	r.isBehind = isBehind
-	isTooSlow := isBehind && (now >= r.graceEnd || n.majorityIsFast(now))
+	isTooSlow := isBehind && (now >= r.graceEnd || !n.cfg.CommitsAreSlow())
 	if isTooSlow || !n.mayGrant(from) || g.Length < 0 || x == Never {
 		g.Length = 0
 	}
@@ -56,20 +55,6 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	n.mu.Unlock()
 	n.Release()
 	return g, true
-}
-
-// majorityIsFast reports whether this leader's disk is fast, and a majority of the voters keeps up with it. Writes are
-// then slow only if they wait for a server that is behind, so that server gets no grace (rule 16). The caller holds mu.
-func (n *Node) majorityIsFast(now Instant) bool {
-	voters := n.cfg.Raft.Latest().Voters
-	fast := 0
-	for _, id := range voters {
-		r := n.leader.records[id]
-		if id == n.cfg.Self || r != nil && now < r.end && !r.isBehind {
-			fast++
-		}
-	}
-	return fast > len(voters)/2 && !n.cfg.DiskIsSlow()
 }
 
 // recordRenewal records the newest leader timestamp that the sender has echoed in this term (rule 5). From the sender's

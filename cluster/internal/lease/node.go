@@ -57,8 +57,9 @@ type Config struct {
 	MaxMargin time.Duration
 	// Grace is how long a server that has fallen behind still gets grants (rule 16). It may be zero.
 	Grace time.Duration
-	// DiskIsSlow reports whether this server's disk is so slow that one like it would fall behind. It must not block.
-	DiskIsSlow func() bool
+	// CommitsAreSlow reports whether this leader's writes are slow even without a wait for the servers that are behind.
+	// Only then do those servers get Grace. It must not block.
+	CommitsAreSlow func() bool
 
 	// interleave is called at some points of the code, so that a test can let
 	// the rest of the process move on there.
@@ -79,7 +80,7 @@ func (c Config) validate() error {
 		{c.MaxMargin < c.Margin, "MaxMargin must be at least Margin"},
 		{c.Renewal <= 0 || c.Renewal*2 >= c.Length, "Renewal must be above 0 and below half of Length"},
 		{c.Clock == nil || c.Raft == nil || c.Machine == nil, "Clock, Raft and Machine are required"},
-		{c.DiskIsSlow == nil, "DiskIsSlow is required"},
+		{c.CommitsAreSlow == nil, "CommitsAreSlow is required"},
 	} {
 		if f.bad {
 			errs = append(errs, errors.New(f.what))

@@ -86,37 +86,20 @@ func TestRule16ServerThatStaysBehindMustKeepPace(t *testing.T) {
 	}
 }
 
-// Server 1 never applies a write. It keeps its lease during the grace period, unless the leader and server 2 are fast.
-func TestRule16NoGraceWhileAMajorityIsFast(t *testing.T) {
-	for name, c := range map[string]struct {
-		leaderIsFast, otherApplies, otherRenews bool
-		wantServes                              bool
-	}{
-		"the others are fast":           {true, true, true, false},
-		"the leader is slow":            {false, true, true, true},
-		"the other follower is slow":    {true, false, true, true},
-		"the other follower has failed": {true, true, false, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := leasedWithGrace(t, 4*simLength)
-			s.servers[0].hasFastDisk = c.leaderIsFast
-			if c.otherApplies {
-				s.write(0, 2)
-			} else {
-				s.write(0)
-				s.replicate(0, 2) // The write commits, but server 2 does not learn that.
-				s.applyAll(0)
-			}
-			for range 3 * simLength / simTick {
-				s.renewal(1, 0)
-				if c.otherRenews {
-					s.renewal(2, 0)
-				}
-				s.tick(simTick)
-			}
-			if got := s.servers[1].lease.Live(); got != c.wantServes {
-				t.Errorf("the slow server has a lease: %v, want %v", got, c.wantServes)
-			}
-		})
+// Server 1 never applies a write. While commits are fast, the write must wait only for the lease that it already has.
+func TestRule16NoGraceWhileCommitsAreFast(t *testing.T) {
+	s := leasedWithGrace(t, 3*simLength)
+	s.servers[0].commitsFast = true
+	s.write(0, 2)
+	for range (simLength + simMargin + 2*simTick) / simTick {
+		s.renewal(1, 0)
+		s.renewal(2, 0)
+		s.tick(simTick)
+	}
+	if s.servers[1].lease.Live() {
+		t.Error("the slow server still has a lease")
+	}
+	if s.acked == 0 {
+		t.Error("the write still waits after one lease")
 	}
 }

@@ -73,7 +73,7 @@ type server struct {
 	start   uint64
 	grace   time.Duration
 
-	hasFastDisk bool // if set, this leader gives no grace while a majority keeps up
+	commitsFast bool // if set, this leader gives no grace
 
 	// in memory
 	role    role
@@ -178,8 +178,8 @@ func (s *server) powerWithShorterLease(divisor time.Duration) {
 		Self: s.id, Start: s.start,
 		Length: simLength / divisor, Margin: simMargin / divisor, Renewal: 50 / divisor,
 		MaxLength: simLength, MaxMargin: simMargin, Grace: s.grace,
-		DiskIsSlow: func() bool { return !s.hasFastDisk },
-		Clock:      s, Raft: s, Machine: s, interleave: s.interleaved,
+		Clock: s, Raft: s, Machine: s, interleave: s.interleaved,
+		CommitsAreSlow: func() bool { return !s.commitsFast },
 	})
 	if err != nil {
 		panic(err)

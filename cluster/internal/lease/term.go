@@ -35,7 +35,6 @@ type followerRecord struct {
 	bound         Instant // it kept no grant of an older term after this (rule 12)
 	bounded       bool    // bound is set
 	fsmAtPrevious uint64  // the leader's FSM index at the server's previous renewal (rule 16)
-	isBehind      bool    // at its last renewal, the server had not applied the index of the one before (rule 16)
 	graceEnd      Instant // until then, the server gets grants even if it is behind (rule 16)
 	graceIndex    uint64  // the leader's FSM index when that period began
 }
