@@ -65,6 +65,7 @@ tests:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x200" }
       - { series: 'up{job="meridian-a", instance="n2"}', values: "1x1 stale" }
       - { series: 'meridian_cluster_members{job="meridian-a", instance="n1"}', values: "2x200" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n1"}', values: "1x200" }
     alert_rule_test:
       - alertname: MeridianNodesMissing
         eval_time: 8d
@@ -78,6 +79,7 @@ tests:
   - interval: 1h
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n1"}', values: "1x30" }
       - { series: 'up{job="meridian-a", instance="n2"}', values: "1x1 stale" }
     alert_rule_test:
       - alertname: MeridianNodesMissing

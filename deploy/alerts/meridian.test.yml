@@ -10,6 +10,7 @@ tests:
       - { series: 'up{job="meridian-a", instance="n2"}', values: "1x71" }
       - { series: 'meridian_raft_is_leader{job="meridian-a", instance="n1"}', values: "1x11 stale" }
       - { series: 'meridian_raft_is_leader{job="meridian-a", instance="n2"}', values: "0x13 1x58" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n2"}', values: "1x71" }
     alert_rule_test:
       - { alertname: MeridianNodeDown, eval_time: 80s, exp_alerts: [] }
       - alertname: MeridianNodeDown
@@ -35,9 +36,9 @@ tests:
       - alertname: MeridianNoLeader
         eval_time: 1m
         exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a }
+          - exp_labels: { severity: ticket, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a has no leader: writes are unavailable"
+              summary: "meridian-a has no leader: Encrypt, Decrypt and writes are unavailable"
               runbook_url: docs/runbooks/no-leader.md
 
   # A node without contact to a leader alerts. A starting node also rejects requests, but does not alert.
@@ -71,7 +72,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "n1 has no root key: it replicates but rejects cryptographic operations"
+              summary: "n1 is sealed: it cannot unwrap the keyring, so it rejects cryptographic operations"
               runbook_url: docs/runbooks/node-sealed.md
 
   # One restart is an upgrade; three are a crash loop.
@@ -113,11 +114,11 @@ tests:
     alert_rule_test:
       - { alertname: MeridianWritesRefused, eval_time: 4m, exp_alerts: [] }
       - alertname: MeridianWritesRefused
-        eval_time: 7m
+        eval_time: 8m
         exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a, instance: n1, outcome: throttled }
+          - exp_labels: { severity: page, job: meridian-a, outcome: throttled }
             exp_annotations:
-              summary: "n1 rejected writes: throttled"
+              summary: "meridian-a rejected writes: throttled"
               runbook_url: docs/runbooks/writes-refused.md
 
   # A leader that the others could not reach.
@@ -339,12 +340,14 @@ tests:
       - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n1"}', values: "1.9x2" }
       - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n2"}', values: "1.9x2" }
       - { series: 'meridian_lease_remaining_seconds{job="meridian-a", instance="n3"}', values: "1.9x2" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n1"}', values: "1x2" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n2"}', values: "1x2" }
     promql_expr_test:
       - expr: count(ALERTS{alertname="MeridianOneFaultAway", alertstate="firing"})
-        eval_time: 1m
+        eval_time: 2m
         exp_samples: [{ labels: "{}", value: 1 }]
 
-  # One of three nodes has no contact with a leader; two of three are sealed.
+  # One of three nodes has no contact with a leader, and pages by itself; two of three are sealed.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -383,10 +386,6 @@ tests:
       - alertname: MeridianOneFaultAway
         eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a }
-            exp_annotations:
-              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
-              runbook_url: docs/runbooks/one-fault-away.md
           - exp_labels: { severity: page, job: meridian-b }
             exp_annotations:
               summary: "meridian-b is serving but cannot tolerate another failure: losing one more node stops writes or reads"
@@ -439,8 +438,7 @@ tests:
       - { alertname: MeridianNoRoomForWrites, eval_time: 2m, exp_alerts: [] }
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
-  # Full disks: on one follower, which leaves writes one failure from an outage; on the leader,
-  # which transfers leadership with the same result; and on a majority.
+  # Full disks: on one follower, which pages only as MeridianDiskLow; on a leader that stays; and on a majority.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -501,17 +499,7 @@ tests:
             exp_annotations:
               summary: "meridian-c rejects writes: its leader, or a majority of its nodes, is out of disk space"
               runbook_url: docs/runbooks/disk-low.md
-      - alertname: MeridianOneFaultAway
-        eval_time: 2m
-        exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a }
-            exp_annotations:
-              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
-              runbook_url: docs/runbooks/one-fault-away.md
-          - exp_labels: { severity: page, job: meridian-b }
-            exp_annotations:
-              summary: "meridian-b is serving but cannot tolerate another failure: losing one more node stops writes or reads"
-              runbook_url: docs/runbooks/one-fault-away.md
+      - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
   # A full disk while another node is down; a full disk on one node of five.
   - interval: 5s
@@ -633,9 +621,9 @@ tests:
       - alertname: MeridianBackupFailing
         eval_time: 7m
         exp_alerts:
-          - exp_labels: { severity: ticket, job: meridian, instance: n1 }
+          - exp_labels: { severity: ticket, job: meridian }
             exp_annotations:
-              summary: "n1 is failing to write its backups or the list of destroyed keys"
+              summary: "1 of the nodes of meridian cannot write backups or the list of destroyed keys"
               runbook_url: docs/runbooks/backups-fail.md
 
   - name: a burst beyond a share is no alert, a flood is
@@ -997,13 +985,15 @@ tests:
               runbook_url: docs/runbooks/nodes-missing.md
       - { alertname: MeridianNodesMissing, eval_time: 5m, exp_alerts: [] }
 
-  # One node vanishes, and then a quorum. In the other region, a node is removed and another changes its address.
+  # One node vanishes, and then another, but the region serves.
+  # In the other region, a node is removed and another changes its address.
   - interval: 1m
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x10" }
       - { series: 'up{job="meridian-a", instance="n2"}', values: "1x5 stale" }
       - { series: 'up{job="meridian-a", instance="n3"}', values: "1x1 stale" }
       - { series: 'meridian_cluster_members{job="meridian-a", instance="n1"}', values: "3x10" }
+      - { series: 'meridian_node_ready{job="meridian-a", instance="n1"}', values: "1x10" }
       - { series: 'up{job="meridian-b", instance="n1"}', values: "1x10" }
       - { series: 'up{job="meridian-b", instance="n2"}', values: "1x1 stale" }
       - { series: 'up{job="meridian-b", instance="n2-moved"}', values: "_ _ 1x8" }

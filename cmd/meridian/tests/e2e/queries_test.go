@@ -172,7 +172,9 @@ func scrapeNode(t *testing.T) metricSet {
 	}
 	// Prometheus itself creates these two metrics.
 	metrics.add("up", "")
-	metrics.add("ALERTS", `alertname="",alertstate="firing"`)
+	for _, rule := range readAlerts(t) {
+		metrics.add("ALERTS", fmt.Sprintf(`alertname=%q,alertstate="firing"`, rule.Alert))
+	}
 	return metrics
 }
 
