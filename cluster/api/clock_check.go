@@ -32,6 +32,12 @@ func (c *clockCheck) run(ctx context.Context, cfg *Config) {
 		if ok && offset == 0 && c.problem.Swap(nil) != nil {
 			cfg.Logger.Info("this node's clock agrees with the majority again", "event", "api.clock_corrected")
 		}
+		if offset != 0 && c.problem.Load() != nil && cfg.Backend.LeaderTerm() != nil {
+			// The leader's clock dates deletions and scheduled jobs, which would fail or pause on every node.
+			if _, err := cfg.Backend.Membership().TransferLeader(ctx, "", false); err != nil && ctx.Err() == nil {
+				cfg.Logger.Warn("failed to transfer the leadership", "event", "api.clock_wrong", "error", err.Error())
+			}
+		}
 		_ = wait.Sleep(ctx, clockCheckInterval, nil) // the loop condition checks ctx
 	}
 }

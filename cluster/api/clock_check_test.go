@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/clustertest"
 )
 
 // skewedNode is a node whose clock is ahead of the harness's, by which callers date their requests.
@@ -131,5 +133,34 @@ func TestOutvotedNodeStaysInService(t *testing.T) {
 		n.ok(t, "ListKeys", params{})
 		session.signingIn(n.harness).wantSession(t, protocol.CodeInvalidSecurityTokenExpired)
 		n.wantInService(t, true)
+	})
+}
+
+// Deletions and scheduled jobs use the leader's clock, so a leader that leaves service must not go on leading.
+func TestLeaderWithAWrongClockTransfersTheLeadership(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		const ahead = 8 * time.Hour
+		h, region, servers := realRegion(t, 3)
+		leader := slices.IndexFunc(servers, func(s *Server) bool { return s.cfg.Backend.LeaderTerm() != nil })
+		servers[leader].Close()
+		cfg := servers[leader].cfg
+		cfg.Metrics = nil
+		cfg.Now = func() time.Time { return h.clock.now().Add(ahead) }
+		cfg.ClockOffset = func(context.Context) (time.Duration, bool) { return -ahead, true }
+		var err error
+		if h.server, err = New(cfg); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(h.server.Close)
+		term := region.Node(leader).LeaderTerm()
+		time.Sleep(3 * clockCheckInterval)
+		if term.Err() != nil {
+			t.Fatal("the node stopped leading before a caller had confirmed the majority's time")
+		}
+		h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
+		time.Sleep(3 * clockCheckInterval)
+		if region.Node(leader).LeaderTerm() != nil {
+			t.Error("the node still leads after it has left service")
+		}
 	})
 }

@@ -4,6 +4,9 @@
 # a region.
 #
 # severity page: requests are failing, or will after one more failure. severity ticket: handle within the working day.
+#
+# One cause pages once: a rule for a consequence excludes the ALERTS that fire for its causes. So it must come after
+# their rules in this group, and wait at least as long. A cause that is only pending hides nothing.
 groups:
   - name: meridian
     rules:
@@ -15,12 +18,16 @@ groups:
         annotations:
           summary: "No node of {{ $labels.job }} serves reads or cryptographic operations"
           runbook_url: docs/runbooks/region-refuses.md
+      # A leader with a full disk steps down within this time, if that helps.
       - alert: MeridianNoRoomForWrites
         expr: >-
-          count by (job) (meridian_cluster_disk_low == 1 and on (job, instance) meridian_raft_is_leader == 1)
-          or count by (job) (meridian_cluster_disk_low == 1)
-          unless on (job) count by (job) (meridian_cluster_disk_low == 0 and on (job, instance) meridian_lease_remaining_seconds > 0)
-          > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
+          (
+            count by (job) (meridian_cluster_disk_low == 1 and on (job, instance) meridian_raft_is_leader == 1)
+            or count by (job) (meridian_cluster_disk_low == 1)
+            unless on (job) count by (job) (meridian_cluster_disk_low == 0 and on (job, instance) meridian_lease_remaining_seconds > 0)
+            > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
+          ) unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
+        for: 30s
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.job }} rejects writes: its leader, or a majority of its nodes, is out of disk space"
@@ -33,23 +40,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has a leader, but its writes take too long to commit or do not commit at all"
           runbook_url: docs/runbooks/writes-stalled.md
-      # A single dead node pages only as MeridianNodeDown.
-      - alert: MeridianOneFaultAway
-        expr: >-
-          (
-            count by (job) (meridian_lease_remaining_seconds > 0 unless on (job, instance) meridian_cluster_disk_low == 1)
-            <= count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2 + 1
-            > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
-            or count by (job) (meridian_node_ready == 1) == 1
-          ) and on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) > 2
-          unless on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0) == 1
-        for: 30s
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.job }} is serving but cannot tolerate another failure: losing one more node stops writes or reads"
-          runbook_url: docs/runbooks/one-fault-away.md
+      # A node that has paged before an outage keeps its alert, which would otherwise resolve and page again.
       - alert: MeridianNodeDown
-        expr: up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0
+        expr: >-
+          up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0
+          unless on (job, instance) (
+            up and on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
+            unless on (job, instance) ALERTS{alertstate="firing", alertname="MeridianNodeDown"}
+          )
         for: 30s
         labels: { severity: page }
         annotations:
@@ -72,6 +70,7 @@ groups:
             max by (job) (meridian_cluster_members > 0)
             or max_over_time(count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"})[1d:5m])
           ) - count by (job) (up) > 0
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
         for: 2m
         labels: { severity: page }
         annotations:
@@ -98,22 +97,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is restarting repeatedly"
           runbook_url: docs/runbooks/node-down.md
-      - alert: MeridianNodeNotReady
-        expr: meridian_node_ready == 0
-        for: 1m
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} rejects reads and cryptographic operations"
-          runbook_url: docs/runbooks/node-not-ready.md
-      - alert: MeridianNoLease
-        expr: >-
-          meridian_node_refuses{reason="no_lease"} == 1 and on (job, instance) meridian_lease_remaining_seconds == 0
-          unless on (job, instance) meridian_node_refuses{reason="behind"} == 1
-        for: 10s
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} has no lease: it has no contact with a leader"
-          runbook_url: docs/runbooks/no-lease.md
       - alert: MeridianReadsRefused
         expr: increase(meridian_lease_refused_reads_total[5m]) > 0
         labels: { severity: ticket }
@@ -133,7 +116,9 @@ groups:
           summary: "{{ $labels.instance }} stepped down as leader because its disk or network kept writes from committing"
           runbook_url: docs/runbooks/writes-stalled.md
       - alert: MeridianNodeNotLetIn
-        expr: meridian_node_refuses{reason="waiting"} == 1 or meridian_node_refuses{reason="old_disk"} == 1 or meridian_node_refuses{reason="unreachable"} == 1
+        expr: >-
+          meridian_node_refuses{reason=~"waiting|old_disk|unreachable"} == 1
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
         for: 30s
         labels: { severity: page }
         annotations:
@@ -157,12 +142,24 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has contacted a node of another region with the same name: meridian status identifies it"
           runbook_url: docs/runbooks/foreign-node.md
-      - alert: MeridianNoLeader
-        expr: sum by (job) (meridian_raft_is_leader) == 0
-        for: 15s
+      - alert: MeridianNoLease
+        expr: >-
+          meridian_node_refuses{reason="no_lease"} == 1 and on (job, instance) meridian_lease_remaining_seconds == 0
+          unless on (job, instance) meridian_node_refuses{reason="behind"} == 1
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
+          unless on (job, instance) ALERTS{alertstate="firing", alertname=~"MeridianNodeUnreachable|MeridianNodeNotLetIn"}
+        for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.job }} has no leader: writes are unavailable"
+          summary: "{{ $labels.instance }} has no lease: it has no contact with a leader"
+          runbook_url: docs/runbooks/no-lease.md
+      # MeridianReadsStopped pages for this outage.
+      - alert: MeridianNoLeader
+        expr: sum by (job) (meridian_raft_is_leader) == 0 unless on (job) meridian_node_ready == 1
+        for: 15s
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} has no leader: Encrypt, Decrypt and writes are unavailable"
           runbook_url: docs/runbooks/no-leader.md
       - alert: MeridianNodeBehind
         expr: >-
@@ -174,11 +171,13 @@ groups:
           summary: "{{ $labels.instance }} is lagging behind the region"
           runbook_url: docs/runbooks/node-behind.md
       - alert: MeridianNodeSealed
-        expr: meridian_cluster_sealed == 1 and on (job, instance) meridian_node_refuses{reason="sealed"} == 1
+        expr: >-
+          meridian_cluster_sealed == 1 and on (job, instance) meridian_node_refuses{reason="sealed"} == 1
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} has no root key: it replicates but rejects cryptographic operations"
+          summary: "{{ $labels.instance }} is sealed: it cannot unwrap the keyring, so it rejects cryptographic operations"
           runbook_url: docs/runbooks/node-sealed.md
       - alert: MeridianNodeKeyFailing
         expr: meridian_keyring_node_key_failing == 1
@@ -220,17 +219,17 @@ groups:
           summary: "The disk of {{ $labels.instance }} is stalled or failing, so the node can store neither writes nor votes"
           runbook_url: docs/runbooks/disk-failing.md
       - alert: MeridianDiskLow
-        expr: meridian_cluster_disk_low == 1
+        expr: >-
+          meridian_cluster_disk_low == 1
+          unless on (job, instance) (
+            meridian_cluster_disk_low and on (job) ALERTS{alertstate="firing", alertname="MeridianNoRoomForWrites"}
+            unless on (job, instance) ALERTS{alertstate="firing", alertname="MeridianDiskLow"}
+          )
+        for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is out of disk space; as a leader it rejects writes"
           runbook_url: docs/runbooks/disk-low.md
-      - alert: MeridianWritesRefused
-        expr: increase(meridian_cluster_writes_total{outcome="unavailable"}[5m]) > 0 or increase(meridian_cluster_writes_total{outcome="throttled"}[5m]) > 0 or increase(meridian_cluster_writes_total{outcome="disk_full"}[5m]) > 0
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} rejected writes: {{ $labels.outcome }}"
-          runbook_url: docs/runbooks/writes-refused.md
       - alert: MeridianWritesUncertain
         expr: increase(meridian_cluster_writes_total{outcome="unknown"}[10m]) > 0
         labels: { severity: ticket }
@@ -252,7 +251,7 @@ groups:
           runbook_url: docs/runbooks/state-not-compared.md
       - alert: MeridianStateSeeding
         expr: meridian_state_seeding == 1
-        for: 2m
+        for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has lost its state and cannot fetch it from the other nodes"
@@ -329,7 +328,9 @@ groups:
           summary: "{{ $labels.instance }} failed {{ $value | humanize }} requests with InternalFailure after a panic"
           runbook_url: docs/runbooks/handler-panicked.md
       - alert: MeridianBackupTooOld
-        expr: min by (job) (meridian_backup_age_seconds) > 2 * max by (job) (meridian_backup_interval_seconds > 0) + 600
+        expr: >-
+          min by (job) (meridian_backup_age_seconds) > 2 * max by (job) (meridian_backup_interval_seconds > 0) + 600
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
         for: 10m # the age is +Inf until the first backup is complete
         labels: { severity: page }
         annotations:
@@ -343,14 +344,16 @@ groups:
           summary: "{{ $labels.job }} has no scheduled backups: losing its disks would lose its keys"
           runbook_url: docs/runbooks/backups-fail.md
       - alert: MeridianBackupFailing
-        expr: meridian_backup_failing == 1
+        expr: count by (job) (meridian_backup_failing == 1)
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} is failing to write its backups or the list of destroyed keys"
+          summary: "{{ $value }} of the nodes of {{ $labels.job }} cannot write backups or the list of destroyed keys"
           runbook_url: docs/runbooks/backups-fail.md
       - alert: MeridianAuditFailing
-        expr: max by (job, instance) (meridian_audit_failing) == 1
+        expr: >-
+          max by (job, instance) (meridian_audit_failing) == 1
+          unless on (job, instance) ALERTS{alertstate="firing", alertname="MeridianDiskFailing"}
         for: 1m
         labels: { severity: page }
         annotations:
@@ -377,6 +380,70 @@ groups:
           summary: "Another program removed or replaced an open audit file of {{ $labels.instance }}"
           runbook_url: docs/runbooks/audit-trail.md
 
+      # The next three alerts page for causes that have no page of their own, such as a wrong clock.
+      - alert: MeridianNodeNotReady
+        expr: >-
+          meridian_node_ready == 0
+          unless on (job) ALERTS{alertstate="firing", alertname="MeridianReadsStopped"}
+          unless on (job, instance) ALERTS{alertstate="firing", alertname=~"MeridianNoLease|MeridianNodeUnreachable|MeridianNodeNotLetIn"}
+          unless on (job, instance) ALERTS{alertstate="firing", alertname=~"MeridianNodeSealed|MeridianStateSeeding|MeridianStorageFault"}
+          unless on (job, instance) ALERTS{alertstate="firing", alertname=~"MeridianDiskFailing|MeridianAuditFailing"}
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} rejects reads and cryptographic operations"
+          runbook_url: docs/runbooks/node-not-ready.md
+      # A single faulty node pages only with its own alert.
+      - alert: MeridianOneFaultAway
+        expr: >-
+          (
+            count by (job) (meridian_lease_remaining_seconds > 0 unless on (job, instance) meridian_cluster_disk_low == 1)
+            <= count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2 + 1
+            > count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) / 2
+            or count by (job) (meridian_node_ready == 1) == 1
+          ) and on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"}) > 2
+          unless on (job) count by (job) (up{job=~"meridian.*", job!~"meridian-k8s-plugin.*"} == 0) == 1
+          unless on (job) count by (job) (group by (job, instance) (
+            ALERTS{alertstate="firing", alertname=~"MeridianNodeNotReady|MeridianNoLease|MeridianNodeUnreachable|MeridianNodeNotLetIn"}
+            or ALERTS{alertstate="firing", alertname=~"MeridianNodeSealed|MeridianStateSeeding|MeridianStorageFault"}
+            or ALERTS{alertstate="firing", alertname=~"MeridianDiskLow|MeridianDiskFailing|MeridianAuditFailing"}
+          )) == 1
+          unless on (job) ALERTS{alertstate="firing", alertname=~"MeridianReadsStopped|MeridianNoRoomForWrites"}
+        for: 90s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} is serving but cannot tolerate another failure: losing one more node stops writes or reads"
+          runbook_url: docs/runbooks/one-fault-away.md
+      # A rejected write counts for five minutes, so the rule looks back for its cause.
+      - alert: MeridianWritesRefused
+        expr: >-
+          sum by (job, outcome) (
+            increase(meridian_cluster_writes_total{outcome="unavailable"}[5m]) > 0
+            unless on (job) last_over_time(ALERTS{alertstate="firing", alertname=~"MeridianReadsStopped|MeridianWritesStalled"}[6m])
+            unless on (job, instance) last_over_time(ALERTS{alertstate="firing", alertname=~"MeridianNoLease|MeridianNodeUnreachable|MeridianNodeNotReady"}[6m])
+            unless on (job, instance) last_over_time(ALERTS{alertstate="firing", alertname=~"MeridianDiskFailing|MeridianAuditFailing"}[6m])
+            or increase(meridian_cluster_writes_total{outcome="throttled"}[5m]) > 0
+            unless on (job) last_over_time(ALERTS{alertstate="firing", alertname="MeridianWritesStalled"}[6m])
+            or increase(meridian_cluster_writes_total{outcome="disk_full"}[5m]) > 0
+            unless on (job) last_over_time(ALERTS{alertstate="firing", alertname=~"MeridianDiskLow|MeridianNoRoomForWrites"}[6m])
+          )
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} rejected writes: {{ $labels.outcome }}"
+          runbook_url: docs/runbooks/writes-refused.md
+
+      # Only a node with a lease knows the current voters. The rule looks back, so that a restart does not reset it.
+      - alert: MeridianTwoVoters
+        expr: >-
+          max by (job) (max_over_time(
+            (meridian_cluster_voters and on (job, instance) meridian_lease_remaining_seconds > 0)[5m:1m]
+          )) == 2
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} has only two voters, so the failure of either stops it: add a third"
+          runbook_url: docs/runbooks/one-fault-away.md
       - alert: MeridianKeyVersionsHigh
         expr: max by (job) (meridian_cluster_key_versions) >= 0.8 * min by (job) (meridian_cluster_key_versions_limit > 0)
         labels: { severity: ticket }
