@@ -51,7 +51,7 @@ create_production_region() {
   restart_application
 }
 
-# issue_certificates NODE... acts as a company's CA with an intermediate. It writes issuer.crt, NODE.crt and NODE.key.
+# issue_certificates NODE... acts as a company's CA with an intermediate. It writes issuer.crt and the nodes' files.
 issue_certificates() {
   local name new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 400)
   if [[ ! -e issuer.crt ]]; then
@@ -61,8 +61,8 @@ issue_certificates() {
   fi
   for name; do
     "${new[@]}" -subj "/CN=$name" -CA servers.crt -CAkey servers.key -addext basicConstraints=CA:FALSE \
-      -addext "subjectAltName=DNS:kms.example.internal,IP:${address[$name]}" -keyout "$name.key" |
-      cat - servers.crt >"$name.crt"
+      -addext "subjectAltName=DNS:kms.example.internal,IP:${address[$name]}" -keyout "$name-api.key" |
+      cat - servers.crt >"$name-api.crt"
   done
 } 2>>"$folder/openssl.log"
 
