@@ -94,6 +94,6 @@ replace_root_secret() {
     on "$name" "meridian alias list" >/dev/null
   done
   run_block docs/operations/compromise.md root-secret-test
-  prints "$#" grep -c 'secret is wrong' "$folder/root-secret-test.log"
+  prints "$#" grep -c '^10.* rejects the old secret$' "$folder/root-secret-test.log"
   check_application
 }
