@@ -32,14 +32,20 @@ func (c *clockCheck) run(ctx context.Context, cfg *Config) {
 		if ok && offset == 0 && c.problem.Swap(nil) != nil {
 			cfg.Logger.Info("this node's clock agrees with the majority again", "event", "api.clock_corrected")
 		}
-		if offset != 0 && c.problem.Load() != nil && cfg.Backend.LeaderTerm() != nil {
-			// The leader's clock dates deletions and scheduled jobs, which would fail or pause on every node.
+		if c.shouldNotLead(offset) && cfg.Backend.LeaderTerm() != nil {
 			if _, err := cfg.Backend.Membership().TransferLeader(ctx, "", false); err != nil && ctx.Err() == nil {
 				cfg.Logger.Warn("failed to transfer the leadership", "event", "api.clock_wrong", "error", err.Error())
 			}
 		}
 		_ = wait.Sleep(ctx, clockCheckInterval, nil) // the loop condition checks ctx
 	}
+}
+
+// shouldNotLead reports whether a node whose clock differs from the majority's should transfer the leadership. Under
+// such a leader, deletions fail on every node and scheduled jobs pause. A majority that is far ahead could destroy keys
+// early if it is wrong, so a caller must have confirmed its time.
+func (c *clockCheck) shouldNotLead(offset time.Duration) bool {
+	return offset != 0 && (offset <= auth.NonceWindow || c.problem.Load() != nil)
 }
 
 // suspectClock takes the node out of service if a request that it has rejected at now is dated outside its window, but

@@ -136,31 +136,44 @@ func TestOutvotedNodeStaysInService(t *testing.T) {
 	})
 }
 
-// Deletions and scheduled jobs use the leader's clock, so a leader that leaves service must not go on leading.
+// Deletions and scheduled jobs need a leader whose clock agrees with the majority. But a majority that is far ahead must
+// not get the leadership until a caller has confirmed its time.
 func TestLeaderWithAWrongClockTransfersTheLeadership(t *testing.T) {
-	clustertest.Simulate(t, func(t *testing.T) {
-		const ahead = 8 * time.Hour
-		h, region, servers := realRegion(t, 3)
-		leader := slices.IndexFunc(servers, func(s *Server) bool { return s.cfg.Backend.LeaderTerm() != nil })
-		servers[leader].Close()
-		cfg := servers[leader].cfg
-		cfg.Metrics = nil
-		cfg.Now = func() time.Time { return h.clock.now().Add(ahead) }
-		cfg.ClockOffset = func(context.Context) (time.Duration, bool) { return -ahead, true }
-		var err error
-		if h.server, err = New(cfg); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(h.server.Close)
-		term := region.Node(leader).LeaderTerm()
-		time.Sleep(3 * clockCheckInterval)
-		if term.Err() != nil {
-			t.Fatal("the node stopped leading before a caller had confirmed the majority's time")
-		}
-		h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
-		time.Sleep(3 * clockCheckInterval)
-		if region.Node(leader).LeaderTerm() != nil {
-			t.Error("the node still leads after it has left service")
-		}
-	})
+	for _, tc := range []struct {
+		ahead       time.Duration
+		needsCaller bool
+	}{
+		{8 * time.Hour, false},
+		{-15 * time.Minute, false},
+		{-15*time.Minute - time.Second, true},
+	} {
+		t.Run(tc.ahead.String(), func(t *testing.T) {
+			clustertest.Simulate(t, func(t *testing.T) {
+				h, region, servers := realRegion(t, 3)
+				leader := slices.IndexFunc(servers, func(s *Server) bool { return s.cfg.Backend.LeaderTerm() != nil })
+				servers[leader].Close()
+				cfg := servers[leader].cfg
+				cfg.Metrics = nil
+				cfg.Now = func() time.Time { return h.clock.now().Add(tc.ahead) }
+				cfg.ClockOffset = func(context.Context) (time.Duration, bool) { return -tc.ahead, true }
+				var err error
+				if h.server, err = New(cfg); err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(h.server.Close)
+				time.Sleep(3 * clockCheckInterval)
+				if leads := region.Node(leader).LeaderTerm() != nil; leads != tc.needsCaller {
+					t.Fatalf("before any call, the node leads: %v, want %v", leads, tc.needsCaller)
+				}
+				if !tc.needsCaller {
+					return
+				}
+				h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
+				time.Sleep(3 * clockCheckInterval)
+				if region.Node(leader).LeaderTerm() != nil {
+					t.Error("the node still leads after it has left service")
+				}
+			})
+		})
+	}
 }
