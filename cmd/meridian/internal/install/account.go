@@ -2,11 +2,16 @@ package install
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"meridian/cluster/raftlog"
 )
@@ -28,4 +33,16 @@ func BecomeNodeUser(dataDir string) (uid int, err error) {
 		ids = append(ids, int(id))
 	}
 	return uid, cmp.Or(err, syscall.Setgroups(ids), syscall.Setgid(ids[0]), syscall.Setuid(uid))
+}
+
+// CheckDataAccess returns an error for each of a node's databases and directories that this process cannot read and
+// write, as after root has copied one into place.
+func CheckDataAccess(dataDir string) (err error) {
+	for _, name := range []string{".", "state.db", "usage.db", "audit", "snapshots"} {
+		path := filepath.Join(dataDir, name)
+		if denied := unix.Access(path, unix.R_OK|unix.W_OK); errors.Is(denied, fs.ErrPermission) {
+			err = errors.Join(err, fmt.Errorf("%s: %w", path, denied))
+		}
+	}
+	return err
 }

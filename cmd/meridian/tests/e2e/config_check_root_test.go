@@ -59,6 +59,7 @@ func TestConfigCheckAsRootActsAsTheNodesUser(t *testing.T) {
 	for _, path := range []string{
 		strings.TrimPrefix(string(cfg.Access.Root.Secret), "file://"), cfg.Seal.Path, node.ConfigFile, dir,
 		cfg.Listen.API.TLS.Key, cfg.Listen.Cluster.TLS.Cert, r.Layout.Regions[0].CAFile,
+		filepath.Join(cfg.Node.Data, "state.db"), filepath.Join(cfg.Node.Data, "audit"),
 	} {
 		must(os.Chown(path, 0, 0))
 		must(os.Chmod(path, 0o700))

@@ -87,7 +87,7 @@ func checkAsNodeUser(l *config.Loaded, file string) error {
 	if err == nil && isRegular {
 		_, err = bounded.ReadFile(file, bounded.MaxConfigBytes)
 	}
-	if err = errors.Join(err, daemon.CheckFiles(l)); err != nil {
+	if err = errors.Join(err, daemon.CheckFiles(l), install.CheckDataAccess(l.Config.Node.Data)); err != nil {
 		return fmt.Errorf("%w (checked as uid %d, which owns the node's data)", err, uid)
 	}
 	return nil
