@@ -42,7 +42,7 @@ run_block() {
 # run_block_on_hosts PAGE NAME [HOST] runs each line of a block on the host that its comment "# on HOST" names. With
 # HOST, it runs only the lines of that host. It replaces the word TOKEN with the join token that a command printed most
 # recently. A line that ends in a backslash continues on the next one. Each meridian init also gets $init_flags, and
-# each meridian join gets $join_flags.
+# each meridian join gets $join_flags. The hosts get the variables LOST, NODE and STOLEN, which the reader sets.
 run_block_on_hosts() {
   local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
@@ -53,6 +53,7 @@ run_block_on_hosts() {
     name=${BASH_REMATCH[1]} line=${line/TOKEN/${token:-}}
     line=${line/#meridian init /meridian init $init_flags }
     line=${line/#meridian join /meridian join ${join_flags:-} }
+    line="LOST=${LOST:-} NODE=${NODE:-} STOLEN=${STOLEN:-}; $line"
     [[ $name == "${3:-$name}" ]] || continue
     count=$((count + 1)) said=$folder/$2-$name-$count.log
     if [[ -n ${BASH_REMATCH[2]} ]]; then
