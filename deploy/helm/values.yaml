@@ -7,6 +7,7 @@ account: "100000000000001"
 # Number of nodes: 1, 3, 5, 7 or 9. Demote nodes before you lower it.
 replicas: 3
 # Set this to true after the first install. Pods without data then join the region or wait, and never create an empty one.
+# The chart then generates no Secret either: it reuses its earlier one, or needs existingSecret.
 regionExists: false
 # RollingUpdate restarts healthy pods even while another is down. With OnDelete, you evict the pods after each change.
 updateStrategy: RollingUpdate
@@ -57,7 +58,7 @@ backups:
 # It is suspended while maintenance.args is set. In a new cluster, leave it off until the restore is complete.
 offsite:
   enabled: false
-  # The remote and the directory, such as offsite:kms-backups. A rebuilt region needs a new directory.
+  # The remote and the directory, such as offsite:kms-backups. Each new or rebuilt region needs an empty directory.
   to: ""
   # Every minute, because the revocation list changes between backups.
   schedule: "* * * * *"

@@ -16,6 +16,8 @@ containers:
     command: {{ toJson .command }}
     workingDir: /
     envFrom: [{ secretRef: { name: {{ $name }}-offsite, optional: {{ not .offsite }} } }]
+    # rclone saves what it learns about an SFTP server, and logs errors if it cannot.
+    env: [{ name: RCLONE_CONFIG, value: /tmp/rclone.conf }]
     resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 512Mi } }
     securityContext:
       allowPrivilegeEscalation: false
@@ -24,7 +26,10 @@ containers:
     volumeMounts:
       - { name: data, mountPath: /data }
       - { name: backups, mountPath: /backups, readOnly: {{ .offsite }} }
+      - { name: tmp, mountPath: /tmp }
 volumes:
+  - name: tmp
+    emptyDir: {}
   - name: data
     {{- if .pod }}
     persistentVolumeClaim: { claimName: data-{{ .pod }} }

@@ -1,6 +1,7 @@
 {{- /*
-A new root key cannot unseal an existing region. The chart therefore generates secrets only if it sees that the cluster
-has neither the Secret nor a data volume of this release. The Secret is also immutable, and outlives the release.
+A new root key cannot unseal an existing region. The chart therefore generates secrets only without regionExists, and if it
+sees that the cluster has neither the Secret nor a data volume of this release. The Secret is also immutable, and outlives
+the release.
 */ -}}
 {{- if not .Values.existingSecret -}}
 {{- $name := include "meridian-region.name" . -}}
@@ -16,7 +17,7 @@ has neither the Secret nor a data volume of this release. The Secret is also imm
 
 {{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data -}}
 {{- if not $data -}}
-{{- $used := .Release.IsUpgrade -}}
+{{- $used := or .Release.IsUpgrade .Values.regionExists -}}
 {{- range $claims.items -}}
 {{- $used = or $used (regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name) -}}
 {{- end -}}
