@@ -214,7 +214,8 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addFileProblems(members)
 	if view.Voters == 2 && view.hasLeader { // without a leader, no host can join
 		view.addProblem(runbookOneFaultAway, "the region has two voters, so it stops if either fails. To add a third, "+
-			"promote a non-voter, or run meridian cluster token, then on a new host: meridian join TOKEN")
+			"promote a non-voter, or run meridian cluster token, then on a new host: meridian join TOKEN "+
+			"(with the Helm chart, a new pod joins by itself)")
 	}
 	for _, s := range nonMembers {
 		view.addProblem("", fmt.Sprintf(
