@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # This file starts Kubernetes for the stories of the Helm chart, and has their functions. It needs the image in dist, and
 # the programs meridian, load (hosts/load), busybox and rclone in PATH.
-declare -g ci cluster
+declare -g ci cluster host_address
 root=$(dirname "$ci")
 service=https://meridian.meridian.svc.cluster.local:9410
 export REGISTRY=localhost VERSION
@@ -160,7 +160,15 @@ backed_up() {
 }
 
 # refuses_to_bootstrap succeeds once the first pod advises a restore, instead of creating an empty region.
-refuses_to_bootstrap() { run_block refused | grep 'backup restore'; }
+refuses_to_bootstrap() { kubectl logs meridian-0 | grep 'backup restore'; }
+
+# newest_backup prints the backup that such a pod names.
+newest_backup() { refuses_to_bootstrap | grep -o '/backups/[^ ]*\.backup' | tail -n 1; }
+
+# restore BACKUP [OPTION...] runs the page's block with further options.
+restore() { BACKUP=$1 bash -euo pipefail -c "$(block restore) \"\$@\"" restore "${@:2}" </dev/null; }
+
+claims() { kubectl get pvc --no-headers --output custom-columns=:metadata.uid,:metadata.deletionTimestamp; }
 
 is_blocked_by_anti_affinity() { kubectl get pod "$1" -o 'jsonpath={.status.conditions[*].message}' | grep anti-affinity; }
 
@@ -182,11 +190,19 @@ describe_failure() {
 load_helper_image() {
   local files=$cluster/helper program
   install -D -t "$files/bin" "$(command -v busybox)" "$(command -v rclone)"
-  for program in sh sleep tar gzip touch ls; do
+  for program in sh sleep tar gzip touch ls test head tr; do
     ln -s busybox "$files/bin/$program"
   done
   ldd "$files/bin/rclone" | grep -o '/[^ ]*' | xargs cp --parents -t "$files"
   load_image "$(sed -n 's/^  image: //p' "$root/deploy/helm/values.yaml")" /bin/sh "$files" .
+}
+
+# serve_offsite serves the directory offsite over SFTP, and writes rclone's variables for it to offsite.env.
+serve_offsite() {
+  mkdir offsite
+  daemon rclone serve sftp offsite --addr "$host_address:2022" --user kms --pass kms --dir-cache-time 0
+  printf 'RCLONE_CONFIG_OFFSITE_%s\n' TYPE=sftp "HOST=$host_address" PORT=2022 USER=kms "PASS=$(rclone obscure kms)" >offsite.env
+  eventually bash -c ": </dev/tcp/$host_address/2022"
 }
 
 # add_context NAME NAMESPACE adds a kubectl context, which stands for another cluster.
