@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strings"
 )
 
 // Comparer finds the statements that apply to each of many users on each of many resources, before and after a change.
@@ -75,6 +76,25 @@ func (c *Comparer) AddSubject(u User, before, after []*Policy) *Subject {
 		}
 	}
 	return h
+}
+
+// ChangedKeys returns the key ids, as written, in the statements that the change adds or removes. If ok is true, the
+// change affects no other resource: every entry ends in ":key/" and a literal id, and only a key's ARN has ":key/".
+func (h *Subject) ChangedKeys() (ids []string, ok bool) {
+	for _, s := range slices.Concat(h.removed, h.added) {
+		isSame := func(other scopedStatement) bool { return other.scope == s.scope && other.sum == s.sum }
+		if slices.ContainsFunc(h.removed, isSame) && slices.ContainsFunc(h.added, isSame) {
+			continue
+		}
+		for _, entry := range s.resources.entries {
+			_, id, isKey := strings.Cut(entry.String(), ":key/")
+			if s.resources.not || !isKey || strings.ContainsAny(id, "*?") {
+				return nil, false
+			}
+			ids = append(ids, id)
+		}
+	}
+	return ids, true
 }
 
 // appendScoped appends the statements of p to all, and registers the scopes that are new.

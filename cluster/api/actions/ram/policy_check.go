@@ -1,7 +1,10 @@
 package ram
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"math"
 	"path"
 	"slices"
@@ -220,6 +223,10 @@ func (pc *policyCheck) lists() []func(*store.View, listCursor) error {
 	case pc.changesKeyPolicies():
 		return []func(*store.View, listCursor) error{pc.listKeys}
 	}
+	if ids, ok := pc.users[0].statements.ChangedKeys(); ok { // the same statements change for every user
+		list := func(v *store.View, _ listCursor) error { return pc.listNamedKeys(v, ids) }
+		return []func(*store.View, listCursor) error{list}
+	}
 	return []func(*store.View, listCursor) error{pc.listKeys, pc.listAliases, pc.listUsers, pc.listPolicies}
 }
 
@@ -341,6 +348,29 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 func (pc *policyCheck) listKeys(v *store.View, at listCursor) error {
 	keys, _, err := v.Keys(at.offset, resourcesPerStep, nil)
 	pc.more = len(keys) == resourcesPerStep
+	for i := 0; err == nil && i < len(keys); i++ {
+		err = pc.readKey(v, keys[i].ID)
+	}
+	return err
+}
+
+// listNamedKeys is like listKeys, in the same order, for only the keys with these ids. Two policy documents hold fewer
+// than 300 ids, so one page suffices.
+func (pc *policyCheck) listNamedKeys(v *store.View, ids []string) (err error) {
+	var keys []*store.Key
+	for _, text := range ids {
+		id, _ := crypto.ParseKeyID(text) // no key has the zero id
+		if k, err := v.Key(id); err == nil {
+			keys = append(keys, k)
+		} else if !errors.Is(err, store.ErrKeyNotFound) {
+			return err
+		}
+	}
+	slices.SortFunc(keys, func(a, b *store.Key) int {
+		return cmp.Or(a.Created.Compare(b.Created), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	keys = slices.CompactFunc(keys, func(a, b *store.Key) bool { return a.ID == b.ID })
+	pc.more = false
 	for i := 0; err == nil && i < len(keys); i++ {
 		err = pc.readKey(v, keys[i].ID)
 	}
