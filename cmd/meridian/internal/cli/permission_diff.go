@@ -7,11 +7,35 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
+
+// checkNoticeDelay is how long a check of policies runs before the command says so.
+const checkNoticeDelay = 2 * time.Second
+
+// CheckPolicy is [kms.Client.CheckPolicy] with one deadline for all attempts, so that a slow check is not repeated on
+// the next node.
+func (s *Session) CheckPolicy(ctx context.Context, change kms.PolicyChange) (kms.PolicyCheck, error) {
+	timeout := cmp.Or(s.Target.Timeout, client.DefaultTimeout)
+	deadline := time.Now().Add(timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	notice := time.AfterFunc(checkNoticeDelay, func() {
+		s.Warn("Checking which permissions change. With many keys, this can take minutes.")
+	})
+	defer notice.Stop()
+	check, err := s.Client.CheckPolicy(ctx, change)
+	if err != nil && !time.Now().Before(deadline) {
+		err = clierr.Fail(clierr.ExitUnavailable,
+			fmt.Errorf("the check did not finish within %v: pass a longer --timeout", timeout))
+	}
+	return check, err
+}
 
 // CheckPermissionDiff asks the region how a change would affect users' permissions.
 //
@@ -21,9 +45,7 @@ import (
 func (f *ConfirmFlags) CheckPermissionDiff(
 	ctx context.Context, s *Session, change kms.PolicyChange,
 ) (*kms.PermissionDiff, error) {
-	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
-	defer cancel()
-	check, err := s.Probe().CheckPolicy(previewCtx, change)
+	check, err := s.Probe().CheckPolicy(ctx, change)
 	if err == nil {
 		return &check.PermissionDiff, nil
 	}

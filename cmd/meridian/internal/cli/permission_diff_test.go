@@ -2,13 +2,17 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -61,5 +65,72 @@ func TestPermissionCheckFailsClosed(t *testing.T) {
 		close(hung)
 		s.Client.Close()
 		node.Close()
+	}
+}
+
+// sessionWithNodes returns a session with two nodes, which call work before they respond to CheckPolicy.
+func sessionWithNodes(t *testing.T, timeout time.Duration, stderr io.Writer, work func(*http.Request)) *Session {
+	t.Helper()
+	config := client.Config{AccessKeyID: "id", Secret: []byte("secret"), Timeout: timeout}
+	for range 2 {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("X-Acs-Action") == "CheckPolicy" {
+				_, _ = io.Copy(io.Discard, r.Body) // lets the server notice that the client is gone
+				work(r)
+			}
+			fmt.Fprint(w, "{}")
+		}))
+		t.Cleanup(node.Close)
+		config.Endpoints = append(config.Endpoints, node.URL)
+	}
+	s, err := (&Session{Printer: &cliout.Printer{Err: stderr}}).WithTarget(&Target{Config: config})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Client.Close)
+	return s
+}
+
+func TestPolicyCheckThatTimesOutNamesTheFlagAndIsNotRepeated(t *testing.T) {
+	var checks atomic.Int32
+	s := sessionWithNodes(t, 200*time.Millisecond, io.Discard, func(r *http.Request) {
+		checks.Add(1)
+		<-r.Context().Done()
+	})
+	_, err := s.CheckPolicy(t.Context(), kms.PolicyChange{})
+	if want := "the check did not finish within 200ms: pass a longer --timeout"; err == nil || err.Error() != want {
+		t.Errorf("got the error %v, want %q", err, want)
+	}
+	if code := clierr.ExitCode(err); code != clierr.ExitUnavailable {
+		t.Errorf("got the exit code %d, want %d", code, clierr.ExitUnavailable)
+	}
+	if n := checks.Load(); n > 1 {
+		t.Errorf("%d nodes got the check, want one", n)
+	}
+}
+
+// lineChannel passes on each write.
+type lineChannel chan string
+
+func (c lineChannel) Write(p []byte) (int, error) {
+	c <- string(p)
+	return len(p), nil
+}
+
+// The node responds only after the notice.
+func TestSlowPolicyCheckPrintsANotice(t *testing.T) {
+	t.Parallel()
+	stderr := make(lineChannel, 1)
+	s := sessionWithNodes(t, 10*time.Second, stderr, func(r *http.Request) {
+		select {
+		case line := <-stderr:
+			if !strings.HasPrefix(line, "Checking which permissions change") {
+				t.Errorf("got %q, want the notice", line)
+			}
+		case <-r.Context().Done():
+		}
+	})
+	if _, err := s.CheckPolicy(t.Context(), kms.PolicyChange{}); err != nil {
+		t.Errorf("got %v, want a notice and then the result", err)
 	}
 }
