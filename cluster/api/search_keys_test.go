@@ -296,3 +296,31 @@ func TestKeyUseByDay(t *testing.T) {
 	wantTexts(t, r, "SilentNodes.NodeId[]", peers[0])
 	wantTexts(t, r, "NodesWithoutDays.NodeId[]", peers[1])
 }
+
+// A whole id or alias finds only its key, unless the query has another condition or the caller may not read the alias.
+func TestSearchKeysLooksUpAWholeIDOrAlias(t *testing.T) {
+	h := newHarness(t, Limits{})
+	const noKey = "11111111-2222-4333-8444-555555555555"
+	pay := h.namedKey(t, "pay", "pay")
+	other := h.namedKey(t, "pay", "pay-eu", "copy-"+pay, "tenant-"+noKey)
+	limited := h.newUser(t, allow("kms:ListKeys", "*"), allow("kms:ListAliasesByKeyId", kmsARN+"key/"+other))
+	for _, tt := range []struct {
+		caller *harness
+		query  params
+		want   []string
+	}{
+		{h, params{"Text": "pay"}, []string{pay}},
+		{h, params{"Text": "alias/pay"}, []string{pay}},
+		{h, params{"Text": strings.ToUpper(pay)}, []string{pay}},
+		{h, params{"Text": "pa"}, []string{pay, other}},
+		{h, params{"Text": noKey}, []string{other}},
+		{h, params{"Text": "pay", "KeyState": "Enabled"}, []string{pay, other}},
+		{h, params{"Text": "pay", "TagKey": "absent"}, nil},
+		{h, params{"Text": "pay", "Description": "absent"}, nil},
+		{h, params{"Text": "pay", "PageNumber": "2"}, nil},
+		{limited, params{"Text": "pay"}, []string{other}},
+		{limited, params{"Text": pay}, []string{pay}},
+	} {
+		wantTexts(t, tt.caller.ok(t, "SearchKeys", tt.query), foundKeys, tt.want...)
+	}
+}

@@ -2,7 +2,9 @@ package key
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -30,7 +32,7 @@ var searchKeysAction = actions.Action{
 		{
 			Name: "Text", Max: maxSearchChars,
 			Note: "the start of a key id, or a part of an alias, in any case; only a text with a slash can match in " +
-				"the prefix alias/",
+				"the prefix alias/. As the only condition, a key's whole id or alias finds only that key",
 		},
 		{Name: "Description", Max: maxSearchChars, Note: "a part of the description, in any case"},
 		{Name: "TagKey", Max: maxTagKeyChars},
@@ -153,6 +155,12 @@ func (s *keySearch) scan(ctx context.Context) error {
 func (s *searchStep) findMatches(
 	from store.SearchPosition,
 ) (found []crypto.KeyID, next store.SearchPosition, err error) {
+	if from == nil && s.query.Description == "" && s.query.Tag == nil && s.query.State == "" {
+		found, err = s.findNamed()
+		if err != nil || found != nil {
+			return found, nil, err
+		}
+	}
 	next, err = s.view.SearchKeys(s.query, from, keysPerSearchStep, func(m store.KeyMatch) (bool, error) {
 		missing, err := s.missingPermissions(m.ID, s.permissionsToMatch(m.ByAlias)...)
 		if err != nil {
@@ -164,6 +172,27 @@ func (s *searchStep) findMatches(
 		return !s.isFull(), nil
 	})
 	return found, next, err
+}
+
+// findNamed returns the key whose whole id or alias is the query's text, or nil. It treats an alias that the caller may
+// not read as missing.
+func (s *searchStep) findNamed() ([]crypto.KeyID, error) {
+	if id, isID := crypto.ParseKeyID(s.query.Text); isID {
+		if _, err := s.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
+			return []crypto.KeyID{id}, err
+		}
+	}
+	id, err := s.view.Alias("alias/" + strings.TrimPrefix(s.query.Text, "alias/"))
+	if errors.Is(err, store.ErrAliasNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if missing, err := s.missingPermissions(id, permissionAliases); err != nil || len(missing) > 0 {
+		return nil, err
+	}
+	return []crypto.KeyID{id}, nil
 }
 
 // permissionsToMatch returns the permissions that the caller needs on a key to find it with the query.
