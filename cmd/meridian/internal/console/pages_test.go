@@ -77,7 +77,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys?page=2", 1, []string{"51 to 51 of 51", `rel="prev" href="?page=1"`}},
 		{"keys?page=9", 1, []string{"past the end", `rel="prev" href="?page=2"`}},
 		{"keys?alias=N50", 1, []string{"1 found", ">alias/n50,"}},
-		{"keys?alias=n4", 1, []string{"1 found", "A whole alias finds only its key"}},
+		{"keys?alias=n50", 1, []string{"1 found", "A whole alias finds only its key"}},
 		{"keys?alias=" + key[:18], 1, []string{"1 found", "the first key"}},
 		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
 		{"keys?description=FIRST+k", 1, []string{"1 found", "the first key"}},
