@@ -15,13 +15,18 @@ import (
 	"meridian/cmd/meridian/internal/kms"
 )
 
-// checkNoticeDelay is how long a check of policies runs before the command says so.
-const checkNoticeDelay = 2 * time.Second
+const (
+	checkNoticeDelay    = 2 * time.Second // how long a check of policies runs before the command says so
+	defaultCheckTimeout = 5 * time.Minute // suffices for a million keys on a busy host
+)
 
 // CheckPolicy is [kms.Client.CheckPolicy] with one deadline for all attempts, so that a slow check is not repeated on
 // the next node.
 func (s *Session) CheckPolicy(ctx context.Context, change kms.PolicyChange) (kms.PolicyCheck, error) {
 	timeout := cmp.Or(s.Target.Timeout, client.DefaultTimeout)
+	if s.hasDefaultTimeout {
+		timeout = defaultCheckTimeout
+	}
 	deadline := time.Now().Add(timeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()

@@ -117,11 +117,11 @@ func (c lineChannel) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The node responds only after the notice.
-func TestSlowPolicyCheckPrintsANotice(t *testing.T) {
+// The node responds only after the notice, which is long after the timeout of other calls.
+func TestSlowPolicyCheckPrintsANoticeAndOutlastsTheDefaultTimeout(t *testing.T) {
 	t.Parallel()
 	stderr := make(lineChannel, 1)
-	s := sessionWithNodes(t, 10*time.Second, stderr, func(r *http.Request) {
+	s := sessionWithNodes(t, time.Second, stderr, func(r *http.Request) {
 		select {
 		case line := <-stderr:
 			if !strings.HasPrefix(line, "Checking which permissions change") {
@@ -130,6 +130,7 @@ func TestSlowPolicyCheckPrintsANotice(t *testing.T) {
 		case <-r.Context().Done():
 		}
 	})
+	s.hasDefaultTimeout = true
 	if _, err := s.CheckPolicy(t.Context(), kms.PolicyChange{}); err != nil {
 		t.Errorf("got %v, want a notice and then the result", err)
 	}

@@ -53,6 +53,7 @@ type Session struct {
 	account  string // the region's account id, once NativeKeyRef has fetched it
 	// alwaysNamesRegion is set if a person may be wrong about which settings or which login the terminal uses.
 	alwaysNamesRegion bool
+	hasDefaultTimeout bool // --timeout is not given
 }
 
 // Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
@@ -102,6 +103,7 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	}
 	s := &Session{Printer: v.Output.Printer(c), In: c.InOrStdin()}
 	s.Explain = v.Explain
+	s.hasDefaultTimeout = !c.Flags().Changed("timeout")
 	s.Requests = &kms.RequestPrinter{Out: s.Out}
 	if repairsCertificates(c) {
 		if err := t.pinExpiredHostCertificate(s.Printer, time.Now()); err != nil {
