@@ -297,7 +297,8 @@ func TestKeyUseByDay(t *testing.T) {
 	wantTexts(t, r, "NodesWithoutDays.NodeId[]", peers[1])
 }
 
-// A whole id or alias finds only its key, unless the query has another condition or the caller may not read the alias.
+// With PreferExact, a whole id or alias finds only its key, unless the query has another condition or the caller may
+// not read the alias.
 func TestSearchKeysLooksUpAWholeIDOrAlias(t *testing.T) {
 	h := newHarness(t, Limits{})
 	const noKey = "11111111-2222-4333-8444-555555555555"
@@ -321,6 +322,7 @@ func TestSearchKeysLooksUpAWholeIDOrAlias(t *testing.T) {
 		{limited, params{"Text": "pay"}, []string{other}},
 		{limited, params{"Text": pay}, []string{pay}},
 	} {
-		wantTexts(t, tt.caller.ok(t, "SearchKeys", tt.query), foundKeys, tt.want...)
+		wantTexts(t, tt.caller.ok(t, "SearchKeys", with(tt.query, "PreferExact", "true")), foundKeys, tt.want...)
 	}
+	wantTexts(t, h.ok(t, "SearchKeys", params{"Text": "pay"}), foundKeys, pay, other)
 }

@@ -16,6 +16,8 @@ import (
 // maxSearchChars bounds the parameters Text and Description. It is the length of the longest alias.
 const maxSearchChars = 261
 
+const paramPreferExact = "PreferExact"
+
 // The permissions on a key that reveal the parts of a row of SearchKeys.
 const (
 	permissionMetadata = "kms:DescribeKey"
@@ -32,7 +34,11 @@ var searchKeysAction = actions.Action{
 		{
 			Name: "Text", Max: maxSearchChars,
 			Note: "the start of a key id, or a part of an alias, in any case; only a text with a slash can match in " +
-				"the prefix alias/. As the only condition, a key's whole id or alias finds only that key",
+				"the prefix alias/",
+		},
+		{
+			Name: paramPreferExact, Type: actions.TypeBoolean, Default: "false",
+			Note: "if Text is the only condition, and a key's whole id or alias, find only that key, without reading the others",
 		},
 		{Name: "Description", Max: maxSearchChars, Note: "a part of the description, in any case"},
 		{Name: "TagKey", Max: maxTagKeyChars},
@@ -155,7 +161,8 @@ func (s *keySearch) scan(ctx context.Context) error {
 func (s *searchStep) findMatches(
 	from store.SearchPosition,
 ) (found []crypto.KeyID, next store.SearchPosition, err error) {
-	if from == nil && s.query.Description == "" && s.query.Tag == nil && s.query.State == "" {
+	hasOnlyText := s.query.Description == "" && s.query.Tag == nil && s.query.State == ""
+	if from == nil && hasOnlyText && actions.IsTrue(s.Param(paramPreferExact)) {
 		found, err = s.findNamed()
 		if err != nil || found != nil {
 			return found, nil, err

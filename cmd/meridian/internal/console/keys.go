@@ -42,6 +42,7 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 		TagKey:      f.Query.Get("tag"), // A tag may start or end with a space.
 		TagValue:    f.Query.Get("value"),
 		KeyState:    f.Param("state"),
+		PreferExact: true,
 		PageNumber:  number,
 		PageSize:    keysPerPage,
 	}

@@ -13,6 +13,7 @@ type KeyQuery struct {
 	Description          string `param:"optional"` // a part of the description
 	TagKey, TagValue     string `param:"optional"` // TagValue needs TagKey
 	KeyState             string `param:"optional"`
+	PreferExact          bool   `param:"optional"` // a whole id or alias in Text finds only its key
 	PageNumber, PageSize int    // the first page is 1
 }
 
