@@ -9,15 +9,15 @@ import (
 )
 
 // Shutdown stops the node gracefully. It stops accepting work, transfers leadership, gives up its lease, takes a
-// snapshot if the state has changed, stops Raft and closes the files. ctx limits only the waits before Raft stops; the
-// files are always closed. After a fatal error, Shutdown is the same as Abort.
+// snapshot if the state is small and has changed, stops Raft and closes the files. ctx limits only the waits before
+// Raft stops; the files are always closed. After a fatal error, Shutdown is the same as Abort.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.life.Stopping.Store(true)
 	if n.life.Running.Load() && !n.life.Failed() {
 		n.raft.TransferOnShutdown(ctx)
 		n.leases.leave(ctx)
 		// The log of a quiet region never reaches the snapshot threshold, so it is compacted here.
-		if err := n.snapshots.TakeIfChanged(ctx); err != nil {
+		if err := n.snapshots.TakeIfSmall(ctx); err != nil {
 			n.log.Warn("failed to take a snapshot at shutdown", "error", err)
 		}
 	}

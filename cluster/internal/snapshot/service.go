@@ -28,6 +28,9 @@ const chunkSize = 256 << 10
 // before a large state is written and verified.
 const refreshTimeout = 10 * time.Second
 
+// maxBytesAtStop is the size of the largest state of which a stopping node takes a snapshot.
+const maxBytesAtStop = 32 << 20
+
 // Service takes periodic snapshots on a running node, and sends snapshots to nodes that have lost their state.
 type Service struct {
 	cfg     Config
@@ -81,6 +84,15 @@ func (s *Service) preventWrongReplay(ctx context.Context) error {
 		return err
 	}
 	return s.cfg.Log.DeleteRange(1, 1) // Without its first entry, Raft sends the snapshot to an empty node.
+}
+
+// TakeIfSmall is TakeIfChanged for a node that stops. It skips a large state, whose copy would prolong the outage.
+func (s *Service) TakeIfSmall(ctx context.Context) error {
+	space, err := s.cfg.Store.Space()
+	if err != nil || space.UsedBytes > maxBytesAtStop {
+		return err
+	}
+	return s.TakeIfChanged(ctx)
 }
 
 // TakeIfChanged takes a snapshot unless the newest one already holds the current state.
