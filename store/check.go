@@ -48,13 +48,18 @@ func (s *Store) Size() (int64, error) {
 	return v.tx.Size(), nil
 }
 
-// check verifies the page structure and the records.
-func (v *View) check(ctx context.Context, pace io.Writer) error {
-	progress := func(key, value []byte) error {
+// reportProgress returns a function that writes a record to pace, and fails once ctx is done.
+func reportProgress(ctx context.Context, pace io.Writer) func(key, value []byte) error {
+	return func(key, value []byte) error {
 		_, errKey := pace.Write(key)
 		_, errValue := pace.Write(value)
 		return cmp.Or(errKey, errValue, ctx.Err())
 	}
+}
+
+// check verifies the page structure and the records.
+func (v *View) check(ctx context.Context, pace io.Writer) error {
+	progress := reportProgress(ctx, pace)
 	if err := v.pages.Walk(ctx, func(_, key, value []byte) error { return progress(key, value) }); err != nil {
 		return asCorrupt(err)
 	}

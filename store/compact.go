@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"io"
 
 	"go.etcd.io/bbolt"
 )
@@ -50,11 +51,14 @@ func (s Space) IsSwollen() bool { return s.UnusedBytes > max(s.UsedBytes, 16<<20
 
 // Space returns how the state file uses its pages. It reads none of them.
 func (s *Store) Space() (Space, error) {
-	return FromView(s, func(v *View) (Space, error) {
-		db := v.tx.DB()
-		unused := int64(unusedPages(db)) * int64(db.Info().PageSize)
-		return Space{UsedBytes: v.tx.Size() - unused, UnusedBytes: unused}, nil
-	})
+	return FromView(s, func(v *View) (Space, error) { return v.Space(), nil })
+}
+
+// Space is [Store.Space] for a view that was just opened. Later writes make it less exact.
+func (v *View) Space() Space {
+	db := v.tx.DB()
+	unused := min(int64(unusedPages(db))*int64(db.Info().PageSize), v.tx.Size())
+	return Space{UsedBytes: v.tx.Size() - unused, UnusedBytes: unused}
 }
 
 // Compact replaces the state file with a copy that has no unused pages. The copy needs about Space.UsedBytes on the
@@ -82,8 +86,28 @@ func (s *Store) Compact(ctx context.Context) error {
 func (s *Store) copyIntoNewFile(ctx context.Context, v *View) error {
 	next, stop := v.pullRecords(ctx)
 	defer stop()
-	if err := s.loadIntoNewFile(next); err != nil {
+	if err := s.loadIntoFile(s.newPath(), next); err != nil {
 		return err
 	}
 	return s.checkNewFile(v.trailer(0))
+}
+
+// CompactTo writes the state to a new file without unused pages, which the caller must remove, also after an error. It
+// writes the keys and values that it reads to pace, which can slow it down or stop it. It returns ErrCorrupt for any
+// damage that [Store.Check] finds.
+func (v *View) CompactTo(ctx context.Context, path string, pace io.Writer) error {
+	progress := reportProgress(ctx, pace)
+	// The copy has new pages, so a later check of the copy would miss damage to these.
+	if err := v.pages.Walk(ctx, func(_, key, value []byte) error { return progress(key, value) }); err != nil {
+		return asCorrupt(err)
+	}
+	next, stop := v.pullRecords(ctx)
+	defer stop()
+	return v.store.loadIntoFile(path, func() (Record, error) {
+		r, err := next()
+		if err != nil {
+			return r, err
+		}
+		return r, progress(r.key, r.value)
+	})
 }

@@ -24,18 +24,18 @@ func (s *Store) Load(next func() (Record, error)) error {
 	if index, _ := s.Applied(); index > 0 {
 		return errors.New("store: load: the state is not empty")
 	}
-	if err := s.loadIntoNewFile(next); err != nil {
+	if err := s.loadIntoFile(s.newPath(), next); err != nil {
 		return errors.Join(err, s.discardNewFile())
 	}
 	return s.swapInNewFile()
 }
 
-// loadIntoNewFile creates a state file at newPath and writes all records to it.
-func (s *Store) loadIntoNewFile(next func() (Record, error)) error {
-	if err := s.createFile(s.newPath()); err != nil {
+// loadIntoFile creates a state file at path and writes all records to it.
+func (s *Store) loadIntoFile(path string, next func() (Record, error)) error {
+	if err := s.createFile(path); err != nil {
 		return err
 	}
-	db, err := s.openDatabase(s.newPath())
+	db, err := s.openDatabase(path)
 	if err != nil {
 		return err
 	}

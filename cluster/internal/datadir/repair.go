@@ -98,7 +98,7 @@ func (d *Dir) restoreNewest(ctx context.Context) error {
 		switch {
 		case err == nil:
 			d.stateLost = false
-			return d.compactIfSwollen(ctx) // a snapshot includes the free pages
+			return d.compactIfSwollen(ctx) // a snapshot can include free pages
 		case errors.Is(err, store.ErrForeignSnapshot):
 			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.RecoveryAdvice)
 		case !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, store.ErrCorrupt):

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -32,7 +33,7 @@ type stateSnapshot struct {
 // Persist writes the view to sink and verifies the copy, throttled unless the node is idle. It closes the sink on
 // success and cancels it on failure.
 func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
-	err := s.view.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle))
+	err := s.write(sink)
 	s.closeView() // an open view makes the state file grow
 	if err == nil {
 		err = raftlog.Verify(s.ctx, sink, s.idle)
@@ -44,6 +45,46 @@ func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
+}
+
+// write writes the state to sink. It leaves out the unused pages of a swollen file, if the disk has room for that.
+func (s stateSnapshot) write(sink raft.SnapshotSink) error {
+	var scratch *raftlog.Scratch
+	if space := s.view.Space(); space.IsSwollen() {
+		scratch = raftlog.NewScratch(sink, space.UsedBytes)
+	}
+	if scratch == nil {
+		return s.view.Persist(s.throttle(sink))
+	}
+	err := s.view.CompactTo(s.ctx, scratch.Path, s.throttle(scratch))
+	switch {
+	case errors.Is(err, store.ErrCorrupt):
+		// An exact copy keeps the damage, so its verification reports it, and onDamage can still accept the snapshot.
+		if err := scratch.Remove(); err != nil {
+			return err
+		}
+		return s.view.Persist(s.throttle(sink))
+	case err == nil:
+		s.closeView()
+		err = persistFile(scratch.Path, s.throttle(sink))
+	}
+	return errors.Join(err, scratch.Remove())
+}
+
+func (s stateSnapshot) throttle(w io.Writer) io.Writer { return wait.Throttle(s.ctx, w, 1<<20, s.idle) }
+
+// persistFile writes the state file at path to w as a snapshot.
+func persistFile(path string, w io.Writer) error {
+	s, err := store.Open(store.Config{Path: path})
+	if err != nil {
+		return err
+	}
+	view, err := s.Snapshot()
+	if err == nil {
+		err = view.Persist(w)
+		view.Close()
+	}
+	return errors.Join(err, s.Close())
 }
 
 // Cancelable is a raft.FSMSnapshot that the FSM can cancel, which prevents a deadlock. Between requesting a snapshot
