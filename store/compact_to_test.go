@@ -39,23 +39,26 @@ func TestCompactToKeepsEveryRecordAndIsPaced(t *testing.T) {
 	}
 }
 
-// A wrong key in a branch page hides records from a search, but not from a scan.
-func TestCompactToReportsADamagedBranchPage(t *testing.T) {
-	r := swollenRegion(t)
+// The free list names a page that is in use. All records are intact, but a later write would overwrite some.
+func TestCompactToReportsADamagedFreeList(t *testing.T) {
+	r := newRegion(t)
+	r.createKeys(0, 100)
 	file, err := os.OpenFile(r.path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
 	r.read(func(v *View) {
-		const secondElement = 16 + 16 // after the page's header and the first element
-		root := v.tx.Bucket([]byte(record.Keys.Name())).Root()
-		element := int64(root)*int64(os.Getpagesize()) + secondElement
-		var keyOffset [4]byte
-		_, errRead := file.ReadAt(keyOffset[:], element)
-		_, errWrite := file.WriteAt([]byte{0xff, 0xff}, element+int64(binary.NativeEndian.Uint32(keyOffset[:])))
-		if err := errors.Join(errRead, errWrite); err != nil {
-			t.Fatal(err)
+		const pageHeaderBytes = 16
+		inUse := binary.NativeEndian.AppendUint64(nil, uint64(v.tx.Bucket([]byte(record.Keys.Name())).Root()))
+		for id := range int(v.tx.Size()) / os.Getpagesize() {
+			page, err := v.tx.Page(id)
+			if err == nil && page.Type == "freelist" {
+				_, err = file.WriteAt(inUse, int64(id*os.Getpagesize()+pageHeaderBytes))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
 		if err := v.CompactTo(t.Context(), r.path+".copy", io.Discard); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("CompactTo returned %v; want ErrCorrupt", err)
