@@ -141,8 +141,9 @@ func (r *viewedRegion) startConsole(b *testing.B) {
 		}
 	}
 	environment := filepath.Join(b.TempDir(), "viewer.env")
+	name := fmt.Sprint("viewer-", len(r.keys))
 	create := exec.Command(r.regions.Launcher.Binary,
-		"user", "create", "viewer", "--policy", "MeridianViewerAccess", "--regions", r.regions.RegionsFile())
+		"user", "create", name, "--policy", "MeridianViewerAccess", "--regions", r.regions.RegionsFile())
 	variables, err := create.Output()
 	must(err)
 	must(os.WriteFile(environment, variables, 0o600))

@@ -37,6 +37,8 @@
 //	                   disk                                                     1.3 GiB   1 GiB
 //	                   p99 during a snapshot, backup or rotation ÷ normal       3         1.5
 //	                   added to the longest write by snapshots                  100 ms    20 ms
+//	Administration     policy attach of one key, and search ÷ at 100,000 keys   2
+//	                   size of a swollen file's snapshot                        2 backups + 20 MB
 //	Tenants            share of a core at one new key a second                  10%
 //	                   Encrypt and CreateKey ÷ the same at 10,000 keys          1.5
 //	                   policy put ÷ a scan of all keys                          3

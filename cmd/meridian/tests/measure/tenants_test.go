@@ -193,12 +193,14 @@ func measureTenantCommands(b *testing.B, states tenantStates, keys int) {
 	t := states.paired(b, keys).run()
 	c := t.Client(t.home)
 	var puts, scans []float64
-	for round := range 3 {
+	var added string
+	for _, action := range []string{"GenerateDataKey", "DescribeKey", "ListKeyVersions"} {
 		before := t.cpu()
 		harness.MustMeridian[struct{}](b, c, protocol.ActionSearchKeys, map[string]string{"Description": "absent"})
 		scans = append(scans, (t.cpu() - before).Seconds())
-		added := []string{`,"kms:GenerateDataKey"`, ""}[round%2]
-		put := t.command(t.home, fmt.Sprintf(tenantPolicy, added), "policy", "put", "use", "--yes", "--reason", "benchmark")
+		// Each round only adds a permission, so the command needs no --yes, which would skip its check.
+		added += `,"kms:` + action + `"`
+		put := t.command(t.home, fmt.Sprintf(tenantPolicy, added), "policy", "put", "use")
 		puts = append(puts, put.cpu.Seconds())
 	}
 	b.ReportMetric(median(puts), "policy-put-cpu-s")
