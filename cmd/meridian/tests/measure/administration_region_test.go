@@ -51,7 +51,8 @@ type loadedRegion struct {
 // newLoadedRegion returns a stopped region with one tenant, a user, and two policies that are not attached. It has the
 // settings that docs/operations/sizing.md gives for a bulk load.
 func newLoadedRegion(b *testing.B) *loadedRegion {
-	regions := harness.PrepareRegions(b, 1, 1, slices.Concat(tenantSettings, []string{"backups.max_delay=20m"})...)
+	defaults := []string{"shutdown.grace=10s", "raft.heartbeat_timeout=500ms"} // A development region has shorter ones.
+	regions := harness.PrepareRegions(b, 1, 1, slices.Concat(defaults, tenantSettings, []string{"backups.max_delay=20m"})...)
 	home := regions.Layout.Regions[0]
 	regions.Launcher.Args = append(regions.Launcher.Args, "--set", "backups.to="+filepath.Join(home.Dir, "backups"))
 	r := &loadedRegion{tenants: &tenants{Regions: regions, b: b, home: home}, node: home.Nodes[0], began: time.Now()}
