@@ -27,7 +27,7 @@ var (
 
 // BenchmarkAdministration fills a one-node region through the API. At two sizes, it measures the server's CPU for an
 // operator's tasks, in this build and in the build of -other.binary, which gets a copy of the stopped node. It prints
-// each figure as soon as it is known, and continues after a missed limit. Each size must be at least 20,000 keys,
+// each figure as soon as it is known, and continues after a missed limit. Each size must be at least 50,000 keys,
 // because a smaller backup may fit into the sockets' buffers, and then swells nothing.
 //
 //	go test -tags measure -run '^$' -bench Administration -benchtime 1x -timeout 0 ./cmd/meridian/tests/measure \
