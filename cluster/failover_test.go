@@ -86,9 +86,13 @@ func TestFaultyFollowerDoesNotDeposeAHealthyLeader(t *testing.T) {
 			return func() { r.Reconnect(faulty) }
 		},
 		"it can only call the others, and the voter's disk is slow": func(r *liveRegion) func() {
-			r.slowSyncs(600*time.Millisecond, 2)
+			repairDisk := r.slowSyncs(600*time.Millisecond, 2)
 			r.BlockInbound(faulty)
-			return func() { r.Reconnect(faulty) }
+			return func() {
+				r.Reconnect(faulty)
+				// The disk stays slow for the first writes. Until it is repaired, that voter alone may lose its lease.
+				time.AfterFunc(10*time.Second, repairDisk)
+			}
 		},
 		"its disk is slow": func(r *liveRegion) func() {
 			repair := r.slowSyncs(2*time.Second, faulty)
