@@ -129,6 +129,7 @@ func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateRes
 	if err := DropPreviousRoot(ctx, m); err != nil {
 		m.cfg.Logger.Warn("failed to check the certificates", "error", err) // the periodic check tries again
 	}
+	m.certify(ctx, all, false) // another member may have dropped that root, and not yet told the others
 	return responses, nil
 }
 
