@@ -287,8 +287,8 @@ func rootCause(text string) string {
 
 // ReplaceNodeHint says how to replace a lost node.
 func ReplaceNodeHint(id string) string {
-	return "If it is lost, run meridian cluster token, then on a new host: meridian join TOKEN --replace " + id +
-		" (with the Helm chart, replace the pod's volume instead)"
+	return "If it is lost, replace its volume (with the Helm chart), or run meridian cluster token, then on a new " +
+		"host: meridian join TOKEN --replace " + id
 }
 
 // RenewalFailureText says that a node failed to renew a certificate, and what to do.
