@@ -34,8 +34,16 @@ const (
 	bulkCallers   = 256
 )
 
-// noBackgroundWork postpones snapshots and backups, whose CPU would be added to that of a measured task.
-var noBackgroundWork = []string{"raft.snapshot_interval=1h", "backups.max_delay=24h", "backups.every=8760h"}
+// These settings postpone backups and snapshots, whose CPU would be added to that of a measured task.
+var (
+	noBackups        = []string{"backups.max_delay=24h", "backups.every=8760h"}
+	noBackgroundWork = append([]string{"raft.snapshot_interval=1h"}, noBackups...)
+)
+
+// snapshotAfter returns the settings for a snapshot as soon as the log has that many new entries.
+func snapshotAfter(entries uint64) []string {
+	return []string{"raft.snapshot_interval=1s", fmt.Sprint("raft.snapshot_threshold=", entries)}
+}
 
 // loadedRegion is a region of one node whose keys were created through the API.
 type loadedRegion struct {
@@ -87,7 +95,8 @@ func (r *loadedRegion) must(err error) {
 }
 
 // fill adds tenants up to the given number. Snapshots run on their schedule. A load can end before a backup is due, so
-// `backup save` runs during its last tenth. The node is then restarted, which may compact its state, and stopped.
+// `backup save` runs during its last tenth. The node is then restarted, which may compact its state. It is stopped after
+// its next snapshot, because a start reads the log since the last snapshot, and that of a load is unusually long.
 func (r *loadedRegion) fill(keys int) {
 	r.start()
 	snapshots := r.countLogged("starting snapshot up to")
@@ -105,8 +114,19 @@ func (r *loadedRegion) fill(keys int) {
 	}
 	r.must(save.Wait())
 	r.stop("stop after the load")
-	r.start(noBackgroundWork...)
+	const threshold = 64
+	r.start(append(snapshotAfter(threshold), noBackups...)...)
+	r.awaitSnapshot(r.lastIndex - threshold)
 	r.stop("stop")
+}
+
+// awaitSnapshot waits until a complete snapshot includes a Raft index.
+func (r *loadedRegion) awaitSnapshot(index uint64) {
+	for began := time.Now(); r.newestSnapshotIndex() < index; time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > 20*time.Minute {
+			r.b.Fatalf("no snapshot includes index %d", index)
+		}
+	}
 }
 
 // addTenants adds keys with two tags and an alias, until there are the given number.
@@ -183,8 +203,7 @@ func (r *loadedRegion) withOtherBuild(f func()) {
 func (r *loadedRegion) measureSwollenSnapshot() {
 	earlier := r.snapshotDirs()
 	due := r.lastIndex + uint64(len(r.ids)/6+5000)
-	threshold := fmt.Sprint("raft.snapshot_threshold=", due-r.newestSnapshotIndex())
-	r.start(slices.Concat(noBackgroundWork, []string{"raft.snapshot_interval=1s", threshold})...)
+	r.start(append(snapshotAfter(due-r.newestSnapshotIndex()), noBackups...)...)
 	save := r.operator("backup", "save", "-")
 	backup, err := save.StdoutPipe()
 	r.must(err)
