@@ -343,6 +343,42 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 	})
 }
 
+// A crash leaves no recent snapshot, and neither does the stop of a large region.
+func TestLoneNodeStartsWithACorruptEntryThatItHasApplied(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Nodes: 1})
+		ctx := within(t, 60*time.Second)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		for _, description := range []string{"payments-UNIQUE", "latest"} {
+			must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, description))))
+		}
+		r.Kill(0)
+		log := filepath.Join(r.Dir(0), "raft.db")
+		data, err := os.ReadFile(log)
+		must(t, err)
+		if !bytes.Contains(data, []byte("payments-UNIQUE")) {
+			t.Fatal("the description is not in the log")
+		}
+		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
+
+		for start := range 2 {
+			must(t, r.Start(0))
+			r.WaitReady()
+			_, err = clustertest.CreateKey(ctx, r.Node(0), regionName)
+			must(t, err)
+			must(t, r.Node(0).Read(ctx, func(v *store.View) error {
+				k, err := v.Key(key)
+				if err == nil && k.Description != "latest" {
+					t.Errorf("after start %d, the description is %q; want latest", start, k.Description)
+				}
+				return err
+			}))
+			r.Kill(0)
+		}
+	})
+}
+
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
 	data, err := os.ReadFile(from)

@@ -120,6 +120,31 @@ func (l *Log) FindConfigurations(from, to uint64) error {
 	return nil
 }
 
+// FindConfigurationsIfIntact is FindConfigurations for entries that the node can do without. It returns false at an
+// entry that is missing or fails its checksum, and does not stop the node.
+func (l *Log) FindConfigurationsIfIntact(from, to uint64) (bool, error) {
+	for i := from; i <= to; i++ {
+		var entry raft.Log
+		var isCorrupt bool
+		err := l.callStorage("raft log: read", func() error {
+			err := l.backend.GetLog(i, &entry)
+			isCorrupt = errors.Is(err, ErrLogCorrupt)
+			if isCorrupt {
+				return nil
+			}
+			return err
+		})
+		if isCorrupt || IsMissing(err) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		l.trackConfiguration(&entry)
+	}
+	return true, nil
+}
+
 func (l *Log) trackConfiguration(entry *raft.Log) {
 	if entry.Type == raft.LogConfiguration && entry.Index > l.newestConfiguration.Load() {
 		l.newestConfiguration.Store(entry.Index)

@@ -43,6 +43,7 @@ type Dir struct {
 	cfg *Config
 	env Env
 	contents
+	scanned uint64 // index up to which Repair has searched the log for configurations
 
 	damage         atomic.Pointer[error]
 	lacksSource    atomic.Bool   // a search has found no source from which to repair the damage, or no space for that
@@ -92,7 +93,7 @@ func (d *Dir) FindConfigurations() error {
 		return nil
 	}
 	// The log may have a gap below a snapshot's index: a snapshot from another node can lie beyond the end of the log.
-	return d.Log.FindConfigurations(max(d.first, d.snapshot+1), d.last)
+	return d.Log.FindConfigurations(max(d.first, d.snapshot+1, d.scanned+1), d.last)
 }
 
 // Open installs staged files, opens the Raft log and the state, quarantines corrupt files, and rejects a directory that

@@ -25,6 +25,9 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	var last repairStep
 	for {
 		step, err := d.nextStep()
+		if err == nil && step == keepState {
+			step, err = d.checkAppliedEntries()
+		}
 		if err != nil {
 			return err
 		}
@@ -53,6 +56,25 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 			return err
 		}
 	}
+}
+
+// checkAppliedEntries returns snapshotState if an entry that the state has applied is corrupt. Raft reads every entry
+// after the newest snapshot when it starts, and a snapshot of the state lets it skip these.
+func (d *Dir) checkAppliedEntries() (repairStep, error) {
+	if d.last == 0 || d.Unrepaired() != nil {
+		return keepState, nil
+	}
+	last := min(d.applied, d.last)
+	isIntact, err := d.Log.FindConfigurationsIfIntact(max(d.first, d.snapshot+1), last)
+	if err != nil {
+		return keepState, err
+	}
+	if !isIntact {
+		d.cfg.Logger.Warn("an entry of the Raft log is corrupt, but the state has already applied it: check the disk")
+		return snapshotState, nil
+	}
+	d.scanned = last
+	return keepState, nil
 }
 
 // keepDamagedSnapshot lets a node start with a damaged state. Raft needs a snapshot, and no other one is of use.
