@@ -70,7 +70,7 @@ func (d *Dir) checkAppliedEntries() (repairStep, error) {
 		return keepState, err
 	}
 	if !isIntact {
-		d.cfg.Logger.Warn("an entry of the Raft log is corrupt, but the state has already applied it: check the disk")
+		d.cfg.Logger.Warn("an applied entry of the Raft log is corrupt: check the disk", "event", "applied_entry_corrupt")
 		return snapshotState, nil
 	}
 	d.scanned = last
