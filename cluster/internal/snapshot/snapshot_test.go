@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/raftlog"
 	"meridian/store"
+	"meridian/store/storetest/tier"
 )
 
 const (
@@ -127,6 +128,7 @@ func (n *testNode) newest() *raft.SnapshotMeta {
 }
 
 func TestSnapshotLeavesOutUnusedPagesOfASwollenFileIfThereIsRoom(t *testing.T) {
+	tier.Slow(t)
 	for name, test := range map[string]struct {
 		writes      int
 		lacking     uint64 // bytes, for two copies above the reserve
@@ -157,6 +159,7 @@ func TestSnapshotLeavesOutUnusedPagesOfASwollenFileIfThereIsRoom(t *testing.T) {
 }
 
 func TestCompactSnapshotStopsEarly(t *testing.T) {
+	tier.Slow(t)
 	for want, interrupt := range map[string]func(*testNode, context.CancelFunc){
 		"context canceled": func(_ *testNode, cancel context.CancelFunc) { cancel() },
 		"disk.reserve":     func(n *testNode, _ context.CancelFunc) { n.free = testReserve },
@@ -183,6 +186,7 @@ func TestCompactSnapshotStopsEarly(t *testing.T) {
 
 // Store.Close waits for all views. Reopening the snapshots stands for the start after a crash.
 func TestCompactCopyIsWrittenWithoutTheViewAndRemovedAfterACrash(t *testing.T) {
+	tier.Slow(t)
 	n := newTestNode(t)
 	n.swell()
 	crashed := false
@@ -209,6 +213,7 @@ func TestCompactCopyIsWrittenWithoutTheViewAndRemovedAfterACrash(t *testing.T) {
 }
 
 func TestDamageOfASwollenFileIsReportedAndKept(t *testing.T) {
+	tier.Slow(t)
 	for name, verdict := range map[string]error{"accepted": nil, "rejected": errors.New("rejected")} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
