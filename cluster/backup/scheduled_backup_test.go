@@ -3,13 +3,18 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/iotest"
+	"time"
 
 	"meridian/store"
+	"meridian/store/durable"
+	"meridian/store/storetest/memdir"
 )
 
 // atEOF is an empty reader that calls the function when it is read.
@@ -55,5 +60,59 @@ func TestScheduledBackupIsKeptOnlyIfItReadsBackIntact(t *testing.T) {
 				t.Errorf("got %v and the files %v; want an invalid backup, and no file", err, files)
 			}
 		})
+	}
+}
+
+// The directory holds one backup, and the schedule keeps only one. Each run fails a later step of the next backup, until
+// none is left to fail. A failed run must report the error, keep the old backup, and leave no partial file.
+func TestFailedStepOfAScheduledBackupDeletesNothing(t *testing.T) {
+	r := newRegion(t)
+	errInjected := errors.New("injected fault")
+	var steps, failing int
+	step := func() error {
+		steps++
+		if steps == failing {
+			return errInjected
+		}
+		return nil
+	}
+	realSync := durable.Sync
+	t.Cleanup(func() { durable.Sync = realSync })
+	durable.Sync = func(*os.File) error { return step() }
+	s := NewScheduler(Config{
+		Node:       "a",
+		Logger:     slog.New(slog.DiscardHandler),
+		Now:        r.manifest().Time.UTC,
+		SpaceCheck: func(string) func() error { return step },
+		State:      func() *store.Store { return r.state },
+		Open: func(ctx context.Context) (*Stream, error) {
+			if err := step(); err != nil {
+				return nil, err
+			}
+			content := io.Reader(bytes.NewReader(r.backup()))
+			if err := step(); err != nil {
+				content = io.MultiReader(content, iotest.ErrReader(err))
+			}
+			keyring, err := r.manifest().OpenKeyring(ctx, r.root)
+			return &Stream{ReadCloser: io.NopCloser(content), Keyring: keyring}, err
+		},
+	})
+	schedule := Schedule{To: memdir.New(t), Keep: 1}
+	r.ok(s.createBackup(t.Context(), schedule, "r1"))
+	old := Dir(schedule.To).backupPath(r.manifest().Origin)
+	r.now = r.now.Add(time.Hour)
+	stepCount := steps
+	for failing = 1; failing <= stepCount+1; failing++ {
+		steps = 0
+		err := s.createBackup(t.Context(), schedule, "r1")
+		_, errOld := os.Stat(old)
+		switch partial := must(filepath.Glob(filepath.Join(schedule.To, ".*"))); {
+		case len(partial) > 0:
+			t.Errorf("step %d failed and left %v", failing, partial)
+		case failing > stepCount && (err != nil || errOld == nil):
+			t.Errorf("without a fault, got %v, and %v for the old backup; want it replaced", err, errOld)
+		case failing <= stepCount && (!errors.Is(err, errInjected) || errOld != nil):
+			t.Errorf("step %d: got %v, and %v for the old backup; want the fault, and nil", failing, err, errOld)
+		}
 	}
 }
