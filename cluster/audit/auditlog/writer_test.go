@@ -211,3 +211,52 @@ func TestLogLocksItsDirectoryAndRejectsWritesOnceClosed(t *testing.T) {
 		t.Errorf("WriteOrQueue returned %v; want ErrClosed", err)
 	}
 }
+
+// An fsync covers only the bytes that were written before it began. Here a record is written during each fsync, unless
+// the log syncs every record itself. When a call promises that a record is synced, an fsync must have covered it.
+func TestRecordCountsAsSyncedOnlyIfAnFsyncCoveredIt(t *testing.T) {
+	realSync := durable.Sync
+	t.Cleanup(func() { durable.Sync = realSync })
+	for _, isAlways := range []bool{false, true} {
+		n := newNode(t, "a", func(c *Config) { c.SyncAlways = isAlways })
+		var covered uint64 // the records up to this number would survive a power loss
+		durable.Sync = func(file *os.File) error {
+			if !strings.HasSuffix(file.Name(), ".jsonl") {
+				return nil
+			}
+			text, err := os.ReadFile(file.Name())
+			must(t, err)
+			for line := range bytes.Lines(bytes.TrimRight(text, "\x00")) {
+				r, err := ParseRecord(line)
+				must(t, err)
+				if r.Number == covered+1 {
+					covered++
+				}
+			}
+			if !isAlways {
+				n.fill(Uses, 1)
+			}
+			return nil
+		}
+		wantCovered := func(source string, promised uint64) {
+			t.Helper()
+			if promised > covered {
+				t.Fatalf("SyncAlways %t: %s promises record %d, want at most %d", isAlways, source, promised, covered)
+			}
+		}
+		for len(n.files(Uses)) < 4 { // so some of the writes start a new file
+			n.fill(Uses, 1)
+			if isAlways {
+				wantCovered("Write", n.Stats(Uses).Records)
+			}
+			for range 2 { // the second call finds only the record that overlapped the first
+				written := n.Stats(Uses).Records
+				_, last, err := n.Sync(Uses)
+				must(t, err)
+				wantCovered("Sync", max(last, written))
+				wantCovered("the count of synced records", n.uses.synced.Load())
+			}
+		}
+		durable.Sync = realSync
+	}
+}
