@@ -56,3 +56,24 @@ func TestArenaFull(t *testing.T) {
 		wantEqual(t, "error of NewArena", fmt.Sprint(err), want)
 	}
 }
+
+// moveToHeap gives an arena memory on the Go heap, which stays readable after Close, and returns that memory.
+func moveToHeap(t *testing.T, a *Arena) []byte {
+	mapped := a.memory
+	t.Cleanup(func() { unmapMemory(mapped) })
+	a.memory = bytes.Clone(mapped)
+	return a.memory
+}
+
+func TestKeyringCloseWipesItsArena(t *testing.T) {
+	k := mustKeyring(t)
+	raw := bytes.Clone(k.currentKEK().raw)
+	memory := moveToHeap(t, k.arena)
+	if !bytes.Contains(memory, raw) {
+		t.Fatal("the KEK is not in the arena")
+	}
+	k.Close()
+	if !bytes.Equal(memory, make([]byte, len(memory))) {
+		t.Error("the arena's memory is not all zeros after Close")
+	}
+}

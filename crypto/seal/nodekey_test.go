@@ -446,3 +446,23 @@ func TestNodeKeyIsNotReplacedWithAnInvalidCiphertext(t *testing.T) {
 		}
 	}
 }
+
+// The tests of package crypto show that closing an arena wipes it. A closed arena accepts no further secret.
+func TestCloseWipesTheArenaOfEveryKey(t *testing.T) {
+	key, _ := newHolder(t)
+	node, _ := installedNodeKey(t, &xorProtector{key: 1})
+	if _, err := node.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	arenas := map[string]*crypto.Arena{
+		"a key": key.arena, "the current node key": node.current.arena, "the pending node key": node.pending.arena,
+	}
+	if err := errors.Join(key.Close(), node.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for name, arena := range arenas {
+		if _, err := arena.Copy([]byte{1}); err == nil {
+			t.Errorf("the arena of %s is still open after Close", name)
+		}
+	}
+}
