@@ -226,8 +226,9 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	return "", ""
 }
 
-// describeDeletion describes a key that the other region has deleted, but this one has not. The report cannot show
-// whether the whole key was meant, so the advice names both possibilities, and revives neither copy.
+// describeDeletion describes a key that the other region has deleted, but this one has not. The report does not
+// show whether the operator wanted to delete the key everywhere or only in that region, so the advice covers both: delete
+// this copy too, or remove that region from the key. It never suggests undoing the deletion.
 func (o *Outcome) describeDeletion() string {
 	what := "deleted"
 	if o.Report.Final {

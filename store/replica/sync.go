@@ -90,7 +90,9 @@ func Receive(local *Local, m Message, env Env) Plan {
 	return p
 }
 
-// checkSender refuses a share unless the region lacks the key or follows the sender.
+// checkSender returns the reason to reject a share, if any. Every share of a deleted key is rejected. Otherwise a query
+// is accepted, and any other share must not be dated too far ahead. If the region has the key, the sender must also be
+// its primary region, and must describe the same key: the same spec, origin and imported version.
 func checkSender(local *Local, m Message, env Env) storepb.Rejection {
 	k := local.Key
 	switch {
