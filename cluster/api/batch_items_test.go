@@ -106,7 +106,7 @@ func TestBatchItemParameters(t *testing.T) {
 	h.fails(t, protocol.CodeInvalidParameter, "BatchGenerateDataKey",
 		with(defaults, "Items", "[{}]", "NumberOfBytes", "0"))
 	for _, action := range []string{"BatchGenerateDataKey", "BatchDecrypt"} {
-		h.fails(t, protocol.CodeUnsupportedOperation, action, params{"Items": "[{}]", "Recipient": "{}"})
+		h.fails(t, protocol.CodeUnsupportedOperation, action, params{"Items": "[{}]", "Recipient": `{"a":"b"}`})
 	}
 }
 
@@ -360,4 +360,14 @@ func TestBatchResponseMustFitTheCallersMemory(t *testing.T) {
 	h.ok(t, "BatchGenerateDataKey", with(p, "Items", emptyItems(100)))
 	r := h.fails(t, protocol.CodeRejectedThrottling, "BatchGenerateDataKey", with(p, "Items", emptyItems(1000)))
 	r.messageContains(t, "limits.request_memory")
+}
+
+func TestEmptyRecipientCountsAsAbsent(t *testing.T) {
+	h := newHarness(t, Limits{})
+	for _, empty := range []string{"", "{}", " { } ", "null"} {
+		h.ok(t, "GenerateRandom", params{"NumberOfBytes": "8", "Recipient": empty})
+	}
+	for _, other := range []string{`{"AttestationDocument":""}`, "{}{}", "[]", "{", "0"} {
+		h.fails(t, protocol.CodeUnsupportedOperation, "GenerateRandom", params{"NumberOfBytes": "8", "Recipient": other})
+	}
 }

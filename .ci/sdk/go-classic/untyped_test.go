@@ -47,7 +47,7 @@ func testUntypedRequests(c, _ *caller) {
 	}{
 		{"Decrypt", map[string]string{"CiphertextBlob": blob, "Recipient": `{"KeyEncryptionAlgorithm":"RSAES_OAEP_SHA_256"}`},
 			400, "UnsupportedOperation"},
-		{"GenerateDataKey", map[string]string{"KeyId": key.KeyId, "Recipient": "{}"}, 400, "UnsupportedOperation"},
+		{"GenerateDataKey", map[string]string{"KeyId": key.KeyId, "Recipient": `{"a":"b"}`}, 400, "UnsupportedOperation"},
 		{"SetDeletionProtection", map[string]string{"EnableDeletionProtection": "true"}, 400, "MissingParameter"},
 		{"SetDeletionProtection", map[string]string{"KeyId": unknownID, "ProtectedResourceArn": key.Arn,
 			"EnableDeletionProtection": "true"}, 400, "InvalidParameter"},

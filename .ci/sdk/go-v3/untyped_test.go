@@ -51,7 +51,7 @@ func (c *caller) checkParametersWithoutFields(key string) {
 	}
 	c.callUntyped(query, "SetDeletionProtection", map[string]string{"KeyId": key, "EnableDeletionProtection": "false"})
 	c.callUntyped(query, "CreateKey", map[string]string{"KeyStorageMechanism": "Internal"})
-	_, err := c.send(query, "GenerateDataKey", map[string]string{"KeyId": key, "Recipient": "{}"})
+	_, err := c.send(query, "GenerateDataKey", map[string]string{"KeyId": key, "Recipient": `{"a":"b"}`})
 	c.checkError("Recipient", err, http.StatusBadRequest, "UnsupportedOperation")
 	_, err = c.send(requestStyle{"PUT", "query"}, "DescribeRegions", nil)
 	c.checkError("PUT", err, http.StatusForbidden, "UnsupportedHTTPMethod")

@@ -120,7 +120,7 @@ type ParamSpec struct {
 	Min, Max          int64    // in the unit of Type; a Max of 0 sets no upper bound
 	Punctuation       string   // TypeString: if set, only these and ASCII letters and digits are allowed
 	AllowText         bool     // TypeBase64: a value that is not Base64 is taken literally
-	UnsupportedReason string   // if set, any value fails with UnsupportedOperation and this reason
+	UnsupportedReason string   // if set, a value other than empty JSON fails with UnsupportedOperation and this reason
 	InvalidReason     string   // if set, any value fails with InvalidParameter and this reason
 	OnlyIf            string   // the parameter is ignored unless this boolean parameter is true
 	Unless            string   // the parameter is ignored if this other parameter has a value

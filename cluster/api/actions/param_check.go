@@ -3,6 +3,7 @@ package actions
 import (
 	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"math"
 	"slices"
 	"strings"
@@ -57,6 +58,9 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 		return nil
 	}
 	if spec.UnsupportedReason != "" {
+		if spec.Type == TypeJSON && isEmptyJSON(value) { // some SDKs send that for an unset field
+			return nil
+		}
 		return wire.NewError(protocol.CodeUnsupportedOperation, a.Name, spec.UnsupportedReason).
 			WithCause(spec.Name, "it is not supported")
 	}
@@ -194,4 +198,10 @@ func errInvalidValue(a *Action, spec *ParamSpec, value, reason string) *wire.Err
 		e.Code = code
 	}
 	return e
+}
+
+// isEmptyJSON reports whether text is JSON's null or an object without fields.
+func isEmptyJSON(text string) bool {
+	var fields map[string]json.RawMessage
+	return json.Unmarshal([]byte(text), &fields) == nil && len(fields) == 0
 }
