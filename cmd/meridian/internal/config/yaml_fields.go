@@ -145,6 +145,10 @@ func (m *fieldMatcher) matchMapping(n *yaml.Node, t reflect.Type) (kept []*yaml.
 		case !isKnown:
 			m.warnOfUnknown(written)
 			continue
+		case (written.Value != f.name || f.isHint) && !hasType(n.Content[i+1], valueType):
+			// Earlier releases ignored these fields, so a file may use their names for something else.
+			m.warn(&YAMLError{written.Line, "ignoring the field " + f.name + ", whose value has another type"})
+			continue
 		}
 		key := *written
 		key.Value = cmp.Or(f.name, key.Value)
@@ -161,6 +165,15 @@ func (m *fieldMatcher) matchMapping(n *yaml.Node, t reflect.Type) (kept []*yaml.
 		}
 	}
 	return kept, nil
+}
+
+// hasType reports whether n is of the kind of t, and for a scalar whether it is a valid value of t.
+func hasType(n *yaml.Node, t reflect.Type) bool {
+	n = resolveAlias(n)
+	if n.Kind == yaml.ScalarNode {
+		return n.Decode(reflect.New(t).Interface()) == nil
+	}
+	return n.Kind == yamlKind(t)
 }
 
 // maxFieldWarnings limits the unknown fields that are reported one by one.
@@ -182,6 +195,7 @@ type yamlFields map[string]yamlField
 type yamlField struct {
 	name      string // as the decoder expects it
 	valueType reflect.Type
+	isHint    bool // it has the tag hint, so an invalid value gets only a warning
 }
 
 func yamlFieldsOf(t reflect.Type) yamlFields {
@@ -190,7 +204,7 @@ func yamlFieldsOf(t reflect.Type) yamlFields {
 		tag, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 		name := cmp.Or(tag, strings.ToLower(f.Name))
 		if f.IsExported() && name != "-" {
-			fields[normalizeFieldName(name)] = yamlField{name, f.Type}
+			fields[normalizeFieldName(name)] = yamlField{name, f.Type, f.Tag.Get("hint") != ""}
 		}
 	}
 	return fields

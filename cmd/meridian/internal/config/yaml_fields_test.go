@@ -51,6 +51,12 @@ func TestFieldNamesMayDifferInCaseAndSeparators(t *testing.T) {
 			},
 		},
 		{
+			name:     "another spelling with a value of another type",
+			text:     "entries: [{key_id: a, Partner: west}]",
+			want:     []testEntry{plain},
+			warnings: []string{"line 1: ignoring the field partner, whose value has another type"},
+		},
+		{
 			name:     "a value that has become part of its key",
 			text:     "entries: [{key_id:secret}]",
 			want:     []testEntry{{}},
@@ -80,7 +86,7 @@ func TestConflictingFieldsAreRejected(t *testing.T) {
 		"entries: [{key_id: a, key_id: b}]":                 "key_id is given twice",
 		"entries: [{key_id: , keyId: b}]":                   "key_id is given twice",
 		"entries: [{endpoints: [a, b], Endpoints: [b, a]}]": "endpoints is given twice",
-		"entries: [{endpoints: [], Endpoints: a}]":          "endpoints is given twice",
+		"entries: [{endpoints: [], Endpoints: [a]}]":        "endpoints is given twice",
 		"entries: [{partner: {key_id: a, KeyId: b}}]":       "key_id is given twice",
 		`{"entries": [{"key_id": "a"}], "Entries": []}`:     "entries is given twice",
 		"entries: [&loop {partner: *loop}]":                 "contains itself",
