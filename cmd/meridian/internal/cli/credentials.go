@@ -105,7 +105,7 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		t.useAccessKey(id, secret, keySourceFlags)
 		t.isKeyNamed = true
 		return err
-	case f.profile != "", t.File != nil && t.File.isDev && f.selectsProfile():
+	case f.profile != "", t.IsDev() && f.selectsProfile():
 		return f.useProfile(t)
 	case t.AccessKeyID != "":
 		return nil

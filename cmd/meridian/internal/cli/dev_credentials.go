@@ -19,7 +19,7 @@ import (
 // often holds an access key for another service instead, in which case the command signs as root and prints a warning.
 // A workload's token always replaces the root access key, so that its rejection shows. Other targets are unchanged.
 func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Reader) error {
-	isDev := t.File != nil && t.File.isDev
+	isDev := t.IsDev()
 	usesDevRootKey := isDev && !t.isKeyNamed && t.AccessKeyID == t.Known.AccessKeyID
 	switch {
 	case !usesDevRootKey:

@@ -171,6 +171,9 @@ func (t *Target) advertised(endpoints ...string) []string {
 // IsHostNode reports whether the target is this host's node and was found through its configuration.
 func (t *Target) IsHostNode() bool { return t.host != nil }
 
+// IsDev reports whether the target is a region of the running dev instance, and was found through its file.
+func (t *Target) IsDev() bool { return t.File != nil && t.File.isDev }
+
 // HostNode returns the configuration of this host's node. IsHostNode must be true.
 func (t *Target) HostNode() *config.Config { return &t.host.Config }
 

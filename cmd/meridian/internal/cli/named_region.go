@@ -14,7 +14,7 @@ import (
 // namedRegion returns the check of the target's region, or nil if the user has named none. This host's node and the dev
 // instance need no check, because their ids and endpoints come from the servers' own files.
 func (t *Target) namedRegion() *kms.NamedRegion {
-	isLocal := t.IsHostNode() || t.File != nil && t.File.isDev
+	isLocal := t.IsHostNode() || t.IsDev()
 	if t.Named == "" || isLocal && t.Known.ID == t.Named {
 		return nil
 	}

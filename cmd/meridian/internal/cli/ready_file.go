@@ -22,7 +22,7 @@ import (
 // (--ready-file), and one to the user's runtime directory, where client commands find it. The latter is called the dev
 // file.
 type ReadyFile struct {
-	PID     int           `json:"pid,omitempty"` // the "meridian dev" process that runs the regions, or 0 if unknown
+	PID     int           `json:"pid,omitempty" hint:"true"` // the regions' "meridian dev" process, or 0 if unknown
 	Regions []ReadyRegion `json:"regions"`
 
 	isDev bool // this is the dev file of the running dev instance

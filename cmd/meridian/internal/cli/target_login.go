@@ -199,7 +199,7 @@ func (t *Target) mayBelongTo(s *signin.Settings) bool {
 	switch {
 	case listsEndpoint(s, t.Endpoints):
 		return true
-	case t.File != nil && t.File.isDev: // all dev instances have the same ids
+	case t.IsDev(): // all dev instances have the same ids
 		return false
 	case t.ID() != "":
 		return s.HasRegion(t.ID())

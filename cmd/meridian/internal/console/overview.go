@@ -222,9 +222,11 @@ func (r regionOverview) partnerHealth() health {
 // HasDetails reports whether a member reported on the region, so that lag, backups and certificates are known.
 func (r regionOverview) HasDetails() bool { return r.Status.Voters > 0 }
 
-// LacksBackup reports whether the region schedules no backups, or has not verified one yet.
+// LacksBackup reports whether the region schedules no backups, or has not verified one yet. The regions of
+// "meridian dev" are only for trials, and need none.
 func (r regionOverview) LacksBackup() bool {
-	return r.HasDetails() && (r.Status.Backups == nil || r.Status.Backups.Newest == nil)
+	isDev := r.Session != nil && r.Session.Target.IsDev()
+	return !isDev && r.HasDetails() && (r.Status.Backups == nil || r.Status.Backups.Newest == nil)
 }
 
 // IsPairedWith reports whether the region with this id is the region's partner.
