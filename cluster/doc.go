@@ -31,7 +31,7 @@
 //
 // A write waits for two syncs (log and state) on a quorum, and then for every node to apply it. Concurrent writes share
 // syncs. With eight or more concurrent writes, a node waits for the callers of its last batch: a leader for at most
-// 20 ms, and a follower for at most 10 ms. docs/reference/benchmarks.md breaks down the CPU of a write.
+// 20 ms, and a follower for at most 10 ms.
 //
 // A read costs more in a region of three nodes than in one node, if the nodes share two cores: each sleeps more often
 // between calls, and heartbeats cost the same at any rate.

@@ -29,8 +29,6 @@
 //
 // # The cost of a call
 //
-// docs/reference/benchmarks.md breaks down the CPU of a small call and of a batch.
-//
 // Asymmetric calls avoid thread switches. A worker takes up to seven more queued requests of the same access key,
 // starts none after 10 ms, and responds to all together.
 //
