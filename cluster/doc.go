@@ -3,7 +3,7 @@
 //
 // Start with [Open], which takes a [Config]. Then call [Node.Propose] to write, [Node.Read] to read, and
 // [Node.Shutdown] to stop. Names that are marked as deprecated remain only for programs that were written against
-// earlier releases, and will be removed in version 1.0.
+// earlier releases, and keep working in every later one.
 //
 // # Writes
 //

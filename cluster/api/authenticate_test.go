@@ -312,7 +312,7 @@ func TestUnsupportedSignatureMethodIsNamed(t *testing.T) {
 
 // Two regions have the same access key, and a write that was sent to the first is replayed to the second. The replay
 // fails in only two cases: it has a V1 signature and the second region requires V3, or it has a V3 signature, which
-// covers the host name, and the regions' host names differ. This checks the table in docs/design/threat-model.md.
+// covers the host name, and the regions' host names differ. This checks "Replay" in docs/design/threat-model.md.
 func TestWhichWritesCanBeReplayedInAnotherRegion(t *testing.T) {
 	for _, test := range []struct {
 		v3, sharedName bool // sharedName: both regions have the same host name
