@@ -48,7 +48,8 @@ var actionGroups = []actionGroup{
 	},
 	{name: "datakey", symmetric: "GenerateDataKey GenerateDataKeyWithoutPlaintext"},
 	{
-		name: "reencrypt", help: "from and to the key", pairUsage: crypto.UsageEncrypt,
+		name: "reencrypt", help: "from and to the key; file reencrypt needs encrypt,decrypt instead",
+		pairUsage: crypto.UsageEncrypt,
 		symmetric: "ReEncryptFrom ReEncryptTo", asymmetric: "ReEncryptFrom" + versionLookupActions,
 	},
 	{name: "sign", pairUsage: crypto.UsageSign, asymmetric: "AsymmetricSign GetPublicKey" + versionLookupActions},
