@@ -1,8 +1,11 @@
 # shellcheck shell=bash
-# Pairs the regions of two hosts, and prepares a workstation whose person has not yet logged in: source pair.sh HOME PARTNER
+# Pairs the regions of two hosts, and prepares a workstation whose person has not yet logged in:
+# source pair.sh HOME PARTNER [OTHER]
 #
 # The script regions sources this file. Root follows "Set it up" and "Work without root" in docs/guides/sign-in.md, with a real
-# OpenID provider, and hands out acme.json. The workstation's browser is bin/xdg-open.
+# OpenID provider, and hands out acme.json. OTHER is the host of an unpaired region, which hands out other.json.
+# The workstation's browser is bin/xdg-open, and bin/ssh reaches the hosts.
+# GRANTS limits the administrator to the grant that a page names, or to "none".
 docs=$(dirname "${BASH_SOURCE[0]}")
 
 on() { MERIDIAN_DIR=$PWD/hosts/$1 "${@:2}"; }
@@ -20,5 +23,10 @@ done
 for block in set-up grants; do
   "$docs/blocks" "$docs/../../docs/guides/sign-in.md" "$block"
 done | sed 's|issuer add|& --jwks-ca provider/ca.crt|; s|login-settings|& --issuer-ca provider/ca.crt|' >sign-in.sh
+[[ -z ${GRANTS-} ]] || sed -i "/user grant add/{/ $GRANTS\$/!d}" sign-in.sh
+if [[ -n ${3-} ]]; then
+  sed 's/acme.json/other.json/' sign-in.sh | ISSUER=$(<provider/issuer) on "$3" bash -euo pipefail
+fi
 ISSUER=$(<provider/issuer) on "$1" bash -euo pipefail sign-in.sh
 cp "$docs/browser" bin/xdg-open
+cp "$docs/ssh" bin/ssh

@@ -81,10 +81,10 @@ Go, the classic SDK (github.com/aliyun/alibaba-cloud-sdk-go): run it the same wa
 Node.js (@alicloud/pop-core): npm init -y && npm install @alicloud/pop-core@1.8.0 && node main.js
 
 {{program "node.js"}}
-Python (alibabacloud_kms20160120)
+Python: pip install alibabacloud-kms20160120 && python3 main.py
 
 {{program "current.py"}}
-Python, the classic SDK (aliyun-python-sdk-kms)
+Python, the classic SDK: pip install aliyun-python-sdk-kms && python3 main.py
 
 {{program "classic.py"}}
 Java (com.aliyun:kms20160120): first run printenv MERIDIAN_CA | base64 -d > ca.crt

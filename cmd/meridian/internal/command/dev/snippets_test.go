@@ -11,13 +11,14 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// The programs that "meridian dev snippets" prints are identical to the code blocks in the manual.
+// The programs that "meridian dev snippets" prints are identical to the code blocks in the manual. The manual only links
+// to those for the classic SDKs.
 func TestSnippetsMatchTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../../../docs/guides/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for block, file := range map[string]string{"go-v3": "go-v3.go", "go-classic": "go-classic.go", "node": "node.js"} {
+	for block, file := range map[string]string{"go-v3": "go-v3.go", "node": "node.js"} {
 		_, rest, _ := strings.Cut(string(page), "<!-- ci: "+block+" -->\n```")
 		_, rest, opened := strings.Cut(rest, "\n")
 		want, _, closed := strings.Cut(rest, "```\n")
@@ -34,7 +35,7 @@ func TestSnippetsMatchTheManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"current.py", "classic.py", "current.java"} { // The manual only links to classic.java.
+	for _, file := range []string{"current.py", "current.java"} {
 		program, err := snippetFiles.ReadFile("snippets/" + file + ".txt")
 		if err != nil || !strings.Contains(string(page), "\n"+string(program)+"```\n") {
 			t.Errorf("snippets/%s.txt is not a block of docs/guides/python-java.md (error: %v)", file, err)
