@@ -154,7 +154,7 @@ func expect(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec,
 func badValues(spec actions.ParamSpec) []string {
 	switch {
 	case spec.UnsupportedReason != "":
-		return []string{"{}"}
+		return []string{`{"a":"b"}`}
 	case spec.InvalidReason != "":
 		return []string{"kst-1"}
 	case len(spec.Enum) > 0:
