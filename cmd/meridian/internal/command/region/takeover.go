@@ -198,8 +198,8 @@ func (view takeoverView) writeLosses(w io.Writer) {
 	}
 	fmt.Fprintf(w, "%s lacks the local objects of %s, and any change made there since their last contact\n",
 		view.Region, view.Lost)
-	fmt.Fprintf(w, "%s may not know all replicas in third regions: until the rejoin, --everywhere misses those added since\n",
-		view.Region)
+	fmt.Fprintf(w, "if keys have replicas in third regions, %s may not know all replicas: until the rejoin, --everywhere "+
+		"misses those added after that contact\n", view.Region)
 }
 
 func (view takeoverView) write(w io.Writer) {
