@@ -68,6 +68,7 @@ func (r SecretRef) ReadJoinSecret() (joinsecret.Secret, error) {
 	// Read drops trailing line breaks. In a binary file they are random bytes, and count towards the length.
 	if info, err := os.Stat(name); isFile && !isText && err == nil && info.Size() >= joinsecret.MinBytes {
 		content = append(content, bytes.Repeat([]byte{'\n'}, max(0, joinsecret.MinBytes-len(content)))...)
+		defer content.Wipe() // append may have made a copy
 	}
 	secret, err := joinsecret.New(content)
 	if err != nil {

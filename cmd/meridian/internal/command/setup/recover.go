@@ -124,7 +124,8 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 func (r *recoverer) canStart() bool {
 	var data syscall.Stat_t
 	ownsData := syscall.Stat(r.node.Node.Data, &data) == nil && int(data.Uid) == os.Geteuid()
-	_, err := r.node.Access.Root.Secret.Read(os.LookupEnv)
+	secret, err := r.node.Access.Root.Secret.Read(os.LookupEnv)
+	secret.Wipe()
 	hasListeners := r.node.Listen.API.Address != "" && r.node.OpsURL() != ""
 	return (ownsData || r.systemd) && err == nil && len(r.flags.Set) == 0 && hasListeners
 }
