@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"time"
 
-	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -22,6 +21,14 @@ import (
 
 // BatchSize bounds the keys that one job handles in one pass.
 const BatchSize = 64
+
+// Keyring is the part of keys.Material that the jobs use.
+type Keyring interface {
+	Sealed() bool
+	Wrap(b crypto.Binding, material []byte) ([]byte, error)
+	SelfCheck(b crypto.Binding, wrapped []byte) error
+	NewTransportKey(expected uint32) (*storepb.AddTransportKey, error)
+}
 
 // Config connects the jobs to the leader's node.
 type Config struct {
@@ -34,7 +41,7 @@ type Config struct {
 	Logger       *slog.Logger
 	Metrics      *Metrics
 	Store        *store.Store
-	Keys         *keys.Material
+	Keys         Keyring
 	Propose      func(context.Context, *storepb.Command) (*storepb.Result, error)
 	// WaitReleased waits until no node can serve a state older than index, which this node has applied.
 	WaitReleased func(ctx context.Context, index uint64) error
