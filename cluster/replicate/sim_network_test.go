@@ -112,6 +112,7 @@ func (e endpoint) Send(
 func (w *world) serve(m message) (Reply, error) {
 	r := w.region(m.to)
 	secret, _, err := r.Secret(r.ctx, m.from)
+	defer secret.Wipe()
 	if isRejected(err) || err == nil && !bytes.Equal(secret, m.secret) {
 		return Reply{}, reject("%s does not accept the link with %s", m.to, m.from)
 	}
