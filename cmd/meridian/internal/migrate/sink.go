@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/disk"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/durable"
 )
 
 // sink appends rows to the output, compressing them if required. The rows between two syncs form one gzip member or
@@ -93,5 +94,5 @@ func (s *sink) sync() (int64, error) {
 	if s.file == nil {
 		return s.size, nil
 	}
-	return s.size, s.file.Sync()
+	return s.size, durable.Sync(s.file.File)
 }

@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/migrate/runfile"
 	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
+	"meridian/store/durable"
 )
 
 // Journal is the on-disk record that makes a run resumable. It is a file of lines:
@@ -400,7 +401,7 @@ func (j *Journal) append(e entry) error {
 	if _, err := j.file.WriteAt(line, j.size); err != nil {
 		return err
 	}
-	if err := j.file.Sync(); err != nil {
+	if err := durable.Sync(j.file.File); err != nil {
 		return err
 	}
 	j.size += int64(len(line))

@@ -315,7 +315,7 @@ func (f *Dir) Sync() (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
+		if err := errors.Join(durable.Sync(dir), dir.Close()); err != nil {
 			return 0, err
 		}
 	}

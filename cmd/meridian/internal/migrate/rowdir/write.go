@@ -16,6 +16,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
+	"meridian/store/durable"
 )
 
 // WriteBatchSize returns the number of files whose old content is synced to the undo log together.
@@ -225,7 +226,7 @@ func (f *Dir) writeTemp(
 		err = setAttributes(file)
 	}
 	if err == nil {
-		err = file.Sync()
+		err = durable.Sync(file)
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
 		return "", errors.Join(err, root.Remove(temp))

@@ -310,7 +310,7 @@ func (u *Log) Sync() error {
 	if _, err := u.file.WriteAt(u.pending, u.synced); err != nil {
 		return err
 	}
-	if err := u.file.Sync(); err != nil {
+	if err := durable.Sync(u.file.File); err != nil {
 		return err
 	}
 	u.synced += int64(len(u.pending))
