@@ -55,7 +55,7 @@ func checkFindings(t *testing.T, found findings, path, advice string) {
 		}
 	}
 	if differences.Len() > 0 {
-		t.Errorf("the reach of Store.Apply differs from %s:\n\n%s\n%s", path, &differences, advice)
+		t.Errorf("the analysis of the source differs from %s:\n\n%s\n%s", path, &differences, advice)
 	}
 }
 
