@@ -16,7 +16,8 @@ import (
 	"meridian/store/storetest/tier"
 )
 
-const adviceOnDroppedErrors = `A function must return, wrap, store or pass on each error that it receives. The lines say what it does instead:
+const adviceOnDroppedErrors = `A function must return, wrap, store or pass on each error that it receives.
+The lines above say what it does instead:
   ignores: it never assigns the error to a variable;
   drops:   on some path, it overwrites the error or returns without it;
   logs:    the same, but it logs the error.
@@ -63,7 +64,9 @@ type droppedErrors struct {
 	*program
 	declaration ast.Node
 	dropped     map[ast.Expr]bool
-	unread      map[ast.Expr]bool // never assigned to a variable
+	unread      map[ast.Expr]bool // discarded without a look
+	assigned    map[ast.Expr]bool // put into a variable
+	parameters  map[ast.Expr]bool // received from the caller
 	tested      map[ast.Expr]bool // examined in a condition
 	passedOn    map[ast.Expr]bool // on at least one path
 	logged      map[ast.Expr]bool
@@ -80,6 +83,8 @@ func (p *program) findDroppedErrors() findings {
 			declaration: declaration,
 			dropped:     map[ast.Expr]bool{},
 			unread:      map[ast.Expr]bool{},
+			assigned:    map[ast.Expr]bool{},
+			parameters:  map[ast.Expr]bool{},
 			tested:      map[ast.Expr]bool{},
 			passedOn:    map[ast.Expr]bool{},
 			logged:      map[ast.Expr]bool{},
@@ -88,9 +93,9 @@ func (p *program) findDroppedErrors() findings {
 		for node := range ast.Preorder(declaration) {
 			switch node := node.(type) {
 			case *ast.FuncDecl:
-				d.analyze(node, p.info.TypeOf(node.Name), node.Body)
+				d.analyze(node, node.Type.Params, p.info.TypeOf(node.Name), node.Body)
 			case *ast.FuncLit:
-				d.analyze(node, p.info.TypeOf(node), node.Body)
+				d.analyze(node, node.Type.Params, p.info.TypeOf(node), node.Body)
 			}
 		}
 		seen := map[string]int{}
@@ -264,11 +269,15 @@ func (d *droppedErrors) isHarmless(source ast.Expr) bool {
 	switch {
 	case makesDurable.MatchString(name):
 		return false
-	case cannotFail.MatchString(name), reportsCancellation.MatchString(name):
+	case cannotFail.MatchString(name):
 		return true
+	case reportsCancellation.MatchString(name), returnsState.MatchString(name):
+		return !d.assigned[source] || !d.couldReturn[source]
+	case d.parameters[source]:
+		return !d.tested[source] || !d.couldReturn[source]
 	case d.tested[source]:
 		// A function without an error result may use the error as the answer to a question.
-		return !d.couldReturn[source] && onlyInspects.MatchString(name) || returnsState.MatchString(name)
+		return !d.couldReturn[source] && onlyInspects.MatchString(name)
 	case !d.unread[source]:
 		// The function tests another result of the call, as in "if key == nil { return err }".
 		_, hasOtherResult := d.info.TypeOf(source).(*types.Tuple)

@@ -14,7 +14,7 @@ import (
 // heldError is an error that a function has received and not yet handled.
 type heldError struct {
 	source   ast.Expr     // the expression that produced it, usually a call
-	variable types.Object // nil for the ignored result of a call that cleans up
+	variable types.Object // nil if the error was not assigned
 	isNonNil bool         // it is a new error, or a condition on this path has found that it is not nil
 }
 
@@ -74,7 +74,7 @@ type errorFlow struct {
 	matches   map[types.Object]types.Object // maps ok to err after "_, ok := errors.AsType[T](err)"
 }
 
-func (d *droppedErrors) analyze(function ast.Node, signature types.Type, body *ast.BlockStmt) {
+func (d *droppedErrors) analyze(function ast.Node, parameters *ast.FieldList, signature types.Type, body *ast.BlockStmt) {
 	f := &errorFlow{
 		droppedErrors: d,
 		function:      function,
@@ -82,7 +82,16 @@ func (d *droppedErrors) analyze(function ast.Node, signature types.Type, body *a
 		deferred:      map[types.Object]bool{},
 		matches:       map[types.Object]types.Object{},
 	}
-	f.leave(&ast.ReturnStmt{}, f.statements(body.List, heldErrors{}))
+	held := heldErrors{}
+	for _, field := range parameters.List {
+		for _, name := range field.Names {
+			if variable := f.errorVariable(name); variable != nil {
+				f.parameters[name] = true
+				held = held.with(heldError{source: name, variable: variable})
+			}
+		}
+	}
+	f.leave(&ast.ReturnStmt{}, f.statements(body.List, held))
 }
 
 func (f *errorFlow) drop(source ast.Expr) {
@@ -175,7 +184,7 @@ func (f *errorFlow) deferCall(call *ast.CallExpr, held heldErrors) heldErrors {
 	if f.returnsError(call) {
 		f.ignore(call)
 	}
-	return f.read(call, held)
+	return held
 }
 
 func (f *errorFlow) enter(isLoop bool) *jumpTarget {
@@ -405,6 +414,7 @@ func (f *errorFlow) receive(target, source ast.Expr, held heldErrors) heldErrors
 	if variable == nil {
 		return held
 	}
+	f.assigned[source] = true
 	return f.overwrite(variable, source, held).with(heldError{source, variable, f.isNewError(source)})
 }
 
@@ -433,7 +443,9 @@ func (f *errorFlow) leave(s *ast.ReturnStmt, held heldErrors) {
 		isResult := slices.Contains(slices.Collect(f.results.Variables()), asVariable(e.variable))
 		switch {
 		case isResult && len(s.Results) == 0:
+			// A bare return returns the variable.
 		case !isResult && e.variable != nil && f.deferred[e.variable]:
+			// A deferred function gets the error.
 		case e.variable != nil && (e.variable.Pos() < f.function.Pos() || e.variable.Pos() > f.function.End()):
 			// The variable belongs to an enclosing function, or to the package.
 		default:

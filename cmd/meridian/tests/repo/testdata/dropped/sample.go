@@ -104,6 +104,26 @@ func joinsOnlyOne() error {
 	return first
 }
 
+func losesParameter(err error) error { // want drops
+	if err != nil {
+		return nil
+	}
+	return step()
+}
+
+func losesResultDespiteDefer() (err error) {
+	err = step() // want drops
+	defer func() { err = errors.Join(err, step()) }()
+	return nil
+}
+
+func losesCancellation(ctx context.Context) error {
+	if err := ctx.Err(); err != nil { // want drops
+		return nil
+	}
+	return step()
+}
+
 var inLiteral = func() { step() } // want ignores
 
 func syncsBeforeFailure(f *os.File) error {
