@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/testing/protocmp"
@@ -20,6 +21,7 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
+	"meridian/store/storetest/fields"
 	"meridian/store/trust"
 )
 
@@ -350,4 +352,53 @@ func TestRestoreKeepsEveryRevocationField(t *testing.T) {
 	}))
 	c.wantEqual(r, restored)
 	c.wantAllSet(t)
+}
+
+// A region is restored from a backup that precedes a takeover, or even the pairing. The revocation list must bring back
+// what the region knew about its pair.
+func TestRestoreKeepsEveryFieldOfThePair(t *testing.T) {
+	r := linkedRegion(t)
+	r.mustApplyAll(createKey(1), newPolicy("p"))
+	r.mustApply(&storepb.SetUser{Name: "ann", Limit: highLimit, User: &storepb.User{Id: "1", Name: "ann"}})
+	backups := map[string]*testRegion{"before the pairing": emptyStore(t), "before the takeover": emptyStore(t)}
+	r.must(backups["before the pairing"].restore(r.snapshot()))
+	pairing := changePairTo(storepb.Pair_ACTIVE, 1)
+	pairing.LeaveOut = []*storepb.PairItem{KeyItem(id(1)), policyItem("p"), {Kind: storepb.PairItem_USER, Name: []byte("ann")}}
+	r.mustApplyAll(pairing, new(storepb.ConvertPair))
+	r.mustApply(&storepb.SetUser{Name: "bob", Limit: highLimit, User: &storepb.User{
+		Id: "2", Name: "bob", AccessKeys: []*storepb.AccessKey{{Id: fullAccessKeyID, Wrapped: []byte("secret")}},
+	}})
+	r.must(backups["before the takeover"].restore(r.snapshot()))
+	r.timestamp += 1000
+	r.mustApplyAll(changePairTo(storepb.Pair_SURVIVOR, 1), new(storepb.ConvertPair))
+	r.mustApply(r.editUser("bob", func(u *storepb.User) { u.AccessKeys = nil }))
+	r.mustApply(r.editUser("bob", nil))
+
+	original, err := FromView(r.store, (*View).Pair)
+	r.must(err)
+	note, err := FromView(r.store, (*View).PairNote)
+	r.must(err)
+	fields.WantAllSet(t, note, "Restores") // the region has not been restored before
+	deleted := map[string][]UserRevocation{"before the takeover": {{User: "bob", Fate: StatusDeleted}}}
+	for name, restored := range backups {
+		r.must(restored.store.ForceNewCluster(&NewClusterConfig{
+			DataEpoch: []byte("data epoch 00002"), Index: r.index + 1, Term: 2, At: timeFromMs(r.timestamp + 1000),
+			Roster: new(storepb.Roster), Pair: note, Lockouts: deleted[name],
+		}))
+		got, err := FromView(restored.store, (*View).Pair)
+		r.must(err)
+		want := proto.CloneOf(original)
+		want.State = storepb.Pair_RESTORED
+		want.SinceMs = r.timestamp + 1000
+		want.KeepsName = false     // a suspended region gives it up
+		want.Settled = got.Settled // a position in the backup's own outbox
+		if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
+			t.Errorf("the pair, restored from %s (-want +got):\n%s", name, diff)
+		}
+		again, err := FromView(restored.store, (*View).PairNote)
+		r.must(err)
+		if diff := cmp.Diff(note, again, cmpopts.IgnoreFields(PairNote{}, "KeyRegions", "Restores", "Revoked")); diff != "" {
+			t.Errorf("the next list's note on the pair, restored from %s (-want +got):\n%s", name, diff)
+		}
+	}
 }
