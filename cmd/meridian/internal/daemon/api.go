@@ -56,18 +56,18 @@ func localHostNames(configured []string, addresses ...string) []string {
 	return slices.Compact(names)
 }
 
-// openAPI creates the API server and starts listening on its ports. Connections are accepted later, by serve.
-func (s *server) openAPI() (err error) {
+// apiConfig builds the API server's configuration.
+func (s *server) apiConfig() (api.Config, error) {
 	cfg := s.cfg
 	connections, err := s.maxAPIConnections()
 	if err != nil {
-		return err
+		return api.Config{}, err
 	}
 	connectionAge, err := cfg.Limits.ParseConnectionAge()
 	if err != nil {
-		return err
+		return api.Config{}, err
 	}
-	s.api, err = api.New(api.Config{
+	return api.Config{
 		Backend:    s.node,
 		RegionID:   cfg.Region.ID,
 		Account:    cfg.Region.Account,
@@ -106,7 +106,17 @@ func (s *server) openAPI() (err error) {
 		Metrics:      s.metrics,
 
 		AsksPartnerFirst: true,
-	})
+	}, nil
+}
+
+// openAPI creates the API server and starts listening on its ports. Connections are accepted later, by serve.
+func (s *server) openAPI() error {
+	cfg := s.cfg
+	apiConfig, err := s.apiConfig()
+	if err != nil {
+		return err
+	}
+	s.api, err = api.New(apiConfig)
 	if err != nil {
 		return err
 	}

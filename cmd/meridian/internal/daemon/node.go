@@ -87,12 +87,17 @@ func (s *server) publishSettings() {
 
 // newAuditRecorder returns the recorder that writes the audit log, or nil if audit.trail is off.
 func (s *server) newAuditRecorder() *audit.Recorder {
-	cfg := s.cfg
-	if cfg.Audit.Trail == config.AuditOff {
+	if s.cfg.Audit.Trail == config.AuditOff {
 		s.log.Warn("The audit log is disabled (audit.trail).", "event", "audit_off")
 		return nil
 	}
-	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
+	return audit.New(s.auditConfig())
+}
+
+// auditConfig builds the audit log's configuration.
+func (s *server) auditConfig() audit.Config {
+	cfg := s.cfg
+	return audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
 		Dir:         cfg.AuditDir(),
 		Node:        cfg.Node.ID,
 		Logger:      s.log,
@@ -100,7 +105,7 @@ func (s *server) newAuditRecorder() *audit.Recorder {
 		KeepUses:    int64(cfg.Audit.Keep.Uses),
 		SyncAlways:  cfg.Audit.Sync == config.SyncAlways,
 		MinFree:     uint64(cfg.Disk.MinFree),
-	}})
+	}}
 }
 
 // publishCheckpoints sends the last audit checkpoints to the other nodes. If the audit log's disk hangs, it leaves half
