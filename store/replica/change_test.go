@@ -174,3 +174,99 @@ func TestEverySharedPropertyRaisesTheRevision(t *testing.T) {
 	replica := keyEdits{heldBy("a", "a", "b")}.applyTo(sharedKey())
 	runKeyCases(t, append(cases, keyCase{"primary region", nil, func(k *key) { Revise(replica, k, inRegionB) }, keyEdits{revised}}))
 }
+
+// Region b has a replica with version 1. Its primary region a sends revision 2 of the key.
+func TestUpdateRewritesAReplica(t *testing.T) {
+	first, second := idOf(1), idOf(2)
+	isReplica := func(k *key) {
+		heldBy("a", "a", "b")(k)
+		k.Replication.Author = "b"
+		k.PrimaryVersion = first
+		k.NextVersion = nil
+		k.Versions = 1
+	}
+	receive := func(edit func(*Message)) keyEdit {
+		return func(k *key) {
+			m := Message{From: "a", UsesPrimary: true, Offered: [][]byte{second}, KeyShare: &storepb.KeyShare{
+				Spec: k.Spec, Origin: k.Origin, Revision: 2, Regions: []string{"a", "b", "c"}, PrimaryVersion: first,
+				LastRotationMs: 500, RotationIntervalMs: dayMs,
+				Versions: []*storepb.SharedVersion{{Id: first}, {Id: second}},
+			}}
+			edit(&m)
+			local := &Local{Key: proto.CloneOf(k), Versions: [][]byte{first, second}[:k.Versions], Room: Room{Versions: 1}}
+			proto.Reset(k)
+			proto.Merge(k, Receive(local, m, inRegionB).Key)
+		}
+	}
+	updated := func(k *key) {
+		heldBy("a", "a", "b", "c")(k)
+		k.Replication.Revision = 2
+		k.Replication.Author = "a"
+		k.LastRotationMs = 500
+		k.RotationIntervalMs = dayMs
+		k.NextRotationMs = 500 + dayMs
+	}
+	hasSecond := func(k *key) { k.Versions = 2 }
+	secondIsNext := func(k *key) { k.NextVersion = second }
+	secondIsPrimary := func(k *key) { k.PrimaryVersion = second }
+	unused := func(ids ...[]byte) keyEdit { return func(k *key) { k.Replication.UnusedVersions = ids } }
+	isImported := func(k *key) {
+		k.Origin = OriginExternal
+		k.ImportVersion = first
+	}
+	runKeyCases(t, []keyCase{
+		{"pending version", keyEdits{isReplica},
+			receive(func(m *Message) { m.PendingVersion = second }), keyEdits{updated, hasSecond, secondIsNext}},
+		{"pending version without material", keyEdits{isReplica},
+			receive(func(m *Message) { m.PendingVersion, m.Offered = second, nil }), keyEdits{updated}},
+		{"switch not yet allowed", keyEdits{isReplica, hasSecond, secondIsNext},
+			receive(func(m *Message) { m.PrimaryVersion = second }), keyEdits{updated}},
+		{"switch", keyEdits{isReplica, hasSecond, secondIsNext},
+			receive(func(m *Message) { m.PrimaryVersion, m.UseVersions = second, true }),
+			keyEdits{updated, secondIsPrimary, noNextVersion}},
+		{"asymmetric version arrives", keyEdits{isReplica},
+			receive(func(m *Message) { m.UsesPrimary, m.PendingVersion = false, second }),
+			keyEdits{updated, hasSecond, secondIsNext, unused(second)}},
+		{"asymmetric version comes into use", keyEdits{isReplica, hasSecond, unused(second)},
+			receive(func(m *Message) { m.UsesPrimary, m.UseVersions = false, true }), keyEdits{updated, unused()}},
+		{"rotation turned off", keyEdits{isReplica, hasSecond},
+			receive(func(m *Message) { m.RotationIntervalMs = 0 }),
+			keyEdits{updated, func(k *key) { k.RotationIntervalMs, k.NextRotationMs = 0, 0 }}},
+		{"disable", keyEdits{isReplica, hasSecond},
+			receive(func(m *Message) { m.Order = &storepb.Order{Kind: storepb.Order_DISABLE, Revision: 2} }),
+			keyEdits{updated, ordered(storepb.Order_DISABLE, 2, 0), stateChanged}},
+		{"same material under another id", keyEdits{isReplica, isImported},
+			receive(func(m *Message) {
+				m.AdoptsImport = true
+				m.SameAs = first
+				m.PrimaryVersion = second
+				m.Versions = []*storepb.SharedVersion{{Id: second, CreatedMs: 700}}
+			}),
+			keyEdits{updated, secondIsPrimary, func(k *key) { k.ImportVersion, k.ImportCreatedMs = second, 700 }}},
+	})
+}
+
+// A restore has lost a key that was out of use. When the key arrives again, it must not come back into use.
+func TestReplicaOfAnAwaitedKeyStaysOutOfUse(t *testing.T) {
+	receive := func(awaited *storepb.AwaitedKey) *key {
+		share := importedShare()
+		share.Initial = &storepb.InitialProperties{MaterialExpiresMs: now + dayMs}
+		m := Message{KeyShare: share, From: "a", Offered: [][]byte{share.PrimaryVersion}}
+		m.Regions = []string{"a", "b"}
+		return Receive(&Local{Awaited: awaited, Room: Room{Keys: 1, Versions: 1, Aliases: 9}}, m, inRegionB).Key
+	}
+	withoutMaterial := func(k *key) {
+		k.State = storepb.KeyState_PENDING_IMPORT
+		k.PrimaryVersion = nil
+		k.Versions = 0
+		k.MaterialExpiresMs = 0
+	}
+	for awaited, changes := range map[*storepb.AwaitedKey]keyEdits{
+		{}:                 {inState(storepb.KeyState_DISABLED), stateChanged},
+		{NoMaterial: true}: {withoutMaterial, stateChanged},
+	} {
+		if diff := cmp.Diff(changes.applyTo(receive(nil)), receive(awaited), protocmp.Transform()); diff != "" {
+			t.Errorf("the key, awaited as {%v} (-want +got):\n%s", awaited, diff)
+		}
+	}
+}
