@@ -1,0 +1,15 @@
+package pairing
+
+import (
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storetest/fields"
+)
+
+func TestSumHasEveryCount(t *testing.T) {
+	counts := fields.Filled[protocol.PairCounts]()
+	var sum protocol.PairCounts
+	add(&sum, *counts)
+	fields.WantSame(t, counts, sum)
+}
