@@ -143,8 +143,8 @@ type reloadCase struct {
 
 func TestEveryReloadableSettingTakesEffect(t *testing.T) {
 	tier.Slow(t)
+	dir := t.TempDir() // before the node, so that the node has stopped writing backups when the directories are removed
 	s := serverWithNode(t)
-	dir := t.TempDir()
 	secretFile := func(secret string) string {
 		path := filepath.Join(dir, secret)
 		check(t, os.WriteFile(path, []byte(secret), 0o600))
