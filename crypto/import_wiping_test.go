@@ -23,6 +23,9 @@ func TestImportLeavesNoMaterialInMemory(t *testing.T) {
 			material := leftover.New(KeyBytes)
 			plaintext := material.AppendTo(make([]byte, 0, KeyBytes))
 			ciphertext, err := token.Public().WrapImport(scheme, plaintext)
+			if notApproved(err) {
+				t.Skip("FIPS-only mode rejects this scheme")
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
