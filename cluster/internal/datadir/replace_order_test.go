@@ -1,0 +1,70 @@
+package datadir
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"testing"
+
+	gocmp "github.com/google/go-cmp/cmp"
+
+	"meridian/store/durable/durabletest"
+)
+
+// lockWithOldFile locks a new data directory that holds the file "state".
+func lockWithOldFile(t *testing.T) Lock {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "state"), []byte("old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lock, err := Acquire(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { lock.Close() })
+	return lock
+}
+
+func writeNewFiles(dir string) error {
+	return cmp.Or(
+		os.WriteFile(filepath.Join(dir, "log"), []byte("new"), 0o600),
+		os.WriteFile(filepath.Join(dir, "state"), []byte("new"), 0o600),
+	)
+}
+
+// If the rename reached the disk first, a power loss could commit an incomplete set of files.
+func TestStageSyncsTheNewFilesBeforeItCommitsThem(t *testing.T) {
+	lock := lockWithOldFile(t)
+	got := durabletest.Syncs(t, lock.Name(), func() error { return lock.Stage(writeNewFiles) })
+	want := []string{
+		"successor.partial/files with state successor.partial",
+		"successor.partial with state successor.partial",
+		". with state successor",
+	}
+	if diff := gocmp.Diff(want, got); diff != "" {
+		t.Errorf("Stage must sync both new directories, rename, and sync the data directory (-want +got):\n%s", diff)
+	}
+}
+
+// The old files must be safe before the new ones take their names. The new files must be safe before the staged
+// directory goes, because only that directory makes the next start finish the installation.
+func TestInstallStagedSyncsEachStepBeforeTheNext(t *testing.T) {
+	lock := lockWithOldFile(t)
+	if err := lock.Stage(writeNewFiles); err != nil {
+		t.Fatal(err)
+	}
+	got := durabletest.Syncs(t, lock.Name(), lock.InstallStaged)
+	former, err := filepath.Glob(lock.Path(FormerPrefix + "*"))
+	if err != nil || len(former) != 1 {
+		t.Fatalf("the replaced files are in %q (%v), want one directory", former, err)
+	}
+	want := []string{
+		"successor with successor",
+		". with log state successor",
+		". with " + filepath.Base(former[0]) + " log state",
+	}
+	if diff := gocmp.Diff(want, got); diff != "" {
+		t.Errorf("InstallStaged must sync after each of its three steps (-want +got):\n%s", diff)
+	}
+}
