@@ -39,10 +39,12 @@ func TestStateMachineReachesOnlyListedCodeAndTexts(t *testing.T) {
 }
 
 // checkFindings compares the findings of the source analysis with the list in a file, which has one on each line. The
-// flag -update does not rewrite that file, because a person has to review each new line.
+// flag -update does not rewrite that file, because a person has to review each new line. A line that starts with
+// "# " is a comment.
 func checkFindings(t *testing.T, found findings, path, advice string) {
 	t.Helper()
 	listed := strings.Split(strings.TrimSpace(readFile(t, path)), "\n")
+	listed = slices.DeleteFunc(listed, func(line string) bool { return strings.HasPrefix(line, "# ") })
 	var differences strings.Builder
 	for _, finding := range slices.Sorted(maps.Keys(found)) {
 		if !slices.Contains(listed, finding) {

@@ -1,0 +1,411 @@
+package repo
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The patterns in this group match the full names of called functions.
+var (
+	putsIntoPool = regexp.MustCompile(`^\(\*sync\.Pool\)\.Put$`)
+	wipes        = regexp.MustCompile(`^clear$|\.[wW]ipe$|\w\.wipe\w+$`)
+	closes       = regexp.MustCompile(`\)\.Close$`)
+	// These need neither the content of a wiped value nor an open one.
+	worksAfterRelease = regexp.MustCompile(`^(len|cap|clear)$|\.(Close|[wW]ipe\w*|Name|Wait|Err|Size|Reset|RemoteAddr)$`)
+
+	locksMutex   = regexp.MustCompile(`\)\.(Try)?R?Lock$`)
+	unlocksMutex = regexp.MustCompile(`\)\.R?Unlock$`)
+	takesLock    = regexp.MustCompile(`\.([lL]ock|Acquire)\w*$`)
+	locksFile    = regexp.MustCompile(`^syscall\.Flock$`)
+	usesFiles    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.(Open|OpenFile|Read\w+|L?[sS]tat|Rename|Remove\w*|WriteFile)$|/durable\.`)
+	// These prepare for a lock. The setup commands also check their input first, so that a rejection leaves no directory.
+	precedesLock = regexp.MustCompile(`\.(MkdirAll|StoredPath)$`)
+	checksSetup  = regexp.MustCompile(`/setup[.)].*\b(check|is|warn|print)[A-Z]\w*$|^meridian/cluster\.CheckUnused$`)
+
+	syncs      = regexp.MustCompile(`\bdurable\.(Sync\w*|Write\w+|StreamSecret)$|\)\.Sync$`)
+	syncsFile  = regexp.MustCompile(`\bdurable\.Sync$|\)\.Sync$|/durable\.(Write\w+|StreamSecret)$`)
+	renames    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.(Rename|Link)$|\.CloseAtomicallyReplace$`)
+	removes    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.Remove(All)?$|\)\.Commit$`)
+	writesData = regexp.MustCompile(`^\(\*(os\.File|bufio\.Writer)\)\.(Write\w*|Flush|Truncate)$|^io\.Copy\w*$|^os\.WriteFile$`)
+
+	storesValue = regexp.MustCompile(`^\(\*sync(/atomic)?\..*\)\.(Store|Swap)$|^os\.WriteFile$|/durable\.Write\w+$`)
+	checksValue = regexp.MustCompile(`(?i)\.(check|valid|verify|require)\w*$`)
+)
+
+// calls reports whether a step calls a function that matches a pattern, directly or through at most depth others.
+func (p *program) calls(step ast.Node, pattern *regexp.Regexp, depth int) bool {
+	call, isCall := step.(*ast.CallExpr)
+	if !isCall {
+		return false
+	}
+	if pattern.MatchString(p.calleeName(call)) {
+		return true
+	}
+	callee := p.calleeOf(call)
+	return depth > 0 && callee != nil && anyIn(callee.Body, func(n ast.Node) bool { return p.calls(n, pattern, depth-1) })
+}
+
+// calleeOf returns the declaration of the called function, or nil.
+func (p *program) calleeOf(call *ast.CallExpr) *ast.FuncDecl {
+	if callee, isInside := p.declarations[p.calleeName(call)].(*ast.FuncDecl); isInside && callee.Body != nil {
+		return callee
+	}
+	return nil
+}
+
+func anyIn(root ast.Node, matches func(ast.Node) bool) bool {
+	for node := range ast.Preorder(root) {
+		if matches(node) {
+			return true
+		}
+	}
+	return false
+}
+
+// placeAt returns the place that a step names, or the zero place.
+func (p *program) placeAt(step ast.Node) place {
+	switch step.(type) {
+	case *ast.Ident, *ast.SelectorExpr:
+		return p.placeOf(step.(ast.Expr))
+	}
+	return place{}
+}
+
+func (p *program) receiverOf(function *ast.FuncDecl) types.Object {
+	if receiver := p.info.Defs[function.Name].(*types.Func).Signature().Recv(); receiver != nil {
+		return receiver
+	}
+	return nil
+}
+
+// targetsOf returns the expressions that a step assigns to.
+func targetsOf(step ast.Node) []ast.Expr {
+	switch s := step.(type) {
+	case *ast.AssignStmt:
+		return s.Lhs
+	case *ast.IncDecStmt:
+		return []ast.Expr{s.X}
+	}
+	return nil
+}
+
+// pooledBy returns the operand that a call puts into a pool, directly or through the function that it calls, or nil.
+func (p *program) pooledBy(call *ast.CallExpr, depth int) ast.Expr {
+	if p.calls(call, putsIntoPool, 0) {
+		return call.Args[0]
+	}
+	callee := p.calleeOf(call)
+	if callee == nil || depth == 0 {
+		return nil
+	}
+	isPooled := func(variable types.Object) bool {
+		return variable != nil && anyIn(callee.Body, func(node ast.Node) bool {
+			inner, isCall := node.(*ast.CallExpr)
+			return isCall && p.placeOf(p.pooledBy(inner, depth-1)) == place{variable, ""}
+		})
+	}
+	parameters := p.info.Defs[callee.Name].(*types.Func).Signature().Params()
+	for i, argument := range call.Args[:min(len(call.Args), parameters.Len())] {
+		if isPooled(parameters.At(i)) {
+			return argument
+		}
+	}
+	if isPooled(p.receiverOf(callee)) {
+		return p.subject(call)
+	}
+	return nil
+}
+
+// releasedBy returns the operand that a call gives up, and a word for how it does so.
+func (p *program) releasedBy(call *ast.CallExpr) (operand ast.Expr, how string) {
+	switch {
+	case p.calls(call, closes, 0):
+		return p.subject(call), "closing"
+	case p.calls(call, wipes, 0) && len(call.Args) == 0:
+		return p.subject(call), "wiping"
+	case p.calls(call, wipes, 0):
+		if p.calleeName(call) == "clear" && !holdsBytes(p.info.TypeOf(call.Args[0])) {
+			return nil, ""
+		}
+		return call.Args[0], "wiping"
+	}
+	return p.pooledBy(call, 1), "pooling"
+}
+
+func holdsBytes(t types.Type) bool { return strings.HasSuffix(t.Underlying().String(), "]byte") }
+
+// scopeOf returns the innermost function literal around a step, or else the function.
+func (c orderCheck) scopeOf(step ast.Node) (scope ast.Node) {
+	scope = c.function
+	for node := range ast.Preorder(c.function) {
+		if _, isLiteral := node.(*ast.FuncLit); isLiteral && encloses(node, step) {
+			scope = node
+		}
+	}
+	return scope
+}
+
+// checkRelease reports the use of a value after a step has put it into a pool, wiped it or closed it.
+func (c orderCheck) checkRelease(step ast.Node) {
+	call, isCall := step.(*ast.CallExpr)
+	if !isCall {
+		return
+	}
+	operand, how := c.releasedBy(call)
+	if slice, isSlice := operand.(*ast.SliceExpr); isSlice && slice.Low != nil {
+		return // The rest stays in use.
+	}
+	if _, isAddress := operand.(*ast.UnaryExpr); isAddress && how == "wiping" {
+		return // The callee resets the variable for its next use.
+	}
+	released := c.placeOf(operand)
+	if _, isElement := operand.(*ast.IndexExpr); isElement || released.variable == nil {
+		return
+	}
+	if released == (place{c.receiverOf(c.function), ""}) && how == "wiping" {
+		return // A method resets its receiver for the next use.
+	}
+	isReplaced := func(step ast.Node) bool {
+		return slices.ContainsFunc(targetsOf(step), func(e ast.Expr) bool { return c.placeAt(e).contains(released) })
+	}
+	harmless := c.harmlessUses(how == "pooling")
+	for _, later := range c.stepsAfter(c.function, step, isReplaced) {
+		if c.placeAt(later) == released && !harmless[later] && encloses(c.scopeOf(step), later) {
+			c.report("release", later, "uses "+released.String()+" after "+how+" it")
+		}
+	}
+}
+
+// harmlessUses returns the expressions that may name a place after its release.
+func (c orderCheck) harmlessUses(isPooled bool) map[ast.Node]bool {
+	harmless := map[ast.Node]bool{}
+	for node := range ast.Preorder(c.function.Body) {
+		for _, target := range targetsOf(node) {
+			harmless[target] = true
+			if field, isField := target.(*ast.SelectorExpr); isField && !isPooled {
+				harmless[field.X] = true
+			}
+		}
+		isHarmless := false
+		switch n := node.(type) {
+		case *ast.BinaryExpr:
+			isHarmless = c.info.Types[n.Y].IsNil()
+		case *ast.SliceExpr:
+			isHarmless = !isPooled && n.High != nil && types.ExprString(n.High) == "0"
+		case *ast.CallExpr:
+			isHarmless = !isPooled && (c.calls(n, worksAfterRelease, 0) || c.pooledBy(n, 1) != nil)
+		}
+		if isHarmless {
+			for inner := range ast.Preorder(node) {
+				harmless[inner] = true
+			}
+		}
+	}
+	return harmless
+}
+
+// guardedFields holds each pair of a mutex and a field of the same struct that some function changes under that mutex.
+type guardedFields map[[2]types.Object]bool
+
+// underMutexes calls visit for each step of the function, and for each mutex field that the function locks or unlocks.
+func (c orderCheck) underMutexes(visit func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth)) {
+	seen := map[place]bool{}
+	for node := range ast.Preorder(c.function.Body) {
+		if !c.calls(node, locksMutex, 0) {
+			continue
+		}
+		mutex, isField := c.subject(node.(*ast.CallExpr)).(*ast.SelectorExpr)
+		if !isField || c.placeOf(mutex).variable == nil || seen[c.placeOf(mutex)] {
+			continue
+		}
+		seen[c.placeOf(mutex)] = true
+		c.followFact(c.function, func(step ast.Node, isLocked truth) truth {
+			if call, isCall := step.(*ast.CallExpr); isCall && c.placeOf(c.subject(call)) == c.placeOf(mutex) {
+				if c.calls(call, unlocksMutex, 0) {
+					return no
+				}
+				return yes
+			}
+			visit(mutex, step, isLocked)
+			return isLocked
+		})
+	}
+}
+
+// fieldOf returns the field or method of owner that a step selects, or nil.
+func (p *program) fieldOf(owner place, step ast.Node) types.Object {
+	if selector, isSelector := step.(*ast.SelectorExpr); isSelector && p.placeAt(selector.X) == owner {
+		return p.info.Uses[selector.Sel]
+	}
+	return nil
+}
+
+// inMethod returns the body and the receiver of the method of owner that a step calls. It returns nil if the step calls
+// none, or if the method takes a lock itself.
+func (p *program) inMethod(owner place, step ast.Node) (*ast.BlockStmt, place) {
+	call, isCall := step.(*ast.CallExpr)
+	if !isCall || p.fieldOf(owner, call.Fun) == nil || p.calleeOf(call) == nil || p.calls(call, locksMutex, 1) {
+		return nil, place{}
+	}
+	return p.calleeOf(call).Body, place{p.receiverOf(p.calleeOf(call)), ""}
+}
+
+func (c orderCheck) noteGuardedFields(guarded guardedFields) {
+	c.underMutexes(func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth) {
+		note := func(owner place, step ast.Node) {
+			for _, target := range targetsOf(step) {
+				if element, isElement := target.(*ast.IndexExpr); isElement {
+					target = element.X
+				}
+				if field := c.fieldOf(owner, target); field != nil && isLocked == yes {
+					guarded[[2]types.Object{c.info.Uses[mutex.Sel], field}] = true
+				}
+			}
+		}
+		note(c.placeOf(mutex.X), step)
+		if body, receiver := c.inMethod(c.placeOf(mutex.X), step); body != nil {
+			for inner := range ast.Preorder(body) {
+				note(receiver, inner)
+			}
+		}
+	})
+}
+
+// checkMutexes reports the use of a guarded field before the function locks its mutex, or after it has unlocked it.
+func (c orderCheck) checkMutexes(guarded guardedFields) {
+	c.underMutexes(func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth) {
+		if isLocked != no {
+			return
+		}
+		isGuarded := func(owner place, step ast.Node) bool {
+			return guarded[[2]types.Object{c.info.Uses[mutex.Sel], c.fieldOf(owner, step)}]
+		}
+		without := " without " + types.ExprString(mutex)
+		body, receiver := c.inMethod(c.placeOf(mutex.X), step)
+		switch {
+		case isGuarded(c.placeOf(mutex.X), step):
+			c.report("lock", step, "uses "+c.placeAt(step).String()+without)
+		case body != nil && anyIn(body, func(inner ast.Node) bool { return isGuarded(receiver, inner) }):
+			c.report("lock", step, "calls "+nameOfCall(step)+without)
+		}
+	})
+}
+
+func nameOfCall(step ast.Node) string { return types.ExprString(step.(*ast.CallExpr).Fun) }
+
+// checkFileLock reports the use of files before a step that returns a file lock, or after the release of that lock.
+func (c orderCheck) checkFileLock(step ast.Node) {
+	assignment, isAssignment := step.(*ast.AssignStmt)
+	if !isAssignment {
+		return
+	}
+	call, isCall := assignment.Rhs[0].(*ast.CallExpr)
+	if !isCall || !c.calls(call, takesLock, 0) || !c.calls(call, locksFile, 4) {
+		return
+	}
+	lock := c.placeOf(assignment.Lhs[0])
+	c.followFact(c.function, func(step ast.Node, isLocked truth) truth {
+		other, isCall := step.(*ast.CallExpr)
+		switch {
+		case !isCall:
+		case other == call:
+			return yes
+		case c.placeAt(other.Fun) == lock, c.calls(other, closes, 0) && c.placeOf(c.subject(other)) == lock:
+			return no
+		case c.calls(other, takesLock, 0), c.calls(other, precedesLock, 0), c.calls(other, checksSetup, 0):
+		case isLocked == no && c.calls(other, usesFiles, 3):
+			c.report("lock", step, "calls "+nameOfCall(step)+" without the lock from "+nameOfCall(call))
+		}
+		return isLocked
+	})
+}
+
+// checkSync applies to a function that syncs. A write needs a sync after it, and before the next rename. A rename needs
+// a sync after it. It needs one before it too, unless only its directory is synced. A removal or a commit must not
+// precede the sync or rename of the new data.
+func (c orderCheck) checkSync(step ast.Node) {
+	isRename := c.calls(step, renames, 0)
+	if !isRename && !c.calls(step, writesData, 0) && !c.calls(step, removes, 0) {
+		return
+	}
+	isSync := func(step ast.Node) bool { return c.calls(step, syncs, 2) }
+	isFileSync := func(step ast.Node) bool { return c.calls(step, syncsFile, 0) }
+	if !anyIn(c.function.Body, isSync) {
+		return
+	}
+	later := c.stepsAfter(c.function, step, nil)
+	laterSyncs := slices.DeleteFunc(slices.Clone(later), func(n ast.Node) bool { return !isSync(n) })
+	isSyncedBefore := anyIn(c.function.Body, func(other ast.Node) bool {
+		return isSync(other) && slices.Contains(c.stepsAfter(c.function, other, nil), step)
+	})
+	name := nameOfCall(step)
+	switch {
+	case c.calls(step, removes, 0):
+		if !isSyncedBefore && slices.ContainsFunc(later, func(n ast.Node) bool { return isFileSync(n) || c.calls(n, renames, 0) }) {
+			c.report("sync", step, "calls "+name+" before the new data is safe")
+		}
+		return
+	case isRename && !isSyncedBefore && (len(laterSyncs) > 1 || slices.ContainsFunc(later, isFileSync)):
+		c.report("sync", step, "calls "+name+" before any sync")
+	}
+	if len(laterSyncs) == 0 {
+		c.report("sync", step, "calls "+name+" after its last sync")
+	}
+	for _, next := range c.stepsAfter(c.function, step, isSync) {
+		if !isRename && c.calls(next, renames, 0) {
+			c.report("sync", next, "calls "+nameOfCall(next)+" before it syncs "+name)
+		}
+	}
+}
+
+// storedBy returns the values that a step stores in the function's receiver, in an atomic variable or in a file.
+func (c orderCheck) storedBy(step ast.Node) []ast.Expr {
+	if c.calls(step, storesValue, 0) {
+		return step.(*ast.CallExpr).Args
+	}
+	if s, isAssignment := step.(*ast.AssignStmt); isAssignment && s.Tok == token.ASSIGN {
+		if to := c.placeOf(s.Lhs[0]); to.fields != "" && to.variable == c.receiverOf(c.function) {
+			return s.Rhs
+		}
+	}
+	return nil
+}
+
+// checkStore reports a check that can reject a value which a step has already stored.
+func (c orderCheck) checkStore(step ast.Node) {
+	for _, value := range c.storedBy(step) {
+		stored := c.placeOf(value)
+		if stored.variable == nil || stored.variable == c.receiverOf(c.function) || isError(stored.variable.Type()) {
+			continue
+		}
+		if stored.variable.Type().String() == "context.Context" {
+			continue
+		}
+		isStored := func(node ast.Node) bool { return c.placeAt(node) == stored }
+		for _, later := range c.stepsAfter(c.function, step, nil) {
+			if c.canReject(later) && anyIn(later, isStored) {
+				c.report("check", later, "checks "+stored.String()+" after storing it")
+			}
+		}
+	}
+}
+
+// canReject reports whether a step calls a check that returns an error, or is the condition for returning a new error.
+func (c orderCheck) canReject(step ast.Node) bool {
+	if c.calls(step, checksValue, 0) && c.returnsError(step.(*ast.CallExpr)) {
+		return true
+	}
+	return anyIn(c.function.Body, func(node ast.Node) bool {
+		branch, isIf := node.(*ast.IfStmt)
+		return isIf && branch.Cond == step && slices.ContainsFunc(branch.Body.List, func(s ast.Stmt) bool {
+			exit, isReturn := s.(*ast.ReturnStmt)
+			return isReturn && slices.ContainsFunc(exit.Results, func(e ast.Expr) bool {
+				return isError(c.info.TypeOf(e)) && c.isNewError(e)
+			})
+		})
+	})
+}
