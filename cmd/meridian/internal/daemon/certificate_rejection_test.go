@@ -8,10 +8,13 @@ import (
 	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"meridian/store/storetest/tier"
 )
 
 // Whatever is wrong with the new files, clients still get the old certificate, and the node reports the failure.
 func TestEveryRejectedReloadKeepsTheOldCertificate(t *testing.T) {
+	tier.Slow(t)
 	const garbage = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 	for name, spoil := range map[string]func(t *testing.T, certFile, keyFile string) error{
 		"no certificate":      func(_ *testing.T, certFile, _ string) error { return os.Remove(certFile) },

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/store/durable"
+	"meridian/store/storetest/tier"
 )
 
 func saveLoginTo(d Dir, id string) error {
@@ -44,6 +45,7 @@ func isInFlock() bool {
 
 // One command waits for the lock while another ends the session of the first login. That session must not come back.
 func TestWritersOfLoginsKeepAChangeMadeWhileTheyWait(t *testing.T) {
+	tier.Slow(t)
 	for operation, write := range loginWriters {
 		t.Run(operation, func(t *testing.T) {
 			d, name := dirWithTwoLogins(t)
@@ -78,6 +80,7 @@ func TestWritersOfLoginsKeepAChangeMadeWhileTheyWait(t *testing.T) {
 }
 
 func TestWritersOfLoginsHoldTheLockWhileTheyWrite(t *testing.T) {
+	tier.Slow(t)
 	for operation, write := range loginWriters {
 		t.Run(operation, func(t *testing.T) {
 			d, name := dirWithTwoLogins(t)
