@@ -32,6 +32,7 @@ var (
 	removes    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.Remove(All)?$|\)\.Commit$`)
 	writesData = regexp.MustCompile(`^\(\*(os\.File|bufio\.Writer)\)\.(Write\w*|Flush|Truncate)$|^io\.Copy\w*$|^os\.WriteFile$`)
 
+	loadsValue  = regexp.MustCompile(`^\(\*sync/atomic\..*\)\.Load$`)
 	storesValue = regexp.MustCompile(`^\(\*sync(/atomic)?\..*\)\.(Store|Swap)$|^os\.WriteFile$|/durable\.Write\w+$`)
 	checksValue = regexp.MustCompile(`(?i)\.(check|valid|verify|require)\w*$`)
 )
@@ -208,27 +209,52 @@ func (c orderCheck) harmlessUses(isPooled bool) map[ast.Node]bool {
 	return harmless
 }
 
-// guardedFields holds each pair of a mutex and a field of the same struct that some function changes under that mutex.
+// guardedFields holds each pair of a mutex and a field that it guards. It guards the fields that some function
+// changes while it holds the mutex, and the assigned fields on the lines right below it in a struct.
 type guardedFields map[[2]types.Object]bool
 
-// underMutexes calls visit for each step of the function, and for each mutex field that the function locks or unlocks.
-func (c orderCheck) underMutexes(visit func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth)) {
+// A mutexUse is a mutex in a struct that a function locks.
+type mutexUse struct {
+	name   string
+	object types.Object
+	owner  ast.Expr // the struct that has the mutex
+}
+
+// underMutexes calls visit for each step of the function, once for each mutex that the function locks.
+func (c orderCheck) underMutexes(visit func(mutex mutexUse, step ast.Node, isLocked truth)) {
 	seen := map[place]bool{}
 	for node := range ast.Preorder(c.function.Body) {
 		if !c.calls(node, locksMutex, 0) {
 			continue
 		}
-		mutex, isField := c.subject(node.(*ast.CallExpr)).(*ast.SelectorExpr)
-		if !isField || c.placeOf(mutex).variable == nil || seen[c.placeOf(mutex)] {
+		operand := c.subject(node.(*ast.CallExpr))
+		locked := c.placeAt(operand)
+		if locked.variable == nil || seen[locked] {
 			continue
 		}
-		seen[c.placeOf(mutex)] = true
+		seen[locked] = true
+		mutex := mutexUse{name: locked.String()}
+		if field, isField := operand.(*ast.SelectorExpr); isField {
+			mutex.object = c.info.Uses[field.Sel]
+			mutex.owner = field.X
+		}
+		if !strings.HasSuffix(c.info.TypeOf(operand).String(), "Mutex") {
+			if embedded, _, _ := types.LookupFieldOrMethod(c.info.TypeOf(operand), true, nil, "Mutex"); embedded != nil {
+				mutex.object = embedded
+				mutex.owner = operand
+			}
+		}
+		if mutex.owner == nil {
+			continue
+		}
 		c.followFact(c.function, func(step ast.Node, isLocked truth) truth {
-			if call, isCall := step.(*ast.CallExpr); isCall && c.placeOf(c.subject(call)) == c.placeOf(mutex) {
+			if call, isCall := step.(*ast.CallExpr); isCall && c.placeOf(c.subject(call)) == locked {
 				if c.calls(call, unlocksMutex, 0) {
 					return no
 				}
-				return yes
+				if c.calls(call, locksMutex, 0) {
+					return yes
+				}
 			}
 			visit(mutex, step, isLocked)
 			return isLocked
@@ -254,20 +280,29 @@ func (p *program) inMethod(owner place, step ast.Node) (*ast.BlockStmt, place) {
 	return p.calleeOf(call).Body, place{p.receiverOf(p.calleeOf(call)), ""}
 }
 
+// changedBy returns the variables and fields that a step assigns to, as a whole or in an element.
+func changedBy(step ast.Node) (changed []ast.Expr) {
+	for _, target := range targetsOf(step) {
+		if element, isElement := target.(*ast.IndexExpr); isElement {
+			target = element.X
+		}
+		changed = append(changed, target)
+	}
+	return changed
+}
+
 func (c orderCheck) noteGuardedFields(guarded guardedFields) {
-	c.underMutexes(func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth) {
+	c.underMutexes(func(mutex mutexUse, step ast.Node, isLocked truth) {
 		note := func(owner place, step ast.Node) {
-			for _, target := range targetsOf(step) {
-				if element, isElement := target.(*ast.IndexExpr); isElement {
-					target = element.X
-				}
-				if field := c.fieldOf(owner, target); field != nil && isLocked == yes {
-					guarded[[2]types.Object{c.info.Uses[mutex.Sel], field}] = true
+			for _, target := range changedBy(step) {
+				variable := c.fieldOf(owner, target)
+				if variable != nil && (isLocked == yes || c.isDeclaredBelow(mutex, variable)) {
+					guarded[[2]types.Object{mutex.object, variable}] = true
 				}
 			}
 		}
-		note(c.placeOf(mutex.X), step)
-		if body, receiver := c.inMethod(c.placeOf(mutex.X), step); body != nil {
+		note(c.placeOf(mutex.owner), step)
+		if body, receiver := c.inMethod(c.placeOf(mutex.owner), step); body != nil {
 			for inner := range ast.Preorder(body) {
 				note(receiver, inner)
 			}
@@ -275,22 +310,60 @@ func (c orderCheck) noteGuardedFields(guarded guardedFields) {
 	})
 }
 
+// isDeclaredBelow reports whether a field follows a mutex in its struct, without a gap and without another mutex.
+func (p *program) isDeclaredBelow(mutex mutexUse, field types.Object) bool {
+	owner := p.info.TypeOf(mutex.owner).Underlying()
+	if pointer, isPointer := owner.(*types.Pointer); isPointer {
+		owner = pointer.Elem().Underlying()
+	}
+	lastLine := -1
+	for other := range owner.(*types.Struct).Fields() {
+		line := p.files.Position(other.Pos()).Line
+		if other == mutex.object || line <= lastLine+1 && !strings.HasSuffix(other.Type().String(), "Mutex") {
+			lastLine = line
+			if other == field {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // checkMutexes reports the use of a guarded field before the function locks its mutex, or after it has unlocked it.
 func (c orderCheck) checkMutexes(guarded guardedFields) {
-	c.underMutexes(func(mutex *ast.SelectorExpr, step ast.Node, isLocked truth) {
+	c.underMutexes(func(mutex mutexUse, step ast.Node, isLocked truth) {
 		if isLocked != no {
 			return
 		}
 		isGuarded := func(owner place, step ast.Node) bool {
-			return guarded[[2]types.Object{c.info.Uses[mutex.Sel], c.fieldOf(owner, step)}]
+			return guarded[[2]types.Object{mutex.object, c.fieldOf(owner, step)}]
 		}
-		without := " without " + types.ExprString(mutex)
-		body, receiver := c.inMethod(c.placeOf(mutex.X), step)
+		body, receiver := c.inMethod(c.placeOf(mutex.owner), step)
 		switch {
-		case isGuarded(c.placeOf(mutex.X), step):
-			c.report("lock", step, "uses "+c.placeAt(step).String()+without)
+		case isGuarded(c.placeOf(mutex.owner), step):
+			c.report("lock", step, "uses "+c.placeAt(step).String()+" without "+mutex.name)
 		case body != nil && anyIn(body, func(inner ast.Node) bool { return isGuarded(receiver, inner) }):
-			c.report("lock", step, "calls "+nameOfCall(step)+without)
+			c.report("lock", step, "calls "+nameOfCall(step)+" without "+mutex.name)
+		}
+	})
+}
+
+// checkAtomicUpdates reports an atomic field that the function changes under a mutex, but reads only before it locks.
+func (c orderCheck) checkAtomicUpdates() {
+	unlockedLoads := map[string]ast.Node{}
+	c.underMutexes(func(mutex mutexUse, step ast.Node, isLocked truth) {
+		call, isCall := step.(*ast.CallExpr)
+		if !isCall || c.fieldOf(c.placeOf(mutex.owner), c.subject(call)) == nil {
+			return
+		}
+		access := types.ExprString(c.subject(call)) + " without " + mutex.name
+		switch {
+		case c.calls(call, loadsValue, 0) && isLocked == no:
+			unlockedLoads[access] = step
+		case c.calls(call, loadsValue, 0):
+			delete(unlockedLoads, access)
+		case c.calls(call, storesValue, 0) && isLocked == yes && unlockedLoads[access] != nil:
+			c.report("lock", unlockedLoads[access], "reads "+access)
 		}
 	})
 }

@@ -74,6 +74,7 @@ func (p *program) findWrongOrder() findings {
 	}
 	for _, c := range checks {
 		c.checkMutexes(guarded)
+		c.checkAtomicUpdates()
 		for step := range ast.Preorder(c.function.Body) {
 			c.checkRelease(step)
 			c.checkFileLock(step)

@@ -66,9 +66,11 @@ func closesOnlySkippedFiles(files []*os.File) {
 }
 
 type counter struct {
+	name string
+
 	mu      sync.Mutex
-	name    string
 	count   int
+	closed  bool
 	current atomic.Pointer[int]
 }
 
@@ -97,6 +99,32 @@ func (c *counter) callsAfterUnlock() bool {
 	c.count--
 	c.mu.Unlock()
 	return c.isZero() // want lock
+}
+
+func (c *counter) closesAfterUnlock() {
+	c.mu.Lock()
+	c.count = 0
+	c.mu.Unlock()
+	c.closed = true // want lock
+}
+
+func (c *counter) loadsBeforeLock() {
+	next := *c.current.Load() + 1 // want lock
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.Store(&next)
+}
+
+type lockedNumber struct {
+	sync.Mutex
+	number int
+}
+
+func (l *lockedNumber) addsAfterUnlock() {
+	l.Lock()
+	l.number = 1
+	l.Unlock()
+	l.number++ // want lock
 }
 
 func lockFile(f *os.File) (*os.File, error) { return f, syscall.Flock(int(f.Fd()), syscall.LOCK_EX) }
