@@ -17,11 +17,13 @@ func TestEveryRejectedReloadKeepsTheOldCertificate(t *testing.T) {
 	tier.Slow(t)
 	const garbage = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 	for name, spoil := range map[string]func(t *testing.T, certFile, keyFile string) error{
-		"no certificate":      func(_ *testing.T, certFile, _ string) error { return os.Remove(certFile) },
-		"no key":              func(_ *testing.T, _, keyFile string) error { return os.Remove(keyFile) },
-		"empty certificate":   func(_ *testing.T, certFile, _ string) error { return os.Truncate(certFile, 0) },
-		"incomplete key":      func(_ *testing.T, _, keyFile string) error { return os.Truncate(keyFile, 60) },
-		"damaged certificate": func(_ *testing.T, certFile, _ string) error { return os.WriteFile(certFile, []byte(garbage), 0o600) },
+		"no certificate":    func(_ *testing.T, certFile, _ string) error { return os.Remove(certFile) },
+		"no key":            func(_ *testing.T, _, keyFile string) error { return os.Remove(keyFile) },
+		"empty certificate": func(_ *testing.T, certFile, _ string) error { return os.Truncate(certFile, 0) },
+		"incomplete key":    func(_ *testing.T, _, keyFile string) error { return os.Truncate(keyFile, 60) },
+		"damaged certificate": func(_ *testing.T, certFile, _ string) error {
+			return os.WriteFile(certFile, []byte(garbage), 0o600)
+		},
 		"key of another certificate": func(t *testing.T, certFile, keyFile string) error {
 			writePair(t, certFile, keyFile+".other")
 			return nil

@@ -21,7 +21,8 @@ var (
 	unlocksMutex = regexp.MustCompile(`\)\.R?Unlock$`)
 	takesLock    = regexp.MustCompile(`\.([lL]ock|Acquire)\w*$`)
 	locksFile    = regexp.MustCompile(`^syscall\.Flock$`)
-	usesFiles    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.(Open|OpenFile|Read\w+|L?[sS]tat|Rename|Remove\w*|WriteFile)$|/durable\.`)
+	usesFiles    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.(Open|OpenFile|Read\w+|L?[sS]tat|Rename|Remove\w*|WriteFile)$|` +
+		`/durable\.`)
 	// These prepare for a lock. The setup commands also check their input first, so that a rejection leaves no directory.
 	precedesLock = regexp.MustCompile(`\.(MkdirAll|StoredPath)$`)
 	checksSetup  = regexp.MustCompile(`/setup[.)].*\b(check|is|warn|print)[A-Z]\w*$|^meridian/cluster\.CheckUnused$`)
@@ -418,7 +419,8 @@ func (c orderCheck) checkSync(step ast.Node) {
 	name := nameOfCall(step)
 	switch {
 	case c.calls(step, removes, 0):
-		if !isSyncedBefore && slices.ContainsFunc(later, func(n ast.Node) bool { return isFileSync(n) || c.calls(n, renames, 0) }) {
+		savesData := func(step ast.Node) bool { return isFileSync(step) || c.calls(step, renames, 0) }
+		if !isSyncedBefore && slices.ContainsFunc(later, savesData) {
 			c.report("sync", step, "calls "+name+" before the new data is safe")
 		}
 		return
