@@ -255,8 +255,14 @@ func syncOf(shares []*storepb.KeyShare) *storepb.SyncReplicas {
 	return c
 }
 
-// sendOutbox gives the partner the changes that it lacks, with their secrets, as package replicate does.
+// sendOutbox gives the partner the changes that it lacks.
 func (r *testRegion) sendOutbox(partner *testRegion) {
+	partner.timestamp = r.timestamp
+	partner.mustApply(r.outboxFor(partner))
+}
+
+// outboxFor returns a command with the changes that the partner lacks and their secrets, as package replicate does.
+func (r *testRegion) outboxFor(partner *testRegion) *storepb.SyncPair {
 	theirs, err := FromView(partner.store, (*View).Pair)
 	r.must(err)
 	request := &storepb.PairRequest{State: storepb.Pair_ACTIVE, Generation: 1, From: theirs.Received}
@@ -270,10 +276,7 @@ func (r *testRegion) sendOutbox(partner *testRegion) {
 			k.Wrapped = []byte("secret")
 		}
 	}
-	partner.timestamp = r.timestamp
-	partner.mustApply(&storepb.SyncPair{
-		Request: request, Replicas: syncOf(shares), UserLimit: highLimit, PolicyLimit: highLimit,
-	})
+	return &storepb.SyncPair{Request: request, Replicas: syncOf(shares), UserLimit: highLimit, PolicyLimit: highLimit}
 }
 
 func noCommands(int) []any { return nil }
