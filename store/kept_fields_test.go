@@ -78,9 +78,10 @@ func TestRepeatedChangeFromThePartnerKeepsEveryField(t *testing.T) {
 	}
 }
 
-// The partner's copies of a user and a policy have a history of their own, such as an import before the pairing. The
-// home does not send those fields, and its changes must not erase them.
+// The partner's copies have a history of their own: an import before the pairing, and revocations that have not reached
+// the home yet. The home's changes lack those fields, and must not erase them.
 func TestChangeFromThePartnerKeepsTheRegionalHistory(t *testing.T) {
+	tier.Slow(t)
 	home, partner := twoRegions(t)
 	home.pairWith(peerRegion)
 	partner.pairWith(ownRegion)
@@ -89,6 +90,12 @@ func TestChangeFromThePartnerKeepsTheRegionalHistory(t *testing.T) {
 	partner.timestamp = home.timestamp
 	partner.mustApply(c)
 
+	partner.mustApply(&storepb.DisableKey{KeyId: idOf(5)})
+	partner.mustApply(partner.editUser("ann", func(u *storepb.User) {
+		u.Disabled = true
+		u.AccessKeys[0].Inactive = true
+		u.AccessKeys[0].Trust.SessionsEndedMs = 12
+	}))
 	user := partner.user("ann")
 	user.FirstId = "7"
 	user.Transfers = []*storepb.Transfer{{Region: thirdRegion}}

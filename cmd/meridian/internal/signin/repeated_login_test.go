@@ -6,11 +6,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"meridian/store/storetest/tier"
 )
 
 // A person has logged in to three deployments. A further login to any of them must keep its name and its directory of
 // CA files, also after a logout, and must leave the other logins alone.
 func TestRepeatedLoginChangesOnlyTheOrder(t *testing.T) {
+	tier.Slow(t)
 	d := Dir(t.TempDir())
 	session := newSession("id", time.Hour)
 	hosts := []string{"a", "b", "c"}

@@ -22,7 +22,7 @@ const adviceOnForgottenFields = `A field seems to be forgotten. The lines above 
   is never read: the binary sets the field, but that has no effect;
   omits:         a function copies fields from a value, but not this one, which both types have.
 Set or use the field, or remove it. Add a line to the list only if the omission is deliberate, as for a field that only
-tests set. Remove a line that is gone.`
+tests set. Before you remove a line that is gone, check that its function does not now omit even more.`
 
 // The compiler accepts a struct literal that lacks a field, and the zero value often works in all but a rare case. So
 // this test analyzes all code of the binary, and compares the omissions with a list of the deliberate ones.
