@@ -344,6 +344,11 @@ func (f *errorFlow) read(expression ast.Node, held heldErrors) heldErrors {
 			f.noteLogged(call, held)
 			return false
 		}
+		if comparison, isBinary := node.(*ast.BinaryExpr); isBinary {
+			if variable := f.errorVariable(comparison.X); variable != nil && !isDeclaredIn(f.function, variable) {
+				return false // As in "return err == nil", which only ends an iteration.
+			}
+		}
 		if variable := f.errorVariable(node); variable != nil {
 			markSources(f.passedOn, variable, held)
 			held = held.without(variable)
@@ -446,12 +451,36 @@ func (f *errorFlow) leave(s *ast.ReturnStmt, held heldErrors) {
 			// A bare return returns the variable.
 		case !isResult && e.variable != nil && f.deferred[e.variable]:
 			// A deferred function gets the error.
-		case e.variable != nil && (e.variable.Pos() < f.function.Pos() || e.variable.Pos() > f.function.End()):
-			// The variable belongs to an enclosing function, or to the package.
+		case e.variable != nil && f.isPassedOnOutside(e.variable):
 		default:
 			f.drop(e.source)
 		}
 	}
+}
+
+// isPassedOnOutside reports whether a variable belongs to the package, or to an enclosing function that does more with it
+// than to assign it, compare it or log it.
+func (f *errorFlow) isPassedOnOutside(variable types.Object) bool {
+	if isDeclaredIn(f.function, variable) {
+		return false
+	}
+	isPassedOn := !isDeclaredIn(f.declaration, variable) || asVariable(variable).Kind() == types.ResultVar
+	ignored := map[ast.Node]bool{f.function: true}
+	ast.Inspect(f.declaration, func(node ast.Node) bool {
+		for _, target := range targetsOf(node) {
+			ignored[target] = true
+		}
+		switch node := node.(type) {
+		case *ast.BinaryExpr:
+			ignored[node.X] = f.errorVariable(node.X) != nil
+		case *ast.CallExpr:
+			ignored[node] = f.isLogging(node)
+		case *ast.Ident:
+			isPassedOn = isPassedOn || !ignored[node] && f.info.Uses[node] == variable
+		}
+		return !ignored[node]
+	})
+	return isPassedOn
 }
 
 // reportsFailure reports whether a return statement gives an error that is not nil.
@@ -475,6 +504,10 @@ func (f *errorFlow) reportsFailure(s *ast.ReturnStmt, held heldErrors) bool {
 		}
 	}
 	return f.isNewError(last)
+}
+
+func isDeclaredIn(node ast.Node, variable types.Object) bool {
+	return node.Pos() <= variable.Pos() && variable.Pos() < node.End()
 }
 
 func asVariable(object types.Object) *types.Var {

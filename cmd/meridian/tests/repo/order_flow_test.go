@@ -26,9 +26,9 @@ type stepWalk struct {
 }
 
 // followFact calls visit for each step of a function. The fact is false at the start. It treats a function literal as if
-// it might be called where it is written, and a loop as if it ran at most once.
-func (p *program) followFact(function *ast.FuncDecl, visit func(step ast.Node, before truth) truth) {
-	(&stepWalk{program: p, visit: visit}).call(function.Body, no)
+// it might be called where it is written, and a loop as if it ran at most once. It returns the fact at the end.
+func (p *program) followFact(function *ast.FuncDecl, visit func(step ast.Node, before truth) truth) truth {
+	return (&stepWalk{program: p, visit: visit}).call(function.Body, no)
 }
 
 func (w *stepWalk) call(body *ast.BlockStmt, fact truth) truth {

@@ -27,15 +27,8 @@ var (
 	precedesLock = regexp.MustCompile(`\.(MkdirAll|StoredPath)$`)
 	checksSetup  = regexp.MustCompile(`/setup[.)].*\b(check|is|warn|print)[A-Z]\w*$|^meridian/cluster\.CheckUnused$`)
 
-	syncs      = regexp.MustCompile(`\bdurable\.(Sync\w*|Write\w+|StreamSecret)$|\)\.Sync$`)
-	syncsFile  = regexp.MustCompile(`\bdurable\.Sync$|\)\.Sync$|/durable\.(Write\w+|StreamSecret)$`)
-	renames    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.(Rename|Link)$|\.CloseAtomicallyReplace$`)
-	removes    = regexp.MustCompile(`^(os|\(\*os\.Root\))\.Remove(All)?$|\)\.Commit$`)
-	writesData = regexp.MustCompile(`^\(\*(os\.File|bufio\.Writer)\)\.(Write\w*|Flush|Truncate)$|^io\.Copy\w*$|^os\.WriteFile$`)
-
 	loadsValue  = regexp.MustCompile(`^\(\*sync/atomic\..*\)\.Load$`)
 	storesValue = regexp.MustCompile(`^\(\*sync(/atomic)?\..*\)\.(Store|Swap)$|^os\.WriteFile$|/durable\.Write\w+$`)
-	checksValue = regexp.MustCompile(`(?i)\.(check|valid|verify|require)\w*$`)
 )
 
 // calls reports whether a step calls a function that matches a pattern, directly or through at most depth others.
@@ -210,6 +203,36 @@ func (c orderCheck) harmlessUses(isPooled bool) map[ast.Node]bool {
 	return harmless
 }
 
+// checkDeferredRelease reports a deferred wipe or Close of a value that is filled only later. A defer statement
+// evaluates its operands at once, so it would release the earlier value.
+func (c orderCheck) checkDeferredRelease(step ast.Node) {
+	deferred, isDefer := step.(*ast.DeferStmt)
+	if !isDefer {
+		return
+	}
+	operand, how := c.releasedBy(deferred.Call)
+	released := c.placeAt(operand)
+	if released.variable == nil || c.isPassedByAddress(deferred.Call, operand) {
+		return
+	}
+	for later := range ast.Preorder(c.scopeOf(step)) {
+		filled := targetsOf(later)
+		if address, isUnary := later.(*ast.UnaryExpr); isUnary && address.Op == token.AND && released.fields != "" {
+			filled = append(filled, address.X)
+		}
+		isReleased := func(e ast.Expr) bool { return c.placeAt(e).contains(released) }
+		if later.Pos() > step.End() && slices.ContainsFunc(filled, isReleased) {
+			c.report("release", step, "defers "+how+" "+released.String()+" before it has its value")
+		}
+	}
+}
+
+// isPassedByAddress reports whether a call takes the address of its operand, because its method needs a pointer.
+func (p *program) isPassedByAddress(call *ast.CallExpr, operand ast.Expr) bool {
+	_, isPointer := p.info.TypeOf(operand).Underlying().(*types.Pointer)
+	return !isPointer && operand == p.subject(call) && strings.HasPrefix(p.calleeName(call), "(*")
+}
+
 // guardedFields holds each pair of a mutex and a field that it guards. It guards the fields that some function
 // changes while it holds the mutex, and the assigned fields on the lines right below it in a struct.
 type guardedFields map[[2]types.Object]bool
@@ -349,6 +372,29 @@ func (c orderCheck) checkMutexes(guarded guardedFields) {
 	})
 }
 
+// checkUnlock reports a function that defers no unlock, and can return with a mutex locked.
+func (c orderCheck) checkUnlock() {
+	hasDeferredUnlock := anyIn(c.function.Body, func(node ast.Node) bool {
+		_, isDefer := node.(*ast.DeferStmt)
+		return isDefer && anyIn(node, func(inner ast.Node) bool { return c.calls(inner, unlocksMutex, 0) })
+	})
+	if hasDeferredUnlock {
+		return
+	}
+	isLockedAtEnd := c.followFact(c.function, func(step ast.Node, isLocked truth) truth {
+		switch {
+		case c.calls(step, unlocksMutex, 0):
+			return no
+		case c.calls(step, locksMutex, 0) && !strings.Contains(nameOfCall(step), ".Try"):
+			return yes
+		}
+		return isLocked
+	})
+	if isLockedAtEnd&yes != 0 {
+		c.report("lock", c.function, "can return with a mutex locked")
+	}
+}
+
 // checkAtomicUpdates reports an atomic field that the function changes under a mutex, but reads only before it locks.
 func (c orderCheck) checkAtomicUpdates() {
 	unlockedLoads := map[string]ast.Node{}
@@ -395,92 +441,5 @@ func (c orderCheck) checkFileLock(step ast.Node) {
 			c.report("lock", step, "calls "+nameOfCall(step)+" without the lock from "+nameOfCall(call))
 		}
 		return isLocked
-	})
-}
-
-// checkSync applies to a function that syncs. A write needs a sync after it, and before the next rename. A rename needs
-// a sync after it. It needs one before it too, unless only its directory is synced. A removal or a commit must not
-// precede the sync or rename of the new data.
-func (c orderCheck) checkSync(step ast.Node) {
-	isRename := c.calls(step, renames, 0)
-	if !isRename && !c.calls(step, writesData, 0) && !c.calls(step, removes, 0) {
-		return
-	}
-	isSync := func(step ast.Node) bool { return c.calls(step, syncs, 2) }
-	isFileSync := func(step ast.Node) bool { return c.calls(step, syncsFile, 0) }
-	if !anyIn(c.function.Body, isSync) {
-		return
-	}
-	later := c.stepsAfter(c.function, step, nil)
-	laterSyncs := slices.DeleteFunc(slices.Clone(later), func(n ast.Node) bool { return !isSync(n) })
-	isSyncedBefore := anyIn(c.function.Body, func(other ast.Node) bool {
-		return isSync(other) && slices.Contains(c.stepsAfter(c.function, other, nil), step)
-	})
-	name := nameOfCall(step)
-	switch {
-	case c.calls(step, removes, 0):
-		savesData := func(step ast.Node) bool { return isFileSync(step) || c.calls(step, renames, 0) }
-		if !isSyncedBefore && slices.ContainsFunc(later, savesData) {
-			c.report("sync", step, "calls "+name+" before the new data is safe")
-		}
-		return
-	case isRename && !isSyncedBefore && (len(laterSyncs) > 1 || slices.ContainsFunc(later, isFileSync)):
-		c.report("sync", step, "calls "+name+" before any sync")
-	}
-	if len(laterSyncs) == 0 {
-		c.report("sync", step, "calls "+name+" after its last sync")
-	}
-	for _, next := range c.stepsAfter(c.function, step, isSync) {
-		if !isRename && c.calls(next, renames, 0) {
-			c.report("sync", next, "calls "+nameOfCall(next)+" before it syncs "+name)
-		}
-	}
-}
-
-// storedBy returns the values that a step stores in the function's receiver, in an atomic variable or in a file.
-func (c orderCheck) storedBy(step ast.Node) []ast.Expr {
-	if c.calls(step, storesValue, 0) {
-		return step.(*ast.CallExpr).Args
-	}
-	if s, isAssignment := step.(*ast.AssignStmt); isAssignment && s.Tok == token.ASSIGN {
-		if to := c.placeOf(s.Lhs[0]); to.fields != "" && to.variable == c.receiverOf(c.function) {
-			return s.Rhs
-		}
-	}
-	return nil
-}
-
-// checkStore reports a check that can reject a value which a step has already stored.
-func (c orderCheck) checkStore(step ast.Node) {
-	for _, value := range c.storedBy(step) {
-		stored := c.placeOf(value)
-		if stored.variable == nil || stored.variable == c.receiverOf(c.function) || isError(stored.variable.Type()) {
-			continue
-		}
-		if stored.variable.Type().String() == "context.Context" {
-			continue
-		}
-		isStored := func(node ast.Node) bool { return c.placeAt(node) == stored }
-		for _, later := range c.stepsAfter(c.function, step, nil) {
-			if c.canReject(later) && anyIn(later, isStored) {
-				c.report("check", later, "checks "+stored.String()+" after storing it")
-			}
-		}
-	}
-}
-
-// canReject reports whether a step calls a check that returns an error, or is the condition for returning a new error.
-func (c orderCheck) canReject(step ast.Node) bool {
-	if c.calls(step, checksValue, 0) && c.returnsError(step.(*ast.CallExpr)) {
-		return true
-	}
-	return anyIn(c.function.Body, func(node ast.Node) bool {
-		branch, isIf := node.(*ast.IfStmt)
-		return isIf && branch.Cond == step && slices.ContainsFunc(branch.Body.List, func(s ast.Stmt) bool {
-			exit, isReturn := s.(*ast.ReturnStmt)
-			return isReturn && slices.ContainsFunc(exit.Results, func(e ast.Expr) bool {
-				return isError(c.info.TypeOf(e)) && c.isNewError(e)
-			})
-		})
 	})
 }

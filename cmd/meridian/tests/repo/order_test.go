@@ -15,12 +15,14 @@ const adviceOnOrder = `The lines above name steps that seem to be in the wrong o
   release: use a value before you wipe it, close it or put it into a pool;
   lock:    use guarded fields and files only between the lock and the unlock;
   sync:    write, sync the data, rename or remove, and then sync the directory;
-  check:   check a value before you store it.
+  check:   check a value before you store or save it;
+  save:    save a change before you make it in memory.
 Reorder the steps. If their order is right, add the line to the list, below a comment that gives the reason.
 Remove a line that is gone.`
 
 // Two steps in the wrong order often do harm only in a race, in a power loss or with rare input, which few tests
-// produce. So this test checks all code of the binary against the rules in order_rules_test.go.
+// produce. So this test checks all code of the binary against the rules in order_rules_test.go and
+// order_saving_test.go.
 func TestStepsAreInASafeOrder(t *testing.T) {
 	tier.Slow(t)
 	if runtime.GOOS != "linux" {
@@ -75,11 +77,16 @@ func (p *program) findWrongOrder() findings {
 	for _, c := range checks {
 		c.checkMutexes(guarded)
 		c.checkAtomicUpdates()
+		c.checkUnlock()
+		c.checkPromisedSync()
 		for step := range ast.Preorder(c.function.Body) {
 			c.checkRelease(step)
 			c.checkFileLock(step)
 			c.checkSync(step)
 			c.checkStore(step)
+			c.checkDeferredRelease(step)
+			c.checkEarlyChange(step)
+			c.checkEarlySave(step)
 		}
 	}
 	return found

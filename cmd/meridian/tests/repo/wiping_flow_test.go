@@ -23,7 +23,7 @@ var (
 	wipingName = regexp.MustCompile(`^(clear|Close|[wW]ipe\w*)$`)
 )
 
-// returnsEarly follows the name of a secret that a function drops only if it returns before its last statement.
+// returnsEarly follows the name of a secret that a function drops if it returns before its last statement.
 const returnsEarly = " (early return)"
 
 // A place is a variable, or a field of one.
@@ -55,6 +55,7 @@ func union(a, b heldSecrets) heldSecrets {
 // secretFlow is a walk through one function.
 type secretFlow struct {
 	*program
+	tracked  *regexp.Regexp  // matches the types whose values are followed
 	untyped  []string        // the places that hold a secret although their type does not say so
 	seen     map[string]bool // the places of untyped that the function has
 	dropped  findings
@@ -69,9 +70,10 @@ type secretFlow struct {
 }
 
 // followSecrets walks through a function. The result's field dropped names the secrets that it may drop.
-func (p *program) followSecrets(function *ast.FuncDecl, untyped []string) *secretFlow {
+func (p *program) followSecrets(function *ast.FuncDecl, tracked *regexp.Regexp, untyped []string) *secretFlow {
 	f := &secretFlow{
 		program: p,
+		tracked: tracked,
 		untyped: untyped,
 		seen:    map[string]bool{},
 		dropped: findings{},
@@ -80,9 +82,6 @@ func (p *program) followSecrets(function *ast.FuncDecl, untyped []string) *secre
 	}
 	f.declare(function.Recv)
 	f.walkFunction(function, function.Type, function.Body)
-	for name := range f.dropped {
-		delete(f.dropped, name+returnsEarly)
-	}
 	return f
 }
 
@@ -168,7 +167,7 @@ func (f *secretFlow) walkStatement(statement ast.Stmt) {
 		}
 	case *ast.ExprStmt:
 		f.evaluate(s.X)
-		if f.isCall(s.X) && secretType.MatchString(f.info.TypeOf(s.X).String()) {
+		if f.isCall(s.X) && f.tracked.MatchString(f.info.TypeOf(s.X).String()) {
 			f.dropped["_"] = f.files.Position(s.Pos())
 		}
 		if strings.HasPrefix(types.ExprString(s.X), "panic(") {
@@ -343,7 +342,7 @@ func (f *secretFlow) move(from []place, target ast.Expr) {
 		case !isVariable && slices.Contains(f.untyped, secret.String()): // The function must wipe it all the same.
 		case !isVariable:
 			delete(f.held, secret)
-		case to.variable != nil && secretType.MatchString(to.variable.Type().String()):
+		case to.variable != nil && f.tracked.MatchString(to.variable.Type().String()):
 			delete(f.held, secret)
 			f.hold(to, err)
 		case to.variable != nil:
@@ -356,7 +355,7 @@ func (f *secretFlow) move(from []place, target ast.Expr) {
 func (f *secretFlow) fill(target ast.Expr, result types.Type, err types.Object) {
 	to := f.placeOf(target)
 	if name, isVariable := target.(*ast.Ident); isVariable && result != nil {
-		for _, fields := range secretsInType(result) {
+		for _, fields := range f.secretsInType(result) {
 			if name.Name == "_" {
 				f.dropped["_"] = f.files.Position(name.Pos())
 			} else {
@@ -376,8 +375,8 @@ func (f *secretFlow) fill(target ast.Expr, result types.Type, err types.Object) 
 }
 
 // secretsInType returns "" for a secret, and the names of the plaintext fields for a response of the API.
-func secretsInType(t types.Type) (fields []string) {
-	if secretType.MatchString(t.String()) {
+func (f *secretFlow) secretsInType(t types.Type) (fields []string) {
+	if f.tracked.MatchString(t.String()) {
 		return []string{""}
 	}
 	if pointer, ok := t.(*types.Pointer); ok {
@@ -385,7 +384,7 @@ func secretsInType(t types.Type) (fields []string) {
 	}
 	if structure, ok := t.Underlying().(*types.Struct); ok {
 		for field := range structure.Fields() {
-			if field.Type().String() == "meridian/cluster/api/client.Plaintext" {
+			if name := field.Type().String(); name == "meridian/cluster/api/client.Plaintext" && f.tracked.MatchString(name) {
 				fields = append(fields, "."+field.Name())
 			}
 		}
@@ -433,17 +432,17 @@ func (f *secretFlow) evaluate(expression ast.Expr) {
 const maxCallDepth = 3
 
 // wipedIn returns the places that some call within node wipes or takes over.
-func (p *program) wipedIn(node ast.Node, depth int) (places []place) {
+func (f *secretFlow) wipedIn(node ast.Node, depth int) (places []place) {
 	for inner := range ast.Preorder(node) {
 		if call, ok := inner.(*ast.CallExpr); ok {
-			places = append(places, p.takenBy(call, depth)...)
+			places = append(places, f.takenBy(call, depth)...)
 		}
 	}
 	return places
 }
 
 // takenBy returns the places that the called function wipes, or stores as a secret.
-func (p *program) takenBy(call *ast.CallExpr, depth int) (places []place) {
+func (f *secretFlow) takenBy(call *ast.CallExpr, depth int) (places []place) {
 	name, _ := call.Fun.(*ast.Ident)
 	selector, isSelector := call.Fun.(*ast.SelectorExpr)
 	if isSelector {
@@ -454,29 +453,29 @@ func (p *program) takenBy(call *ast.CallExpr, depth int) (places []place) {
 	}
 	if wipingName.MatchString(name.Name) {
 		if len(call.Args) > 0 {
-			return []place{p.placeOf(call.Args[0])}
+			return []place{f.placeOf(call.Args[0])}
 		} else if isSelector {
-			return []place{p.placeOf(selector.X)}
+			return []place{f.placeOf(selector.X)}
 		}
 	}
-	function, ok := p.info.Uses[name].(*types.Func)
+	function, ok := f.info.Uses[name].(*types.Func)
 	if !ok || depth == maxCallDepth {
 		return nil
 	}
-	callee, ok := p.declarations[fullName(function)].(*ast.FuncDecl)
+	callee, ok := f.declarations[fullName(function)].(*ast.FuncDecl)
 	if !ok || callee.Body == nil {
 		return nil
 	}
-	parameters := p.info.Defs[callee.Name].(*types.Func).Signature().Params()
+	parameters := f.info.Defs[callee.Name].(*types.Func).Signature().Params()
 	for i, argument := range call.Args[:min(len(call.Args), parameters.Len())] {
 		parameter := parameters.At(i)
 		kind := parameter.Type().String()
-		isSecret := secretType.MatchString(kind)
+		isSecret := f.tracked.MatchString(kind)
 		if !isSecret && kind != "[]byte" {
 			continue
 		}
-		if slices.Contains(p.wipedIn(callee.Body, depth+1), place{parameter, ""}) || isSecret && p.stores(callee, parameter) {
-			places = append(places, p.placeOf(argument))
+		if slices.Contains(f.wipedIn(callee.Body, depth+1), place{parameter, ""}) || isSecret && f.stores(callee, parameter) {
+			places = append(places, f.placeOf(argument))
 		}
 	}
 	return places

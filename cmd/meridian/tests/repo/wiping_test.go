@@ -74,8 +74,11 @@ func (p *program) droppedSecrets(t *testing.T, untyped map[string][]string) find
 			continue
 		}
 		name = shortName(name)
-		flow := p.followSecrets(function, untyped[name])
+		flow := p.followSecrets(function, secretType, untyped[name])
 		seen[name] = flow.seen
+		for secret := range flow.dropped {
+			delete(flow.dropped, secret+returnsEarly)
+		}
 		for secret, position := range flow.dropped {
 			dropped[name+": "+secret] = position
 		}

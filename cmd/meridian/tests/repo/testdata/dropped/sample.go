@@ -164,6 +164,24 @@ func setsOuterVariable() (err error) {
 	return
 }
 
+func forgetsOuterVariable(each func(func() bool)) error {
+	var err error
+	each(func() bool {
+		err = step() // want drops
+		return err == nil
+	})
+	return nil
+}
+
+func returnsOuterVariable(each func(func() bool)) error {
+	var err error
+	each(func() bool {
+		err = step()
+		return err == nil
+	})
+	return err
+}
+
 func testsOtherResult() error {
 	if found, err := find(); found == nil {
 		return err

@@ -189,3 +189,54 @@ func (c *counter) assignsFirst(name string) error {
 	}
 	return nil
 }
+
+type parsedKey struct{ scalar []byte }
+
+func defersBeforeParsing(parse func(*parsedKey)) {
+	var key parsedKey
+	defer clear(key.scalar) // want release
+	parse(&key)
+}
+
+func defersAfterParsing(parse func(*parsedKey)) {
+	var key parsedKey
+	parse(&key)
+	defer clear(key.scalar)
+}
+
+func (c *counter) returnsLocked() { // want lock
+	c.mu.Lock()
+	if c.closed {
+		return
+	}
+	c.mu.Unlock()
+}
+
+func renamesWithoutSync() error {
+	return os.Rename("new", "a") // want sync
+}
+
+// forgetsTheSync removes a file and syncs its directory.
+func forgetsTheSync() error { // want sync
+	return os.Remove("a")
+}
+
+func savesFirst(f *os.File, n int) error {
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	return checkPositive(n) // want check
+}
+
+func (c *counter) publishesFirst(f *os.File) error {
+	c.name = "saved" // want save
+	return f.Sync()
+}
+
+func (c *counter) publishesLast(f *os.File) error {
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	c.name = "saved"
+	return nil
+}
