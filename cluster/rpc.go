@@ -83,7 +83,7 @@ func (s *rpcServer) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*
 
 // Confirm returns this node's term and clock. The term is read after the request has arrived, which proves that this
 // node had not voted in any later term before.
-func (s *rpcServer) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
+func (s *rpcServer) Confirm(_ context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
 	n := s.node
 	if !n.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning

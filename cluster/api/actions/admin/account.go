@@ -29,6 +29,6 @@ var openKmsServiceAction = actions.Action{
 	Handle:  handleOpenKmsService,
 }
 
-func handleOpenKmsService(_ context.Context, c *actions.Call) error {
+func handleOpenKmsService(_ context.Context, _ *actions.Call) error {
 	return wire.NewError(protocol.CodeForbiddenOpened)
 }
