@@ -299,6 +299,10 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_ChangeHandover{ChangeHandover: b}
 	case *storepb.SyncPair:
 		c.Body = &storepb.Command_SyncPair{SyncPair: b}
+	case *storepb.RecordPairContact:
+		c.Body = &storepb.Command_RecordPairContact{RecordPairContact: b}
+	case *storepb.RecordPartner:
+		c.Body = &storepb.Command_RecordPartner{RecordPartner: b}
 	default:
 		panic("no such body")
 	}
