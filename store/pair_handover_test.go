@@ -112,3 +112,48 @@ func TestHomeMovesOnlyAfterItsChangesAreDelivered(t *testing.T) {
 		wantEqual(t, step.name+": home of the key", r.key(id(ownKey)).Replication.PrimaryRegion, step.keyHome)
 	}
 }
+
+// A handover moves a policy, a user and two keys in batches of one. Both regions must record the same homes and their
+// progress, and the move is no change for the outbox. Only the key that is pending deletion needs the taker's attention.
+func TestHandoverMovesEveryHomeAndRecordsItsProgress(t *testing.T) {
+	giver, taker := activePair(t)
+	giver.mustApplyAll(createKey(2), scheduleDeletion(2, 7))
+	giver.mustApply(&storepb.ConfirmDeletion{KeyId: idOf(2), Revision: giver.key(id(2)).Replication.Revision})
+	giver.deliver(taker)
+	started := giver.timestamp
+	move := handoverStep(storepb.ChangeHandover_MOVE, peerRegion)
+	move.Batch = 1
+	move.Delivered = taker.pair().Received
+	moveAll := func(r *testRegion, phase storepb.Handover_Phase, wantQueued ...string) {
+		t.Helper()
+		first := r.index + 1
+		for range 2 { // a batch goes on to the next kind of object, so only the second key needs another
+			r.timestamp += 1000
+			r.mustApply(move)
+		}
+		want := &storepb.Handover{
+			Id: baseTimestamp, To: peerRegion, Phase: phase, Moved: 4, StartedMs: started, AdvancedMs: r.timestamp,
+		}
+		wantNoDiff(t, "handover", r.pair().Handover, want)
+		wantNoDiff(t, "outbox", r.outboxSince(first), wantQueued)
+	}
+
+	giver.mustApply(handoverStep(storepb.ChangeHandover_START, peerRegion))
+	taker.mustApply(handoverStep(storepb.ChangeHandover_START, peerRegion))
+	moveAll(giver, storepb.Handover_GIVEN)
+	giver.deliver(taker, func(c *storepb.SyncPair) { c.Request.Given = baseTimestamp })
+	wantEqual(t, "the taker's access index", from(taker, func(v *View) (uint64, error) { return v.AccessIndex(), nil }), taker.index)
+	taken := taker.index
+	moveAll(taker, storepb.Handover_TAKING, "key 2")
+
+	ignoring("KeyRecord.delete_at_ms").wantEqual(giver, taker) // each region starts its own waiting period
+	taker.read(func(v *View) {
+		here, there, err := v.CountHomes()
+		taker.must(err)
+		wantEqual(t, "homes in the taker", here, HomeCounts{Keys: 2, Users: 1, Policies: 1})
+		wantEqual(t, "homes in the giver", there, HomeCounts{})
+	})
+	wantEqual(t, "the user's earlier writes are checked again", taker.user("ann").RightsChanged > taken, true)
+	wantEqual(t, "the leader examines the key that is being deleted", taker.key(id(2)).Replication.Changed > taken, true)
+	wantEqual(t, "the giver still counts the deletion as delivered", giver.key(id(2)).Replication.DeletionDelivered, false)
+}

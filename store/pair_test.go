@@ -208,3 +208,76 @@ func TestPairedUserCannotGetALocalPolicy(t *testing.T) {
 	r.mustApply(r.editUser("ann", attach("paired")))
 	r.mustApply(r.editUser("bob", attach("local")))
 }
+
+// A pair ends, and the next pairing leaves out a user and a policy of the former partner. The user keeps its origin,
+// and a policy without an equivalent in this region stays unusable.
+func TestObjectsThatAreLeftOutKeepTheirOriginAndStayUnusable(t *testing.T) {
+	home, r := activePair(t)
+	home.mustApply(home.setDefaultVersion("p", 2))
+	home.deliver(r, func(c *storepb.SyncPair) { c.Request.Changes[0].Unusable = true })
+	r.wantProblems("policy p: UNUSABLE_POLICY")
+	r.enter(storepb.Pair_ENDED, 0)
+	r.mustApply(&storepb.ChangePair{
+		State: storepb.Pair_ACTIVE, Partner: ownRegion, PartnerAccount: "2", Generation: 2,
+		LeaveOut: []*storepb.PairItem{policyItem("p"), {Kind: storepb.PairItem_USER, Name: []byte("ann")}},
+	})
+	wantNoDiff(t, "the user's pairing", r.user("ann").Pairing, &storepb.Pairing{Local: true, Origin: ownRegion})
+	wantNoDiff(t, "the policy's pairing", r.namedPolicy("p").Pairing, &storepb.Pairing{Local: true, Unusable: true})
+}
+
+// A region takes over a policy and a key whose documents have no equivalent in it. Each is a problem until it is edited.
+func TestEditMakesAnUntranslatedPolicyUsable(t *testing.T) {
+	home, r := activePair(t)
+	home.mustApplyAll(home.setDefaultVersion("p", 2), describeKey(1))
+	home.deliver(r, func(c *storepb.SyncPair) {
+		for _, change := range c.Request.Changes {
+			change.Unusable = true
+		}
+	})
+	r.enter(storepb.Pair_SURVIVOR, 0)
+	r.wantProblems("key 1: UNUSABLE_POLICY", "policy p: UNUSABLE_POLICY")
+	r.read(func(v *View) { wantEqual(t, "the policy allows Encrypt", policyPAllows(t, v, "kms:Encrypt"), false) })
+
+	r.mustApplyAll(r.setDefaultVersion("p", 1), &storepb.SetKeyPolicy{KeyId: idOf(1)})
+	r.wantProblems()
+	wantEqual(t, "state of the key", r.key(id(1)).State, Enabled)
+	r.read(func(v *View) {
+		wantEqual(t, "the edited policy allows Decrypt", policyPAllows(t, v, "kms:Decrypt"), true)
+	})
+}
+
+// A takeover, the end of its conversion, and a new issuer each change the revocation list, and so count as changes of
+// access.
+func TestChangeOfThePairAdvancesTheAccessIndex(t *testing.T) {
+	r := pairedRegion(t)
+	for _, body := range []any{changePairTo(storepb.Pair_SURVIVOR, 0), new(storepb.ConvertPair), newIssuer("A", "ci")} {
+		r.mustApply(body)
+		wantEqual(t, "access has changed", r.store.AccessChangedSince(r.index), true)
+	}
+}
+
+// The leader records its contact with the partner repeatedly. The time since which the partner is away must stay that
+// of the first failure, and a response must clear it.
+func TestContactWithThePartnerIsRecorded(t *testing.T) {
+	r := pairedRegion(t)
+	for _, tt := range []struct {
+		isAway    bool
+		wantSince int64
+	}{{true, baseTimestamp + 1}, {true, baseTimestamp + 1}, {false, 0}} {
+		r.timestamp++
+		r.mustApply(&storepb.RecordPairContact{Generation: 1, Away: tt.isAway, PartnerLacksKeys: tt.isAway})
+		wantEqual(t, "away since", r.pair().AwaySinceMs, tt.wantSince)
+		wantEqual(t, "the partner lacks keys", r.pair().PartnerLacksKeys, tt.isAway)
+	}
+}
+
+// A request that describes an older state than the last one arrives late. It must not undo the later change.
+func TestLateRequestOfThePartnerIsIgnored(t *testing.T) {
+	home, partner := activePair(t)
+	home.changeUser("ann", comment)
+	late := home.requestFor(partner)
+	home.changeUser("ann", detachAll)
+	home.deliver(partner)
+	wantEqual(t, "applied changes", len(partner.mustApply(late).Synced), 0)
+	wantNoDiff(t, "policies", partner.user("ann").Policies, nil)
+}
