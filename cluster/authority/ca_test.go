@@ -250,3 +250,12 @@ func TestNewCAIsBackdatedByTwoDays(t *testing.T) {
 		t.Errorf("the CA is valid from %v, want %v", got, want)
 	}
 }
+
+// A certificate must be valid at once on a host whose clock is up to an hour slow.
+func TestCertificateIsBackdatedByAnHour(t *testing.T) {
+	s, _ := subject("kms.example")
+	cert := must(must(New("root", now)).Issue(s, now, Lifetime))[0]
+	if want := now.Add(-time.Hour); !cert.NotBefore.Equal(want) {
+		t.Errorf("the certificate is valid from %v, want %v", cert.NotBefore, want)
+	}
+}
