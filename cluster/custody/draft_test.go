@@ -4,8 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
@@ -166,5 +169,90 @@ func TestRemovalWaitsForAScheduledBackup(t *testing.T) {
 			t.Errorf("with backups every %v, the newest at index %d: got the error %v, want allowed: %t",
 				c.every, c.newest, err, c.allowed)
 		}
+	}
+}
+
+// A key is added during a rotation that has already retired the KEKs from before index 100. An earlier attempt to add
+// it may have given it those KEKs, so its record must say that it opens everything from the rotation's start on.
+func TestRecordOfAHolderFromItsAdditionToItsRemoval(t *testing.T) {
+	d := newDraft()
+	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
+	d.Content.Rotation = &storepb.KeyringRotation{OldestKek: &storepb.StatePosition{Index: 40}}
+	key := newHolder(t)
+	h := must(d.add("spare", storepb.KeyHolder_RECOVERY, key))
+	want := &storepb.KeyHolder{
+		Name:      "spare",
+		Kind:      storepb.KeyHolder_RECOVERY,
+		KeyId:     key.KeyID,
+		PublicKey: key.PublicKey,
+		AuthKey:   key.AuthKey,
+		OpensFrom: &storepb.StatePosition{Index: 40},
+		AddedMs:   d.now.UnixMilli(),
+		ProvedMs:  d.now.UnixMilli(),
+	}
+	wantRecords(t, "the holders", d.Content.Holders, want)
+	if !d.needsBackup {
+		t.Error("the addition asks for no backup, so the new key would open none")
+	}
+
+	d.now = d.now.Add(time.Hour)
+	d.markProved(h)
+	want.ProvedMs = d.now.UnixMilli()
+	wantRecords(t, "after a proof, the holders", d.Content.Holders, want)
+
+	d.remove(h)
+	want.PublicKey = nil
+	want.AuthKey = nil
+	want.RemovedMs = d.now.UnixMilli()
+	wantRecords(t, "after the removal, the holders", d.Content.Holders)
+	wantRecords(t, "the former holders", d.Content.FormerHolders, want)
+}
+
+func wantRecords(t *testing.T, subject string, got []*storepb.KeyHolder, want ...*storepb.KeyHolder) {
+	t.Helper()
+	if !slices.EqualFunc(got, want, func(a, b *storepb.KeyHolder) bool { return proto.Equal(a, b) }) {
+		t.Errorf("%s are\n%v\nwant\n%v", subject, got, want)
+	}
+}
+
+// A restore has left out a key that opens the KEKs from index 5 on. When the key is added again, it must no longer be
+// a former holder, and must still count as opening those KEKs.
+func TestHolderThatReturnsKeepsItsEarlierAccess(t *testing.T) {
+	d := newDraft()
+	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
+	key := newHolder(t)
+	d.addFormer(&storepb.KeyHolder{KeyId: key.KeyID, LeftOut: true, OpensFrom: &storepb.StatePosition{Index: 5}})
+	if got := must(d.add("spare", storepb.KeyHolder_RECOVERY, key)).OpensFrom.GetIndex(); got != 5 {
+		t.Errorf("the holder opens the KEKs from index %d on, want 5", got)
+	}
+	wantRecords(t, "the former holders", d.Content.FormerHolders)
+}
+
+// A node leaves the region. The same change must remove its key, add a KEK, start a rotation and ask for a backup.
+func TestRemovedNodeIsShutOutInOneChange(t *testing.T) {
+	d := newRegion(t).currentDraft(t)
+	defer func() { d.Close() }()
+	oldest := &storepb.StatePosition{Index: 1}
+	d.Content.OldestKek = oldest
+	must(0, d.setNodeKey(newNodeKey{Holder: newHolder(t), node: "n1"}))
+	d.removed = []string{"n1"}
+	must(0, d.dropRemovedNodes())
+	if d.nodeKey("n1") != nil {
+		t.Error("the node's key is still a holder")
+	}
+	if !proto.Equal(d.Content.CurrentKek, d.at) {
+		t.Errorf("the current KEK dates from %v, want %v", d.Content.CurrentKek, d.at)
+	}
+	want := &storepb.KeyringRotation{
+		Step:      storepb.KeyringRotation_REPLACE_NODE_KEYS,
+		StartedMs: d.now.UnixMilli(),
+		OldestKek: oldest,
+		AskedAt:   d.Generation + 1,
+	}
+	if !proto.Equal(d.Content.Rotation, want) {
+		t.Errorf("the rotation is %v, want %v", d.Content.Rotation, want)
+	}
+	if !d.needsBackup {
+		t.Error("the change asks for no backup")
 	}
 }

@@ -2,10 +2,15 @@ package custody
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"meridian/crypto/seal"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // A node's new unlock key (its node key) is already in the keyring. But the node cannot rename the key's file into
@@ -61,5 +66,72 @@ func TestHostWithoutAKeyAtSealPathHasNoMisplacedKey(t *testing.T) {
 		if got := keeper.hasMisplacedKey(); got != want {
 			t.Errorf("with the key id %q at seal.path, hasMisplacedKey returned %t, want %t", keyID, got, want)
 		}
+	}
+}
+
+// The node's key file disappears. The node must notice that at its daily check, or at once if the operator asks. The
+// file may be anywhere now, so the node must have its key listed as removed, and must get a new one.
+func TestLostNodeKeyIsReplacedAtTheNextCheck(t *testing.T) {
+	tier.Slow(t)
+	for name, check := range map[string]func(*testRegion){
+		"daily":      func(*testRegion) { time.Sleep(VerifyInterval) },
+		"on request": (*testRegion).Recheck,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, _ := newRegionWithNodeKey(t)
+				defer runInBackground(t, r.KeepNodeKey)()
+				lost := r.Status().NodeKeyID
+				must(0, os.Remove(r.nodeKey.Path()))
+				check(r)
+				synctest.Wait()
+				d := r.currentDraft(t)
+				if findByKey(d.Content.FormerHolders, lost) == nil {
+					t.Error("the lost key is not a former holder")
+				}
+				if _, current := d.Epochs(); current != 2 {
+					t.Errorf("the current KEK is %d, want a new one", current)
+				}
+				r.wantRestartable(t)
+			})
+		})
+	}
+}
+
+// A probe fails, because a directory is in the way of its file. The node must show the error, and must clear it by
+// itself once the directory is gone.
+func TestFailedProbeIsRepeatedUntilItPasses(t *testing.T) {
+	tier.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := newRegionWithNodeKey(t)
+		defer runInBackground(t, r.KeepNodeKey)()
+		obstacle := r.nodeKey.Path() + ".probe"
+		must(0, os.MkdirAll(filepath.Join(obstacle, "child"), 0o700))
+		must(r.ServeProbe(t.Context(), nil))
+		synctest.Wait()
+		if r.Status().NodeKeyError == "" {
+			t.Error("the status has no error after the failed probe")
+		}
+		must(0, os.RemoveAll(obstacle))
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got := r.Status().NodeKeyError; got != "" {
+			t.Errorf("the status still has the error %q", got)
+		}
+	})
+}
+
+// An earlier process has left the file of a next key, which may have leaked before the rotation began. The node
+// proposes that key, but the rotation must ask for another one.
+func TestKeyFileFromBeforeARotationDoesNotCountAsANewKey(t *testing.T) {
+	tier.Slow(t)
+	r, keeper := newRegionWithNodeKey(t)
+	earlierProcess := seal.NewNodeKey(r.nodeKey.Path(), nil)
+	defer earlierProcess.Close()
+	left := must(earlierProcess.Prepare(t.Context()))
+	must(r.Rotate(t.Context(), false, false))
+	keeper.runOnce(t.Context())
+	if h := r.currentDraft(t).nodeKey("n1"); h.KeyId != left.KeyID || !h.Stale {
+		t.Errorf("the keyring lists %s, stale: %t; want %s as a stale key", h.KeyId, h.Stale, left.KeyID)
 	}
 }

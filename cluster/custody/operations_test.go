@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // wantRejectedEdit checks that an operation is rejected with the given text, and proposes no Raft command.
@@ -174,5 +176,54 @@ func TestSealedNodeDoesNotKnowTheKindOfAKey(t *testing.T) {
 	r.cfg.Keys.Refresh(t.Context())
 	if kind, err := r.KindOf(r.root.ID()); kind != protocol.HolderShared || err != nil {
 		t.Errorf("unsealed: got %q, %v; want %q", kind, err, protocol.HolderShared)
+	}
+}
+
+// A restore has left out a key, which could therefore be added again. After the operator has removed it, it cannot.
+func TestRemovalOfALeftOutHolderIsPermanent(t *testing.T) {
+	tier.Slow(t)
+	r := newRegion(t)
+	root := must(r.root.Holder())
+	key := newHolder(t)
+	r.mustEdit(t, func(d *draft) error {
+		d.addFormer(&storepb.KeyHolder{Name: "spare", KeyId: key.KeyID, LeftOut: true})
+		d.note("leave out a holder")
+		return nil
+	})
+	for _, want := range []Effect{EffectRemoved, EffectNone} {
+		if got := must(r.Remove(t.Context(), must(NewRemoveRequest("r1", key.KeyID, root)), false)); got.Effect != want {
+			t.Errorf("the removal has the effect %q, want %q", got.Effect, want)
+		}
+	}
+	_, err := r.Add(t.Context(), must(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false)
+	if !errors.As(err, new(*RejectedError)) {
+		t.Errorf("adding the key again returned %v, want a rejection", err)
+	}
+}
+
+// The request to remove a holder is made with a key that stays, and so proves that the operator still has that key.
+func TestRemovalProvesTheKeyThatIsKept(t *testing.T) {
+	tier.Slow(t)
+	r, _ := newRegionWithNodeKey(t)
+	root := must(r.root.Holder())
+	key := newHolder(t)
+	must(r.Add(t.Context(), must(NewAddRequest("r1", "spare", protocol.HolderRecovery, key, root)), false))
+	later := time.Now().Add(time.Hour).Truncate(time.Millisecond)
+	r.cfg.Now = func() time.Time { return later }
+	must(r.Remove(t.Context(), must(NewRemoveRequest("r1", root.KeyID, key)), false))
+	if got := r.Status().RecoveryProved; !got.Equal(later) {
+		t.Errorf("the recovery key was last proved at %v, want %v", got, later)
+	}
+}
+
+// The admission of a host must write a new generation of the keyring. A concurrent removal of the host's shared key
+// then has to start over, and notices the host.
+func TestAdmissionWithASharedKeyWritesAGeneration(t *testing.T) {
+	tier.Slow(t)
+	r := newRegion(t)
+	want := r.Status().Generation + 1
+	must(0, r.AdmitWithSharedKey(t.Context(), "n2", r.root.ID()))
+	if got := r.Status().Generation; got != want {
+		t.Errorf("the generation is %d, want %d", got, want)
 	}
 }

@@ -7,6 +7,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // newReset returns the input from which a restore builds its keyring, for a host that has no node key of its own. Only
@@ -72,5 +74,45 @@ func TestRestoreRejectsANodeKeyOrRemovedKeyAsRecoveryKey(t *testing.T) {
 			reset.Listed[1] = protocol.KeyHolder{Name: "spare", Kind: protocol.HolderRecovery, KeyID: key.ID()}
 			wantHolders(t, reset, 2)
 		})
+	}
+}
+
+// The revocation list is newer than the backup, and knows more about two holders. Another restore has given the root
+// key older KEKs, and an operator has removed a key that the backup has as left out. The restore must keep both facts.
+func TestRestoreKeepsWhatTheListKnowsAboutAHolder(t *testing.T) {
+	tier.Slow(t)
+	reset := newReset(t)
+	content := reset.Keyring.Content
+	content.Holders[0].OpensFrom = &storepb.StatePosition{Index: 100}
+	content.FormerHolders = []*storepb.KeyHolder{{KeyId: "spare", LeftOut: true, RemovedMs: 1}}
+	reset.Listed[0].ErasedUntilIndex = 5
+	removed := protocol.KeyHolder{Kind: protocol.HolderRecovery, KeyID: "spare", Removed: time.Now()}
+	reset.Listed = append(reset.Listed, removed)
+	d := must(reset.draft(time.Now()))
+	defer d.Close()
+	if got := d.Content.Holders[0].OpensFrom.GetIndex(); got != 5 {
+		t.Errorf("the root key opens the KEKs from index %d on, want 5", got)
+	}
+	if d.Content.FormerHolders[0].LeftOut {
+		t.Error("the removed key could be added again")
+	}
+}
+
+// A restored region gets a new KEK that dates from its first state, rewraps its secrets, and asks for a backup.
+func TestRestoreStartsARewrapUnderANewKEK(t *testing.T) {
+	tier.Slow(t)
+	reset := newReset(t)
+	now := time.Now()
+	command := must(reset.Command(t.Context(), 77, now))
+	if !command.NeedsBackup {
+		t.Error("the restore asks for no backup")
+	}
+	restored := must(reset.Host.Open(t.Context(), reset.Region.WithKeyring(command)))
+	defer restored.Close()
+	if got := restored.Content.CurrentKek; got.GetIndex() != 77 || got.GetTimeMs() != now.UnixMilli() {
+		t.Errorf("the current KEK dates from %v, want index 77 at %d", got, now.UnixMilli())
+	}
+	if got := restored.Content.Rotation.GetStep(); got != storepb.KeyringRotation_REWRAP {
+		t.Errorf("the rotation is at the step %v, want REWRAP", got)
 	}
 }
