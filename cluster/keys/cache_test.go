@@ -301,3 +301,54 @@ func BenchmarkCipher(b *testing.B) {
 		}
 	}
 }
+
+// interruptedRing calls a function before it unwraps.
+type interruptedRing struct {
+	*crypto.Keyring
+	interrupt func()
+}
+
+func (r interruptedRing) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error) {
+	r.interrupt()
+	return r.Keyring.Unwrap(b, wrapped)
+}
+
+func TestKeyThatIsInvalidatedWhileItIsUnwrappedIsNotCached(t *testing.T) {
+	f := newCacheFixture(t, crypto.AlgorithmXAES256GCM)
+	ring := interruptedRing{f.ring, func() { f.cache.invalidate(f.view.Index(), f.key) }}
+	noError(f.cache.get(ring, f.view, f.key, f.version))
+	f.wantNotCached(t)
+}
+
+// interruptedTable calls a function after it has evicted a key.
+type interruptedTable struct {
+	cipherTable
+	interrupt func()
+}
+
+func (c interruptedTable) Invalidate(id crypto.KeyID) (*keyCiphers, bool) {
+	defer c.interrupt()
+	return c.cipherTable.Invalidate(id)
+}
+
+// A key has just been evicted, but its invalidation has not returned yet. Neither a reader that began before the
+// invalidation, nor one with an older view, may put the key back.
+func TestKeyIsNotCachedAgainDuringItsInvalidation(t *testing.T) {
+	f := newCacheFixture(t, crypto.AlgorithmXAES256GCM)
+	invalidationsBefore := f.cache.invalidations.Load()
+	f.cache.cache = interruptedTable{f.cache.cache, func() {
+		f.cache.insert(invalidationsBefore, f.key, cachedVersion{id: f.version})
+		f.mustCipher(t)
+	}}
+	f.cache.invalidate(f.view.Index()+1, f.key)
+	f.wantNotCached(t)
+}
+
+func TestCachingAVersionKeepsTheOtherVersionsOfItsKey(t *testing.T) {
+	f := newCacheFixture(t, crypto.AlgorithmXAES256GCM)
+	first := f.mustCipher(t)
+	f.cache.insert(f.cache.invalidations.Load(), f.key, cachedVersion{id: crypto.NewVersionID()})
+	if f.mustCipher(t) != first {
+		t.Error("the first version is no longer cached")
+	}
+}

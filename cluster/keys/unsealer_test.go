@@ -1,10 +1,14 @@
 package keys
 
 import (
+	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -14,6 +18,7 @@ import (
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
 )
 
 func noError[T any](value T, err error) T {
@@ -129,4 +134,142 @@ func TestTransportKeyMustMatchItsPublicHalf(t *testing.T) {
 	}
 	_, err := u.TransportKey(v, 2)
 	wantError(t, err, errMaterial, "transport key, version 2: the public and private keys do not match")
+}
+
+// storeNextKeyring stores the next generation of the keyring, which has a new KEK and no older one. Only the given key
+// opens it.
+func storeNextKeyring(t *testing.T, u *Unsealer, key seal.Provider) {
+	t.Helper()
+	next := noError(u.Keyring())
+	defer func() { next.Close() }()
+	h := noError(seal.HolderOf(key))
+	next.Content.Holders = []*storepb.KeyHolder{{KeyId: h.KeyID, PublicKey: h.PublicKey, AuthKey: h.AuthKey}}
+	if err := errors.Join(next.AddKEK(new(storepb.StatePosition)), next.RetireKEKs()); err != nil {
+		t.Fatal(err)
+	}
+	mustApply(t, u.cfg.State(), &storepb.Command{Body: &storepb.Command_SetKeyring{SetKeyring: noError(next.Next())}})
+}
+
+func newRootKey(t *testing.T) *seal.Key {
+	key := noError(seal.GenerateKey())
+	t.Cleanup(func() { _ = key.Close() })
+	return key
+}
+
+func TestCachedKeysAreEvicted(t *testing.T) {
+	tier.Slow(t)
+	for name, event := range map[string]func(*testing.T, *Unsealer){
+		"when the state is replaced": func(_ *testing.T, u *Unsealer) { u.Invalidate() },
+		"when the node stops":        func(_ *testing.T, u *Unsealer) { u.Close() },
+		"when the node is no longer a holder": func(t *testing.T, u *Unsealer) {
+			storeNextKeyring(t, u, newRootKey(t))
+			u.Refresh(t.Context())
+			if !u.Sealed() {
+				t.Error("the node is still unsealed")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newUnsealer(t, newRegionConfig(t))
+			u.Refresh(t.Context())
+			id := crypto.NewKeyID()
+			u.ciphers.insert(u.ciphers.invalidations.Load(), id, cachedVersion{})
+			if !u.Has(id) {
+				t.Fatal("the key is not cached to begin with")
+			}
+			event(t, u)
+			if u.Has(id) {
+				t.Error("the key is still cached")
+			}
+		})
+	}
+}
+
+// A slow provider opens a generation of the keyring. Meanwhile the node meets the next one, of which it is no holder.
+// The late result must be wiped, and must not unseal the node.
+func TestSlowProviderDoesNotBringBackAnOlderKeyring(t *testing.T) {
+	tier.Slow(t)
+	u := newUnsealer(t, newRegionConfig(t))
+	u.Refresh(t.Context())
+	storeNextKeyring(t, u, u.cfg.Seal)
+	var late *Keyring
+	err := u.follow(t.Context(), func(ctx context.Context, region store.Region) (*Keyring, error) {
+		late = noError(u.cfg.Open(ctx, region))
+		u.Refresh(ctx)
+		storeNextKeyring(t, u, newRootKey(t))
+		u.Refresh(ctx)
+		return late, nil
+	})
+	if err != nil || !u.Sealed() {
+		t.Errorf("got the error %v, and the node is sealed: %t; want a sealed node and no error", err, u.Sealed())
+	}
+	wantClosed(t, "the older keyring", late.Keyring)
+}
+
+// runUnsealer starts Run within a synctest bubble, and returns once it is idle.
+func runUnsealer(t *testing.T, u *Unsealer) {
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		if err := u.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	synctest.Wait()
+}
+
+// A write that began before a rotation needs its retired KEK for a moment. The node must keep that KEK for the grace
+// period, counted from the retirement, and no longer.
+func TestRetiredKEKIsKeptForTheGracePeriod(t *testing.T) {
+	tier.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		u := newUnsealer(t, newRegionConfig(t))
+		u.Refresh(t.Context())
+		runUnsealer(t, u)
+		wrapped := noError(u.Wrap(crypto.Binding{}, []byte("secret")))
+		time.Sleep(retiredKEKGrace / 2)
+		storeNextKeyring(t, u, u.cfg.Seal)
+		u.Refresh(t.Context())
+
+		time.Sleep(retiredKEKGrace - time.Second)
+		if _, err := u.Unwrap(crypto.Binding{}, wrapped); err != nil {
+			t.Errorf("a second before the end of the grace period: %v", err)
+		}
+		time.Sleep(2 * time.Second)
+		if _, err := u.Unwrap(crypto.Binding{}, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
+			t.Errorf("a second after the grace period: got %v, want ErrUnwrap", err)
+		}
+	})
+}
+
+// A node has been sealed for an hour, because its root key file is missing. Once the file is back and has been tested,
+// the node must unseal without waiting for its next retry, announce that, and forget the error.
+func TestNodeUnsealsAsSoonAsItsRootKeyPassesATest(t *testing.T) {
+	tier.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newRegionConfig(t)
+		text := noError(cfg.Seal.(*seal.Key).Text())
+		path := filepath.Join(memdir.New(t), "root.key")
+		cfg.Seal = seal.Path(path)
+		u := newUnsealer(t, cfg)
+		runUnsealer(t, u)
+		u.Invalidate() // the state was replaced, and now has a region
+		synctest.Wait()
+		if u.SealedReason() == "" {
+			t.Error("the node gives no reason for being sealed")
+		}
+		time.Sleep(time.Hour)
+		synctest.Wait()
+
+		if err := errors.Join(os.WriteFile(path, text, 0o600), u.TryRootKey(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if len(u.Unsealed()) == 0 {
+			t.Error("the node has not announced that it is unsealed")
+		}
+		if reason := u.SealedReason(); reason != "" {
+			t.Errorf("the node still reports %q", reason)
+		}
+	})
 }
