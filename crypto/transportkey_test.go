@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"testing"
 
+	"meridian/cluster/clustertest/leftover"
 	"meridian/crypto/fuzztest"
+	"meridian/store/storetest/tier"
 )
 
 // A transport key is the key pair with which a region receives secrets from another region.
@@ -146,5 +148,24 @@ func TestDataKeyTags(t *testing.T) {
 		if other == same {
 			t.Errorf("another %s has the same tag", name)
 		}
+	}
+}
+
+// The HMAC buffers the last data key, and the tags have a buffer of their own. Wipe must clear both.
+func TestDataKeyTagsWipeTheLastDataKey(t *testing.T) {
+	tier.Slow(t)
+	secret := leftover.New(KeyBytes)
+	tags := NewDataKeyTags(NewTagKey())
+	heap := leftover.HeapAfter(t, func() {
+		dataKey := secret.AppendTo(make([]byte, 0, KeyBytes))
+		tags.Append(nil, 0, dataKey)
+		clear(dataKey)
+		tags.Wipe()
+	})
+	if secret.In(heap) {
+		t.Error("the data key is left in memory")
+	}
+	if tags.buf != [len(tags.buf)]byte{} {
+		t.Error("the last MAC is left in memory")
 	}
 }

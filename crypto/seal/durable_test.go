@@ -2,6 +2,7 @@ package seal
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,5 +23,18 @@ func TestKeyFileIsSynced(t *testing.T) {
 	}
 	if !strings.HasPrefix(seen[1], ". with ") || !strings.HasSuffix(seen[1], " root.key") {
 		t.Errorf("the second sync is %q, want the directory with root.key in it", seen[1])
+	}
+}
+
+// Commit must sync the new key under its final name while the successor's file still exists, so that a crash leaves
+// the key in one of them. It must then sync the deletion of that file.
+func TestCommitSyncsTheNewKeyBeforeItDeletesTheSuccessor(t *testing.T) {
+	n, _ := installedNodeKey(t, nil)
+	if _, err := n.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{". with node.key node.key.new", ". with node.key"}
+	if got := durabletest.Syncs(t, filepath.Dir(n.Path()), n.Commit); !slices.Equal(got, want) {
+		t.Errorf("synced %q, want %q", got, want)
 	}
 }

@@ -209,3 +209,50 @@ func TestWrongKeyKeepsTheRecordOfRejectedLogins(t *testing.T) {
 	}
 	wantRejected(t, n)
 }
+
+// RetryLogin permits a single login, whether the HSM accepts it or not. A later rejection must stop the logins again.
+func TestRetryPermitsOnlyOneLogin(t *testing.T) {
+	for _, isPINWrong := range []bool{false, true} {
+		hsm := new(countingHSM)
+		n := newStaleNodeKey(t, hsm)
+		wantRejected(t, n)
+		hsm.isPINWrong = isPINWrong
+		hsm.failedLogins = 0
+		if err := n.RetryLogin(t.Context()); (err != nil) != isPINWrong {
+			t.Fatalf("with a wrong PIN: %t, the retry returned %v", isPINWrong, err)
+		}
+		hsm.isPINWrong = true
+		for range 2 {
+			if err := n.Verify(t.Context()); !errors.Is(err, ErrLoginRejected) {
+				t.Fatalf("got %v, want a rejected login", err)
+			}
+		}
+		if hsm.failedLogins != 1 {
+			t.Errorf("retry with a wrong PIN: %t; got %d failed logins, want 1", isPINWrong, hsm.failedLogins)
+		}
+	}
+}
+
+// A rejected login could be remembered only in memory. A later login must replace that memory: a success clears it, and
+// a rejection that is written to the file can be cleared by deleting the file.
+func TestRejectedLoginInMemoryGivesWayToTheNextLogin(t *testing.T) {
+	for _, isPINWrong := range []bool{false, true} {
+		hsm := &countingHSM{isPINWrong: true}
+		dir := filepath.Join(t.TempDir(), "missing")
+		n := NewNodeKey(filepath.Join(dir, "seal.key"), hsm)
+		if err := n.CheckProtector(t.Context()); !errors.Is(err, ErrLoginRejected) {
+			t.Fatalf("got %v, want a rejected login", err)
+		}
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		hsm.isPINWrong = isPINWrong
+		if err := n.RetryLogin(t.Context()); (err != nil) != isPINWrong {
+			t.Fatalf("with a wrong PIN: %t, the retry returned %v", isPINWrong, err)
+		}
+		hsm.isPINWrong = false
+		if err := errors.Join(os.RemoveAll(n.Path()+RejectedSuffix), n.CheckProtector(t.Context())); err != nil {
+			t.Errorf("after a retry with a wrong PIN: %t, the correct PIN gives %v", isPINWrong, err)
+		}
+	}
+}

@@ -466,3 +466,90 @@ func TestCloseWipesTheArenaOfEveryKey(t *testing.T) {
 		}
 	}
 }
+
+// After each replacement, the node must have only the new key, both in memory and on disk. A probe leaves no file.
+func TestNodeKeyReplacementLeavesOnlyTheNewKey(t *testing.T) {
+	n, _ := installedNodeKey(t, nil)
+	for range 2 {
+		old := n.current
+		next, err := n.Prepare(t.Context())
+		if err := errors.Join(err, n.Commit(), n.Probe(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if current, pending := n.Loaded(); current.ID != next.KeyID || pending.ID != "" {
+			t.Errorf("the node has the key %q and the successor %q, want only %s", current.ID, pending.ID, next)
+		}
+		if _, err := old.bytes(); !errors.Is(err, ErrClosed) {
+			t.Errorf("reading the old key returned %v, want ErrClosed", err)
+		}
+		if files, err := os.ReadDir(filepath.Dir(n.Path())); err != nil || len(files) != 1 {
+			t.Errorf("the directory has %v, %v; want only the key's file", files, err)
+		}
+	}
+}
+
+// The node may have proposed its next key, whose file then changes. Prepare must write the same key again.
+func TestNodeKeyRestoresTheFileOfAProposedKey(t *testing.T) {
+	for name, change := range map[string]func(path string) error{
+		"removed":  os.Remove,
+		"replaced": func(path string) error { return errors.Join(os.Remove(path), GenerateFile(path)) },
+	} {
+		n, _ := installedNodeKey(t, nil)
+		proposed, err := n.Prepare(t.Context())
+		if err := errors.Join(err, change(n.Path()+PendingSuffix)); err != nil {
+			t.Fatal(err)
+		}
+		if again, err := n.Prepare(t.Context()); err != nil || again.KeyID != proposed.KeyID {
+			t.Errorf("%s: Prepare returned %s, %v; want %s", name, again, err, proposed)
+		}
+		if n, err := restarted(t, n, nil); err != nil || !canUnwrap(t, n, proposed) {
+			t.Errorf("%s: after a restart, the node lacks the proposed key: %v", name, err)
+		}
+	}
+}
+
+// Commit writes the key from memory. The result must still be encrypted by the protector.
+func TestCommittedNodeKeyStaysProtected(t *testing.T) {
+	n, _ := installedNodeKey(t, &xorProtector{key: 1})
+	_, err := n.Prepare(t.Context())
+	if err := errors.Join(err, n.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := restarted(t, n, nil); err == nil {
+		t.Error("the key's file can be loaded without the protector")
+	}
+}
+
+// recordingProtector keeps the plaintext keys that it receives and returns, without copying them.
+type recordingProtector struct {
+	xorProtector
+	plaintexts [][]byte
+}
+
+func (p *recordingProtector) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
+	p.plaintexts = append(p.plaintexts, key)
+	return p.xorProtector.Protect(ctx, key)
+}
+
+func (p *recordingProtector) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
+	key, err := p.xorProtector.Unprotect(ctx, protected)
+	p.plaintexts = append(p.plaintexts, key)
+	return key, err
+}
+
+func TestKeysThatPassThroughAProtectorAreWiped(t *testing.T) {
+	p := &recordingProtector{xorProtector: xorProtector{key: 1}}
+	n, _ := installedNodeKey(t, p)
+	if err := n.CheckProtector(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	p.key++
+	if n.Verify(t.Context()) == nil {
+		t.Fatal("the protector decrypts the file with another key")
+	}
+	for i, key := range p.plaintexts {
+		if !bytes.Equal(key, make([]byte, crypto.KeyBytes)) {
+			t.Errorf("the key of call %d is not wiped", i+1)
+		}
+	}
+}
