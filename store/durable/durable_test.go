@@ -1,8 +1,14 @@
 package durable
 
 import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"syscall"
 	"testing"
 )
 
@@ -30,5 +36,86 @@ func TestModeOfAReplacedFile(t *testing.T) {
 				t.Errorf("the file holds %q with mode %v, want %q with %v", content, info.Mode(), "new", test.want)
 			}
 		})
+	}
+}
+
+func wantFiles(t *testing.T, dir string, want ...string) {
+	t.Helper()
+	if got, err := fs.Glob(os.DirFS(dir), "*"); err != nil || !slices.Equal(got, want) {
+		t.Errorf("the directory has %q, %v; want %q", got, err, want)
+	}
+}
+
+// A write fails halfway. Its part of the secret must have been in the target's directory, where
+// RemoveTempFiles would find it after a crash. Afterwards only the old file may be left.
+func TestFailedWriteLeavesOnlyTheOldFile(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "file")
+	if err := os.WriteFile(path, []byte("old"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	errSource := errors.New("the source has failed")
+	err := StreamSecret(path, func(w io.Writer) error {
+		entries, errRead := os.ReadDir(dir)
+		if errRead != nil || len(entries) != 2 || !tempFileName.MatchString(entries[0].Name()) {
+			t.Errorf("during the write, the directory has %v, %v; want a temporary file too", entries, errRead)
+		}
+		_, errWrite := io.WriteString(w, "half")
+		return errors.Join(errSource, errWrite)
+	})
+	if !errors.Is(err, errSource) {
+		t.Errorf("got the error %v, want %v", err, errSource)
+	}
+	if content, err := os.ReadFile(path); string(content) != "old" {
+		t.Errorf("the file holds %q, %v; want the old content", content, err)
+	}
+	wantFiles(t, dir, "file")
+}
+
+func TestNewFileGetsItsModeDespiteTheUmask(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	defer syscall.Umask(syscall.Umask(0o077))
+	if err := WriteFile(path, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(path); err != nil || info.Mode() != 0o644 {
+		t.Errorf("the file is %v, %v; want the mode 0644", info, err)
+	}
+}
+
+func TestOnlyTemporaryFilesAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	const random = "123456789012345"
+	for _, name := range []string{".a" + random, ".b" + random, ".c20270101", "d" + random} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := RemoveTempFilesOf(filepath.Join(dir, "a")); err != nil {
+		t.Fatal(err)
+	}
+	wantFiles(t, dir, ".b"+random, ".c20270101", "d"+random)
+	if err := RemoveTempFiles(dir); err != nil {
+		t.Fatal(err)
+	}
+	wantFiles(t, dir, ".c20270101", "d"+random)
+}
+
+// MkdirAll must sync the parent of each directory that it creates, once the parent contains that directory.
+func TestEachNewDirectoryIsSyncedIntoItsParent(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var synced []string
+	original := Sync
+	t.Cleanup(func() { Sync = original })
+	Sync = func(dir *os.File) error {
+		names, err := dir.Readdirnames(0)
+		synced = append(synced, fmt.Sprint(dir.Name(), " with ", names))
+		return err
+	}
+	if err := MkdirAll("a/b/c", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{". with [a]", "a with [b]", "a/b with [c]"}; !slices.Equal(synced, want) {
+		t.Errorf("synced %q, want %q", synced, want)
 	}
 }

@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -93,4 +94,32 @@ func FuzzNormalize(f *testing.F) {
 			t.Fatalf("%q is not UTF-8", text)
 		}
 	})
+}
+
+// The text may be secret, and a caller can wipe only the result. So no part of the text may remain in the buffer that
+// was read into, or behind the end of a result that has shrunk.
+func TestReadersLeaveNoCopyOfTheText(t *testing.T) {
+	for name, read := range map[string]func(io.Reader, string, int) ([]byte, error){
+		"Read": Read, "ReadIndented": ReadIndented, "ReadSecret": ReadSecret,
+	} {
+		for _, data := range []string{"a\r\n\r\n\r\nxxxx", "a\n    xxxx"} {
+			var buffers bufferRecorder
+			text, err := read(io.TeeReader(strings.NewReader(data), &buffers), "f", 100)
+			if err != nil {
+				t.Fatal(err)
+			}
+			clear(text)
+			if left := bytes.Join(append(buffers, text[:cap(text)]), nil); bytes.Contains(left, []byte("x")) {
+				t.Errorf("%s of %q leaves %q in memory", name, data, bytes.Trim(left, "\x00"))
+			}
+		}
+	}
+}
+
+// bufferRecorder is a writer that keeps the slices that it is given, without copying them.
+type bufferRecorder [][]byte
+
+func (r *bufferRecorder) Write(b []byte) (int, error) {
+	*r = append(*r, b)
+	return len(b), nil
 }
