@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"meridian/store/durable/durabletest"
+	"meridian/store/storetest/memdir"
+)
+
+// A crashed writer has left a longer partial file. None of its content may reach the new file.
+func TestPartialFileOfACrashedWriterIsEmptied(t *testing.T) {
+	dir := memdir.New(t)
+	path := filepath.Join(dir, "file")
+	must(0, os.WriteFile(filepath.Join(dir, ".file.partial"), []byte("left behind"), 0o600))
+	p := must(CreatePartial(path))
+	must(p.Write([]byte("new")))
+	must(0, p.Commit(path))
+	must(0, p.Close())
+	if got := must(os.ReadFile(path)); string(got) != "new" {
+		t.Errorf("the file holds %q, want %q", got, "new")
+	}
+}
+
+func TestSecondWriterLeavesAPartialFileAlone(t *testing.T) {
+	path := filepath.Join(memdir.New(t), "file")
+	p := must(CreatePartial(path))
+	defer p.Close()
+	must(p.Write([]byte("first")))
+	if _, err := CreatePartial(path); err == nil {
+		t.Error("a second writer has opened the partial file")
+	}
+	must(0, p.Commit(path))
+	if got := must(os.ReadFile(path)); string(got) != "first" {
+		t.Errorf("the file holds %q, want %q", got, "first")
+	}
+}
+
+func TestLargePartialFileIsSyncedAndCheckedAtIntervals(t *testing.T) {
+	dir := memdir.New(t)
+	p := must(CreatePartial(filepath.Join(dir, "file")))
+	defer p.Close()
+	checks := 0
+	p.checkSpace = func() error {
+		checks++
+		return nil
+	}
+	half := make([]byte, syncBytes/2)
+	syncs := durabletest.Syncs(t, dir, func() error {
+		for range 4 {
+			must(p.Write(half))
+		}
+		return nil
+	})
+	if len(syncs) != 2 || checks != 2 {
+		t.Errorf("got %d syncs and %d checks of the free space, want 2 of each", len(syncs), checks)
+	}
+}
+
+// Once a partial file is renamed, another writer may create the next one. Closing the first must not remove the second,
+// even if the sync after the rename has failed.
+func TestClosingARenamedPartialFileLeavesTheNextOneAlone(t *testing.T) {
+	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
+		path := filepath.Join(memdir.New(t), "file")
+		first := must(CreatePartial(path))
+		fault.Run(func() error { return first.Commit(path) })
+		if _, err := os.Stat(path); err != nil { // the file was not renamed
+			must(0, first.Close())
+			return
+		}
+		second := must(CreatePartial(path))
+		defer second.Close()
+		must(0, first.Close())
+		if err := second.Commit(path); err != nil {
+			t.Errorf("the second writer fails: %v", err)
+		}
+	})
+}
