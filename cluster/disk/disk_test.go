@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -169,4 +170,105 @@ func TestPartOfTheReserveIsKeptForTheNextStart(t *testing.T) {
 	if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after a start, Stat returned %v; want the kept part to be deleted", err)
 	}
+}
+
+// Quarantine keeps one copy of each kind and reason. It deletes the earlier copy only once it has a new one.
+func TestQuarantineReplacesOnlyTheEarlierCopyOfItsKind(t *testing.T) {
+	d := newTestDir(t.TempDir(), Limits{})
+	path := filepath.Join(d.path, "state")
+	for i, step := range []struct {
+		exists bool
+		reason string
+		want   []string // the contents of the copies, which are the numbers of their steps
+	}{
+		{true, "damaged", []string{"0"}},
+		{true, "damaged", []string{"1"}}, // at the same time, and so with the same name
+		{false, "damaged", []string{"1"}},
+		{true, "stale", []string{"1", "3"}},
+	} {
+		var err error
+		if step.exists {
+			err = os.WriteFile(path, fmt.Append(nil, i), 0o600)
+		}
+		err = errors.Join(err, d.Quarantine(path, "state", step.reason, time.Unix(0, 0)))
+		entries, errDir := os.ReadDir(d.path)
+		var got []string
+		for _, e := range entries {
+			content, errRead := os.ReadFile(filepath.Join(d.path, e.Name()))
+			err = errors.Join(err, errRead)
+			got = append(got, string(content))
+		}
+		if err := errors.Join(err, errDir); err != nil || !slices.Equal(got, step.want) {
+			t.Errorf("step %d: the copies hold %q, %v; want %q", i, got, err, step.want)
+		}
+	}
+}
+
+func TestSpaceStaysLowOnlyAfterTwoLowChecksInARow(t *testing.T) {
+	var free uint64
+	d := newTestDir(t.TempDir(), Limits{MinFree: 10, Free: func(string) (uint64, error) { return free, nil }})
+	for i, step := range []struct {
+		free uint64
+		want bool
+	}{{9, false}, {10, false}, {9, false}, {8, true}, {10, false}} {
+		free = step.free
+		d.CheckSpace()
+		if got := d.StaysLow(); got != step.want {
+			t.Errorf("check %d: StaysLow returned %t, want %t", i, got, step.want)
+		}
+		if got, _ := d.FreeSpace(); got != free {
+			t.Errorf("check %d: %d bytes are free, want %d", i, got, free)
+		}
+	}
+}
+
+// A reserve of another size is replaced, and the part that a full disk has left for the next start is deleted.
+func TestNewReserveReplacesEarlierOnes(t *testing.T) {
+	d := newTestDir(t.TempDir(), Limits{Reserve: 4096, Free: func(string) (uint64, error) { return 1 << 30, nil }})
+	kept := filepath.Join(d.path, startReserveName)
+	for _, path := range []string{kept, d.reservePath()} {
+		if err := os.WriteFile(path, make([]byte, 8192), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d.CheckSpace()
+	if info, err := os.Stat(d.reservePath()); err != nil || info.Size() != 4096 {
+		t.Errorf("the reserve is %v, %v; want 4096 bytes", info, err)
+	}
+	if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("Stat of the part for the next start returned %v, want it deleted", err)
+	}
+}
+
+// The limit counts from the start of a call, however long the watchdog has been running.
+func TestWatchdogGivesALateCallTheWholeLimit(t *testing.T) {
+	w := NewWatchdog(time.Second, nil)
+	for range 2 * watchTicks {
+		w.advance()
+	}
+	defer w.Leave(w.Enter("append"))
+	if name, over := w.advance(); over {
+		t.Errorf("%s is over the limit after one tick", name)
+	}
+}
+
+func TestSlowCallIsRememberedForSomeSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWatchdog(time.Hour, nil)
+		check := func(when string, want time.Duration) {
+			t.Helper()
+			if got := w.SlowestRecent(); got != want {
+				t.Errorf("%s, the slowest call takes %v, want %v", when, got, want)
+			}
+		}
+		call := w.Enter("slow")
+		time.Sleep(time.Second)
+		check("during the call", time.Second)
+		w.Leave(call)
+		w.Leave(w.Enter("quick"))
+		time.Sleep(recentPeriod)
+		check("at the end of the period", time.Second)
+		time.Sleep(time.Millisecond)
+		check("after the period", 0)
+	})
 }

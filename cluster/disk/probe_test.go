@@ -6,14 +6,17 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"meridian/store/durable"
+	"meridian/store/storetest/memdir"
 )
 
 func openDir(t *testing.T, path string, onStall func(error)) (*Dir, error) {
@@ -94,4 +97,81 @@ func TestStallIsReportedAtOnceAndFatalAtTheLimit(t *testing.T) {
 // hangAllCalls blocks every storage call, until the returned function is called.
 func hangAllCalls(d *Dir) (release func()) {
 	return d.Delay(map[string]time.Duration{"": 1000 * time.Hour})
+}
+
+// Open knows the free space at once, so that a node on a full disk accepts no write. Run keeps that up to date.
+func TestFreeSpaceIsKnownFromTheStartAndKeptUpToDate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Uint64
+		limits := Limits{Reserve: -1, Free: func(string) (uint64, error) { return free.Load(), nil }}
+		limits.SetDefaults()
+		d, err := Open(t.Context(), memdir.New(t), limits, slog.New(slog.DiscardHandler), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !d.Low() {
+			t.Error("a full disk is not low after Open")
+		}
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { d.Run(t.Context()) })
+		free.Store(limits.MinFree)
+		time.Sleep(spaceCheckInterval)
+		synctest.Wait()
+		if d.Low() {
+			t.Error("the disk is still low after space was freed")
+		}
+	})
+}
+
+// A start on a disk with enough space keeps the part of the reserve that is meant for a start on a full one.
+func TestStartWithEnoughSpaceKeepsTheReserveForTheNextStart(t *testing.T) {
+	kept := filepath.Join(memdir.New(t), startReserveName)
+	limits := Limits{Free: func(string) (uint64, error) { return startReserveBytes, nil }}
+	limits.SetDefaults()
+	errWrite := os.WriteFile(kept, nil, 0o600)
+	_, errOpen := Open(t.Context(), filepath.Dir(kept), limits, slog.New(slog.DiscardHandler), nil)
+	_, errStat := os.Stat(kept)
+	if err := errors.Join(errWrite, errOpen, errStat); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSyncTimeRisesOnlyAfterTwoSlowProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := openDir(t, memdir.New(t), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Delay(map[string]time.Duration{probeName: time.Second})()
+		for i, want := range []time.Duration{0, time.Second} {
+			if err := d.updateHealth(); err != nil || d.SyncTime() != want {
+				t.Errorf("after slow probe %d: got %v, %v; want %v", i+1, d.SyncTime(), err, want)
+			}
+		}
+	})
+}
+
+// Probes of a hung disk time out, and only one of them may wait for the disk. Once it responds, probes pass again.
+func TestProbesOfAHungDiskDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := openDir(t, memdir.New(t), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		release := hangAllCalls(d)
+		for range 3 {
+			if d.ProbeSync(t.Context(), time.Second) == nil {
+				t.Error("a probe of the hung disk has passed")
+			}
+		}
+		synctest.Wait()
+		if got := len(d.calls); got != 1 {
+			t.Errorf("%d probes wait for the disk, want 1", got)
+		}
+		release()
+		if err := d.ProbeSync(t.Context(), time.Second); err != nil {
+			t.Errorf("after the stall: %v", err)
+		}
+	})
 }

@@ -4,9 +4,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -142,6 +145,60 @@ func TestStarterAcceptsAResponseWithTheJoinSecret(t *testing.T) {
 		}
 		if isTemporary(err) {
 			t.Errorf("the error %v is temporary, want a final one", err)
+		}
+	})
+}
+
+// A member rejects a host twice for the same temporary reason, and then admits it. While a request is open, the host
+// must count as joining, so that no peer founds a second region. In between it must not, because a region that has
+// vanished could then never be founded again.
+func TestStarterCountsAsJoiningOnlyDuringItsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reason = "there is no leader"
+		peers := []string{"host:9411", "peer:9411"}
+		starter := &Starter{Secret: regionSecret, Status: PeerStatus{Address: peers[0], Peers: peers}}
+		var reasons []string
+		starter.OnWait = func(reason string) { reasons = append(reasons, reason) }
+		var requests atomic.Int32
+		config, _ := newMember()
+		starter.Host = newHost(t, serveTLS(config, func(conn *tls.Conn, r Request) Response {
+			proof := must(regionSecret.Proof(conn, joinsecret.Server))
+			if got := starter.joining.Load(); got == r.Query {
+				t.Errorf("the request is a query: %t, and the host counts as joining: %t", r.Query, got)
+			}
+			if r.Query {
+				return Response{Proof: proof, Status: &PeerStatus{State: Member}}
+			}
+			if !r.Time.Equal(time.Now()) || !slices.Equal(r.Peers, peers) {
+				t.Errorf("the request has the time %v and the peers %v, want %v and %v", r.Time, r.Peers, time.Now(), peers)
+			}
+			if requests.Add(1) <= 2 {
+				return Response{Proof: proof, Passing: true, Refusal: reason}
+			}
+			return Response{Proof: proof, Node: "n2"}
+		}))
+		if got := must(starter.Run(t.Context())); got.Node != "n2" {
+			t.Errorf("admitted as %q, want n2", got.Node)
+		}
+		if !starter.joining.Load() {
+			t.Error("the admitted host counts as having no region")
+		}
+		if want := []string{reason}; !slices.Equal(reasons, want) {
+			t.Errorf("the host has reported %q, want %q", reasons, want)
+		}
+	})
+}
+
+func TestJoiningStarterTellsItsPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config, _ := newMember()
+		joining := &Starter{Secret: regionSecret}
+		joining.joining.Store(true)
+		peer := &Starter{Secret: regionSecret}
+		peer.Host = newHost(t, func(raw net.Conn) { joining.serveQuery(tls.Server(raw, config)) })
+		got := must(peer.call(t.Context(), "host:9411", Request{Query: true}, connectTimeout))
+		if got.Status.State != Joining {
+			t.Errorf("the host reports the state %q, want %q", got.Status.State, Joining)
 		}
 	})
 }
