@@ -26,11 +26,12 @@ import (
 // each time it is read.
 type searchRegion struct {
 	testing.TB
-	fileBytes  int64
-	keepUses   int64
-	clock      atomic.Int64
-	leaderless atomic.Bool
-	written    []string // the ids of the requests written so far, in order
+	fileBytes   int64
+	keepUses    int64
+	syncsAlways bool
+	clock       atomic.Int64
+	leaderless  atomic.Bool
+	written     []string // the ids of the requests written so far, in order
 
 	mu    sync.Mutex
 	nodes map[string]*searchNode // the members
@@ -64,7 +65,9 @@ func (r *searchRegion) start(id, dir string, disk byte) *searchNode {
 	r.remove(id)
 	n := &searchNode{region: r, id: id, dir: dir, disk: disk}
 	n.Recorder = New(Config{
-		Config:   auditlog.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: r.keepUses, Now: r.now},
+		Config: auditlog.Config{
+			Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: r.keepUses, SyncAlways: r.syncsAlways, Now: r.now,
+		},
 		Region:   "r",
 		Interval: time.Hour,
 	})

@@ -1,6 +1,8 @@
 package members
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +14,8 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
+	"meridian/store/storepb"
+	"meridian/store/storetest/fields"
 	"meridian/store/storetest/memdir"
 )
 
@@ -85,5 +89,67 @@ func TestPeerListFollowsTheAppliedConfiguration(t *testing.T) {
 				t.Errorf("at index %d, the node at a:2 is %q; want a", step.index, id)
 			}
 		}
+	}
+}
+
+// failingStore is a stable store whose writes fail while err is set.
+type failingStore struct {
+	raft.StableStore
+	err error
+}
+
+func (s *failingStore) Set(key, value []byte) error {
+	if s.err != nil {
+		return s.err
+	}
+	return s.StableStore.Set(key, value)
+}
+
+// Node b leaves the configuration. That must have no effect until it is on disk, or a retry would find nothing to save.
+// The callbacks close the connections of b, so they must run only when b can no longer open new ones.
+func TestChangeIsSavedThenPublishedThenAnnounced(t *testing.T) {
+	stable := &failingStore{StableStore: openLog(t)}
+	list, err := OpenPeerList(raftlog.Values{StableStore: stable}, nil, func() lease.Instant { return 0 })
+	must(t, err)
+	servers := []raft.Server{{ID: "a", Address: "a:1"}, {ID: "b", Address: "b:1"}}
+	must(t, list.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
+	select {
+	case <-list.Changed():
+	default:
+		t.Error("the first configuration was not signaled as a change")
+	}
+	var calls []string
+	list.OnRemoved = func(id string) { calls = append(calls, fmt.Sprint(id, " is removed: ", list.IsRemoved(id))) }
+	list.OnAddressInvalid = func(id string) { calls = append(calls, fmt.Sprint(id, " is a member: ", list.Has(id))) }
+	withoutB := raft.EncodeConfiguration(raft.Configuration{Servers: servers[:1]})
+
+	stable.err = errors.New("input/output error")
+	if err := list.Apply(2, withoutB); !errors.Is(err, stable.err) {
+		t.Fatalf("Apply returned %v; want the error of the disk", err)
+	}
+	if !list.Has("b") {
+		t.Error("the removal took effect although it was not saved")
+	}
+	stable.err = nil
+	must(t, list.Apply(2, withoutB))
+	if want := []string{"b is removed: true", "b is a member: false"}; !slices.Equal(calls, want) {
+		t.Errorf("the callbacks saw %q; want %q", calls, want)
+	}
+}
+
+// A joining node has no state yet, and learns everything about the region from the list of a member.
+func TestEmptyListAdoptsTheWholeListOfAMember(t *testing.T) {
+	member := openPeerList(t, openLog(t))
+	servers := []raft.Server{{ID: "a", Address: "a:1"}}
+	must(t, member.Apply(1, raft.EncodeConfiguration(raft.Configuration{Servers: servers})))
+	restored := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	must(t, member.ApplyDesiredMembership([]byte("identity"), restored, &storepb.Roster{Seats: []*storepb.Seat{
+		{Id: "b", Role: storepb.Seat_REMOVED, Address: "b:1", Key: []byte("key")},
+	}}))
+	joiner := openPeerList(t, openLog(t))
+	must(t, joiner.Merge(member.Marshal()))
+	fields.WantAllSet(t, joiner.current.Load())
+	if got, want := string(joiner.Marshal()), string(member.Marshal()); got != want {
+		t.Errorf("the joining node has the list %s; want %s", got, want)
 	}
 }

@@ -126,3 +126,25 @@ func TestRaftLogIsSynced(t *testing.T) {
 		t.Errorf("the options are %+v, %+v; want none that skips a sync", o, o.BoltOptions)
 	}
 }
+
+// Entry 2 of 3 is a configuration. The log must know that when it stores the entry, and when it scans it after a
+// restart.
+func TestNewestConfigurationIsKnownFromWritesAndScans(t *testing.T) {
+	backend := checksumLog{raft.NewInmemStore()}
+	entries := []*raft.Log{{Index: 1}, {Index: 2, Type: raft.LogConfiguration}, {Index: 3}}
+	must(t, backend.StoreLogs(entries))
+	for name, learn := range map[string]func(*Log) error{
+		"StoreLogs":          func(l *Log) error { return l.StoreLogs(entries) },
+		"FindConfigurations": func(l *Log) error { return l.FindConfigurations(1, 3) },
+		"FindConfigurationsIfIntact": func(l *Log) error {
+			_, err := l.FindConfigurationsIfIntact(1, 3)
+			return err
+		},
+	} {
+		l := &Log{backend: backend, watchdog: disk.NewWatchdog(time.Minute, nil)}
+		must(t, learn(l))
+		if got := l.NewestConfiguration(); got != 2 {
+			t.Errorf("after %s, the newest configuration is entry %d; want 2", name, got)
+		}
+	}
+}

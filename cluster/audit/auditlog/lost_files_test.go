@@ -96,3 +96,23 @@ func TestAnUnreadableOpenFileIsLoggedOnceAndKeepsItsChain(t *testing.T) {
 		t.Errorf("got %d warnings, want 1:\n%s", warnings, &logged)
 	}
 }
+
+// Another program removes the whole directory. The log must begin exactly one new chain, and lock the new directory.
+func TestLogRecoversOnceFromARemovedDirectory(t *testing.T) {
+	n := newMemoryNode(t)
+	must(t, os.RemoveAll(n.Dir()))
+	_ = n.Maintain() // It cannot allocate the next file in the removed directory.
+	must(t, errors.Join(n.Maintain(), n.Maintain()))
+	if got := len(n.events(Changes, EventFileLost)); got != len(Kinds) {
+		t.Errorf("%d lost files are recorded; want one of each kind", got)
+	}
+	chain := n.Chain()
+	must(t, n.Maintain())
+	if n.Chain() != chain {
+		t.Errorf("further maintenance began the chain %s; want still %s", n.Chain(), chain)
+	}
+	if second, err := Open(n.config); err == nil {
+		t.Error("a second log could open the directory; want it locked")
+		must(t, second.Abort())
+	}
+}

@@ -2,13 +2,17 @@ package datadir
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"meridian/store/durable/durabletest"
+	"meridian/store/storetest/tier"
 )
 
 // lockWithOldFile locks a new data directory that holds the file "state".
@@ -67,4 +71,51 @@ func TestInstallStagedSyncsEachStepBeforeTheNext(t *testing.T) {
 	if diff := gocmp.Diff(want, got); diff != "" {
 		t.Errorf("InstallStaged must sync after each of its three steps (-want +got):\n%s", diff)
 	}
+}
+
+func wantEntries(t *testing.T, dir string, want ...string) {
+	t.Helper()
+	got, err := fs.Glob(os.DirFS(dir), "*")
+	must(t, err)
+	if !slices.Equal(got, want) {
+		t.Errorf("%s has the entries %q, want %q", dir, got, want)
+	}
+}
+
+// The markers and the member list describe the old files. Beside the new ones, they would make the start discard the
+// recovered state, or refuse it. A recovery never starts from a directory with DiffersMarker.
+func TestInstallStagedTakesAwayWhatDescribesTheOldFiles(t *testing.T) {
+	tier.Slow(t)
+	lock := lockWithOldFile(t)
+	for _, name := range append(slices.Clone(allMarkers), membersFile) {
+		if name != DiffersMarker {
+			must(t, os.WriteFile(lock.Path(name), nil, 0o600))
+		}
+	}
+	must(t, lock.Stage(writeNewFiles))
+	must(t, lock.InstallStaged())
+	former, err := filepath.Glob(lock.Path(FormerPrefix + "*"))
+	must(t, err)
+	wantEntries(t, lock.Name(), filepath.Base(former[0]), "log", "state")
+}
+
+// The files of a failed, interrupted or discarded attempt hold wrapped keys. They must neither stay nor be installed.
+func TestAbandonedStagingLeavesNoFiles(t *testing.T) {
+	tier.Slow(t)
+	lock := lockWithOldFile(t)
+	errBuild := errors.New("the backup is truncated")
+	err := lock.Stage(func(dir string) error { return cmp.Or(writeNewFiles(dir), errBuild) })
+	if !errors.Is(err, errBuild) {
+		t.Fatalf("Stage returned %v, want the error of the build", err)
+	}
+	wantEntries(t, lock.Name(), "state")
+
+	interruptStaging := func() { must(t, os.MkdirAll(lock.Path(partialDir, NewFilesDir, "leftover"), 0o700)) }
+	interruptStaging()
+	must(t, lock.Stage(writeNewFiles))
+	wantEntries(t, lock.Path(StagedDir, NewFilesDir), "log", "state")
+
+	interruptStaging()
+	must(t, DiscardStaged(lock.Name()))
+	wantEntries(t, lock.Name(), "state")
 }

@@ -5,7 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/internal/events"
 )
 
 // The revocation list may be newer than the backup that is restored. The report must then say that revocations are
@@ -51,5 +55,40 @@ func TestReportIncludesWhatALaterListKnows(t *testing.T) {
 				t.Errorf("got the warnings %q; want %q", warnings, test.wantWarning)
 			}
 		})
+	}
+}
+
+// The audit log is the only lasting record of what a recovery may have lost.
+func TestAuditEventsDescribeTheWholeRecovery(t *testing.T) {
+	at := time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+	region := newRegion{
+		cfg:         new(Config),
+		action:      protocol.EventRestore,
+		revocations: backup.Revocations{Index: 9},
+		resetTime:   true,
+		rolledBack:  true,
+		Report: Report{
+			At:         at,
+			Index:      7,
+			Complete:   at.Add(-time.Hour),
+			Former:     []string{"b", "c"},
+			KeyHolders: []protocol.KeyHolder{{Name: "safe", KeyID: "k1"}},
+		},
+	}
+	region.cfg.NodeID = "a"
+	want := []events.Event{
+		{Action: protocol.EventRollback, Params: map[string]string{"NodeId": "a"}},
+		{Action: protocol.EventRestore, Params: map[string]string{
+			"At":          "2027-01-01T12:00:00Z",
+			"Index":       "7",
+			"Complete":    "2027-01-01T11:00:00Z",
+			"ListUsed":    "true",
+			"TimeReset":   "true",
+			"FormerNodes": "b,c",
+			"KeyHolders":  "safe:k1",
+		}},
+	}
+	if diff := cmp.Diff(want, region.events()); diff != "" {
+		t.Errorf("the events (-want +got):\n%s", diff)
 	}
 }
