@@ -1,15 +1,26 @@
 package recovery
 
 import (
+	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/events"
+	"meridian/cluster/members"
+	"meridian/cluster/settings"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
 )
 
 // The revocation list may be newer than the backup that is restored. The report must then say that revocations are
@@ -90,5 +101,85 @@ func TestAuditEventsDescribeTheWholeRecovery(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, region.events()); diff != "" {
 		t.Errorf("the events (-want +got):\n%s", diff)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fillWithRegion creates a region in an empty state, at index 1 of term 4.
+func fillWithRegion(state *store.Store) error {
+	command, err := proto.Marshal(&storepb.Command{
+		Id:          []byte("command id 00001"),
+		Version:     store.CommandVersion,
+		StampUnixMs: 1_700_000_000_000,
+		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
+			ClusterId:    []byte("cluster id 00001"),
+			DataEpoch:    []byte("data epoch 00001"),
+			Region:       "r1",
+			Account:      "1",
+			Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k", Ciphertext: []byte("keyring")}},
+			Canary:       []byte("canary"),
+			FeatureLevel: store.FeatureLevel,
+		}},
+	})
+	if err == nil {
+		_, err = state.Apply([]store.Entry{{Index: 1, Term: 4, Data: command}})
+	}
+	return err
+}
+
+// A region of the nodes a and b is recovered on node a, and a list shows that it had reached index 9. The new log must
+// begin past that index and in a later term. It must know its cluster and members, even if the state is then lost.
+func TestFilesOfANewRegionAgreeWithEachOther(t *testing.T) {
+	tier.Slow(t)
+	cfg := new(Config)
+	cfg.NodeID = "a"
+	cfg.Region = "r1"
+	cfg.Address = "a:2"
+	cfg.Now = time.Now
+	cfg.BootTime = func() time.Duration { return 0 }
+	cfg.Disk = disk.Limits{Free: func(string) (uint64, error) { return 1 << 40, nil }}
+	next := &newRegion{cfg: cfg, Report: Report{Index: 1}, revocations: backup.Revocations{Index: 9}}
+	next.makeSoleMember(formerMembership(new(storepb.Roster), []protocol.Peer{{ID: "a"}, {ID: "b"}}))
+	dir := memdir.New(t)
+	must(t, next.build(t.Context(), dir, fillWithRegion))
+
+	state, err := store.Open(store.Config{Path: filepath.Join(dir, settings.StateFile)})
+	must(t, err)
+	defer state.Close()
+	region, _, err := state.Region()
+	must(t, err)
+	log, id, err := datadir.OpenOfflineLog(&cfg.Config, dir)
+	must(t, err)
+	defer log.Close()
+	end, errEnd := log.End()
+	term, errTerm := id.Stable.Term()
+	cluster, errCluster := id.Stable.Bytes(datadir.KeyCluster)
+	list, errList := members.OpenPeerList(id.Stable, nil, cfg.BootTime)
+	must(t, errors.Join(errEnd, errTerm, errCluster, errList))
+
+	type facts struct {
+		End                protocol.LogPosition
+		Term               uint64
+		Cluster            []byte
+		Members            []protocol.Peer
+		Formed, IsBRemoved bool
+	}
+	want := facts{
+		End:        protocol.LogPosition{Term: 5, Index: 9 + indexGap},
+		Term:       5,
+		Cluster:    region.Identity(),
+		Members:    []protocol.Peer{{ID: "a", Address: "a:2", Voter: true}},
+		Formed:     true,
+		IsBRemoved: true,
+	}
+	got := facts{end, term, cluster, list.All(), id.IsFormed(), list.IsRemoved("b")}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the new log (-want +got):\n%s", diff)
 	}
 }
