@@ -13,6 +13,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/store/durable/durabletest"
+	"meridian/store/storetest/memdir"
 )
 
 // isNonceFileIgnored opens the replay cache as after a restart, with this content in the file of saved nonces. It
@@ -208,4 +211,48 @@ func TestLegacyNonceFileKeepsItsBytes(t *testing.T) {
 	if !isNonceFileIgnored(t, text) {
 		t.Error("the current build accepts the legacy file")
 	}
+}
+
+// leaveNonceFiles returns the settings of a node whose previous process has left a nonce file in both formats.
+func leaveNonceFiles(t *testing.T) (_ NonceConfig, dir string) {
+	t.Helper()
+	dir = memdir.New(t)
+	for _, name := range []string{"current", "current.new", "nonces", "nonces.new"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("outdated"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return testNonceConfig(filepath.Join(dir, "current"), nonceStart), dir
+}
+
+// A nonce file that came back after a power loss would lack the nonces that were used since the start. So OpenNonces
+// syncs the directory once all files are gone. Close syncs it once the new file has its final name.
+func TestRemovalAndCreationOfTheNonceFileAreSynced(t *testing.T) {
+	settings, dir := leaveNonceFiles(t)
+	var g *Nonces
+	got := durabletest.Syncs(t, dir, func() (err error) {
+		g, err = OpenNonces(settings)
+		return err
+	})
+	if want := []string{". with "}; !slices.Equal(got, want) {
+		t.Fatalf("OpenNonces has synced %q, want %q", got, want)
+	}
+
+	got = durabletest.Syncs(t, dir, func() error {
+		g.Close(nonceStart, false)
+		return nil
+	})
+	if want := ". with current"; len(got) == 0 || got[len(got)-1] != want {
+		t.Errorf("Close has synced %q, want %q last", got, want)
+	}
+}
+
+func TestOpenNoncesFailsIfTheRemovalIsNotSynced(t *testing.T) {
+	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
+		settings, _ := leaveNonceFiles(t)
+		fault.Run(func() error {
+			_, err := OpenNonces(settings)
+			return err
+		})
+	})
 }

@@ -398,3 +398,60 @@ func TestWritesFromBeforeARestoreAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// The access key id and the nonce are hashed together. Two requests whose parts only join to the same text are not
+// replays of each other.
+func TestNonceBelongsToItsAccessKey(t *testing.T) {
+	g := mustOpenNonces(t, testNonceConfig("", nonceStart))
+	for _, parts := range [][2]string{{"ab", "c"}, {"a", "bc"}, {"ba", "c"}} {
+		if got := g.record("owner", parts[0], parts[1], nonceStart, nonceStart, false); got != nonceFresh {
+			t.Errorf("access key %s with nonce %s: got result %d, want %d (fresh)", parts[0], parts[1], got, nonceFresh)
+		}
+	}
+}
+
+// A client that could predict the hashes could fill one table, or make the nonce of another client look used.
+func TestEachCacheHashesNoncesWithItsOwnKey(t *testing.T) {
+	first := mustOpenNonces(t, testNonceConfig("", nonceStart))
+	second := mustOpenNonces(t, testNonceConfig("", nonceStart))
+	if first.hash("key", "nonce") == second.hash("key", "nonce") {
+		t.Error("two new caches give a nonce the same hash, want different ones")
+	}
+}
+
+// The nonces that a clean restart keeps still count against the node's limit.
+func TestSavedNoncesAreCountedAfterARestart(t *testing.T) {
+	settings := testNonceConfig("", nonceStart)
+	settings.Process++
+	g := newNonces(&settings)
+	if err := g.decode(savedNonces(t)); err != nil {
+		t.Fatal(err)
+	}
+	if got := g.Live(nonceStart); got != 3 {
+		t.Errorf("%d nonces are counted, want 3", got)
+	}
+}
+
+// The clock was a year ahead, and is corrected while no request arrives. The node must lower its floor all the same:
+// it reports the floor in its check of readiness, and gets no requests until that check passes.
+func TestFloorFromAWrongClockIsLoweredWithoutARequest(t *testing.T) {
+	want := nonceStart.Add(NonceWindow + time.Second)
+	afterWrongClock := func() *Nonces {
+		g := mustOpenNonces(t, testNonceConfig("", nonceStart))
+		g.droppedBefore = nonceStart.AddDate(1, 0, 0).Unix()
+		return g
+	}
+	if got := afterWrongClock().Since(nonceStart); !got.Equal(want) {
+		t.Errorf("the floor is %v, want %v", got, want)
+	}
+
+	// After a shutdown, the 15 minutes pass while the node is down.
+	g := afterWrongClock()
+	g.Path = filepath.Join(t.TempDir(), "nonces")
+	g.Close(nonceStart, false)
+	settings := testNonceConfig(g.Path, want)
+	settings.Process++
+	if got := mustOpenNonces(t, settings).Since(want); !got.Equal(want) {
+		t.Errorf("after a restart, the floor is %v, want %v", got, want)
+	}
+}
