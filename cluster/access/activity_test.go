@@ -3,6 +3,8 @@ package access
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,6 +17,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/store"
+	"meridian/store/storetest/memdir"
 )
 
 var start = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
@@ -150,6 +153,84 @@ func FuzzLastUses(f *testing.F) {
 		}
 		if err != nil && (!a.Since.Equal(start) || len(m.snapshot().Used) > 0) {
 			t.Errorf("loading %q failed with %v, but left %+v; want no uses and the original start time", text, err, a)
+		}
+	})
+}
+
+// Anybody can cause rejected exchanges, so a flood of them must not evict the rejected request of an access key.
+func TestRejectedExchangesEvictNoOtherRejection(t *testing.T) {
+	m := NewActivity(start)
+	m.RecordRejection(&RejectedRequest{RequestID: "signed", AccessKeyID: "key"})
+	for range MaxRejections {
+		m.RecordRejection(&RejectedRequest{RequestID: "exchange"})
+	}
+	for _, id := range []string{"signed", "exchange"} {
+		if query(t, m, ActivityQuery{RequestID: id}).Refusal == nil {
+			t.Errorf("the request %q is not kept, want it kept", id)
+		}
+	}
+}
+
+// savedUse returns the last use of the access key "root" according to a file.
+func savedUse(t *testing.T, path string) time.Time {
+	t.Helper()
+	saved := NewActivity(start)
+	if err := saved.load(path); err != nil {
+		t.Fatal(err)
+	}
+	return saved.LastUsed("root")
+}
+
+// The process may exit as soon as stop returns, so the uses of the last minute must be in the file by then.
+func TestLastUsesAreSavedBeforeStopReturns(t *testing.T) {
+	path := filepath.Join(memdir.New(t), "last-used")
+	synctest.Test(t, func(t *testing.T) {
+		m := NewActivity(start)
+		stop := m.Persist(path, nil, slog.New(slog.DiscardHandler))
+		m.RecordUse("root", start)
+		stop()
+		if got := savedUse(t, path); !got.Equal(start) {
+			t.Errorf("the file has the last use %v, want %v", got, start)
+		}
+	})
+}
+
+// The first attempt to save fails, because the directory is missing. The node must log that, and try again a minute
+// later although no use has been added. Once the uses are saved, it does not write them again.
+func TestLastUsesAreSavedUntilThatSucceeds(t *testing.T) {
+	dir := filepath.Join(memdir.New(t), "data")
+	path := filepath.Join(dir, "last-used")
+	synctest.Test(t, func(t *testing.T) {
+		waitMinute := func() {
+			time.Sleep(saveInterval)
+			synctest.Wait()
+		}
+		state := new(noUsers)
+		state.noLease.Store(true)
+		var log strings.Builder
+		m := NewActivity(start)
+		stop := m.Persist(path, state, slog.New(slog.NewTextHandler(&log, nil)))
+		defer stop()
+		m.RecordUse("root", start)
+		waitMinute()
+		if !strings.Contains(log.String(), "may be lost") {
+			t.Errorf("after the failure, the log is %q; want a warning that uses may be lost", log.String())
+		}
+
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		waitMinute()
+		if got := savedUse(t, path); !got.Equal(start) {
+			t.Errorf("the file has the last use %v, want %v", got, start)
+		}
+
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		waitMinute()
+		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("without a new use, Stat returned %v; want no new file", err)
 		}
 	})
 }

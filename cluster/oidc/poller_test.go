@@ -2,20 +2,24 @@ package oidc
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
+	"meridian/store/storetest/tier"
 	"meridian/store/trust"
 )
 
@@ -127,4 +131,106 @@ func TestPollSucceedsOnlyIfTheNewKeysAreStored(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The polls of an issuer have a series of results, one each minute. After each, the node must report the current
+// problem and since when it has lasted. It logs a problem only if that differs from the previous one.
+func TestProblemOfAnIssuerFollowsItsPolls(t *testing.T) {
+	tier.Slow(t)
+	start := time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
+	now := start
+	var log strings.Builder
+	region := &scriptedRegion{state: stateWithIssuer(t)}
+	p := NewPoller(region, func() time.Time { return now }, slog.New(slog.NewTextHandler(&log, nil)))
+	issuer := p.findPolled(t.Context(), polledID)
+	usable := &KeySet{Keys: issuer.KeySet.Keys}
+	partly := &KeySet{Keys: issuer.KeySet.Keys, Skipped: []string{"key 2 is short"}}
+
+	const failed, skipped = "issuer.poll_failed", "issuer.keys_skipped"
+	for minute, poll := range []struct {
+		set         *KeySet
+		err         error
+		problem     string
+		sinceMinute time.Duration
+		event       string
+	}{
+		{nil, errors.New("refused"), "refused", 0, failed},
+		{nil, errors.New("refused"), "refused", 0, ""},
+		{nil, errors.New("timed out"), "timed out", 0, failed},
+		{partly, nil, "key 2 is short", 3, skipped},
+		{partly, nil, "key 2 is short", 3, ""},
+		{usable, nil, "", 0, ""},
+		{partly, nil, "key 2 is short", 6, skipped},
+		{new(KeySet), nil, "the set has no signing key for RS256 or ES256", 7, failed},
+	} {
+		now = start.Add(time.Duration(minute) * time.Minute)
+		log.Reset()
+		p.noteResult(issuer, poll.set, poll.err)
+
+		var want []protocol.IssuerProblem
+		if poll.problem != "" {
+			want = append(want, protocol.IssuerProblem{
+				ID:            polledID,
+				Name:          "ci",
+				Error:         poll.problem,
+				Since:         start.Add(poll.sinceMinute * time.Minute),
+				OnlySkipsKeys: poll.set == partly,
+			})
+		}
+		if got := p.Problems(); !slices.Equal(got, want) {
+			t.Errorf("minute %d: got the problems %+v, want %+v", minute, got, want)
+		}
+		if got := log.String(); !strings.Contains(got, poll.event) || poll.event == "" && got != "" {
+			t.Errorf("minute %d: the log is %q, want the event %q", minute, got, poll.event)
+		}
+	}
+
+	// Another node has changed the issuer since this node's poll failed, which ends the problem.
+	earlier := proto.CloneOf(issuer)
+	earlier.Revision += 1 << 32
+	p.noteResult(earlier, nil, errors.New("refused"))
+	if got := p.Problems(); len(got) > 0 {
+		t.Errorf("after a failure with another revision: got the problems %+v, want none", got)
+	}
+}
+
+// A node forgets the problem of an issuer that it no longer polls.
+func TestPollForgetsTheProblemOfARemovedIssuer(t *testing.T) {
+	tier.Slow(t)
+	p := NewPoller(&scriptedRegion{state: stateWithIssuer(t)}, time.Now, slog.New(slog.DiscardHandler))
+	p.noteResult(&storepb.Issuer{Id: "removed", KeySet: new(storepb.KeySet)}, nil, errors.New("refused"))
+	p.Poll(t.Context(), false)
+	if len(p.problems) > 0 {
+		t.Errorf("the node keeps the problems %+v, want none", p.problems)
+	}
+}
+
+// The node shuts down during an early poll. The waiting caller must return at Drain. Run must return only after the
+// poll, because the node closes its state next.
+func TestShutdownReleasesCallersAndWaitsForThePoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPoller(new(scriptedRegion), time.Now, slog.New(slog.DiscardHandler))
+		const pollTime = 3 * time.Second
+		p.early.poll = func(context.Context, string) bool {
+			time.Sleep(pollTime)
+			return true
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		start := time.Now()
+		stopped := make(chan time.Duration)
+		go func() {
+			p.Run(ctx)
+			stopped <- time.Since(start)
+		}()
+
+		time.AfterFunc(time.Second, p.Drain)
+		isCurrent := p.Refresh(t.Context(), "client", []*storepb.Issuer{{Id: polledID}})
+		if waited := time.Since(start); isCurrent || waited != time.Second {
+			t.Errorf("Refresh returned %t after %v, want false after 1s", isCurrent, waited)
+		}
+		stop()
+		if got := <-stopped; got != pollTime {
+			t.Errorf("Run returned after %v, want %v", got, pollTime)
+		}
+	})
 }
