@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -9,10 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // A write normally waits until Deliver has sent it to the partner, region b. If region b is known to be unreachable,
@@ -217,4 +221,98 @@ func TestRetryOfProblemsStopsAtAFailedRequest(t *testing.T) {
 			})
 		})
 	}
+}
+
+// exchangeWith returns a request without changes, to which the partner has responded with a report.
+func exchangeWith(report *storepb.PairReport) *pairExchange {
+	return &pairExchange{request: new(storepb.PairRequest), report: report}
+}
+
+// A request to the partner times out, and the next one gets a response. Writes must then wait for the partner again at
+// once, and not only after ReplyTimeout.
+func TestResponseEndsThePauseAfterATimeout(t *testing.T) {
+	withPair(t, func(w *world, a, _ *region) {
+		p := a.pairRecord()
+		a.changeMemory(func(m *partnerMemory) { m.remember(p, exchangeWith(nil), context.DeadlineExceeded, a.now()) })
+		wantError(w.t, a.checkPartnerResponds(p), errPartnerAway.Error())
+
+		must(a.callPartner(a.ctx, pairCall{}))
+		wantError(w.t, a.checkPartnerResponds(p), "")
+	})
+}
+
+// A node remembers how far it has sent changes and revocations beyond the partner's cursor. If that cursor moves back,
+// the partner has lost data. The node must then forget both positions, so that it sends everything again.
+func TestNodeForgetsWhatItHasSentIfThePartnersCursorMovesBack(t *testing.T) {
+	at := func(position byte) *storepb.PairCursor { return &storepb.PairCursor{Keys: []byte{position}} }
+	for received, want := range map[byte]bool{1: false, 2: true, 3: true} {
+		m := partnerMemory{report: &storepb.PairReport{Received: at(2)}, passed: at(5), revocationsSent: at(6)}
+		m.remember(new(storepb.Pair), exchangeWith(&storepb.PairReport{Received: at(received)}), nil, time.Unix(1, 0))
+		if got := m.passed != nil; got != want {
+			t.Errorf("from cursor 2 to %d: the position of the changes is kept: %t, want %t", received, got, want)
+		}
+		if got := m.revocationsSent != nil; got != want {
+			t.Errorf("from cursor 2 to %d: the position of the revocations is kept: %t, want %t", received, got, want)
+		}
+	}
+}
+
+// The status says how long a handover has been idle. Only a report that shows progress restarts that time.
+func TestProgressOfThePartnerRestartsTheIdleTimeOfAHandover(t *testing.T) {
+	var m partnerMemory
+	for _, step := range []struct{ advancedMs, now, want int64 }{{1, 10, 10}, {1, 20, 10}, {2, 30, 30}} {
+		report := &storepb.PairReport{Handover: &storepb.Handover{AdvancedMs: step.advancedMs}}
+		m.remember(new(storepb.Pair), exchangeWith(report), nil, time.Unix(step.now, 0))
+		if got := m.handoverAdvancedAt.Unix(); got != step.want {
+			t.Errorf("at second %d, the last progress is dated %d, want %d", step.now, got, step.want)
+		}
+	}
+}
+
+// revocationsIn counts the changes in those requests that carry revocations ahead of their place in the outbox.
+func revocationsIn(sent []message) (count int) {
+	for _, m := range sent {
+		if r := m.decoded().Pair; !r.Complete && proto.Equal(r.From, r.Through) {
+			count += len(r.Changes)
+		}
+	}
+	return count
+}
+
+// A key is disabled behind a backlog that takes several requests. Its revocation goes ahead of them, and only once.
+func TestRevocationIsSentAheadOfABacklogOnce(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, _ *region) {
+		id := a.newKey(symmetric)
+		a.sendChanges()
+		for range 3 {
+			a.newKey(symmetric)
+		}
+		a.mustApply(&storepb.GiveOrder{KeyId: id[:], Kind: storepb.Order_DISABLE})
+		a.cfg.MaxPairChanges = 1
+		for i, want := range []int{1, 0, 0} {
+			w.takeSent()
+			must(a.callPartner(a.ctx, pairCall{changes: true}))
+			got := revocationsIn(w.takeSent())
+			w.require(got == want, "%d revocations went ahead of request %d, want %d", got, i+1, want)
+		}
+	})
+}
+
+// The partner fails every request that describes a key. A revocation normally travels with its key. After one
+// failure it must go ahead on its own, so that it does not keep failing together with the rest.
+func TestRevocationIsSentAloneAfterAFailedRequest(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, b *region) {
+		id := a.newKey(symmetric)
+		a.sendChanges()
+		a.mustApply(&storepb.GiveOrder{KeyId: id[:], Kind: storepb.Order_DISABLE})
+		w.failRequests(func(m message) bool { return len(m.decoded().Keys) > 0 })
+		for range 2 {
+			_, err := a.callPartner(a.ctx, pairCall{changes: true})
+			wantError(w.t, err, errReset.Error())
+		}
+		state := must(b.snapshotOf(b.ctx, id)).State
+		w.require(state == store.Disabled, "the key in b is %s, want Disabled", state)
+	})
 }

@@ -1,8 +1,16 @@
 package replicate
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // sendOnce lets the syncer send its next request, if one is due, and reports whether the partner has accepted it.
@@ -79,5 +87,104 @@ func TestLeaderWaitsBeforeItResendsRejectedChanges(t *testing.T) {
 		b.wantKeys(1)
 		a.sendOnce(syncer)
 		b.wantKeys(2)
+	})
+}
+
+// A leader has been in contact with its partner for a minute when the link fails. It records the partner as away only
+// after AwayAfter from the last response, because writes do not wait for a partner that is away.
+func TestPartnerIsAwayOnlyAfterASilenceSinceItsLastResponse(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, _ *region) {
+		syncer := a.NewPairSyncer()
+		isAwayAfter := func(pause time.Duration) bool {
+			time.Sleep(pause)
+			must(syncer.Step(a.ctx))
+			return a.pairRecord().AwaySinceMs != 0
+		}
+		isAwayAfter(0)
+		isAwayAfter(time.Minute)
+		w.failRequests(anyMessage)
+		w.require(!isAwayAfter(AwayAfter-time.Second), "the partner is away a second early, want it present")
+		w.require(isAwayAfter(time.Second), "the partner is present after %v of silence, want it away", AwayAfter)
+	})
+}
+
+// The region has recorded that its partner lacks a key. A new leader that cannot reach the partner must keep that
+// record when it notes the partner as away.
+func TestSilentPartnerStillLacksKeys(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, b *region) {
+		a.exceedKeyLimitOf(b)
+		must(a.NewPairSyncer().Step(a.ctx))
+		w.require(a.pairRecord().PartnerLacksKeys, "the partner lacks no key according to the record, want it to")
+
+		a.changeMemory(func(m *partnerMemory) { m.report = nil })
+		w.failRequests(anyMessage)
+		syncer := a.NewPairSyncer()
+		must(syncer.Step(a.ctx))
+		time.Sleep(AwayAfter)
+		must(syncer.Step(a.ctx))
+		p := a.pairRecord()
+		w.require(p.AwaySinceMs != 0, "the partner is present, want it away")
+		w.require(p.PartnerLacksKeys, "in the outage, the record no longer says that the partner lacks keys")
+	})
+}
+
+// The partner has no room for three keys, and each request holds only one. An attempt must send all of them, and then
+// end. The attempts also end after one of them has solved a problem.
+func TestRetryGoesThroughAllProblemsAndEnds(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, b *region) {
+		a.exceedKeyLimitOf(b)
+		a.newKey(symmetric)
+		a.newKey(symmetric)
+		a.sendChanges()
+		a.cfg.MaxPairChanges = 1
+		syncer := a.NewPairSyncer()
+		retry := func() (keys map[crypto.KeyID]bool) {
+			w.takeSent()
+			for steps := 0; a.sendOnce(syncer); steps++ {
+				if steps == 20 {
+					w.t.Fatal("the retry does not end")
+				}
+			}
+			keys = map[crypto.KeyID]bool{}
+			for _, m := range w.takeSent() {
+				for _, share := range m.decoded().Keys {
+					keys[crypto.KeyID(share.KeyId)] = true
+				}
+			}
+			return keys
+		}
+		sent := len(retry())
+		w.require(sent == 3, "the attempt has sent %d keys, want 3", sent)
+
+		b.setLimits(2, 0, 0)
+		time.Sleep(CompareInterval)
+		retry()
+		b.wantKeys(2)
+		sent = len(retry())
+		w.require(sent == 0, "%d keys were sent right after the attempt, want none", sent)
+	})
+}
+
+// The partner rejects two keys, and would now accept the second. The retries must take turns, so that the first key
+// does not hold back the second. That also holds if the retry of the first key gets no response.
+func TestRejectedChangesTakeTurns(t *testing.T) {
+	tier.Slow(t)
+	withPair(t, func(w *world, a, b *region) {
+		first := a.newKey(symmetric)
+		b.rejectKeys(first, a.newKey(symmetric))
+		a.sendChanges()
+		b.rejectKeys()
+		isFirst := func(c *storepb.PairChange) bool { return proto.Equal(c.Item, store.KeyItem(first)) }
+		w.failRequests(func(m message) bool { return slices.ContainsFunc(m.decoded().Pair.Changes, isFirst) })
+
+		syncer := a.NewPairSyncer()
+		time.Sleep(problemInterval)
+		a.sendOnce(syncer)
+		b.wantKeys(0)
+		a.sendOnce(syncer)
+		b.wantKeys(1)
 	})
 }
