@@ -12,7 +12,10 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
 	"meridian/cluster/backup"
+	"meridian/store/storetest/tier"
 )
 
 // stalledWriter is the ResponseWriter for a client that does not read. Its Write method signals on the channel arrived,
@@ -92,5 +95,49 @@ func TestAbortedBackupTellsTheCallerWhyAndStillFails(t *testing.T) {
 	body, err := io.ReadAll(resp.Body)
 	if want := "MERIBAK1" + string(aborted.Notice()); string(body) != want || err == nil {
 		t.Errorf("got %q and error %v; want %q and a broken connection", body, err, want)
+	}
+}
+
+// A backup must not be cached on its way, and its headers say which request, region and node it comes from.
+func TestBackupHasTheStandardHeaders(t *testing.T) {
+	s, _, _ := newFaultyServer(t, func() error { return nil })
+	w := httptest.NewRecorder()
+	s.streamBackup(w, "request", io.NopCloser(strings.NewReader("MERIBAK1")))
+	for name, want := range map[string]string{
+		"Content-Type":      actions.BackupContentType,
+		"Cache-Control":     "no-store",
+		"X-Acs-Request-Id":  "request",
+		"X-Meridian-Region": "cn-test-1",
+		"X-Meridian-Node":   "n1",
+	} {
+		if got := w.Header().Get(name); got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
+	}
+}
+
+// A backup has been opened, but its audit record cannot be written. The caller must get an error and no part of the
+// backup. The node must close the backup, which frees its slot.
+func TestNoBackupIsSentWithoutItsAuditRecord(t *testing.T) {
+	tier.Slow(t)
+	h, _, servers := realRegion(t, 1)
+	cfg := servers[0].cfg
+	cfg.Audit = newHarness(t, Limits{}).server.cfg.Audit
+	if err := cfg.Audit.Abort(); err != nil {
+		t.Fatal(err)
+	}
+	s, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	request := h.request(requestStyle{method: http.MethodPost}, "SaveBackup", params{"AllowStale": "true"})
+	w, failure := serve(t, s, request)
+	if failure.Code != protocol.CodeServiceUnavailableTemporary {
+		t.Errorf("got status %d with %.100q, want ServiceUnavailableTemporary", w.Code, w.Body)
+	}
+	if got := s.service.NewCall(new(wire.Response)).BackupSlots().Used(); got != 0 {
+		t.Errorf("%d slots for backups are in use, want none", got)
 	}
 }

@@ -50,6 +50,9 @@ func TestHeldChangesLeaveAStreamForADisable(t *testing.T) {
 	// Draining the node releases the delayed responses.
 	s.b.server.Drain()
 	receive(held.MaxPerOwner)
+	if got := held.Used(); got != 0 {
+		t.Errorf("after all responses, %d changes count as held, want none", got)
+	}
 }
 
 // While one region of a pair hands the management of its keys over to the other, changes to those keys fail. A node

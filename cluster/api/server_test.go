@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/internal/nodeerr"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/storetest/tier"
 )
 
 // faultyRegion is a backend whose reads call the given function, which fails or panics.
@@ -330,5 +331,66 @@ func TestCryptographicCallsStayWithinTheirAllocationBudget(t *testing.T) {
 				t.Errorf("%s, %v: %v allocations, want at most %d", action, form, got, budget)
 			}
 		}
+	}
+}
+
+// retainingWriter keeps the server's own buffer, in addition to the copy in the recorder.
+type retainingWriter struct {
+	*httptest.ResponseRecorder
+	buffer []byte
+}
+
+func (w *retainingWriter) Write(b []byte) (int, error) {
+	w.buffer = b
+	return w.ResponseRecorder.Write(b)
+}
+
+// The buffer of a response stays in a pool, so a plaintext must be wiped from it once it has been sent.
+func TestResponseIsWipedOnceItIsSent(t *testing.T) {
+	tier.Slow(t)
+	h := newHarness(t, Limits{})
+	blob := h.encrypt(t, h.newKey(t), "hello")
+	w := &retainingWriter{ResponseRecorder: httptest.NewRecorder()}
+	h.server.ServeHTTP(w, h.request(requestStyle{method: http.MethodPost}, "Decrypt", params{"CiphertextBlob": blob}))
+	if !strings.Contains(w.Body.String(), "aGVsbG8=") {
+		t.Fatalf("the response is %s, want the plaintext", w.Body)
+	}
+	if left := bytes.Trim(w.buffer, "\x00"); len(left) > 0 {
+		t.Errorf("the buffer still holds %q, want it wiped", left)
+	}
+}
+
+// The previous request of a pooled exchange came from a paired user, and was evicted. The next request has no valid
+// signature. It must not count as authenticated, nor lose its connection.
+func TestRequestInheritsNothingFromThePreviousOne(t *testing.T) {
+	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	x := newExchange(s)
+	x.isPairedUser = true
+	x.account.authenticated = true
+	x.account.interrupted.Store(true)
+	s.exchanges.New = func() any { return x }
+
+	w, _ := serve(t, s, signForBareServer(bareServerParams(), "another secret"))
+	if got := w.Header().Get("Connection"); got != "" {
+		t.Errorf("the header Connection is %q, want none", got)
+	}
+	if x.account.authenticated {
+		t.Error("the request counts as authenticated")
+	}
+	if x.isPairedUser {
+		t.Error("the request counts as that of a paired user")
+	}
+}
+
+// The response to a request that does not fit into memory takes its memory from a separate pool. It must return that,
+// or the node would soon close connections instead of responding.
+func TestRejectedRequestReturnsItsMemory(t *testing.T) {
+	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
+	s.memory.Size = 1
+	if w, _ := serve(t, s, signForBareServer(bareServerParams(), faceSecret)); w.Code != http.StatusTooManyRequests {
+		t.Fatalf("got status %d, want 429", w.Code)
+	}
+	if got := s.rejections.Used(); got != 0 {
+		t.Errorf("%d bytes are still reserved for rejections, want none", got)
 	}
 }

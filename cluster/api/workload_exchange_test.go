@@ -17,10 +17,12 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 	"meridian/store/trust"
 )
 
@@ -396,4 +398,35 @@ func TestExchangeCountsAgainstTheUsersRate(t *testing.T) {
 	w.exchange(t, protocol.CodeRejectedThrottling, w.token(t))
 	h.clock.advance(time.Second)
 	w.newSession(t)
+}
+
+// Two trusts of a user admit a token. The one with the longer sessions counts, whichever was added first.
+func TestTrustWithTheLongestSessionsCounts(t *testing.T) {
+	tier.Slow(t)
+	h := newHarness(t, Limits{})
+	for _, seconds := range [][2]string{{"60", "600"}, {"600", "60"}} {
+		w := h.newWorkload(t, podSubject)
+		h.ok(t, "AddUserTrust", w.named("MaxSessionDuration", seconds[0]))
+		h.ok(t, "AddUserTrust", w.named("Subject", anyPod, "MaxSessionDuration", seconds[1]))
+		got := w.exchange(t, "", w.token(t)).text("Credentials.Expiration")
+		if want := h.clock.now().Add(10 * time.Minute).Format(time.RFC3339); got != want {
+			t.Errorf("with the limits %v, the session expires at %s, want %s", seconds, got, want)
+		}
+	}
+}
+
+// A rejected exchange has no access key, so its address is the operator's only lead to the caller.
+func TestRejectedExchangeIsRememberedWithItsAddress(t *testing.T) {
+	tier.Slow(t)
+	h := newHarness(t, Limits{})
+	w := h.newWorkload(t, podSubject).as(otherSubject)
+	id := w.exchange(t, exchangeDenied, w.token(t)).text("RequestId")
+	text, err := h.server.activity.HandleQuery(t.Context(), []byte(`{"RequestID":"`+id+`"}`))
+	var got access.ActivityResponse
+	if err == nil {
+		err = json.Unmarshal(text, &got)
+	}
+	if want := newUnsignedRequest(nil).RemoteAddr; err != nil || got.Refusal == nil || got.Refusal.Source != want {
+		t.Errorf("the node remembers %s with the error %v, want the source %s", text, err, want)
+	}
 }

@@ -3,10 +3,12 @@ package oidc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -231,6 +233,47 @@ func TestShutdownReleasesCallersAndWaitsForThePoll(t *testing.T) {
 		stop()
 		if got := <-stopped; got != pollTime {
 			t.Errorf("Run returned after %v, want %v", got, pollTime)
+		}
+	})
+}
+
+// An issuer publishes one key more than a region can store. The poll must keep as many as fit, and not fail.
+func TestPollStoresOnlyAsManyKeysAsFit(t *testing.T) {
+	tier.Slow(t)
+	var keys []string
+	for i := range trust.MaxKeys + 1 {
+		keys = append(keys, rsaKey(minRSABits, fmt.Sprintf(`,"kid":"key %d"`, i)))
+	}
+	p := NewPoller(&scriptedRegion{results: []storepb.Code{storepb.Code_OK}}, time.Now, slog.New(slog.DiscardHandler))
+	set, err := p.update(t.Context(), &storepb.Issuer{Id: polledID, KeySet: publish(t, keySet(keys...))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(set.Keys) != trust.MaxKeys {
+		t.Errorf("the poll has kept %d keys, want %d", len(set.Keys), trust.MaxKeys)
+	}
+}
+
+// unreadableRegion is a Region that counts its reads, all of which fail.
+type unreadableRegion struct {
+	scriptedRegion
+	reads atomic.Int32
+}
+
+func (r *unreadableRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+	r.reads.Add(1)
+	return cluster.ErrUnavailable
+}
+
+// Each poll begins with a read of the issuers. A failed one does not end the series.
+func TestRunPollsOnceInEachInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		region := new(unreadableRegion)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*PollInterval+time.Second)
+		defer cancel()
+		NewPoller(region, time.Now, slog.New(slog.DiscardHandler)).Run(ctx)
+		if got := region.reads.Load(); got != 3 {
+			t.Errorf("%d polls have begun, want 3", got)
 		}
 	})
 }

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -18,7 +20,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
+	"meridian/store/storetest/tier"
 )
 
 const testSecret = "secretOfTheClientTest"
@@ -462,5 +466,22 @@ func TestConsistencyHeadersAreSentOnlyIfConfiguredAndSignedByV3(t *testing.T) {
 	}
 	if h := <-headers; h.Get("X-Meridian-Consistency") != "" || h.Get("X-Meridian-Min-Index") != "" {
 		t.Errorf("by default the headers are %v; want no consistency headers", h)
+	}
+}
+
+// The connection breaks in the middle of a response that has a plaintext. The caller gets an error and will not wipe
+// the body, so the client must do that.
+func TestTruncatedResponseIsWiped(t *testing.T) {
+	tier.Slow(t)
+	node := newFakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "100")
+		_, _ = io.WriteString(w, `{"Plaintext":"c2VjcmV0"`) // If this fails, the call fails too.
+	})
+	resp, err := newClient(t, nil, node.URL).Call(t.Context(), protocol.ActionDecrypt, nil, nil)
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got the error %v, want an unexpected EOF", err)
+	}
+	if left := bytes.Trim(resp.Body, "\x00"); len(left) > 0 {
+		t.Errorf("the body still holds %q, want it wiped", left)
 	}
 }

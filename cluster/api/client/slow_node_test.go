@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -101,6 +102,19 @@ func TestNodeThatServesOtherCallsGetsNoHandshake(t *testing.T) {
 		call.Wait()
 		if got := p.own[0].dials.Load(); got != filledPoolSize {
 			p.Errorf("got %d connections, want only the %d of the pool", got, filledPoolSize)
+		}
+	})
+}
+
+// CheckPolicy may read every key. It can take until the caller's deadline, and is not cut short by Config.Timeout.
+func TestCheckPolicyMayTakeUntilTheCallersDeadline(t *testing.T) {
+	simulate(t, "twice the timeout", func(p *simPair) {
+		c := p.client(p.own, func(cfg *Config) { cfg.Timeout = 10 * time.Second })
+		setHandlers(respondAfter(20*time.Second), p.own...)
+		ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
+		defer cancel()
+		if _, err := c.CallMeridian(ctx, protocol.ActionCheckPolicy, nil, nil); err != nil {
+			p.Errorf("got the error %v, want none", err)
 		}
 	})
 }

@@ -228,3 +228,57 @@ func TestAccessKeyInTheEnvironmentWinsOverAWorkload(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkloadFromEnvHasEverySetting(t *testing.T) {
+	environment := map[string]string{
+		protocol.EnvRoleARN:     "role",
+		protocol.EnvTokenFile:   "file",
+		protocol.EnvProviderARN: "provider",
+		protocol.EnvSessionName: "name",
+	}
+	got, err := WorkloadFromEnv(func(name string) string { return environment[name] })
+	want := Workload{RoleARN: "role", TokenFile: "file", ProviderARN: "provider", SessionName: "name"}
+	if err != nil || *got != want {
+		t.Errorf("got the workload %+v and the error %v, want %+v", got, err, want)
+	}
+}
+
+// The response to an exchange has a secret but no session token. The call fails, and must not hand that secret to its
+// caller, who may log the response.
+func TestResponseOfAFailedExchangeIsNotPassedOn(t *testing.T) {
+	simulate(t, "no session token", func(p *simPair) {
+		setHandlers(respondWith(http.StatusOK, `{"Credentials":{"AccessKeySecret":"`+testSecret+`"}}`), p.own...)
+		c := p.client(p.own, asWorkload)
+		resp, err := c.Call(p.Context(), protocol.ActionEncrypt, nil, nil)
+		if !errors.Is(err, errMalformedResponse) {
+			p.Errorf("got the error %v, want a malformed response", err)
+		}
+		if len(resp.Body) > 0 {
+			p.Errorf("the response has the body %q, want none", resp.Body)
+		}
+	})
+}
+
+func asWorkload(cfg *Config) {
+	cfg.AccessKeyID = ""
+	cfg.Secret = nil
+	cfg.Workload = &Workload{RoleARN: protocol.RoleARN("1", "orders"), Token: "trusted"}
+}
+
+// A workload has a session when its region fails. It must use that session in the partner, because its token may have
+// expired since.
+func TestSessionIsKeptWhenACallMovesToThePartner(t *testing.T) {
+	simulate(t, "the region responds with 503", func(p *simPair) {
+		region := new(sessionRegion)
+		setHandlers(region.ServeHTTP, p.own...)
+		setHandlers(region.ServeHTTP, p.partner...)
+		region.Client = p.client(p.own, func(cfg *Config) {
+			p.withPartner(cfg)
+			asWorkload(cfg)
+			cfg.Now = region.now
+		})
+		region.wantSession(p.T, 1)
+		setHandlers(respondWith(http.StatusServiceUnavailable, unavailableBody), p.own...)
+		region.wantSession(p.T, 1)
+	})
+}
