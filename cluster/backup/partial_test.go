@@ -51,10 +51,11 @@ func TestLargePartialFileIsSyncedAndCheckedAtIntervals(t *testing.T) {
 		for range 4 {
 			must(p.Write(half))
 		}
-		return nil
+		return p.Commit(filepath.Join(dir, "file"))
 	})
-	if len(syncs) != 2 || checks != 2 {
-		t.Errorf("got %d syncs and %d checks of the free space, want 2 of each", len(syncs), checks)
+	const commitSyncs = 2 // of the file and of its directory
+	if writeSyncs := len(syncs) - commitSyncs; writeSyncs != 2 || checks != 2 {
+		t.Errorf("the writes caused %d syncs and %d checks of the free space, want 2 of each", writeSyncs, checks)
 	}
 }
 
