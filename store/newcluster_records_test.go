@@ -156,3 +156,14 @@ func TestRestoreMarksAKeyWhoseReplicasWereRemovedAgain(t *testing.T) {
 	wantEqual(t, "primary region", r.key(id(1)).Replication.GetPrimaryRegion(), ownRegion)
 	wantEqual(t, "regions", r.key(id(1)).Replication.GetRegions(), []string{ownRegion})
 }
+
+// The waiting period of a key is over, but its primary region still waits for a replica to learn of the deletion. After
+// a restore the key has no primary region and waits for nobody, so its deletion must be postponed like any other.
+func TestRestorePostponesADeletionThatWaitedForAReplica(t *testing.T) {
+	r := regionWithReplica(t)
+	r.mustApply(globalChange(storepb.Order_DELETE, 7))
+	r.timestamp += 8 * dayMs
+	c := new(NewClusterConfig)
+	r.forceNewCluster(c)
+	wantEqual(t, "time of the deletion", r.key(id(1)).DeleteAt.UnixMilli(), c.At.Add(RestoreDeletionDelay).UnixMilli())
+}

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"meridian/cluster/api/protocol"
 )
 
@@ -281,4 +283,14 @@ func TestSessionIsKeptWhenACallMovesToThePartner(t *testing.T) {
 		setHandlers(respondWith(http.StatusServiceUnavailable, unavailableBody), p.own...)
 		region.wantSession(p.T, 1)
 	})
+}
+
+// A program that signs requests itself needs all of the session, and its expiry to know when to ask again.
+func TestCurrentSessionOfAWorkloadHasEveryField(t *testing.T) {
+	r := newSessionRegion(t, nil)
+	got, err := r.CurrentSession(t.Context())
+	want := Session{AccessKeyID: "STS.1", Secret: []byte(testSecret), Token: "session-1", Expires: r.now().Add(time.Hour)}
+	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		t.Errorf("got the error %v and a session that differs (-want +got):\n%s", err, diff)
+	}
 }

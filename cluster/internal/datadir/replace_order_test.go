@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 
 	gocmp "github.com/google/go-cmp/cmp"
@@ -118,4 +119,22 @@ func TestAbandonedStagingLeavesNoFiles(t *testing.T) {
 	interruptStaging()
 	must(t, DiscardStaged(lock.Name()))
 	wantEntries(t, lock.Name(), "state")
+}
+
+// An operator often restores as root, but the node runs as the owner of its data directory.
+func TestFilesStagedByRootBelongToTheOwnerOfTheDirectory(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files to another user")
+	}
+	const user, group = 1234, 5678
+	lock := lockWithOldFile(t)
+	must(t, lock.Chown(user, group))
+	must(t, lock.Stage(writeNewFiles))
+	for _, name := range []string{".", "files", "files/log", "files/state"} {
+		info, err := os.Stat(lock.Path(StagedDir, name))
+		must(t, err)
+		if owner := info.Sys().(*syscall.Stat_t); owner.Uid != user || owner.Gid != group {
+			t.Errorf("%s belongs to %d:%d, want %d:%d", name, owner.Uid, owner.Gid, user, group)
+		}
+	}
 }
