@@ -17,19 +17,23 @@ func (s *shell) startNode(line string) (events []string) {
 	var stdout, stderr eventLog
 	result := make(resultStream, 1)
 	exited := make(chan struct{})
+	var code int
 	go func() {
 		defer close(exited)
-		execute(ctx, args, strings.NewReader(""), result, stderr.writer("! "))
+		code = execute(ctx, args, strings.NewReader(""), result, stderr.writer("! "))
 	}()
 	s.nodes = append(s.nodes, func() {
 		cancel()
 		<-exited
+		if code != 0 {
+			s.t.Errorf("%s exited with code %d, want 0:\n%s", line, code, strings.Join(stderr.take(), "\n"))
+		}
 	})
 	select {
 	case text := <-result:
 		fmt.Fprint(stdout.writer("| "), text)
 	case <-exited:
-		s.t.Fatalf("%s has ended:\n%s", line, strings.Join(stderr.take(), "\n"))
+		s.t.Fatalf("%s exited without a result:\n%s", line, strings.Join(stderr.take(), "\n"))
 	}
 	for _, event := range joinJSON(stdout.take()) {
 		events = append(events, s.names.replace(event))

@@ -2,6 +2,8 @@ package transcripts
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
@@ -37,7 +40,7 @@ func (s *shell) builtin(name string, args []string, out io.Writer) {
 		s.t.Setenv(args[0], args[1])
 	case "jwks": // jwks ID prints a key set with a new key.
 		fmt.Fprintln(out, oidctest.KeySet(s.t, oidctest.NewKey(s.t, args[0])))
-	case "provider": // provider CLAIMS starts the provider $ISSUER, which signs everybody in, and prints its key set.
+	case "provider": // provider CLAIMS starts the provider $ISSUER, which accepts every login, and prints its key set.
 		key := oidctest.NewKey(s.t, "one")
 		s.names.define("ISSUER", oidctest.NewProvider(s.t, key, func() string { return args[0] }).URL)
 		fmt.Fprintln(out, oidctest.KeySet(s.t, key))
@@ -56,6 +59,10 @@ func (s *shell) builtin(name string, args []string, out io.Writer) {
 		if !clitest.Eventually(hasText) {
 			s.t.Fatalf("%s does not contain %q", args[1], args[0])
 		}
+	case "synced": // synced waits until the host's region knows that neither region of its pair has pending changes.
+		if !clitest.Eventually(s.isPairSynced) {
+			s.t.Fatal("the pair still has pending changes")
+		}
 	case "cmp": // cmp FILE FILE
 		fmt.Fprintln(out, "equal:", bytes.Equal(s.read(args[0]), s.read(args[1])))
 	case "age": // age FILE sets the modification time to a day ago.
@@ -67,12 +74,30 @@ func (s *shell) builtin(name string, args []string, out io.Writer) {
 	}
 }
 
+// isPairSynced runs a dry run of "region unpair", which makes the region ask its partner for a new report.
+func (s *shell) isPairSynced() bool {
+	var stdout, stderr bytes.Buffer
+	args := []string{"region", "unpair", "--dry-run", "--output", "json"}
+	if code := execute(s.t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != 0 {
+		s.t.Fatalf("the dry run of region unpair exited with code %d:\n%s", code, &stderr)
+	}
+	var result struct{ Undelivered, Missing protocol.PairBacklog }
+	check(s.t, json.Unmarshal(stdout.Bytes(), &result))
+	return result.Undelivered.Pending.Total() == 0 && result.Missing.Pending.Total() == 0
+}
+
 func (s *shell) list(dir string, out io.Writer) {
 	check(s.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if path != dir && errors.Is(err, fs.ErrNotExist) {
+			return nil // A running server has removed or renamed the directory.
+		}
 		if err != nil || entry.IsDir() {
 			return err
 		}
 		info, err := entry.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // A running server has removed or renamed the file.
+		}
 		if err == nil {
 			fmt.Fprintln(out, info.Mode(), info.ModTime().UTC().Format(time.RFC3339), path)
 		}

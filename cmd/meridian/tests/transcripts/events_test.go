@@ -14,7 +14,7 @@ import (
 type eventLog struct {
 	mu     sync.Mutex
 	events []string
-	open   string // the prefix of the last event, if that is a line without its end
+	open   string // the prefix of the last event, if its line is incomplete
 }
 
 func (l *eventLog) add(event string) {
@@ -110,13 +110,21 @@ var placeholders = []struct {
 	{regexp.MustCompile(`-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----`), "<certificate>"},
 	{regexp.MustCompile(`(?i)(request[_ ]?id"?[:= ]+"?|request |explain |ClientToken=)[0-9a-f-]{32,36}`), "$1<random>"},
 	{regexp.MustCompile(`(index"?:? +)[1-9]\d*`), "$1<number>"},
-	{regexp.MustCompile(`"request_id": "<random>", "region": "([\w-]+)", "node": "[\w-]+", "index": <number>`), "<from $1>"},
+	{
+		regexp.MustCompile(`"request_id": "<random>", "region": "([\w-]+)", "node": "[\w-]+", "index": <number>`),
+		"<from $1>",
+	},
 	{regexp.MustCompile(`\b[0-9a-f]{8}…`), "<short id>"},
+	// These numbers come before the user ids, because a measured fraction can have as many digits as a user id.
+	{
+		regexp.MustCompile(`(Generation=|"(seconds|paused_ns|bytes|term|applied|lag|answered_ms)": ?)[\d.e-]+`),
+		"$1<number>",
+	},
 	{regexp.MustCompile(`\b\d{16,19}\b`), "<user id>"},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "<address>"},
 	{regexp.MustCompile(` \d\d:\d\d:\d\d`), " <time>"},
 	{regexp.MustCompile(`\b[\d.]+ s\b`), "<seconds>"},
-	{regexp.MustCompile(`(Generation=|"(seconds|paused_ns|bytes|term|applied|lag|answered_ms)": ?)[\d.e-]+`), "$1<number>"},
+	{regexp.MustCompile(`\b\d+ min ago\b`), "<seconds> ago"}, // on a slow machine
 	{regexp.MustCompile(`\d+ bytes\b`), "<number> bytes"},
 	{regexp.MustCompile(`Plaintext=[\w+/]{22}==`), "Plaintext=<data>"},
 	{regexp.MustCompile(`(sha256:|secret |\()[0-9a-f]{12}\b`), "$1<random>"},
@@ -130,10 +138,11 @@ var (
 	timePattern    = regexp.MustCompile(`\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d(\.\d+)?Z)?|Unix=\d{10}`)
 	dataPattern    = regexp.MustCompile(`\$?[\w+/-]{30,}=*`)
 	paddingPattern = regexp.MustCompile(`(\S)  +`)
-	wordsPattern   = regexp.MustCompile(`^(([A-Z]+_)+[A-Z]+|([A-Z]?[a-z]{2,}|[/_-])+)=?$`)
+	// wordsPattern matches long names and paths, which dataPattern cannot tell from Base64.
+	wordsPattern = regexp.MustCompile(`^(([A-Z]+_)+[A-Z]+|([A-Z]?[a-z]{2,}|[/_-])+)=?$`)
 )
 
-// replace returns an event as a transcript has it.
+// replace returns an event with variables and placeholders instead of the values that differ between runs.
 func (n *names) replace(event string) string {
 	event = strings.NewReplacer(n.defined...).Replace(event)
 	for _, p := range placeholders {
@@ -178,7 +187,7 @@ func relativeTime(text string) string {
 	return "<now>"
 }
 
-// joinJSON makes one event of the lines of each indented JSON object on stdout.
+// joinJSON joins the lines of each indented JSON object on stdout into one event.
 func joinJSON(events []string) (joined []string) {
 	isInObject := false
 	for _, event := range events {

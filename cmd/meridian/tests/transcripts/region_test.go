@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -102,7 +103,7 @@ func (r *region) startProxy(from, to string) (stop func()) {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: to})
 	proxy.Transport = transport
 	proxy.ErrorLog = silent
-	server := &http.Server{ErrorLog: silent, Handler: r.recordBefore(proxy)}
+	server := &http.Server{ErrorLog: silent, Handler: r.recordRequests(proxy)}
 
 	listener, err := net.Listen("tcp", from)
 	check(r.t, err)
@@ -111,13 +112,15 @@ func (r *region) startProxy(from, to string) (stop func()) {
 	go func() { stopped <- server.ServeTLS(listener, base+".api.crt", base+".api.key") }()
 	return func() {
 		check(r.t, server.Close())
-		<-stopped
+		if err := <-stopped; !errors.Is(err, http.ErrServerClosed) {
+			r.t.Errorf("the proxy of %s failed: %v", r.ID, err)
+		}
 		transport.CloseIdleConnections()
 	}
 }
 
-// recordBefore records each request of a command, other than a read, and passes it to next unless it must be denied.
-func (r *region) recordBefore(next http.Handler) http.Handler {
+// recordRequests records each request of a command, other than a read, and passes it to next unless it must be denied.
+func (r *region) recordRequests(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		body, err := io.ReadAll(request.Body)
 		if err != nil {
@@ -126,9 +129,9 @@ func (r *region) recordBefore(next http.Handler) http.Handler {
 		request = request.Clone(request.Context())
 		request.Body = io.NopCloser(bytes.NewReader(body))
 		name := request.Header.Get("x-acs-action")
-		action, unknown := api.Actions().Lookup(request.Header.Get("x-acs-version"), name)
+		action, errLookup := api.Actions().Lookup(request.Header.Get("x-acs-version"), name)
 		isFromRegion := strings.Contains(request.Header.Get("Authorization"), protocol.LinkKeyPrefix)
-		if unknown != nil || isFromRegion {
+		if errLookup != nil || isFromRegion {
 			next.ServeHTTP(w, request)
 			return
 		}

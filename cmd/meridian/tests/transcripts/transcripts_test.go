@@ -13,7 +13,7 @@
 //	& a command that runs a node until "kill"; its events are the lines of its result
 //
 // An event is a request other than a read ("cn-local-1 <- ACTION"), a line of stdout ("|") or stderr ("!"), or an exit
-// code other than 0. Each random id becomes a variable, such as $KEY1, which later commands can use.
+// code other than 0. Each random id becomes a variable, such as $ID1, which later commands can use.
 //
 // A command may start with NAME=VALUE, or with "as FILE" for the access key in a settings file. The method builtin
 // describes the commands other than meridian. A command may end with:
@@ -38,6 +38,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -53,14 +54,19 @@ var update = flag.Bool("update", false, "record the transcripts again")
 
 func TestMain(m *testing.M) {
 	syscall.Umask(0o077) // as in the binary
+	// Commands add days in local time, where a change to or from daylight saving time would shift a result by an hour.
+	time.Local = time.UTC
 	os.Exit(m.Run())
 }
 
-// The commands of each transcript must cause exactly the events that it has recorded.
+// The commands of each transcript must cause exactly the events that are recorded in it.
 func TestTranscripts(t *testing.T) {
 	tier.Slow(t)
 	paths, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
 	check(t, err)
+	if len(paths) == 0 {
+		t.Fatal("testdata has no transcripts")
+	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			path, err := filepath.Abs(path)
