@@ -36,7 +36,8 @@ func TestFirstExchangeRevealsARollbackDespiteNewerCheckpoints(t *testing.T) {
 	}
 }
 
-// A member gets a node's checkpoints until it has the latest ones. Only the first offer that arrives asks for its own.
+// Node a offers its checkpoints until node b has the latest ones. Only the first offer that arrives is marked as the
+// first, which asks node b for all checkpoints that it has.
 func TestCheckpointsAreOfferedUntilTheyHaveArrived(t *testing.T) {
 	tier.Slow(t)
 	r := newSearchRegion(t, "a")
@@ -66,8 +67,8 @@ func TestCheckpointsAreOfferedUntilTheyHaveArrived(t *testing.T) {
 	}
 }
 
-// A request is only counted. The next checkpoint must already cover the record of the count, and no later record may
-// count the request again.
+// The sampler counts a request instead of recording it. The next checkpoint must already cover the record of the count,
+// and no later record may count the request again.
 func TestCountOfSampledRequestsIsSignedAndWrittenOnce(t *testing.T) {
 	r := newSearchRegion(t, "a")
 	a := r.node("a")
@@ -76,7 +77,9 @@ func TestCountOfSampledRequestsIsSignedAndWrittenOnce(t *testing.T) {
 		text, err := r.files("a", auditlog.Uses)[0].Read()
 		r.must(err)
 		for raw := range bytes.Lines(text) {
-			if record, _ := auditlog.ParseRecord(raw); record.Body.IsEvent(auditsearch.EventRejections) {
+			record, err := auditlog.ParseRecord(raw)
+			r.must(err)
+			if record.Body.IsEvent(auditsearch.EventRejections) {
 				numbers = append(numbers, record.Number)
 			}
 		}

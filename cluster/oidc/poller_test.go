@@ -188,9 +188,9 @@ func TestProblemOfAnIssuerFollowsItsPolls(t *testing.T) {
 	}
 
 	// Another node has changed the issuer since this node's poll failed, which ends the problem.
-	earlier := proto.CloneOf(issuer)
-	earlier.Revision += 1 << 32
-	p.noteResult(earlier, nil, errors.New("refused"))
+	otherRevision := proto.CloneOf(issuer)
+	otherRevision.Revision += 1 << 32
+	p.noteResult(otherRevision, nil, errors.New("refused"))
 	if got := p.Problems(); len(got) > 0 {
 		t.Errorf("after a failure with another revision: got the problems %+v, want none", got)
 	}
@@ -201,6 +201,9 @@ func TestPollForgetsTheProblemOfARemovedIssuer(t *testing.T) {
 	tier.Slow(t)
 	p := NewPoller(&scriptedRegion{state: stateWithIssuer(t)}, time.Now, slog.New(slog.DiscardHandler))
 	p.noteResult(&storepb.Issuer{Id: "removed", KeySet: new(storepb.KeySet)}, nil, errors.New("refused"))
+	if len(p.problems) != 1 {
+		t.Fatalf("before the poll, the node has the problems %+v, want one", p.problems)
+	}
 	p.Poll(t.Context(), false)
 	if len(p.problems) > 0 {
 		t.Errorf("the node keeps the problems %+v, want none", p.problems)

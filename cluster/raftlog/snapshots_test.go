@@ -11,7 +11,7 @@ import (
 )
 
 // A snapshot that this process has not verified, or cannot open, must be reported once for a full check.
-func TestNeedsCheckAfterADoubtfulSnapshotIsOpened(t *testing.T) {
+func TestUnverifiedOrUnreadableSnapshotNeedsACheck(t *testing.T) {
 	tier.Slow(t)
 	s, good, _ := newSnapshots(t)
 	sink := receive(t, s, 1, good, len(good))
@@ -20,6 +20,8 @@ func TestNeedsCheckAfterADoubtfulSnapshotIsOpened(t *testing.T) {
 		t.Helper()
 		if _, content, err := s.Open(sink.ID()); err == nil {
 			must(t, content.Close())
+		} else if !want {
+			t.Errorf("%s: Open returned %v; want no error", when, err)
 		}
 		if got := s.NeedsCheck(); got != want {
 			t.Errorf("%s: NeedsCheck returned %t; want %t", when, got, want)

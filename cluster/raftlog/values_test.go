@@ -49,13 +49,16 @@ func TestCrashDuringAnAbstentionGrantsNoVote(t *testing.T) {
 			t.Errorf("after %d writes, the node has voted for b in term 5; want no vote", writes)
 		}
 		if term > voteTerm {
-			t.Errorf("after %d writes, the term is %d and the last vote is in %d; want no later term", writes, term, voteTerm)
+			t.Errorf("after %d writes, the term is %d; want at most that of the last vote, %d", writes, term, voteTerm)
 		}
 		if errAbstain == nil {
 			if term != 5 {
 				t.Errorf("the term is %d; want 5", term)
 			}
 			return
+		}
+		if !errors.Is(errAbstain, errCrashed) {
+			t.Fatalf("after %d writes, Abstain returned %v; want the crash", writes, errAbstain)
 		}
 	}
 }
