@@ -46,7 +46,7 @@ func sharedPolicy(name, effect string) *storepb.SetNamedPolicy {
 	return c
 }
 
-// from returns the result of a read of the region's current state.
+// from calls read with a view of the region's current state, and returns its result. An error fails the test.
 func from[T any](r *testRegion, read func(*View) (T, error)) T {
 	r.t.Helper()
 	found, err := FromView(r.store, read)
@@ -112,6 +112,12 @@ func (r *testRegion) deliver(partner *testRegion, edits ...func(*storepb.SyncPai
 		}
 	}
 	return revoked
+}
+
+// acknowledge records that the partner has received the region's changes up to a cursor.
+func (r *testRegion) acknowledge(through *storepb.PairCursor) {
+	r.t.Helper()
+	r.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: through})
 }
 
 // incomplete marks a request as one that more changes will follow.

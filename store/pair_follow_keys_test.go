@@ -87,7 +87,9 @@ func TestPartnerAuthorizesWithTheLatestAttributesOfAKey(t *testing.T) {
 		ignoring().wantEqual(home, partner)
 		wantNoDiff(t, "tags", from(partner, attributes).Tags, from(home, attributes).Tags)
 		wantEqual(t, "has a policy", from(partner, attributes).Policy != nil, from(home, attributes).Policy != nil)
-		grounds := &storepb.Grounds{User: "ann", AccessKeyId: firstAccessKey, Index: authorizedAt, KeyIds: [][]byte{idOf(1)}}
+		grounds := &storepb.Grounds{
+			User: "ann", AccessKeyId: firstAccessKey, Index: authorizedAt, KeyIds: [][]byte{idOf(1)},
+		}
 		partner.applyExpecting(codeConflict, partner.userWrite(grounds))
 	}
 }

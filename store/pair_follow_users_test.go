@@ -38,7 +38,7 @@ func TestRevocationsThatTheHomeLacksAreSentAgain(t *testing.T) {
 	home, partner := activePair(t)
 	partner.changeUser("ann", disable)
 	partner.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
-	partner.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: partner.requestFor(home).Request.Through})
+	partner.acknowledge(partner.requestFor(home).Request.Through)
 	home.changeUser("ann", comment)
 	home.mustApply(describeKey(1))
 	home.deliver(partner)
@@ -62,7 +62,7 @@ func TestDeletedPolicyIsDetachedFromThePartnersOwnUser(t *testing.T) {
 			home.deliver(partner)
 			partner.mustApply(newUser("bob"))
 			partner.changeUser("bob", attach("q"))
-			partner.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: partner.requestFor(home).Request.Through})
+			partner.acknowledge(partner.requestFor(home).Request.Through)
 
 			home.mustApply(home.setDefaultVersion("q", 0))
 			home.deliver(partner)
@@ -74,7 +74,7 @@ func TestDeletedPolicyIsDetachedFromThePartnersOwnUser(t *testing.T) {
 	}
 }
 
-// The same deletion reaches a region whose local user has the policy. That user has no revocations, and must be
+// The home deletes a Deny policy that a local user of the partner has. That user has no revocations, and must be
 // disabled nevertheless.
 func TestLocalUserThatLosesADenyIsDisabled(t *testing.T) {
 	home, partner := activePair(t)

@@ -127,7 +127,7 @@ func TestHandoverMovesEveryHomeAndRecordsItsProgress(t *testing.T) {
 	moveAll := func(r *testRegion, phase storepb.Handover_Phase, wantQueued ...string) {
 		t.Helper()
 		first := r.index + 1
-		for range 2 { // a batch goes on to the next kind of object, so only the second key needs another
+		for range 2 { // a batch continues with the next kind of object, so only the second key needs another
 			r.timestamp += 1000
 			r.mustApply(move)
 		}
@@ -142,7 +142,7 @@ func TestHandoverMovesEveryHomeAndRecordsItsProgress(t *testing.T) {
 	taker.mustApply(handoverStep(storepb.ChangeHandover_START, peerRegion))
 	moveAll(giver, storepb.Handover_GIVEN)
 	giver.deliver(taker, func(c *storepb.SyncPair) { c.Request.Given = baseTimestamp })
-	wantEqual(t, "the taker's access index", from(taker, func(v *View) (uint64, error) { return v.AccessIndex(), nil }), taker.index)
+	taker.read(func(v *View) { wantEqual(t, "the taker's access index", v.AccessIndex(), taker.index) })
 	taken := taker.index
 	moveAll(taker, storepb.Handover_TAKING, "key 2")
 

@@ -7,7 +7,7 @@ import (
 	"meridian/store/trust"
 )
 
-// In these tests the partner of activePair takes over, and is called the survivor. The home is lost, goes on changing
+// In these tests the partner of activePair takes over, and is called the survivor. The home is lost, keeps changing
 // its objects, and then returns.
 
 // splitPair returns the regions of activePair after the takeover. The commands in setUp have reached both before.
@@ -15,7 +15,7 @@ func splitPair(t *testing.T, setUp ...any) (lost, survivor *testRegion) {
 	lost, survivor = activePair(t)
 	lost.mustApplyAll(setUp...)
 	lost.deliver(survivor)
-	lost.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: survivor.pair().Received})
+	lost.acknowledge(survivor.pair().Received)
 	survivor.enter(storepb.Pair_SURVIVOR, 0)
 	lost.timestamp += 2000
 	return lost, survivor
@@ -36,6 +36,13 @@ func compared(comparison storepb.PairChange_Comparison) func(*storepb.SyncPair) 
 	}
 }
 
+// switchPrimaryTo makes a version the primary one of key n.
+func (r *testRegion) switchPrimaryTo(n, version int) {
+	r.t.Helper()
+	revision := r.key(id(n)).Replication.Revision
+	r.mustApply(&storepb.SwitchPrimary{KeyId: idOf(n), VersionId: versionOf(version), Revision: revision})
+}
+
 // finishRejoin sends the merged state to the returning region.
 func finishRejoin(lost, survivor *testRegion) {
 	survivor.t.Helper()
@@ -48,7 +55,7 @@ func finishRejoin(lost, survivor *testRegion) {
 
 // The lost region has changed the permissions of a key and of a user. The survivor adopts those that are stricter,
 // ignores those that are looser, and disables the objects if it cannot tell.
-func TestMergeAppliesTheVerdictOnPermissions(t *testing.T) {
+func TestMergeAdoptsOnlyStricterPermissions(t *testing.T) {
 	for _, tt := range []struct {
 		comparison       storepb.PairChange_Comparison
 		adopts, disables bool
@@ -95,8 +102,8 @@ func TestMergeDisablesAUserWhoseStricterPoliciesItCannotAdopt(t *testing.T) {
 	wantNoDiff(t, "policies", survivor.user("ann").Policies, []*storepb.Attachment{{Name: "p"}})
 }
 
-// The lost region may be compromised, so its changes can withdraw access but never give any. It has created a user
-// with a grant, exchanged another user's grant, lifted a lock-out, and replaced the key of an issuer.
+// The lost region may be compromised, so its changes can revoke access but never give any. It has created a user
+// with a grant, replaced another user's grant, lifted a lock-out, and replaced the key of an issuer.
 func TestMergeGivesNoAccess(t *testing.T) {
 	lockOut := &storepb.SetLockOuts{IssuerId: fullIssuerID, People: []string{"eve"}, Limit: highLimit}
 	operator := newUser("bob")
@@ -115,7 +122,8 @@ func TestMergeGivesNoAccess(t *testing.T) {
 		i.KeySet.Keys[0].Id = "forged"
 		i.KeySet.SetMs = lost.timestamp
 	})})
-	lifted := from(lost, func(v *View) (*storepb.LockOut, error) { return v.LockOut(trust.LockOutID(fullIssuerID, "eve")) })
+	lockOutID := trust.LockOutID(fullIssuerID, "eve")
+	lifted := from(lost, func(v *View) (*storepb.LockOut, error) { return v.LockOut(lockOutID) })
 	startRejoin(lost, survivor)
 	lost.deliver(survivor, func(c *storepb.SyncPair) {
 		for _, change := range c.Request.Changes {
@@ -193,7 +201,7 @@ func TestMergeWaitsForEachStepOfARotation(t *testing.T) {
 	lost, survivor := splitPair(t)
 	lost.mustApply(rotateKey(1, 1, 11))
 	rotated := lost.timestamp
-	lost.mustApply(&storepb.SwitchPrimary{KeyId: idOf(1), VersionId: versionOf(11), Revision: lost.key(id(1)).Replication.Revision})
+	lost.switchPrimaryTo(1, 11)
 	startRejoin(lost, survivor)
 	c := lost.requestFor(survivor)
 
@@ -220,7 +228,7 @@ func TestMergedRotationWaitsForAReplicaThatLacksIt(t *testing.T) {
 	survivor.mustApplyAll(linkingBodies(thirdRegion)...)
 	survivor.mustApply(&storepb.AddReplica{KeyId: idOf(1), Region: thirdRegion})
 	lost.mustApply(rotateKey(1, 1, 11))
-	lost.mustApply(&storepb.SwitchPrimary{KeyId: idOf(1), VersionId: versionOf(11), Revision: lost.key(id(1)).Replication.Revision})
+	lost.switchPrimaryTo(1, 11)
 	startRejoin(lost, survivor)
 	lost.deliver(survivor)
 	wantEqual(t, "primary version", survivor.key(id(1)).PrimaryVersion, version(1))
@@ -231,7 +239,7 @@ func TestMergedRotationWaitsForAReplicaThatLacksIt(t *testing.T) {
 // another. After the merge, the survivor must sign with the first but not with the second.
 func TestMergeKeepsWhichVersionsOfAKeyPairAreInUse(t *testing.T) {
 	lost, survivor := splitPair(t, createKeyPair(2), addKeyPairVersion(2, 11))
-	lost.mustApply(&storepb.SwitchPrimary{KeyId: idOf(2), VersionId: versionOf(11), Revision: lost.key(id(2)).Replication.Revision})
+	lost.switchPrimaryTo(2, 11)
 	lost.mustApply(addKeyPairVersion(2, 12))
 	startRejoin(lost, survivor)
 	lost.deliver(survivor)

@@ -110,9 +110,9 @@ func TestPendingChangesAreCountedUntilTheyAreAcknowledged(t *testing.T) {
 	})
 
 	r.deliver(partner)
-	r.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: partner.pair().Received})
+	r.acknowledge(partner.pair().Received)
 	wantNoDiff(t, "outbox", r.outboxSince(1), nil)
-	r.mustApply(&storepb.RecordPairContact{Generation: 1, Acknowledged: delivered})
+	r.acknowledge(delivered)
 	wantNoDiff(t, "cursor after an older acknowledgement", r.pair().Acknowledged, partner.pair().Received)
 }
 
@@ -153,7 +153,7 @@ func (r *testRegion) forceNewCluster(c *NewClusterConfig) {
 	r.must(r.store.ForceNewCluster(c))
 }
 
-// When a pair ends, its outbox keeps only the deletions of users and access keys, and goes on recording those.
+// When a pair ends, its outbox keeps only the deletions of users and access keys, and keeps recording those.
 func TestEndedPairRemembersOnlyDeletions(t *testing.T) {
 	r, _ := activePair(t)
 	r.mustApply(newUser("bob"))

@@ -77,7 +77,7 @@ func TestTagsCountInAComparisonOnlyIfAPolicyTestsThem(t *testing.T) {
 	wantEqual(t, "the same tags", compare("pay"), storepb.PairChange_SAME)
 }
 
-// A merge judges a user's attachments by whether each policy allows or denies. System policies only allow.
+// A merge compares a user's attachments by whether each policy allows or denies. System policies only allow.
 func TestAttachmentsAreDescribedWithTheirEffects(t *testing.T) {
 	r, _ := activePair(t)
 	r.mustApply(sharedPolicy("q", "Deny"))

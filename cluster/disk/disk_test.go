@@ -186,20 +186,26 @@ func TestQuarantineReplacesOnlyTheEarlierCopyOfItsKind(t *testing.T) {
 		{false, "damaged", []string{"1"}},
 		{true, "stale", []string{"1", "3"}},
 	} {
-		var err error
-		if step.exists {
-			err = os.WriteFile(path, fmt.Append(nil, i), 0o600)
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("step %d: %v", i, err)
+			}
 		}
-		err = errors.Join(err, d.Quarantine(path, "state", step.reason, time.Unix(0, 0)))
-		entries, errDir := os.ReadDir(d.path)
+		if step.exists {
+			check(os.WriteFile(path, fmt.Append(nil, i), 0o600))
+		}
+		check(d.Quarantine(path, "state", step.reason, time.Unix(0, 0)))
+		entries, err := os.ReadDir(d.path)
+		check(err)
 		var got []string
 		for _, e := range entries {
-			content, errRead := os.ReadFile(filepath.Join(d.path, e.Name()))
-			err = errors.Join(err, errRead)
+			content, err := os.ReadFile(filepath.Join(d.path, e.Name()))
+			check(err)
 			got = append(got, string(content))
 		}
-		if err := errors.Join(err, errDir); err != nil || !slices.Equal(got, step.want) {
-			t.Errorf("step %d: the copies hold %q, %v; want %q", i, got, err, step.want)
+		if !slices.Equal(got, step.want) {
+			t.Errorf("step %d: the copies hold %q, want %q", i, got, step.want)
 		}
 	}
 }

@@ -129,11 +129,14 @@ func TestStartWithEnoughSpaceKeepsTheReserveForTheNextStart(t *testing.T) {
 	kept := filepath.Join(memdir.New(t), startReserveName)
 	limits := Limits{Free: func(string) (uint64, error) { return startReserveBytes, nil }}
 	limits.SetDefaults()
-	errWrite := os.WriteFile(kept, nil, 0o600)
-	_, errOpen := Open(t.Context(), filepath.Dir(kept), limits, slog.New(slog.DiscardHandler), nil)
-	_, errStat := os.Stat(kept)
-	if err := errors.Join(errWrite, errOpen, errStat); err != nil {
-		t.Error(err)
+	if err := os.WriteFile(kept, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(t.Context(), filepath.Dir(kept), limits, slog.New(slog.DiscardHandler), nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(kept); err != nil {
+		t.Errorf("after a start, Stat returned %v; want the part of the reserve kept", err)
 	}
 }
 

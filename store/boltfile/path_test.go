@@ -73,14 +73,14 @@ func TestCheckOfAKeyFindsDamageWithinItsReach(t *testing.T) {
 		},
 	} {
 		tr := newTree(t)
-		for damaged, victim := range tr.leaves {
-			victim[offset(victim)] ^= 0x20
+		for damaged, damagedLeaf := range tr.leaves {
+			damagedLeaf[offset(damagedLeaf)] ^= 0x20
 			for i, leaf := range tr.leaves {
 				for k := range leaf.count() {
 					if i == damaged && k == 0 { // the damaged key may lead elsewhere
 						continue
 					}
-					subject := fmt.Sprintf("with a wrong %s in leaf %d, the check of key %d of leaf %d", name, damaged, k, i)
+					subject := fmt.Sprintf("wrong %s in leaf %d: the check of key %d of leaf %d", name, damaged, k, i)
 					isOneStepAway := i == damaged+1 && k == 0 || i == damaged-1 && k == leaf.count()-1
 					_, err := tr.CheckPath(tr.bucket, leaf.key(k), false)
 					wantCorrupt(t, subject, err, i == damaged || isOneStepAway)
@@ -89,7 +89,7 @@ func TestCheckOfAKeyFindsDamageWithinItsReach(t *testing.T) {
 				}
 			}
 			wantCorrupt(t, "CheckLast", tr.CheckLast(tr.bucket), damaged == len(tr.leaves)-1)
-			victim[offset(victim)] ^= 0x20
+			damagedLeaf[offset(damagedLeaf)] ^= 0x20
 		}
 	}
 }
