@@ -157,7 +157,8 @@ func FuzzLastUses(f *testing.F) {
 	})
 }
 
-// Anybody can cause rejected exchanges, so a flood of them must not evict the rejected request of an access key.
+// An unauthenticated caller can cause rejected exchanges, so a flood of them must not evict the rejected request of an
+// access key.
 func TestRejectedExchangesEvictNoOtherRejection(t *testing.T) {
 	m := NewActivity(start)
 	m.RecordRejection(&RejectedRequest{RequestID: "signed", AccessKeyID: "key"})
@@ -197,7 +198,7 @@ func TestLastUsesAreSavedBeforeStopReturns(t *testing.T) {
 
 // The first attempt to save fails, because the directory is missing. The node must log that, and try again a minute
 // later although no use has been added. Once the uses are saved, it does not write them again.
-func TestLastUsesAreSavedUntilThatSucceeds(t *testing.T) {
+func TestFailedSaveOfLastUsesIsRetried(t *testing.T) {
 	dir := filepath.Join(memdir.New(t), "data")
 	path := filepath.Join(dir, "last-used")
 	synctest.Test(t, func(t *testing.T) {

@@ -98,7 +98,7 @@ func TestAbortedBackupTellsTheCallerWhyAndStillFails(t *testing.T) {
 	}
 }
 
-// A backup must not be cached on its way, and its headers say which request, region and node it comes from.
+// A backup must not be cached by a proxy, and its headers say which request, region and node it comes from.
 func TestBackupHasTheStandardHeaders(t *testing.T) {
 	s, _, _ := newFaultyServer(t, func() error { return nil })
 	w := httptest.NewRecorder()

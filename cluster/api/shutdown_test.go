@@ -100,7 +100,7 @@ func TestCloseWaitsForBackgroundWork(t *testing.T) {
 	})
 }
 
-// A node that has lost the leadership must not go on reporting the state of replication from its term.
+// A node that has lost the leadership must stop reporting the state of replication from its term.
 func TestFormerLeaderHasNoSyncer(t *testing.T) {
 	withSlowReads(t, func(t *testing.T, s *Server, region *slowReadRegion) {
 		term, endTerm := context.WithCancel(t.Context())

@@ -400,8 +400,8 @@ func TestExchangeCountsAgainstTheUsersRate(t *testing.T) {
 	w.newSession(t)
 }
 
-// Two trusts of a user admit a token. The one with the longer sessions counts, whichever was added first.
-func TestTrustWithTheLongestSessionsCounts(t *testing.T) {
+// Two trusts of a user admit a token. The one that allows longer sessions applies, whichever was added first.
+func TestTrustWithTheLongestSessionLimitApplies(t *testing.T) {
 	tier.Slow(t)
 	h := newHarness(t, Limits{})
 	for _, seconds := range [][2]string{{"60", "600"}, {"600", "60"}} {
@@ -422,11 +422,14 @@ func TestRejectedExchangeIsRememberedWithItsAddress(t *testing.T) {
 	w := h.newWorkload(t, podSubject).as(otherSubject)
 	id := w.exchange(t, exchangeDenied, w.token(t)).text("RequestId")
 	text, err := h.server.activity.HandleQuery(t.Context(), []byte(`{"RequestID":"`+id+`"}`))
-	var got access.ActivityResponse
-	if err == nil {
-		err = json.Unmarshal(text, &got)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if want := newUnsignedRequest(nil).RemoteAddr; err != nil || got.Refusal == nil || got.Refusal.Source != want {
-		t.Errorf("the node remembers %s with the error %v, want the source %s", text, err, want)
+	var got access.ActivityResponse
+	if err := json.Unmarshal(text, &got); err != nil {
+		t.Fatal(err)
+	}
+	if want := newUnsignedRequest(nil).RemoteAddr; got.Refusal == nil || got.Refusal.Source != want {
+		t.Errorf("the node remembers %s, want the source %s", text, want)
 	}
 }

@@ -164,7 +164,7 @@ func TestRecordsOfActionsWithoutARequest(t *testing.T) {
 	}
 }
 
-// The node deletes its note of a restore once Happened returns, so the record must be on disk by then.
+// The node deletes the pending event of a restore once Happened returns, so the record must be on disk by then.
 func TestEventIsSyncedBeforeHappenedReturns(t *testing.T) {
 	n := newSearchRegion(t, "a").node("a")
 	realSync := durable.Sync

@@ -43,7 +43,7 @@ func TestLaterListUndoesNeitherTheRemovalNorTheAccessOfAHolder(t *testing.T) {
 
 // The lists of two data epochs are merged. The result must have the members and the pair's revocations of both, and
 // the highest index, although the later epoch has not reached it.
-func TestListsOfTwoEpochsAddUp(t *testing.T) {
+func TestListsOfTwoEpochsAreMerged(t *testing.T) {
 	own := &RevocationList{
 		Origin:  Origin{DataEpoch: "own", Index: 90, Time: time.Unix(10, 0)},
 		Members: []protocol.Peer{{ID: "a"}},

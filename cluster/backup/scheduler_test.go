@@ -193,9 +193,9 @@ func TestKeyCreatedDuringABackupCountsAsMissing(t *testing.T) {
 	})
 }
 
-// The keyring changes just after a backup. The next backup and the list must follow at once, because a new holder
-// opens no earlier backup, and only the list keeps a removed holder out of a restore.
-func TestChangeOfTheKeyringIsBackedUpAtOnce(t *testing.T) {
+// The keyring changes just after a backup. The next backup and the list must follow immediately, because a new
+// holder opens no earlier backup, and only the list keeps a removed holder out of a restore.
+func TestChangeOfTheKeyringIsBackedUpImmediately(t *testing.T) {
 	tier.Slow(t)
 	for name, every := range map[string]time.Duration{"with backups": time.Hour, "with only the list": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -221,7 +221,7 @@ func TestChangeOfTheKeyringIsBackedUpAtOnce(t *testing.T) {
 
 // A node's directory cannot be written to. Once the operator sets another one, the errors must be gone, and the node
 // must write the list and a backup without waiting for its next retry.
-func TestNewScheduleRetriesFailedWorkAtOnce(t *testing.T) {
+func TestNewScheduleRetriesFailedWorkImmediately(t *testing.T) {
 	tier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
@@ -277,8 +277,8 @@ func TestListFollowsTheBackupOfAnotherNode(t *testing.T) {
 }
 
 // Two nodes may both find that a backup is due. So a node must show itself as busy before it looks at the others for
-// the last time, and must give way if another one is busy by then.
-func TestNodeGivesWayToAConcurrentClaim(t *testing.T) {
+// the last time, and must skip the backup if another one is busy by then.
+func TestNodeSkipsABackupThatAnotherNodeHasClaimed(t *testing.T) {
 	s := NewScheduler(Config{Node: "a", Now: time.Now, Reconfigured: func() uint64 { return 0 }})
 	s.SetSchedule(Schedule{Every: time.Hour, To: "unused"})
 	s.cfg.PeerStatuses = func(context.Context) map[string]protocol.BackupStatus {

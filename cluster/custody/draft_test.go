@@ -229,7 +229,7 @@ func TestHolderThatReturnsKeepsItsEarlierAccess(t *testing.T) {
 }
 
 // A node leaves the region. The same change must remove its key, add a KEK, start a rotation and ask for a backup.
-func TestRemovedNodeIsShutOutInOneChange(t *testing.T) {
+func TestRemovedNodeLosesItsAccessInOneChange(t *testing.T) {
 	d := newRegion(t).currentDraft(t)
 	defer func() { d.Close() }()
 	oldest := &storepb.StatePosition{Index: 1}

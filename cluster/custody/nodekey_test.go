@@ -69,8 +69,8 @@ func TestHostWithoutAKeyAtSealPathHasNoMisplacedKey(t *testing.T) {
 	}
 }
 
-// The node's key file disappears. The node must notice that at its daily check, or at once if the operator asks. The
-// file may be anywhere now, so the node must have its key listed as removed, and must get a new one.
+// The node's key file disappears. The node must notice that at its daily check, or immediately if the operator asks.
+// The file may be anywhere now, so the node must have its key listed as removed, and must get a new one.
 func TestLostNodeKeyIsReplacedAtTheNextCheck(t *testing.T) {
 	tier.Slow(t)
 	for name, check := range map[string]func(*testRegion){
@@ -98,21 +98,21 @@ func TestLostNodeKeyIsReplacedAtTheNextCheck(t *testing.T) {
 	}
 }
 
-// A probe fails, because a directory is in the way of its file. The node must show the error, and must clear it by
+// A probe fails, because a directory has the name of its file. The node must show the error, and must clear it by
 // itself once the directory is gone.
 func TestFailedProbeIsRepeatedUntilItPasses(t *testing.T) {
 	tier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newRegionWithNodeKey(t)
 		defer runInBackground(t, r.KeepNodeKey)()
-		obstacle := r.nodeKey.Path() + ".probe"
-		must(0, os.MkdirAll(filepath.Join(obstacle, "child"), 0o700))
+		blockingDir := r.nodeKey.Path() + ".probe"
+		must(0, os.MkdirAll(filepath.Join(blockingDir, "child"), 0o700))
 		must(r.ServeProbe(t.Context(), nil))
 		synctest.Wait()
 		if r.Status().NodeKeyError == "" {
 			t.Error("the status has no error after the failed probe")
 		}
-		must(0, os.RemoveAll(obstacle))
+		must(0, os.RemoveAll(blockingDir))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := r.Status().NodeKeyError; got != "" {

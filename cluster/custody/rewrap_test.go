@@ -81,7 +81,7 @@ func TestVerificationCountsTheSecretsThatNeedAnOldKEK(t *testing.T) {
 	}
 }
 
-// A rewrap skips a damaged secret. A failure of the keyring itself is no damage, and must end the pass.
+// A rewrap skips a corrupt secret. A failure of the keyring itself is not corruption, and must stop the pass.
 func TestRewrapFailsIfItsKeyringIsClosed(t *testing.T) {
 	tier.Slow(t)
 	r := newRegion(t)

@@ -223,7 +223,7 @@ func runInBackground(t *testing.T, loop func(context.Context)) (stop func()) {
 	}
 }
 
-// The leader has rewrapped a secret, but fails to retire the old KEK. Its status must show the error beside the
+// The leader has rewrapped a secret, but fails to retire the old KEK. Its status must show the error and the
 // progress, until its term ends.
 func TestLeaderShowsItsFailureUntilItsTermEnds(t *testing.T) {
 	tier.Slow(t)

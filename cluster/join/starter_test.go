@@ -189,7 +189,7 @@ func TestStarterCountsAsJoiningOnlyDuringItsRequests(t *testing.T) {
 	})
 }
 
-func TestJoiningStarterTellsItsPeers(t *testing.T) {
+func TestJoiningStarterReportsItsStateToPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config, _ := newMember()
 		joining := &Starter{Secret: regionSecret}

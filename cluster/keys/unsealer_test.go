@@ -185,7 +185,7 @@ func TestCachedKeysAreEvicted(t *testing.T) {
 	}
 }
 
-// A slow provider opens a generation of the keyring. Meanwhile the node meets the next one, of which it is no holder.
+// A slow provider opens a generation of the keyring. Meanwhile the next one is stored, without the node as a holder.
 // The late result must be wiped, and must not unseal the node.
 func TestSlowProviderDoesNotBringBackAnOlderKeyring(t *testing.T) {
 	tier.Slow(t)

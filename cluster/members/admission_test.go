@@ -51,7 +51,7 @@ func TestResponseOfTheLeaderIsComplete(t *testing.T) {
 
 // A node remembers the run of another from that node's request, and also from its response. The applied index belongs
 // to one run, and would make the next one look rolled back.
-func TestNewRunReplacesWhatIsRememberedOfTheLastOne(t *testing.T) {
+func TestNewRunOfAPeerReplacesItsRecordedRunAndIndex(t *testing.T) {
 	tier.Slow(t)
 	for _, source := range []string{"request", "response"} {
 		r := &region{t: t}
@@ -76,7 +76,7 @@ func TestNewRunReplacesWhatIsRememberedOfTheLastOne(t *testing.T) {
 }
 
 // Node b is admitted without a leader, although it has lost entries that it had applied. A restart must not make it
-// forget that. Once it has caught up, its disk counts as sound again.
+// forget that. Once it has caught up, its disk no longer counts as rolled back.
 func TestRollbackIsRememberedUntilTheLogHasCaughtUp(t *testing.T) {
 	tier.Slow(t)
 	r := &region{t: t}

@@ -18,8 +18,8 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// region is the voters a and b, which have only an Admitter and call each other without a network. Their addresses on
-// record are a:1 and b:1.
+// region simulates the voters a and b, which have only an Admitter and call each other without a network. Their
+// recorded addresses are a:1 and b:1.
 type region struct {
 	t         *testing.T
 	listening sync.Map // address -> *Admitter

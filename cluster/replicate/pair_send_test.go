@@ -228,8 +228,8 @@ func exchangeWith(report *storepb.PairReport) *pairExchange {
 	return &pairExchange{request: new(storepb.PairRequest), report: report}
 }
 
-// A request to the partner times out, and the next one gets a response. Writes must then wait for the partner again at
-// once, and not only after ReplyTimeout.
+// A request to the partner times out, and the next one gets a response. Writes must then wait for the partner again
+// immediately, and not only after ReplyTimeout.
 func TestResponseEndsThePauseAfterATimeout(t *testing.T) {
 	withPair(t, func(w *world, a, _ *region) {
 		p := a.pairRecord()
@@ -299,7 +299,7 @@ func TestRevocationIsSentAheadOfABacklogOnce(t *testing.T) {
 	})
 }
 
-// The partner fails every request that describes a key. A revocation normally travels with its key. After one
+// The partner fails every request that describes a key. A revocation is normally sent with its key. After one
 // failure it must go ahead on its own, so that it does not keep failing together with the rest.
 func TestRevocationIsSentAloneAfterAFailedRequest(t *testing.T) {
 	tier.Slow(t)

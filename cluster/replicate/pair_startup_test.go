@@ -9,9 +9,9 @@ import (
 	"meridian/store/storetest/tier"
 )
 
-// A node has seen its region catch up with the partner. Another node may follow it only once that has applied the
-// same changes, or it would serve what the partner has revoked.
-func TestNodeEndsItsWaitOnlyWithTheChangesOfTheNodeThatItFollows(t *testing.T) {
+// A node has seen its region catch up with the partner. Another node may end its wait only once it has applied the
+// same changes, or it would serve objects that the partner has revoked.
+func TestStartupWaitEndsOnlyAfterTheNodeHasCaughtUp(t *testing.T) {
 	tier.Slow(t)
 	withPair(t, func(w *world, a, _ *region) {
 		log := slog.New(slog.DiscardHandler)
@@ -34,19 +34,19 @@ func TestNodeEndsItsWaitOnlyWithTheChangesOfTheNodeThatItFollows(t *testing.T) {
 }
 
 // A node's time has nearly run out when another node reports that the region has lost changes. An hour later, that is
-// repaired. The node must then wait a whole minute for the remaining changes, and not give up at once.
+// repaired. The node must then wait a whole minute for the remaining changes, and not give up immediately.
 func TestWaitStartsOverAfterLostChangesAreRepaired(t *testing.T) {
 	now := time.Unix(1000, 0)
 	wait := New(Config{Now: func() time.Time { return now }}).NewStartupWait(slog.New(slog.DiscardHandler))
-	hear := func(hasLost bool) {
+	receiveReport := func(hasLost bool) {
 		other := &protocol.PairWait{Remaining: MaxStartupWait, PartnerResponds: true, LostChanges: hasLost}
 		wait.FollowNodes([]NodeProfile{{Waiting: other}}, 0)
 		wait.Limit(MaxStartupWait)
 	}
 	wait.Limit(time.Second)
-	hear(true)
+	receiveReport(true)
 	now = now.Add(time.Hour)
-	hear(false)
+	receiveReport(false)
 	if got, _ := wait.Describe(); got == nil || got.Remaining != MaxStartupWait {
 		t.Errorf("the wait is %+v, want %v remaining", got, MaxStartupWait)
 	}

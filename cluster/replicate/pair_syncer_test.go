@@ -92,7 +92,7 @@ func TestLeaderWaitsBeforeItResendsRejectedChanges(t *testing.T) {
 
 // A leader has been in contact with its partner for a minute when the link fails. It records the partner as away only
 // after AwayAfter from the last response, because writes do not wait for a partner that is away.
-func TestPartnerIsAwayOnlyAfterASilenceSinceItsLastResponse(t *testing.T) {
+func TestPartnerIsAwayOnlyAfterATimeoutSinceItsLastResponse(t *testing.T) {
 	tier.Slow(t)
 	withPair(t, func(w *world, a, _ *region) {
 		syncer := a.NewPairSyncer()
@@ -105,18 +105,18 @@ func TestPartnerIsAwayOnlyAfterASilenceSinceItsLastResponse(t *testing.T) {
 		isAwayAfter(time.Minute)
 		w.failRequests(anyMessage)
 		w.require(!isAwayAfter(AwayAfter-time.Second), "the partner is away a second early, want it present")
-		w.require(isAwayAfter(time.Second), "the partner is present after %v of silence, want it away", AwayAfter)
+		w.require(isAwayAfter(time.Second), "the partner is present after %v without a response, want it away", AwayAfter)
 	})
 }
 
 // The region has recorded that its partner lacks a key. A new leader that cannot reach the partner must keep that
 // record when it notes the partner as away.
-func TestSilentPartnerStillLacksKeys(t *testing.T) {
+func TestUnreachablePartnerStillLacksKeys(t *testing.T) {
 	tier.Slow(t)
 	withPair(t, func(w *world, a, b *region) {
 		a.exceedKeyLimitOf(b)
 		must(a.NewPairSyncer().Step(a.ctx))
-		w.require(a.pairRecord().PartnerLacksKeys, "the partner lacks no key according to the record, want it to")
+		w.require(a.pairRecord().PartnerLacksKeys, "the record does not say that the partner lacks keys")
 
 		a.changeMemory(func(m *partnerMemory) { m.report = nil })
 		w.failRequests(anyMessage)
@@ -130,7 +130,7 @@ func TestSilentPartnerStillLacksKeys(t *testing.T) {
 	})
 }
 
-// The partner has no room for three keys, and each request holds only one. An attempt must send all of them, and then
+// Three keys exceed the partner's limit, and each request holds only one. An attempt must send all of them, and then
 // end. The attempts also end after one of them has solved a problem.
 func TestRetryGoesThroughAllProblemsAndEnds(t *testing.T) {
 	tier.Slow(t)
@@ -168,9 +168,9 @@ func TestRetryGoesThroughAllProblemsAndEnds(t *testing.T) {
 	})
 }
 
-// The partner rejects two keys, and would now accept the second. The retries must take turns, so that the first key
+// The partner rejects two keys, and would now accept the second. The retries must alternate, so that the first key
 // does not hold back the second. That also holds if the retry of the first key gets no response.
-func TestRejectedChangesTakeTurns(t *testing.T) {
+func TestRejectedChangesAreRetriedRoundRobin(t *testing.T) {
 	tier.Slow(t)
 	withPair(t, func(w *world, a, b *region) {
 		first := a.newKey(symmetric)

@@ -202,7 +202,7 @@ func TestFailedEndOfARotationIsRetried(t *testing.T) {
 }
 
 // Several keys have the same problem. The status names a revoked key before any other, and dates the problem by the
-// oldest key. The keys are in a map, so the test repeats the call to meet them in several orders.
+// oldest key. The keys are in a map, so the test repeats the call to cover several orders.
 func TestStatusNamesARevocationAndTheOldestDate(t *testing.T) {
 	const kind = protocol.ReplicaUnreachable
 	syncer := New(Config{}).NewSyncer()

@@ -59,8 +59,8 @@ func TestDisconnectDropsAllConnectionsToANode(t *testing.T) {
 	}
 }
 
-// A request times out on one stream. The idle stream to the same node has probably died too, and must fail at once
-// instead of costing another timeout.
+// A request times out on one stream. The idle stream to the same node has probably died too, and must fail
+// immediately instead of costing another timeout.
 func TestFailedRequestExpiresTheOtherStreamsToANode(t *testing.T) {
 	tier.Slow(t)
 	_, streams := openStreams(t)

@@ -233,9 +233,9 @@ func TestRetryPermitsOnlyOneLogin(t *testing.T) {
 	}
 }
 
-// A rejected login could be remembered only in memory. A later login must replace that memory: a success clears it, and
-// a rejection that is written to the file can be cleared by deleting the file.
-func TestRejectedLoginInMemoryGivesWayToTheNextLogin(t *testing.T) {
+// A rejected login cannot be written to its file, and so is kept in memory. A later login must replace it: a success
+// clears it, and a rejection that is written to the file can be cleared by deleting the file.
+func TestNextLoginReplacesARejectionThatIsOnlyInMemory(t *testing.T) {
 	for _, isPINWrong := range []bool{false, true} {
 		hsm := &countingHSM{isPINWrong: true}
 		dir := filepath.Join(t.TempDir(), "missing")

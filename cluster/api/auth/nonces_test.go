@@ -399,8 +399,8 @@ func TestWritesFromBeforeARestoreAreRefused(t *testing.T) {
 	}
 }
 
-// The access key id and the nonce are hashed together. Two requests whose parts only join to the same text are not
-// replays of each other.
+// The access key id and the nonce are hashed together. Two requests are not replays of each other just because
+// their ids and nonces concatenate to the same string.
 func TestNonceBelongsToItsAccessKey(t *testing.T) {
 	g := mustOpenNonces(t, testNonceConfig("", nonceStart))
 	for _, parts := range [][2]string{{"ab", "c"}, {"a", "bc"}, {"ba", "c"}} {
@@ -432,8 +432,8 @@ func TestSavedNoncesAreCountedAfterARestart(t *testing.T) {
 	}
 }
 
-// The clock was a year ahead, and is corrected while no request arrives. The node must lower its floor all the same:
-// it reports the floor in its check of readiness, and gets no requests until that check passes.
+// The clock was a year ahead, and is corrected while no request arrives. The node must still lower its floor,
+// because it reports the floor in its readiness check, and gets no requests until that check passes.
 func TestFloorFromAWrongClockIsLoweredWithoutARequest(t *testing.T) {
 	want := nonceStart.Add(NonceWindow + time.Second)
 	afterWrongClock := func() *Nonces {

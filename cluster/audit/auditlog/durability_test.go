@@ -100,7 +100,7 @@ func TestRemovalIsOnDiskBeforeTheFileIsDeleted(t *testing.T) {
 	}
 }
 
-// Until the compressed copy of a file is synced, a power loss could take it away. The original must still exist then.
+// Until the compressed copy of a file is synced, a power loss could destroy it. The original must still exist then.
 func TestOriginalStaysUntilItsCompressedCopyIsSynced(t *testing.T) {
 	tier.Slow(t)
 	durabletest.FailEachSync(t, func(t *testing.T, fault *durabletest.Fault) {
@@ -169,13 +169,21 @@ func TestNewNamesAreSyncedInTheirDirectories(t *testing.T) {
 		}
 	}
 	must(t, n.Close())
-	wantSynced(func() error { n.open(); return nil }, func() string { return n.runningMarker() })
+	reopen := func() error {
+		n.open()
+		return nil
+	}
+	wantSynced(reopen, func() string { return n.runningMarker() })
 
 	must(t, n.Checkpoint())
 	for len(n.files(Uses)) < 2 {
 		n.fill(Uses, 1)
 	}
-	wantSynced(func() error { _, _, err := n.Sync(Uses); return err }, func() string { return n.files(Uses)[1].Path })
+	syncUses := func() error {
+		_, _, err := n.Sync(Uses)
+		return err
+	}
+	wantSynced(syncUses, func() string { return n.files(Uses)[1].Path })
 
 	must(t, os.Remove(n.files(Uses)[1].Path))
 	must(t, n.Checkpoint())
@@ -210,7 +218,7 @@ func TestUnsyncedRecordsAreWrittenAgainAfterAFailedSync(t *testing.T) {
 }
 
 // The checkpoints of a removed node expire. They must not come back with a restart.
-func TestExpiredCheckpointsLeaveTheDisk(t *testing.T) {
+func TestExpiredCheckpointsAreDeletedFromDisk(t *testing.T) {
 	tier.Slow(t)
 	n := newMemoryNode(t)
 	removed := newNode(t, "removed")

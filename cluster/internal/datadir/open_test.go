@@ -157,7 +157,7 @@ func TestIndexOfAQuarantinedSnapshotIsNeverForgotten(t *testing.T) {
 }
 
 // The node has waited for space to rebuild a damaged state, and a snapshot from the leader has since replaced that
-// state. The next check must withdraw every sign of the damage.
+// state. The next check must clear the marker, the error and the request for space.
 func TestCheckOfAHealthyStateClearsEarlierDamage(t *testing.T) {
 	tier.Slow(t)
 	d := openDirWithSnapshot(t)
@@ -173,7 +173,7 @@ func TestCheckOfAHealthyStateClearsEarlierDamage(t *testing.T) {
 	if got := d.SpaceNeeded(); got != 0 {
 		t.Errorf("the node waits for %d bytes; want 0", got)
 	}
-	_ = d.ReportDamage(store.ErrCorrupt)
+	_ = d.ReportDamage(store.ErrCorrupt) // It returns its argument.
 	if err := d.Unrepaired(); err != nil {
 		t.Errorf("new damage counts as unrepaired before a search for a source: %v", err)
 	}

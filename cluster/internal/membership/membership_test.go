@@ -25,7 +25,8 @@ func TestFormingEndsOnlyAfterTheFirstKeyExists(t *testing.T) {
 		m := New(Config{
 			Propose: func(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
 				desired := c.GetSetRoster().Roster
-				got = append(got, fmt.Sprintf("propose revision %d with %d founders", desired.Revision, len(desired.Founders)))
+				call := fmt.Sprintf("propose revision %d with %d founders", desired.Revision, len(desired.Founders))
+				got = append(got, call)
 				return &storepb.Result{Code: storepb.Code_OK, CommandIndex: 7}, nil
 			},
 			WaitApplied: func(_ context.Context, index uint64) error {

@@ -9,7 +9,7 @@ import (
 
 // Without the pinned keys and the identity, a node would trust any certificate of the CA, and nodes from before a
 // restore.
-func TestTransportGetsAllThatThePeerListKnows(t *testing.T) {
+func TestTransportConfigHasThePeerListsAddressesKeysAndIdentity(t *testing.T) {
 	list, err := members.ParsePeerList([]byte(`{
 		"identity": "AQ==",
 		"members": [{"id": "a", "address": "first:1"}, {"id": "b", "address": "b:1"}],

@@ -24,7 +24,7 @@ func must(t *testing.T, err error) {
 }
 
 // A host abandons a restore, and joins a region that is still forming. Its first start must not install the restored
-// files, and must wait for the other founders. A power loss must not take the data directory away.
+// files, and must wait for the other founders. The data directory must survive a power loss.
 func TestJoinAfterAnAbandonedRestore(t *testing.T) {
 	tier.Slow(t)
 	parent := memdir.New(t)
