@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"os"
+	"slices"
+	"strings"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
@@ -37,6 +39,12 @@ func (t *Target) useWorkloadFromEnv() error {
 	return nil
 }
 
+// DefaultTokenFile is where a pod mounts its token. A CI job replaces the path with its own.
+const DefaultTokenFile = "/var/run/secrets/meridian/token"
+
+// caPathVariables tell other programs the path of a CA file.
+var caPathVariables = []string{"NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE", "ALIBABA_CLOUD_CA_BUNDLE", "AWS_CA_BUNDLE"}
+
 // Workload holds the settings with which a program exchanges its token for sessions of a user.
 type Workload struct {
 	User, Issuer, TokenFile string
@@ -50,7 +58,7 @@ func (w Workload) Environ(r *ReadyRegion) []string {
 		protocol.EnvRoleARN + "=" + protocol.RoleARN(r.Account, w.User),
 		protocol.EnvProviderARN + "=" + protocol.ProviderARN(r.Account, w.Issuer),
 		protocol.EnvTokenFile + "=" + w.TokenFile,
-	}, regionEnviron(r)...)
+	}, w.withoutLocalCAPaths(regionEnviron(r))...)
 	if !w.KeepsAccessKey {
 		environ = withCleared(environ, accessKeyVariables)
 	}
@@ -62,9 +70,22 @@ func (w Workload) AWSEnviron(r *ReadyRegion) []string {
 	environ := append([]string{
 		"AWS_ROLE_ARN=" + protocol.AWSRoleARN(r.Account, w.User),
 		"AWS_WEB_IDENTITY_TOKEN_FILE=" + w.TokenFile,
-	}, awsRegionEnviron(r)...)
+	}, w.withoutLocalCAPaths(awsRegionEnviron(r))...)
 	if !w.KeepsAccessKey {
 		environ = withCleared(environ, awsAccessKeyVariables)
 	}
 	return withCleared(environ, targetVariables, awsSessionVariables)
+}
+
+// withoutLocalCAPaths removes the paths of this host's CA files from the settings of a pod or a CI job. The files do
+// not exist there, and a missing SSL_CERT_FILE breaks TLS in programs such as curl. A workload with its own token file
+// may run on this host, and so keeps the paths.
+func (w Workload) withoutLocalCAPaths(environ []string) []string {
+	if w.TokenFile != DefaultTokenFile {
+		return environ
+	}
+	return slices.DeleteFunc(environ, func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		return slices.Contains(caPathVariables, name)
+	})
 }

@@ -15,14 +15,10 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-const (
-	defaultTokenFile = "/var/run/secrets/meridian/token"
-
-	workloadHelp = `With --issuer, the user gets a trust in place of an access key, and the output
+const workloadHelp = `With --issuer, the user gets a trust in place of an access key, and the output
 contains no secret: the workload exchanges the token in --token-file for
 sessions. See "meridian issuer" and "meridian user trust".
 ` + subjectHelp
-)
 
 // workloadFlags hold the flags with which `meridian user create` gives the user a trust and no access key.
 type workloadFlags struct {
@@ -33,7 +29,7 @@ type workloadFlags struct {
 
 func (f *workloadFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	f.trustFlags.addTo(c, v)
-	c.Flags().StringVar(&f.tokenFile, "token-file", defaultTokenFile, "`PATH` at which the workload finds its token")
+	c.Flags().StringVar(&f.tokenFile, "token-file", cli.DefaultTokenFile, "`PATH` at which the workload finds its token")
 }
 
 // checkCombination sets isUsed, and rejects the flags for an access key together with those for a workload.

@@ -42,7 +42,7 @@ clear an access key of earlier settings, unless the user may have one.`,
 	}
 	c.Flags().BoolVar(&f.aws, "aws", false, "print the variables for programs that use the AWS KMS API instead")
 	c.Flags().StringVar(&f.issuer, "issuer", "", "the workload's `ISSUER`, if the user has trusts in several")
-	c.Flags().StringVar(&f.tokenFile, "token-file", defaultTokenFile, "`PATH` at which the workload finds its token")
+	c.Flags().StringVar(&f.tokenFile, "token-file", cli.DefaultTokenFile, "`PATH` at which the workload finds its token")
 	return withOneArg(v, c, completeUsers(v), f.run)
 }
 
