@@ -22,7 +22,10 @@ func TestNewClusterReplacesTheIdentityOfTheOldOne(t *testing.T) {
 	}
 	c.Keyring.NeedsBackup = true
 	c.Keyring.Canary = []byte("new canary")
-	before := from(r, func(v *View) (Region, error) { region, _ := v.Region(); return region, nil })
+	before := from(r, func(v *View) (Region, error) {
+		region, _ := v.Region()
+		return region, nil
+	})
 	r.must(r.store.ForceNewCluster(c))
 
 	v := r.view()

@@ -240,7 +240,7 @@ func TestWorkloadFromEnvHasEverySetting(t *testing.T) {
 	}
 	got, err := WorkloadFromEnv(func(name string) string { return environment[name] })
 	want := Workload{RoleARN: "role", TokenFile: "file", ProviderARN: "provider", SessionName: "name"}
-	if err != nil || *got != want {
+	if err != nil || got == nil || *got != want {
 		t.Errorf("got the workload %+v and the error %v, want %+v", got, err, want)
 	}
 }

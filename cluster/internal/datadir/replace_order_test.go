@@ -85,7 +85,7 @@ func wantEntries(t *testing.T, dir string, want ...string) {
 
 // The markers and the member list describe the old files. Beside the new ones, they would make the start discard the
 // recovered state, or refuse it. A recovery never starts from a directory with DiffersMarker.
-func TestInstallStagedTakesAwayWhatDescribesTheOldFiles(t *testing.T) {
+func TestInstallStagedRemovesTheOldMarkersAndMemberList(t *testing.T) {
 	tier.Slow(t)
 	lock := lockWithOldFile(t)
 	for _, name := range append(slices.Clone(allMarkers), membersFile) {
@@ -96,7 +96,9 @@ func TestInstallStagedTakesAwayWhatDescribesTheOldFiles(t *testing.T) {
 	must(t, lock.Stage(writeNewFiles))
 	must(t, lock.InstallStaged())
 	former, err := filepath.Glob(lock.Path(FormerPrefix + "*"))
-	must(t, err)
+	if err != nil || len(former) != 1 {
+		t.Fatalf("the replaced files are in %q (%v), want one directory", former, err)
+	}
 	wantEntries(t, lock.Name(), filepath.Base(former[0]), "log", "state")
 }
 
