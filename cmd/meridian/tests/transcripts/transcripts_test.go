@@ -171,6 +171,9 @@ type streams struct {
 	isSorted bool
 }
 
+// slownessPattern matches the notice that a command prints only if the machine is slow.
+var slownessPattern = regexp.MustCompile(`^! .* is not responding, retrying$`)
+
 // run runs a command line, and returns its events and exit code.
 func (s *shell) run(line string) (events []string, code int) {
 	words, restore := s.setVariables(s.split(line))
@@ -193,7 +196,7 @@ func (s *shell) run(line string) (events []string, code int) {
 	}
 	for _, event := range joinJSON(s.events.take()) {
 		event = s.names.replace(event)
-		if std.filter.MatchString(event) {
+		if std.filter.MatchString(event) && !slownessPattern.MatchString(event) {
 			events = append(events, event)
 		}
 	}
