@@ -103,6 +103,7 @@ func (r *testRegion) afterCrash() string {
 // file is mostly free pages ("swollen"), the list is too large to write that often, so only Close stores it. After a
 // crash, such a file has no list, and must still open with the same state.
 func TestFreelistIsStoredUnlessASwollenStoreCrashes(t *testing.T) {
+	tier.Slow(t)
 	normal := newRegion(t)
 	normal.createKeys(0, 100)
 	if !storesFreelist(t, normal.afterCrash()) {
@@ -172,6 +173,7 @@ func TestCompactKeepsEveryRecord(t *testing.T) {
 // The test simulates crashes by copying the directory whenever Compact opens a file: before it creates the new file,
 // while that file is empty, and after the rename.
 func TestCrashDuringCompactLosesNothing(t *testing.T) {
+	tier.Slow(t)
 	r := swollenRegion(t)
 	want := r.dump()
 	var crashes []string

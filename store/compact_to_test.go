@@ -9,9 +9,11 @@ import (
 	"testing"
 
 	"meridian/store/internal/record"
+	"meridian/store/storetest/tier"
 )
 
 func TestCompactToKeepsEveryRecordAndIsPaced(t *testing.T) {
+	tier.Slow(t)
 	r := swollenRegion(t)
 	var want, got, paced bytes.Buffer
 	r.read(func(v *View) {

@@ -137,6 +137,7 @@ func (r *testRegion) misplaceKey(id []byte) {
 // records after it. The trial (a dry run with Store.Try) must reject a write that causes such a split, so that no
 // readable key is lost.
 func TestTrialKeepsAMisplacedKeyOutOfBranchPages(t *testing.T) {
+	tier.Slow(t)
 	// Avoid the records of the first leaf page. Open verifies that page, and would find the corruption itself.
 	const first, last = 24, 36
 	for misplaced := first; misplaced < last; misplaced++ {
@@ -159,6 +160,7 @@ func TestTrialKeepsAMisplacedKeyOutOfBranchPages(t *testing.T) {
 // That would move the corrupt record into the bucket's first leaf page, and Open fails if that page is corrupt. The
 // trial (a dry run with Store.Try) must reject such a deletion, so that the store can still be reopened.
 func TestTrialKeepsAMisplacedKeyOutOfTheFirstLeaf(t *testing.T) {
+	tier.Slow(t)
 	const aliases = 80
 	name := func(n int) string { return fmt.Sprintf("alias/%0200d", n) }
 	for misplaced := 24; misplaced < 36; misplaced++ {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/store/storetest/tier"
 )
 
 // randomKeyStatements returns up to three statements that name only keys, by ids in various forms.
@@ -32,6 +34,7 @@ func randomKeyStatements(random *rand.Rand, keys []string) (statements []string)
 
 // Each random change is checked twice. The second time, it also has a statement that matches nothing but forces a scan.
 func TestCheckPolicyOfNamedKeysEqualsTheScan(t *testing.T) {
+	tier.Slow(t)
 	h := newHarness(t, Limits{})
 	random := rand.New(rand.NewPCG(1, 2))
 	users := []*harness{h.userNamed(t, "ann"), h.userNamed(t, "bob")}

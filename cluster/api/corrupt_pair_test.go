@@ -347,6 +347,7 @@ func TestCorruptRecordFailsTheWholeBatchBesideAnIntactPartner(t *testing.T) {
 
 // A key's record becomes corrupt while the key is cached. Only a revocation of that key may remove it from the cache.
 func TestCorruptPartnerEvictsOnlyARevokedKey(t *testing.T) {
+	tier.Slow(t)
 	const unavailable = protocol.CodeServiceUnavailableTemporary
 	for _, test := range []struct {
 		action string

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
+	"meridian/store/storetest/tier"
 )
 
 // Six rows are exported. Three must fail: one is not a ciphertext, one has a wrong context, and one a disabled key. The
@@ -235,6 +236,7 @@ func TestImportAcceptsThePreviousTransportKey(t *testing.T) {
 }
 
 func TestMigrationBatchLimitsRowsAndBytes(t *testing.T) {
+	tier.Slow(t)
 	b := newBatches(t)
 	row := sealed{b.encrypt(t, b.newKey(t), "x"), ``}
 	many := make([]sealed, batch.MaxRows+1)

@@ -248,6 +248,7 @@ func TestDamageOfASwollenFileIsReportedAndKept(t *testing.T) {
 }
 
 func TestStopTakesASnapshotOnlyOfASmallState(t *testing.T) {
+	tier.Slow(t)
 	usedBytes := func(n *testNode, size int) int {
 		n.write(size)
 		space, err := n.store.Space()
