@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -171,7 +172,10 @@ func TestEventIsSyncedBeforeHappenedReturns(t *testing.T) {
 	defer func() { durable.Sync = realSync }()
 	isSynced := false
 	durable.Sync = func(file *os.File) error {
-		text, _ := os.ReadFile(file.Name()) // fails for a directory
+		text, err := os.ReadFile(file.Name())
+		if err != nil && !errors.Is(err, syscall.EISDIR) {
+			t.Error(err)
+		}
 		isSynced = isSynced || bytes.Contains(text, []byte(`"action":"Restore"`))
 		return realSync(file)
 	}

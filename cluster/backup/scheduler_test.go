@@ -104,7 +104,9 @@ func (r *region) newServingScheduler() *Scheduler {
 			keyring, err := r.manifest().OpenKeyring(ctx, r.root)
 			return &Stream{ReadCloser: io.NopCloser(bytes.NewReader(content)), Keyring: keyring}, err
 		},
-		PeerStatuses: func(context.Context) map[string]protocol.BackupStatus { return map[string]protocol.BackupStatus{} },
+		PeerStatuses: func(context.Context) map[string]protocol.BackupStatus {
+			return map[string]protocol.BackupStatus{}
+		},
 	})
 	s.SetSchedule(Schedule{Every: time.Hour, Keep: 5, To: memdir.New(r.TB)})
 	return s

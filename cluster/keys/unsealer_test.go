@@ -152,7 +152,11 @@ func storeNextKeyring(t *testing.T, u *Unsealer, key seal.Provider) {
 
 func newRootKey(t *testing.T) *seal.Key {
 	key := noError(seal.GenerateKey())
-	t.Cleanup(func() { _ = key.Close() })
+	t.Cleanup(func() {
+		if err := key.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 	return key
 }
 
