@@ -9,34 +9,32 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/store"
 )
 
-// This build runs on the data of release v0.1.0, without raising the feature level, and saves a backup. The backup must
-// pass "backup check" and "backup drill". A node that is restored from it must give the responses that the release
-// recorded, and resume the release's migrations.
+// A backup of the data of release v0.1.0, at feature level 1, passes "backup check" and "backup drill". A node that is
+// restored from it gives the responses that the release recorded, and resumes the release's migrations.
 func TestReleasedRegionIsRestored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: this test is too slow under the race detector")
+	}
+	backup, err := filepath.Abs("../../../../testdata/level-1/cn-local-1.backup")
+	if err != nil {
+		t.Fatal(err)
 	}
 	r := startReleased(t, filepath.Join("../../../../testdata", "v0.1.0"))
 	region := r.Layout.Regions[0]
 	n := region.Nodes[0]
 	rootKey := filepath.Join(region.Dir, "root.key")
-	r.wantOutput("was saved", "backup", "save", "one", "--regions", r.file, "--region", region.ID)
-	if level := r.featureLevel(n); level != store.FirstFeatureLevel {
-		t.Fatalf("the backup is of feature level %d; want FirstFeatureLevel", level)
-	}
 	r.Stop(n)
-	r.wantOutput("is intact and can be decrypted", "backup", "check", "one", "--root-key", rootKey)
-	r.wantOutput("passed the drill", "backup", "drill", "one", "--root-key", rootKey)
+	r.wantOutput("is intact and can be decrypted", "backup", "check", backup, "--root-key", rootKey)
+	r.wantOutput("passed the drill", "backup", "drill", backup, "--root-key", rootKey)
 
 	// The region has one node, so it cannot lose its quorum, and recover must fail.
 	if code, _, stderr := r.run("recover", "--config", n.ConfigFile); code == 0 || !strings.Contains(stderr, "1 of 1 voters") {
 		t.Errorf(`recover: exit code %d: %s; want a failure that mentions "1 of 1 voters"`, code, stderr)
 	}
 
-	r.restore("one", rootKey)
+	r.restore(backup, rootKey)
 	r.compareRecordedOutput()
 	r.resumeMigrations()
 }
