@@ -18,10 +18,11 @@ import (
 
 // execFlags name a user-supplied program that reads and writes the rows instead of files.
 type execFlags struct {
-	command string
-	pass    []string // if not nil, the only variables passed besides alwaysPassed
-	swap    bool     // write by compare-and-swap
-	started atomic.Pointer[program.Exec]
+	command        string
+	pass           []string // if not nil, the only variables passed besides alwaysPassed
+	swap           bool     // write by compare-and-swap
+	writersStopped bool     // nothing else writes the rows, so a plain write is safe
+	started        atomic.Pointer[program.Exec]
 }
 
 func (f *execFlags) addTo(c *cobra.Command) {
@@ -38,12 +39,16 @@ func (f *execFlags) addTo(c *cobra.Command) {
 	cli.AllowEmpty(c, "exec-env") // only the variables in alwaysPassed
 }
 
-// addSwapTo declares the flag that only a run has.
-func (f *execFlags) addSwapTo(c *cobra.Command) {
+// addWriteFlagsTo declares the flags that only a run has.
+func (f *execFlags) addWriteFlagsTo(c *cobra.Command) {
 	c.Flags().BoolVar(
 		&f.swap, "exec-swap", false,
 		"keep the application's concurrent writes: start the program with swap instead of write, and also send it "+
 			"each row's old ciphertext to compare",
+	)
+	c.Flags().BoolVar(
+		&f.writersStopped, "writers-stopped", false,
+		"confirm that nothing else writes the rows during the run; required for --exec without --exec-swap",
 	)
 }
 
@@ -111,6 +116,21 @@ func (f *execFlags) check(fileFlags ...string) error {
 		return clierr.UsageError(
 			"--exec cannot be combined with --out, --compression or --format: the program " +
 				"receives the rows as JSON lines",
+		)
+	}
+	return nil
+}
+
+// checkWriters rejects a run whose program could overwrite the application's writes, for which there is no undo file.
+func (f *execFlags) checkWriters() error {
+	switch {
+	case !f.given() && f.writersStopped:
+		return clierr.UsageError("--writers-stopped requires --exec")
+	case f.given() && !f.swap && !f.writersStopped:
+		return clierr.UsageError(
+			"--exec can overwrite the changes of other writers and restore deleted rows: pass --exec-swap if the " +
+				"program supports it, or stop all other writers and pass --writers-stopped; see " +
+				"docs/guides/migrate-tables.md",
 		)
 	}
 	return nil
