@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -237,11 +238,11 @@ func (f *tableFlags) openForPlan(
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := t.CheckWritable(ctx); err != nil {
+	if err := cmp.Or(t.CheckWritable(ctx), t.CheckKeepsColumns()); err != nil {
 		t.Close()
 		return nil, nil, tableError(err)
 	}
-	warnOfHistory(p, t)
+	warnOfOtherRows(p, t)
 	return plannedRows{tableRows{ctx, t}, w}, closer(t), nil
 }
 
@@ -253,8 +254,14 @@ func closer(t *table.Table) func() error {
 	}
 }
 
-// warnOfHistory warns that a run cannot move all ciphertexts of a versioned table.
-func warnOfHistory(p *cliout.Printer, t *table.Table) {
+// warnOfOtherRows names the rows that a census of the table counts, and that a run does not move.
+func warnOfOtherRows(p *cliout.Printer, t *table.Table) {
+	if children := t.Children(); len(children) > 0 {
+		p.WarnAlways(
+			"A run moves only the table's own rows. Move the tables that inherit from it separately: %s. "+
+				"meridian key census counts their rows too.", strings.Join(children, ", "),
+		)
+	}
 	if t.IsVersioned() {
 		p.WarnAlways(
 			"The table is system-versioned, so its history keeps the old ciphertexts and still needs their keys. " +
@@ -263,7 +270,7 @@ func warnOfHistory(p *cliout.Printer, t *table.Table) {
 	}
 }
 
-// count adds the table's rows to the census, including those of its history.
+// count adds the table's rows to the census, including those of its history and its children.
 func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusView) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
@@ -275,6 +282,9 @@ func (f *tableFlags) count(c *cobra.Command, p *cliout.Printer, census *censusVi
 	defer t.Close()
 	if t.IsVersioned() {
 		p.Warn("The table is system-versioned, so the rows of its history are counted too.")
+	}
+	if children := t.Children(); len(children) > 0 {
+		p.Warn("The rows of the tables that inherit from it are counted too: %s.", strings.Join(children, ", "))
 	}
 	census.Prefix = "table " + f.spec.Table + ": "
 	return tableError(census.Add(ctx, tableRows{ctx, t}))

@@ -124,7 +124,7 @@ func (f *runFlags) openTable(ctx context.Context, p *cliout.Printer) (t *table.T
 	if name == "" {
 		name = t.Name()
 	}
-	warnOfHistory(p, t)
+	warnOfOtherRows(p, t)
 	return t, name, nil
 }
 

@@ -19,7 +19,7 @@ type database interface {
 	part(ctx context.Context, key string, index int64) ([]byte, error)
 	// swap replaces Before with After in one transaction, and waits for no row. The changes have distinct keys. If
 	// guarded is true, a row must also still meet the condition and name the same target key. After an error it is
-	// unknown whether the transaction committed, except that [errAltered] means that it did not.
+	// unknown whether the transaction committed, except that an [*alteredError] means that it did not.
 	swap(ctx context.Context, changes []change, guarded bool) ([]swapStatus, error)
 	// checkWritable checks that the server and the user's privileges allow swap, without writing anything.
 	checkWritable(ctx context.Context) error
@@ -58,6 +58,8 @@ const (
 type change struct {
 	undo.Change
 	to string // the target key that the row named when it was read
+	// withheld means that the row is only locked and read back, because an earlier attempt has altered it.
+	withheld bool
 }
 
 // record is a row as read from the database.
@@ -81,6 +83,8 @@ type textValue struct {
 
 func (v textValue) isNull() bool  { return v.size < 0 }
 func (v textValue) isEmpty() bool { return v.size == 0 }
+
+func (v textValue) equals(w textValue) bool { return v.size == w.size && v.text() == w.text() }
 
 // isTooLong reports whether the query has left out the value because of its size.
 func (v textValue) isTooLong() bool { return v.size > maxColumnBytes }
@@ -148,6 +152,9 @@ type layout struct {
 	versioned  bool       // the database keeps the old versions of the rows
 	// flushDelay is how long after a commit the server may still lose it in a crash.
 	flushDelay time.Duration
+	children   []string // the tables that inherit from this one, directly or not
+	// overwrites, if not nil, says which other columns a write would change, and which privilege prevents that.
+	overwrites error
 }
 
 // columnValue returns the old or new blob of a change as the column stores it.

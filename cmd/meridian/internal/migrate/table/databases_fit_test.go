@@ -99,7 +99,6 @@ func TestUnsupportedPostgresTablesAreRejected(t *testing.T) {
 		{"id int PRIMARY KEY, b text", "ALTER TABLE fit ALTER b TYPE varchar(9)[] USING ARRAY[b]", "is of type _varchar"},
 		{"id int PRIMARY KEY, b char(400)", "", "is of type bpchar"},
 		{"id text GENERATED ALWAYS AS (md5(b)) STORED PRIMARY KEY, b text", "", "is generated from other columns"},
-		{"id int PRIMARY KEY, b text", "CREATE TABLE fit_child () INHERITS (fit)", "inherit"},
 	} {
 		t.Run(c.wantErr+c.columns, func(t *testing.T) {
 			s.create(t, "fit", c.columns)
@@ -107,7 +106,6 @@ func TestUnsupportedPostgresTablesAreRejected(t *testing.T) {
 				s.exec(t, c.more)
 			}
 			s.wantUnsupported(t, spec, c.wantErr)
-			s.exec(t, "DROP TABLE IF EXISTS fit_child")
 		})
 	}
 	s.create(t, "fit", "id int PRIMARY KEY, b text")

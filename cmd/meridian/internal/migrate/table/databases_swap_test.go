@@ -63,7 +63,9 @@ func TestGuardedWrites(t *testing.T) {
 			var changes []change
 			// Each change names the destination key (column o) that its row must still have.
 			for i, to := range []string{"x", "x", "x", "x", ""} {
-				changes = append(changes, change{undo.Change{Key: fmt.Sprint(i + 1), Before: []byte("abc"), After: []byte("new")}, to})
+				changes = append(changes, change{
+					Change: undo.Change{Key: fmt.Sprint(i + 1), Before: []byte("abc"), After: []byte("new")}, to: to,
+				})
 			}
 			type result struct {
 				applied bool
@@ -233,8 +235,8 @@ func TestTriggerOfAPartitionIsNoticed(t *testing.T) {
 	s.exec(t, "INSERT INTO parted VALUES (1, 'YWJj'), (2, 'YWJj'), (3, 'YWJj')")
 	table := s.open(t, Spec{Table: "parted", Key: "id", Blob: "b"})
 	s.trigger(t, "part", "BEFORE", "NEW.b = 'eHh4'; RETURN NEW;")
-	if _, err := table.db.swap(t.Context(), threeChanges(), true); !errors.Is(err, errAltered) {
-		t.Errorf("got %v; want errAltered", err)
+	if _, err := table.db.swap(t.Context(), threeChanges(), true); !errors.As(err, new(*alteredError)) {
+		t.Errorf("got %v; want an alteredError", err)
 	}
 }
 
@@ -326,7 +328,7 @@ func TestPaddedColumns(t *testing.T) {
 			t.Errorf(`%s: Next returned %+v, %v; want ID = "1", Blob = "abc", To = "alias/x" and no error`,
 				mode, row, err)
 		}
-		c := change{undo.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, "alias/x"}
+		c := change{Change: undo.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, to: "alias/x"}
 		results, err := table.swapAll(t.Context(), []change{c}, true)
 		if err != nil || results[0].found != undo.StateAfter {
 			t.Errorf("%s: swapAll() returned %+v, %v; want the row to hold the new value",

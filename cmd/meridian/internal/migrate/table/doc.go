@@ -4,6 +4,8 @@
 // each new blob by compare-and-swap: only if the row still holds exactly the old blob. If another writer came first,
 // its value is kept and then migrated. The old blobs are synced to the undo log ([undo.Log]) first.
 //
+// Every write is read back before its commit, with the row's key and context. Any difference rolls it back.
+//
 // The application comes first. A transaction locks only the rows of its batch, and passes over those that are locked
 // already. Every attempt has a deadline, and the server ends a transaction whose client has stalled.
 //

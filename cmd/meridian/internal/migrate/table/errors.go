@@ -35,11 +35,6 @@ var (
 		"row-level security now hides rows of the table from this user; connect as a user that can see all rows " +
 			"(BYPASSRLS)",
 	)
-	// errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger
-	// may have changed it to a value that a rollback would not recognize.
-	errAltered = errors.New(
-		"a trigger or rule on the table changes the written value or the key; the write was rolled back",
-	)
 )
 
 // classifyCommon classifies an error that did not come from the server.
@@ -52,8 +47,6 @@ func classifyCommon(err error) errorClass {
 		return classReadOnly
 	case errors.Is(err, errRowSecurity):
 		return classDenied
-	case errors.Is(err, errAltered):
-		return classRow
 	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, net.ErrClosed), errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken),
 		errors.Is(err, mysql.ErrInvalidConn), errors.Is(err, pgconn.ErrConnClosed):
@@ -121,7 +114,7 @@ func withURLHint(err error) error {
 		return fmt.Errorf(
 			"%w. Each connection reads sslcert and sslkey again; use files that last for the whole run, not pipes", err,
 		)
-	case errors.Is(err, mysql.ErrNoTLS), strings.Contains(err.Error(), "server refused TLS connection"):
+	case errors.Is(err, mysql.ErrNoTLS), isTLSRefused(err):
 		return fmt.Errorf(
 			"%w. To allow an unencrypted connection for the wrapped data keys, add sslmode=disable to the URL for "+
 				"PostgreSQL, or tls=false for MySQL",
@@ -134,6 +127,12 @@ func withURLHint(err error) error {
 		)
 	}
 	return err
+}
+
+// isTLSRefused reports whether a connection to PostgreSQL failed for lack of TLS. If the server has sent an error, pgx
+// has already connected without TLS.
+func isTLSRefused(err error) bool {
+	return strings.Contains(err.Error(), "server refused TLS connection") && !errors.As(err, new(*pgconn.PgError))
 }
 
 // isClientCertificateLost reports whether pgx could not load the client's certificate or key again, after ParseSource

@@ -15,7 +15,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // startTLSServer starts a server for PostgreSQL's direct TLS handshake. Its self-signed certificate names 127.0.0.1,
@@ -112,5 +114,32 @@ func TestLostClientCertificateComesWithAdvice(t *testing.T) {
 				t.Errorf("the error is %v; want it to contain %q", err, want)
 			}
 		})
+	}
+}
+
+// These errors of real servers look like others, or have a code whose class means something else.
+func TestServerErrorsAreClassified(t *testing.T) {
+	for _, c := range []struct {
+		dialect dialect
+		err     error
+		want    errorClass
+	}{
+		{&postgres{}, &pgconn.PgError{Code: "25P04", Message: "transaction timeout"}, classCanceled},
+		{&postgres{}, &pgconn.PgError{Code: "08P01", Message: "password authentication failed"}, classDenied},
+		{&postgres{}, &pgconn.PgError{Code: "08P01", Message: "no such database: keys"}, classDenied},
+		{&postgres{}, &pgconn.PgError{Code: "08P01", Message: "query_wait_timeout"}, classConnection},
+		{&mySQL{}, &mysql.MySQLError{Number: 1226, Message: "max_user_connections"}, classConnection},
+	} {
+		if got := c.dialect.classify(c.err); got != c.want {
+			t.Errorf("%v has class %d, want %d", c.err, got, c.want)
+		}
+	}
+}
+
+// With sslmode=prefer, pgx joins the refusal of TLS with the error of its second attempt, which is the cause.
+func TestServerErrorGetsNoAdviceOnTLS(t *testing.T) {
+	joined := errors.Join(errors.New("server refused TLS connection"), &pgconn.PgError{Code: "53300"})
+	if err := withURLHint(joined); strings.Contains(err.Error(), "sslmode") {
+		t.Errorf("the error is %q; want no advice on sslmode", err)
 	}
 }

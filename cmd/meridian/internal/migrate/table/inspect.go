@@ -21,6 +21,8 @@ type inspector interface {
 	uniqueIndexes(ctx context.Context) ([]index, error)
 	// setKey checks the types of the index's columns, and records them as the selection's key.
 	setKey(ctx context.Context, x index, columns map[string]column) error
+	// keepAutomatic makes updates keep the values of the columns that the server would otherwise set by itself.
+	keepAutomatic(ctx context.Context, columns map[string]column) error
 	// asText returns the SQL for a column's value as text.
 	asText(c column) string
 }
@@ -41,6 +43,7 @@ type column struct {
 	nullable  bool
 	maxLen    int64 // in characters, or bytes if binary; 0 if unlimited
 	generated bool
+	automatic bool   // it has ON UPDATE CURRENT_TIMESTAMP
 	fullType  string // MySQL: the type with its attributes. PostgreSQL: the quoted name of an enum type.
 	collation string // MySQL only
 }
@@ -75,7 +78,13 @@ func (d *sqlDatabase) inspect(ctx context.Context) (layout, error) {
 	if err := d.inspectTexts(ctx, columns); err != nil {
 		return layout{}, err
 	}
-	return d.layout, d.checkReadable(ctx)
+	if err := d.checkReadable(ctx); err != nil {
+		return layout{}, err
+	}
+	if !d.spec.ForCensus {
+		err = d.keepAutomatic(ctx, columns)
+	}
+	return d.layout, err
 }
 
 // inspectKey finds the unique index that consists of the key's columns.
@@ -108,7 +117,8 @@ func (d *sqlDatabase) inspectKey(ctx context.Context, columns map[string]column)
 	for i, name := range indexes[at].columns {
 		if columns[name].nullable {
 			return fmt.Errorf(
-				"%w: the key column %q is nullable, and rows with a NULL key would be missed; declare it NOT NULL",
+				"%w: the key column %q is nullable, and rows with a NULL key would be missed; declare it NOT NULL, also "+
+					"in tables that inherit it, and validate a constraint that is NOT VALID",
 				ErrUnsupported, name,
 			)
 		}

@@ -24,6 +24,7 @@ type mySQL struct {
 	rowEnd        string // for a system-versioned table, the column with the end of a version's validity
 	// byKey is the table with the key's index forced, because a scan would lock other rows too.
 	byKey string
+	keep  string // further assignments of each update: see keepAutomatic
 }
 
 const mySQLQuote = '`'
@@ -39,9 +40,6 @@ func (m *mySQL) beforeCommit(ctx context.Context, tx *sql.Tx, mode txMode) error
 	}
 	return m.checkNotReadOnly(ctx, tx)
 }
-
-// mayAlter returns true, because a user cannot see triggers without the privilege to create them.
-func (m *mySQL) mayAlter(context.Context, *sql.Tx) (bool, error) { return true, nil }
 
 func (m *mySQL) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
 	var readOnly string
@@ -210,7 +208,7 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 		if err != nil {
 			return err
 		}
-		query := fmt.Sprintf("UPDATE %s SET t.%s = %s WHERE %s", m.byKey, m.blob, s.value, s.where)
+		query := fmt.Sprintf("UPDATE %s SET t.%s = %s%s WHERE %s", m.byKey, m.blob, s.value, m.keep, s.where)
 		if dry {
 			return explain(ctx, tx, query, s.args...)
 		}
@@ -233,8 +231,8 @@ func (m *mySQL) classify(err error) errorClass {
 		return classConflict
 	case 1317, 1969, 3024: // interrupted, time limits of MariaDB and MySQL
 		return classCanceled
-	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927, 4031:
-		// too many connections, not in its cluster, shutdown, aborted, network, killed, idle too long
+	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1226, 1927, 4031:
+		// too many connections, not in its cluster, shutdown, aborted, network, an account's limit, killed, idle too long
 		return classConnection
 	case 1044, 1045, 1142, 1143, 1227, 1370, 1698:
 		// access denied: database, user, table, column, privilege, routine, user

@@ -113,7 +113,7 @@ func (m *mySQL) readColumns(ctx context.Context) (map[string]column, error) {
 	err := eachRow(ctx, m.pool, func(rows *sql.Rows) error {
 		var c column
 		var expression string
-		err := rows.Scan(&c.name, &c.kind, &c.fullType, &c.nullable, &c.collation, &c.maxLen, &expression)
+		err := rows.Scan(&c.name, &c.kind, &c.fullType, &c.nullable, &c.collation, &c.maxLen, &expression, &c.automatic)
 		c.sql = "t." + quoteName(c.name, mySQLQuote)
 		c.kind = strings.ToLower(c.kind)
 		c.generated = expression != ""
@@ -124,7 +124,8 @@ func (m *mySQL) readColumns(ctx context.Context) (map[string]column, error) {
 		return err
 	}, `
 SELECT column_name, data_type, column_type, is_nullable = 'YES', COALESCE(collation_name, ''), COALESCE(character_maximum_length, 0),
-	COALESCE(generation_expression, '') FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, m.schema, m.table)
+	COALESCE(generation_expression, ''), LOWER(COALESCE(extra, '')) LIKE '%on update%'
+FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, m.schema, m.table)
 	if m.versioned && m.rowEnd == "" {
 		m.rowEnd = implicitRowEnd
 		columns[m.rowEnd] = column{name: m.rowEnd, sql: "t." + m.rowEnd, kind: "timestamp", generated: true}

@@ -145,34 +145,38 @@ func (p *postgres) update(ctx context.Context, tx *sql.Tx, changes []change, dry
 	case dry:
 		return explain(ctx, tx, query, args...)
 	}
-	_, err = tx.ExecContext(ctx, query, args...)
+	if _, err := tx.ExecContext(ctx, query, args...); err != nil {
+		return err
+	}
+	// Deferred triggers would otherwise fire at the commit, after the rows have been read back.
+	_, err = tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE")
 	return err
 }
 
 func (p *postgres) updateQuery(changes []change) (query string, args []any, err error) {
 	given, err := p.givenKeys(keysOfChanges(changes))
-	values := make([][]byte, len(changes))
-	for i, c := range changes {
-		values[i] = []byte(p.columnValue(c.Change, c.After))
-	}
-	array := "bytea[]"
-	if p.blobKind == kindText {
-		array = "text[]"
-	}
+	array, values := p.newValues(changes)
 	return fmt.Sprintf(
 		`UPDATE %s SET %s = "meridian new" FROM unnest(%s, $%d::%s) AS "meridian v"(%s, "meridian new") WHERE %s`,
 		p.from, p.blob, given.arrays, len(given.args)+1, array, given.names, given.matches,
 	), append(given.args, values), err
 }
 
-// mayAlter looks for triggers and rules, also on partitions, except the triggers of foreign keys. The
-// update's lock keeps new ones from being added.
-func (p *postgres) mayAlter(ctx context.Context, tx *sql.Tx) (found bool, err error) {
-	err = tx.QueryRowContext(ctx, `
-SELECT EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::text::regclass) OR EXISTS (
-	SELECT FROM pg_trigger WHERE (NOT tgisinternal OR tgconstraint = 0) AND tgrelid IN (
-		SELECT $1::text::regclass UNION ALL SELECT relid FROM pg_partition_tree($1::text::regclass)))`, p.name).Scan(&found)
-	return found, err
+// newValues returns the type and the value of an array parameter with the new blobs. The Go type must match the column,
+// because in some query modes pgx sends every []byte as bytea, which a text column would store in hex.
+func (p *postgres) newValues(changes []change) (array string, values any) {
+	if p.blobKind == kindText {
+		texts := make([]string, len(changes))
+		for i, c := range changes {
+			texts[i] = p.columnValue(c.Change, c.After)
+		}
+		return "text[]", texts
+	}
+	blobs := make([][]byte, len(changes))
+	for i, c := range changes {
+		blobs[i] = c.After
+	}
+	return "bytea[]", blobs
 }
 
 func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
@@ -201,7 +205,7 @@ func (p *postgres) classify(err error) errorClass {
 	switch pgErr.Code {
 	case "40001", "40P01", "55P03": // serialization, deadlock, lock not available
 		return classConflict
-	case "57014": // query canceled
+	case "57014", "25P04": // query canceled, transaction_timeout
 		return classCanceled
 	case "57P01", "57P02", "57P03", "57P05", "25P03", "53300":
 		// shut down, crashed, starting, idle too long, too many connections
@@ -214,6 +218,9 @@ func (p *postgres) classify(err error) errorClass {
 	if isPreparedElsewhere(pgErr) {
 		return classFatal
 	}
+	if isLoginRejectedByPooler(pgErr) {
+		return classDenied
+	}
 	switch pgErr.Code[:min(2, len(pgErr.Code))] {
 	case "08":
 		return classConnection
@@ -225,4 +232,11 @@ func (p *postgres) classify(err error) errorClass {
 		return classFatal
 	}
 	return classUnknown
+}
+
+// isLoginRejectedByPooler reports whether PgBouncer has rejected the user, the password or the database. It has one
+// code for all its errors, so only the message tells these from an outage.
+func isLoginRejectedByPooler(pgErr *pgconn.PgError) bool {
+	return pgErr.Code == "08P01" &&
+		(strings.Contains(pgErr.Message, "authentication failed") || strings.HasPrefix(pgErr.Message, "no such "))
 }

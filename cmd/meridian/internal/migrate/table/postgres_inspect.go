@@ -11,7 +11,7 @@ import (
 func (p *postgres) syntax() syntax {
 	return syntax{
 		quote: postgresQuote, texts: "text varchar", bytes: "bytea", json: "json jsonb",
-		scalars: "bpchar int2 int4 int8 uuid", blobs: "text, varchar or bytea",
+		scalars: "bpchar citext int2 int4 int8 uuid", blobs: "text, varchar or bytea",
 	}
 }
 
@@ -23,12 +23,11 @@ func (p *postgres) findTable(ctx context.Context, schema, name string) error {
 		quoted = quoteName(schema, postgresQuote) + "." + quoted
 	}
 	var found, kind string
-	var hidden, children bool
+	var hidden bool
 	err := p.pool.QueryRowContext(ctx, `
-SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, c.reltuples::bigint, row_security_active(c.oid),
-	c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid)
+SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, c.reltuples::bigint, row_security_active(c.oid)
 FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)`,
-		quoted).Scan(&p.table, &found, &kind, &p.rows, &hidden, &children)
+		quoted).Scan(&p.table, &found, &kind, &p.rows, &hidden)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		hint := ""
@@ -42,12 +41,6 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 		return fmt.Errorf(
 			"%w: %s is not a table; views, foreign tables and the like have no unique key", ErrUnsupported, found,
 		)
-	case children:
-		return fmt.Errorf(
-			"%w: other tables inherit from %s, and no key is unique across them; migrate each table separately",
-			ErrUnsupported,
-			found,
-		)
 	case hidden:
 		return fmt.Errorf(
 			"%w: row-level security hides rows of %s from this user; connect as a user that can "+
@@ -57,25 +50,70 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	}
 	p.name = found
 	p.from = found + " AS t"
-	return nil
+	if kind == "p" {
+		return nil
+	}
+	if !p.spec.ForCensus { // no key is unique across a table and its children
+		p.from = "ONLY " + p.from
+	}
+	return p.findChildren(ctx)
 }
 
+// postgresFamily is a common table expression for the table $1 and all that inherit from it.
+const postgresFamily = `family (oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN family ON inhparent = oid)`
+
+func (p *postgres) findChildren(ctx context.Context) error {
+	p.children = nil
+	return eachRow(ctx, p.pool, func(rows *sql.Rows) error {
+		var name string
+		err := rows.Scan(&name)
+		p.children = append(p.children, name)
+		return err
+	}, "WITH RECURSIVE "+postgresFamily+" SELECT oid::regclass::text FROM family WHERE oid <> $1::oid ORDER BY 1", p.table)
+}
+
+// readsChildren reports whether the selection includes the rows of tables that inherit from this one.
+func (p *postgres) readsChildren() bool { return p.spec.ForCensus && len(p.children) > 0 }
+
+// readColumns describes a column of a domain by the domain's base type. A column is nullable if it is in any table that
+// is read, or if its NOT NULL constraint has not been validated. citext keeps its schema in its name if that is outside
+// the search path, where its operators would not be found.
 func (p *postgres) readColumns(ctx context.Context) (map[string]column, error) {
 	columns := map[string]column{}
 	return columns, eachRow(ctx, p.pool, func(rows *sql.Rows) error {
 		var c column
-		err := rows.Scan(&c.name, &c.kind, &c.nullable, &c.maxLen, &c.generated, &c.fullType)
+		var typeName string
+		var isDomain, isEnum bool
+		err := rows.Scan(&c.name, &c.kind, &c.nullable, &c.maxLen, &c.generated, &typeName, &isDomain, &isEnum)
 		c.sql = "t." + quoteName(c.name, postgresQuote)
+		if isDomain {
+			c.sql = "(" + c.sql + "::" + typeName + ")"
+		}
+		if isEnum {
+			c.fullType = typeName
+		}
 		columns[c.name] = c
 		return err
 	}, `
-SELECT a.attname, CASE WHEN n.nspname = 'pg_catalog' THEN t.typname ELSE quote_ident(n.nspname) || '.' || t.typname END,
-	NOT a.attnotnull, CASE WHEN t.typname = 'varchar' AND a.atttypmod > 4 THEN a.atttypmod - 4 ELSE 0 END,
-	a.attgenerated <> '',
-	CASE WHEN t.typtype = 'e' THEN quote_ident(n.nspname) || '.' || quote_ident(t.typname) ELSE '' END
-FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid JOIN pg_namespace AS n ON n.oid = t.typnamespace
-WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`, p.table)
+WITH RECURSIVE `+postgresFamily+`, base (attnum, oid, typmod) AS (
+	SELECT attnum, atttypid, atttypmod FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 AND NOT attisdropped
+	UNION ALL
+	SELECT attnum, typbasetype, typtypmod FROM base JOIN pg_type USING (oid) WHERE typtype = 'd')
+SELECT a.attname,
+	CASE WHEN n.nspname = 'pg_catalog' OR t.typname = 'citext' AND pg_type_is_visible(t.oid) THEN t.typname
+		ELSE quote_ident(n.nspname) || '.' || t.typname END,
+	EXISTS (SELECT FROM family JOIN pg_attribute AS f ON f.attrelid = family.oid AND f.attname = a.attname
+		WHERE (f.attrelid = a.attrelid OR $2::boolean) AND (NOT f.attnotnull OR EXISTS (SELECT FROM pg_constraint
+			WHERE conrelid = f.attrelid AND contype = 'n' AND NOT convalidated AND f.attnum = ANY (conkey)))),
+	CASE WHEN t.typname = 'varchar' AND base.typmod > 4 THEN base.typmod - 4 ELSE 0 END,
+	a.attgenerated <> '', quote_ident(n.nspname) || '.' || quote_ident(t.typname), t.oid <> a.atttypid, t.typtype = 'e'
+FROM base JOIN pg_attribute AS a ON a.attrelid = $1::oid AND a.attnum = base.attnum
+	JOIN pg_type AS t ON t.oid = base.oid AND t.typtype <> 'd' JOIN pg_namespace AS n ON n.oid = t.typnamespace`,
+		p.table, p.readsChildren())
 }
+
+// keepAutomatic does nothing, because in PostgreSQL only triggers and generated columns change by themselves.
+func (p *postgres) keepAutomatic(context.Context, map[string]column) error { return nil }
 
 func (p *postgres) uniqueIndexes(ctx context.Context) (found []index, err error) {
 	err = eachRow(ctx, p.pool, func(rows *sql.Rows) error {
@@ -107,6 +145,14 @@ func (p *postgres) setKey(ctx context.Context, x index, columns map[string]colum
 			return err
 		}
 	}
+	if p.readsChildren() { // the children can repeat a key, so a row's table and position complete it
+		for _, c := range []struct{ name, kind string }{{"tableoid", "oid"}, {"ctid", "tid"}} {
+			p.key = append(p.key, keyColumn{
+				name: c.name, place: len(p.key), order: c.kind, ordered: "t." + c.name, text: "t." + c.name + "::text",
+				cast: "%s::" + c.kind,
+			})
+		}
+	}
 	return nil
 }
 
@@ -125,7 +171,7 @@ func (p *postgres) keyColumn(ctx context.Context, c column, collation uint32) (k
 	case "timestamptz":
 		k.text = "to_json(" + c.sql + " AT TIME ZONE 'UTC') #>> '{}'"
 		k.cast = "(%s::timestamp AT TIME ZONE 'UTC')"
-	case "text", "varchar", "bpchar":
+	case "text", "varchar", "bpchar", "citext":
 		// In any collation but that of the index, two keys might be equal, and a page boundary between them would lose
 		// the second.
 		name, description, err := p.describeCollation(ctx, collation)
@@ -135,7 +181,8 @@ func (p *postgres) keyColumn(ctx context.Context, c column, collation uint32) (k
 	default:
 		if c.fullType == "" {
 			return k, keyTypeError(
-				c, "an integer, numeric, uuid, text, varchar, char, bytea, boolean, enum, date or timestamp",
+				c, "an integer, numeric, uuid, text, varchar, char, bytea, boolean, enum, date or timestamp, or citext "+
+					"from a schema in the search_path",
 			)
 		}
 		k.cast = "%s::" + strings.ReplaceAll(c.fullType, "%", "%%")

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 
+	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
@@ -34,7 +35,10 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 			found[i] = undo.StateAfter
 		case r.locked:
 			found[i] = undo.StateLocked
-		case r.rowErr != nil, r.found == undo.StateBefore: // the database rejected or silently ignored the write
+		case r.rowErr != nil:
+			found[i] = undo.StateRejected
+			t.noteRejection(changes[i].Key, r.rowErr.Reason)
+		case r.found == undo.StateBefore: // the database has silently ignored the write
 			found[i] = undo.StateRejected
 		case r.found == undo.StateAfter:
 			found[i] = undo.StateBefore
@@ -44,3 +48,16 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 	}
 	return found, nil
 }
+
+// noteRejection keeps the reasons for as many rows as a rollback lists.
+func (t *Table) noteRejection(key, reason string) {
+	if t.rejected == nil {
+		t.rejected = map[string]string{}
+	}
+	if len(t.rejected) < journal.MaxReported {
+		t.rejected[key] = reason
+	}
+}
+
+// Rejection implements [undo.Explainer].
+func (t *Table) Rejection(key string) string { return t.rejected[key] }

@@ -24,8 +24,8 @@ type Spec struct {
 
 	// Where is an SQL condition supplied by the operator. If it is empty, all rows are selected.
 	Where string
-	// ForCensus also selects the old versions of the rows of a system-versioned table, and accepts a JSON column. Neither
-	// can be written.
+	// ForCensus also selects the old versions of the rows of a system-versioned table and the rows of the tables that
+	// inherit from this one, and accepts a JSON column. None of these can be written.
 	ForCensus bool
 	// Page is the number of rows read at a time. The default is 1000.
 	Page int

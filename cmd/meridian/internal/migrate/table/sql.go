@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"meridian/cmd/meridian/internal/migrate/undo"
@@ -25,11 +24,9 @@ type dialect interface {
 	equalsKey(key string) (condition string, args []any, err error)
 	// findRows is [database.find]. If lock is true, it locks the rows, and passes over those that are locked already.
 	findRows(ctx context.Context, tx *sql.Tx, keys []string, lock bool) ([]*record, error)
-	// update writes the new blobs to rows that the transaction has locked. If dry is true, it only has the statement
-	// explained.
+	// update writes the new blobs to rows that the transaction has locked, and returns when all triggers have fired. If
+	// dry is true, it only has the statement explained.
 	update(ctx context.Context, tx *sql.Tx, changes []change, dry bool) error
-	// mayAlter reports whether the server may have stored something else than the transaction's update has written.
-	mayAlter(ctx context.Context, tx *sql.Tx) (bool, error)
 	// checkNotReadOnly returns [errReadOnly] with the cause if the server does not accept writes.
 	checkNotReadOnly(ctx context.Context, tx *sql.Tx) error
 	classify(err error) errorClass
@@ -222,7 +219,7 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 		if err != nil {
 			return err
 		}
-		var matching []change
+		var matching []lockedChange
 		var indexes []int
 		for i, r := range locked {
 			if r == nil {
@@ -231,7 +228,7 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 			statuses[i] = swapUnchanged
 			c := changes[i]
 			if d.compare(c.Change, r) == undo.StateBefore && (!guarded || r.meets && r.to.text() == c.to) {
-				matching = append(matching, c)
+				matching = append(matching, lockedChange{c, r})
 				indexes = append(indexes, i)
 			}
 		}
@@ -243,32 +240,6 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 		}
 		return err
 	})
-}
-
-// updateAndReadBack writes the new blobs and reports which rows hold them. A trigger may have ignored a write, or
-// altered it, which is [errAltered]. The statement's own result would not show the effect of an AFTER trigger.
-func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, changes []change) (applied []bool, err error) {
-	if len(changes) == 0 {
-		return nil, nil
-	}
-	if err := d.update(ctx, tx, changes, false); err != nil {
-		return nil, err
-	}
-	if mayAlter, err := d.mayAlter(ctx, tx); err != nil || !mayAlter {
-		return slices.Repeat([]bool{err == nil}, len(changes)), err
-	}
-	stored, err := d.findRows(ctx, tx, keysOfChanges(changes), false)
-	if err != nil {
-		return nil, err
-	}
-	for i, r := range stored {
-		state := d.compare(changes[i].Change, r)
-		if state != undo.StateAfter && state != undo.StateBefore {
-			return nil, errAltered
-		}
-		applied = append(applied, state == undo.StateAfter)
-	}
-	return applied, nil
 }
 
 func keysOfChanges(changes []change) []string {

@@ -47,6 +47,9 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 		if err := s.CheckWritable(ctx); err != nil {
 			return err
 		}
+		if err := s.CheckKeepsColumns(); err != nil {
+			return err
+		}
 	}
 	if !h.Begun {
 		s.undo, err = undo.Create(s.path, s.input)

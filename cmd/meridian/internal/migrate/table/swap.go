@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -50,6 +51,9 @@ func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, se
 	if err == nil {
 		return t.explainSwap(ctx, changes, statuses)
 	}
+	if altered, ok := errors.AsType[*alteredError](err); ok {
+		return t.swapUnaltered(ctx, changes, guarded, seen, altered)
+	}
 	class := t.db.classify(err)
 	if class == classFatal || class == classConnection || class == classReadOnly {
 		return nil, err
@@ -82,6 +86,36 @@ func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, se
 		)}}, nil
 	}
 	return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "%v", err)}}, nil
+}
+
+// swapUnaltered fails the rows that a write has altered, and applies the other changes. It returns the error instead if
+// the cause is not in single rows: all of several rows were altered, or a row was altered by the write of another.
+func (t *Table) swapUnaltered(
+	ctx context.Context, changes []change, guarded bool, seen *conflicts, altered *alteredError,
+) ([]swapResult, error) {
+	if len(changes) > 1 && len(altered.columns) == len(changes) {
+		return nil, altered
+	}
+	changes = slices.Clone(changes)
+	for i, c := range changes {
+		if _, isAltered := altered.columns[c.Key]; !isAltered {
+			continue
+		}
+		if c.withheld {
+			return nil, altered
+		}
+		changes[i].withheld = true
+	}
+	results, err := t.swapPart(ctx, changes, guarded, seen)
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range changes {
+		if column, isAltered := altered.columns[c.Key]; isAltered {
+			results[i] = swapResult{rowErr: rowfile.RowErrorf(CodeDatabase, "%s", describeAltered(column))}
+		}
+	}
+	return results, nil
 }
 
 // explainSwap returns the results of a committed transaction. It looks up the rows that were not updated.

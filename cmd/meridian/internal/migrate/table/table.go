@@ -25,6 +25,7 @@ type Table struct {
 	cursor
 	outages   atomic.Int64
 	lastWrite time.Time
+	rejected  map[string]string // by key: why the database has rejected the restore of a row
 }
 
 // Open connects and checks that the table can be migrated. It returns [ErrUnsupported] or [ErrNoTable] with the reason,
@@ -46,7 +47,7 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		db.close()
 		return nil, wrapError(db, "opening table "+spec.Table, err)
 	}
-	return &Table{source: source, spec: spec, db: db, layout: l}, nil
+	return &Table{source: source, spec: db.spec, db: db, layout: l}, nil
 }
 
 // Name returns the database's URL, without user, password and parameters, followed by the table's name.
@@ -61,6 +62,18 @@ func (t *Table) Rows() int64 { return t.layout.rows }
 
 // IsVersioned reports whether the database keeps the old versions of the rows, and so their old ciphertexts.
 func (t *Table) IsVersioned() bool { return t.layout.versioned }
+
+// Children returns the names of the tables that inherit from this one. Only a census reads their rows.
+func (t *Table) Children() []string { return t.layout.children }
+
+// CheckKeepsColumns returns an [*Error] if the user lacks a privilege without which a write changes other columns than
+// the ciphertext. The error has the GRANT statement.
+func (t *Table) CheckKeepsColumns() error {
+	if t.layout.overwrites == nil {
+		return nil
+	}
+	return &Error{Op: "writing " + t.layout.name, Denied: true, err: t.layout.overwrites}
+}
 
 // CheckWritable checks that the server and the user's privileges allow updates, without writing anything. It retries
 // for up to ten seconds while the server is unavailable or the table is locked. A read-only server is [ErrUnsupported].

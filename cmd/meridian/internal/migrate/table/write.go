@@ -103,7 +103,7 @@ func (s *Store) replace(
 		if o.Status != rowfile.Moved && o.Status != rowfile.Locked {
 			continue
 		}
-		c := change{s.changeOf(row, o.Blob), row.To}
+		c := change{Change: s.changeOf(row, o.Blob), to: row.To}
 		if rowErr := s.checkFits(c.Change); rowErr != nil {
 			*o = failed(*o, rowErr)
 			continue
@@ -118,6 +118,9 @@ func (s *Store) replace(
 	}
 	if len(changes) == 0 {
 		return nil, nil
+	}
+	if err := s.CheckKeepsColumns(); err != nil { // Begin does not check this for a finished run
+		return nil, err
 	}
 	if err := s.undo.Append(undoChanges...); err != nil {
 		return nil, err

@@ -45,6 +45,12 @@ type Restorer interface {
 	Restore(ctx context.Context, changes []Change, dry bool) ([]RowState, error)
 }
 
+// Explainer is a Restorer that can say why it found a row in [StateRejected].
+type Explainer interface {
+	// Rejection returns the reason for the row with the given key, or "" if it has none.
+	Rejection(key string) string
+}
+
 // reserver is a Restorer that must be locked against concurrent runs and rollbacks.
 type reserver interface{ Reserve() error }
 
@@ -350,7 +356,11 @@ func (b *rollback) finish() {
 		if len(b.Failures) == journal.MaxReported {
 			break
 		}
-		b.Failures = append(b.Failures, b.left[key].failure(key))
+		f := b.left[key].failure(key)
+		if e, ok := b.to.(Explainer); ok && f.Code == CodeRejected {
+			f.Reason = cmp.Or(e.Rejection(key), f.Reason)
+		}
+		b.Failures = append(b.Failures, f)
 	}
 	b.Omitted = b.Left - int64(len(b.Failures))
 }

@@ -1,0 +1,89 @@
+package table
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// alteredError means that rows, read back before the commit, were not as a write should have left them. The
+// transaction was rolled back.
+type alteredError struct {
+	columns map[string]string // by key: the quoted name of the column that differed
+}
+
+func (e *alteredError) Error() string {
+	return describeAltered(slices.Min(slices.Collect(maps.Values(e.columns))))
+}
+
+func describeAltered(column string) string {
+	return fmt.Sprintf(
+		"the write was rolled back, because column %s did not read back as expected; a trigger or rule must not change "+
+			"a row's key, ciphertext or encryption context", column,
+	)
+}
+
+// lockedChange is a change with its row, as the transaction found it when it took the lock.
+type lockedChange struct {
+	change
+	row *record
+}
+
+// updateAndReadBack writes the new blobs and reports which rows hold them, because a trigger may have ignored a write.
+// It returns an [*alteredError] if a row's key, context or ciphertext is anything else than expected. The statement's
+// own result would not show the effect of an AFTER trigger.
+func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked []lockedChange) ([]bool, error) {
+	var keys []string
+	var changes []change
+	for _, l := range locked {
+		keys = append(keys, l.Key)
+		if !l.withheld {
+			changes = append(changes, l.change)
+		}
+	}
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	if err := d.update(ctx, tx, changes, false); err != nil {
+		return nil, err
+	}
+	stored, err := d.findRows(ctx, tx, keys, false)
+	if err != nil {
+		return nil, err
+	}
+	applied := make([]bool, len(locked))
+	altered := map[string]string{}
+	for i, l := range locked {
+		applied[i] = d.compare(l.Change, stored[i]) == undo.StateAfter
+		if column := d.alteredColumn(l, stored[i]); column != "" {
+			altered[l.Key] = strconv.Quote(column)
+		}
+	}
+	if len(altered) > 0 {
+		return nil, &alteredError{altered}
+	}
+	return applied, nil
+}
+
+// alteredColumn returns the name of a column in which a row differs from what its change should have left, or "".
+func (s *selection) alteredColumn(l lockedChange, stored *record) string {
+	switch {
+	case stored == nil, stored.key != l.row.key: // a collation can find a row under another spelling
+		return s.spec.Key
+	case s.compare(l.Change, stored) == undo.StateOther:
+		return s.spec.Blob
+	case !stored.context.equals(l.row.context):
+		return s.spec.Context
+	}
+	for i, e := range s.spec.Entries {
+		if !stored.entries[i].equals(l.row.entries[i]) {
+			return e.Column
+		}
+	}
+	return ""
+}
