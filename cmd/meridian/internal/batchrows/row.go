@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"meridian/cluster/api/client"
@@ -81,15 +80,22 @@ func (r *row) wipe() {
 	clear(r.result)
 }
 
-// hasName reports whether a field has this name, ignoring letter case and surrounding spaces.
+// hasName reports whether a field has this name in any spelling. See [textfile.FoldName].
 func hasName(field rowfile.Field, name string) bool {
-	return strings.EqualFold(strings.TrimSpace(field.Name), name)
+	return textfile.FoldName(field.Name) == textfile.FoldName(name)
 }
 
-// field returns the first field with this name. A missing field is returned as a null.
+// means reports whether the row's field is interpreted as name. Another spelling is the application's own field if the
+// row also has the exact name.
+func (r *row) means(field rowfile.Field, name string) bool {
+	isExact := func(f rowfile.Field) bool { return f.Name == name }
+	return isExact(field) || !slices.ContainsFunc(r.Fields, isExact) && hasName(field, name)
+}
+
+// field returns the first field that means name. A missing field is returned as a null.
 func (r *row) field(name string) (field rowfile.Field, found bool) {
 	for _, field := range r.Fields {
-		if hasName(field, name) {
+		if r.means(field, name) {
 			return field, true
 		}
 	}
@@ -141,10 +147,12 @@ func (f *rowFormat) checkNames(r *row) *rowfile.RowError {
 		names = append(names, fieldContextTo)
 	}
 	for _, name := range names {
-		matches := func(field rowfile.Field) bool { return hasName(field, name) }
+		matches := func(field rowfile.Field) bool {
+			return r.means(field, name) || name == fieldPlaintext && hasName(field, name) // never copy a plaintext
+		}
 		first := slices.IndexFunc(r.Fields, matches)
 		if slices.ContainsFunc(r.Fields[first+1:], matches) {
-			return rowfile.RowErrorf(rowfile.CodeSyntax, "field %q appears twice, differing only in letter case", name)
+			return rowfile.RowErrorf(rowfile.CodeSyntax, "field %q appears twice, in different spellings; rename one", name)
 		}
 	}
 	existing, _ := r.field(f.output) // a missing field is null
@@ -281,15 +289,15 @@ func (f *rowFormat) appendRow(line []byte, r *row) ([]byte, error) {
 func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error) {
 	for _, field := range r.Fields {
 		switch {
-		case hasName(field, f.input) && f.output == fieldPlaintext:
+		case r.means(field, f.input) && f.output == fieldPlaintext:
 			encoded := client.PlaintextOf(r.result)
 			line = append(line, `"`+fieldPlaintext+`":"`...)
 			line = append(line, encoded...)
 			line = append(line, `",`...)
 			encoded.Wipe()
-		case hasName(field, f.input):
+		case r.means(field, f.input):
 			line, err = appendField(line, fieldCiphertext, string(f.blobs.Form(r.form).Append(nil, r.result)))
-		case hasName(field, f.output), hasName(field, fieldError), hasName(field, fieldContext) && r.setContext:
+		case r.means(field, f.output), r.means(field, fieldError), r.means(field, fieldContext) && r.setContext:
 		default:
 			line = append(append(line, f.refresh(field, r)...), ',')
 		}
@@ -305,7 +313,7 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 func (f *rowFormat) refresh(field rowfile.Field, r *row) []byte {
 	name := normalizeName(field.Name)
 	describesKey := name == "keyid" || name == "keyarn" || name == "keyversionid"
-	if !describesKey || f.output != fieldCiphertext || hasName(field, f.keyField) {
+	if !describesKey || f.output != fieldCiphertext || r.means(field, f.keyField) {
 		return field.Text
 	}
 	if text, _ := field.Unquote(); name != "keyversionid" && string(text) == r.key { // other types yield no text
@@ -338,10 +346,10 @@ func (f *rowFormat) appendFailureFields(line []byte, r *row) ([]byte, error) {
 	text, isString := input.Unquote()
 	hasInput := !input.IsNull() && (!isString || len(bytes.TrimSpace(text)) > 0)
 	for _, field := range r.Fields {
-		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !hasName(field, fieldID)
+		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !r.means(field, fieldID)
 		switch {
 		case f.input == fieldPlaintext && mayBePlaintext:
-		case hasName(field, fieldError) && !r.failedEarlier:
+		case r.means(field, fieldError) && !r.failedEarlier:
 		default:
 			line = append(append(line, field.Text...), ',')
 		}

@@ -2,9 +2,9 @@ package batchrows
 
 import (
 	"strings"
-	"unicode"
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/store/textfile"
 )
 
 // These tables map the API's names and other spellings, as normalizeName returns them, to the field that a command
@@ -33,14 +33,7 @@ var (
 )
 
 // normalizeName returns a field's name in lower case and without separators.
-func normalizeName(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '_' || r == '-' || r == '.' || unicode.IsSpace(r) {
-			return -1
-		}
-		return unicode.ToLower(r)
-	}, name)
-}
+func normalizeName(name string) string { return textfile.FoldName(strings.ReplaceAll(name, ".", "")) }
 
 // checkSpellings rejects a row that has another name for a field that the command interprets.
 func (f *rowFormat) checkSpellings(r *row) *rowfile.RowError {
@@ -52,8 +45,10 @@ func (f *rowFormat) checkSpellings(r *row) *rowfile.RowError {
 	}
 	for _, field := range r.Fields {
 		right, found := spellings[normalizeName(field.Name)]
-		// encrypt copies key_id to its output, which must remain valid input for reencrypt.
-		if found && !hasName(field, right) && !hasName(field, fieldKeyID) {
+		// encrypt copies key_id to its output, which must remain valid input for reencrypt. The API's KeyId is more
+		// likely meant as the destination.
+		isCopied := strings.EqualFold(strings.TrimSpace(field.Name), fieldKeyID)
+		if found && !hasName(field, right) && !isCopied {
 			return rowfile.RowErrorf(rowfile.CodeSyntax,
 				"the field %.64q would be ignored: name it %q", field.Name, right)
 		}

@@ -14,9 +14,9 @@ func TestOtherSpellingsOfAFieldFailTheRow(t *testing.T) {
 		right map[string]string
 	}{
 		{encryptFormat(), map[string]string{
-			"KeyId": "key_id", "key-id": "key_id", "DestinationKeyId": "key_id",
+			"key.id": "key_id", "DestinationKeyId": "key_id",
 			"EncryptionContext": "context", "encryption_context": "context",
-			"KEY_ID": "", "key": "", "context_to": "",
+			"KEY_ID": "", "KeyId": "", "key-id": "", "key": "", "context_to": "",
 		}},
 		{decryptFormat(), map[string]string{
 			"EncryptionContext": "context", "SourceEncryptionContext": "context",
@@ -25,8 +25,8 @@ func TestOtherSpellingsOfAFieldFailTheRow(t *testing.T) {
 		{reencryptFormat(), map[string]string{
 			"KeyId": "to", "DestinationKeyId": "to",
 			"EncryptionContext": "context", "SourceEncryptionContext": "context",
-			"DestinationEncryptionContext": "context_to", "contextTo": "context_to", "to-context": "context_to",
-			"key_id": "", "Context_To": "",
+			"DestinationEncryptionContext": "context_to", "context.to": "context_to", "to-context": "context_to",
+			"key_id": "", "Context_To": "", "contextTo": "",
 		}},
 	} {
 		for name, right := range test.right {

@@ -9,10 +9,12 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"meridian/store/textfile"
 )
 
-// ParseYAMLFields decodes a single YAML or JSON document into a struct, whose field names may differ in case, "-" or
-// "_". It rejects a field that is given twice with different values, and calls warn for the first unknown fields. An
+// ParseYAMLFields decodes a single YAML or JSON document into a struct, whose field names may differ in case, blanks, "-"
+// or "_". It rejects a field that is given twice with different values, and calls warn for the first unknown fields. An
 // empty text leaves to unchanged. All errors are of type [*YAMLError].
 func ParseYAMLFields[T any](text []byte, to *T, warn func(error)) error {
 	doc, err := parseYAML(text)
@@ -134,7 +136,7 @@ func (m *fieldMatcher) matchMapping(n *yaml.Node, t reflect.Type) (kept []*yaml.
 	values := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		written := resolveAlias(n.Content[i])
-		f, isKnown := m.fields[t][normalizeFieldName(written.Value)]
+		f, isKnown := m.fields[t][textfile.FoldName(written.Value)]
 		isMerge := written.ShortTag() == "!!merge" // "<<" adds the fields of other mappings
 		valueType := f.valueType
 		switch {
@@ -204,15 +206,11 @@ func yamlFieldsOf(t reflect.Type) yamlFields {
 		tag, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 		name := cmp.Or(tag, strings.ToLower(f.Name))
 		if f.IsExported() && name != "-" {
-			fields[normalizeFieldName(name)] = yamlField{name, f.Type, f.Tag.Get("hint") != ""}
+			fields[textfile.FoldName(name)] = yamlField{name, f.Type, f.Tag.Get("hint") != ""}
 		}
 	}
 	return fields
 }
-
-var separatorRemover = strings.NewReplacer("-", "", "_", "")
-
-func normalizeFieldName(name string) string { return strings.ToLower(separatorRemover.Replace(name)) }
 
 // decodeEqually reports whether both nodes hold the same valid value of type t.
 func decodeEqually(a, b *yaml.Node, t reflect.Type) bool {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"meridian/store/textfile"
 )
 
 // largeFileBytes is the size from which a file is checked for the right kind before it is parsed. The parser can take
@@ -20,7 +22,7 @@ func IsLargeWithoutField(text []byte, name string) bool {
 	if len(text) < largeFileBytes || escapedLetter.Match(text) {
 		return false
 	}
-	return !strings.Contains(normalizeFieldName(string(text)), normalizeFieldName(name))
+	return !strings.Contains(textfile.FoldName(string(text)), textfile.FoldName(name))
 }
 
 // firstEntry matches the start of a YAML document that is a list or a mapping. It captures the mapping's first key.

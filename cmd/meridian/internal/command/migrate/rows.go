@@ -175,7 +175,7 @@ func (f *rowFlags) rows(path string, r io.Reader) (rowfile.Format, error) {
 func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 	columns := f.columns
 	for name, column := range f.columnFlags() {
-		if f.command.Flags().Changed(name) {
+		if f.command.Flags().Changed(name) && *column != "" {
 			columns.Required = append(columns.Required, *column)
 		}
 	}

@@ -259,7 +259,6 @@ var awsRowErrors = []string{
 // awsCredentialErrors lists the errors that mean that AWS does not accept the credentials.
 var awsCredentialErrors = []string{
 	"ExpiredTokenException", "ExpiredToken", "UnrecognizedClientException", "InvalidClientTokenId",
-	"InvalidSignatureException",
 }
 
 // call makes a call with retries. do returns the request id of a success.
@@ -301,6 +300,9 @@ func classifyAWSError(err error) error {
 		return &remote.SourceError{Status: status, Err: fmt.Errorf("HTTP status %d", status)}
 	case apiErr.ErrorCode() == "ThrottlingException", apiErr.ErrorCode() == "LimitExceededException":
 		status = http.StatusTooManyRequests
+	case apiErr.ErrorCode() == "InvalidSignatureException": // also the code of a request whose time is too far off
+		err = fmt.Errorf("%w; check this machine's clock, or renew the AWS credentials", apiErr)
+		return &remote.SourceError{Status: http.StatusForbidden, Err: err}
 	case slices.Contains(awsCredentialErrors, apiErr.ErrorCode()):
 		return &remote.SourceError{Status: http.StatusForbidden, Err: fmt.Errorf("%w; renew the AWS credentials", apiErr)}
 	}

@@ -122,6 +122,9 @@ func (s *Standard) wrapKey(
 	if err != nil || len(blob) == 0 {
 		return wrappedKey{}, nil, errors.New("ReEncrypt returned no ciphertext")
 	}
+	if resp.KeyId == s.transport.Key { // Alibaba Cloud's SDK says that the response names the key that decrypted
+		return wrappedKey{blob: blob, key: target}, nil, nil
+	}
 	return wrappedKey{blob: blob, key: resp.KeyId, version: resp.KeyVersionId}, nil, nil
 }
 

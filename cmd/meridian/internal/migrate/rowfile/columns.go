@@ -73,6 +73,7 @@ const (
 // role returns the role of the column with exactly this name. A configured name takes precedence over the fixed names.
 func (c *Columns) role(name string) columnRole {
 	switch name {
+	case "": // a role with an empty name has no column
 	case c.Blob:
 		return roleBlob
 	case c.ID:
@@ -95,7 +96,6 @@ func (c *Columns) role(name string) columnRole {
 		return roleFallbackFrom
 	case fallbackStatus:
 		return roleFallbackStatus
-	case "": // the next two names are usually empty
 	case c.SourceKey:
 		return roleSourceKey
 	case c.AssociatedData:

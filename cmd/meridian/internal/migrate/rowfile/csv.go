@@ -93,13 +93,15 @@ func (c *CSV) Next() (*Row, error) {
 		row := &rec.row
 		rec.complete = len(rec.fields) == len(c.header)
 		row.Skip = row.Err == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0
+		values := len(rec.fields)
+		if !rec.complete {
+			rec.fields = nil // the row is copied as text, and its size does not count them
+		}
 		if row.Skip { // all values are blank
 			return row, nil
 		}
 		if row.Err == nil && !rec.complete {
-			row.Err = RowErrorf(
-				CodeSyntax, "the row has %d values, but the header has %d", len(rec.fields), len(c.header),
-			)
+			row.Err = RowErrorf(CodeSyntax, "the row has %d values, but the header has %d", values, len(c.header))
 		}
 		if c.guessed && row.Err == nil {
 			if err := c.checkGuess(rec); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/crypto"
+	"meridian/store/textfile"
 )
 
 // separators lists the candidate separators, most likely first. Spreadsheets use semicolons in locales with a decimal
@@ -30,7 +31,7 @@ func (c *CSV) findHeader() {
 				continue
 			}
 			names := splitHeader(line, s)
-			if matchName(names, c.columns.Blob) >= 0 {
+			if c.columns.matchName(names, c.columns.Blob) >= 0 {
 				c.separator = s
 				c.above = bytes.Clone(text[:at])
 				c.input.skip(at)
@@ -69,10 +70,13 @@ const (
 )
 
 // matchName returns the index of name in names, nameMissing, or nameAmbiguous if it matches twice. If there is no exact
-// match, it ignores letter case and surrounding spaces.
-func matchName(names []string, name string) int {
+// match, it accepts another spelling (see [textfile.FoldName]), unless that is the exact name of another column.
+func (c *Columns) matchName(names []string, name string) int {
 	exact := func(n string) bool { return n == name }
-	alike := func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }
+	alike := func(n string) bool {
+		return textfile.FoldName(n) == textfile.FoldName(name) &&
+			!slices.ContainsFunc(c.namedRoles(), func(other namedRole) bool { return other.name == n })
+	}
 	for _, same := range []func(string) bool{exact, alike} {
 		if first := slices.IndexFunc(names, same); first >= 0 {
 			if slices.ContainsFunc(names[first+1:], same) {
@@ -88,7 +92,7 @@ func matchName(names []string, name string) int {
 func (c *CSV) assignRoles() error {
 	c.roles = make([]columnRole, len(c.header))
 	for _, n := range c.columns.namedRoles() {
-		switch at := matchName(c.header, n.name); {
+		switch at := c.columns.matchName(c.header, n.name); {
 		case at >= 0 && c.roles[at] == roleNone:
 			c.roles[at] = n.role
 		case at == nameAmbiguous:

@@ -11,7 +11,7 @@ type record struct {
 	row      Row
 	text     []byte // without the line ending
 	ending   []byte
-	fields   []field // nil if err is set
+	fields   []field // nil if err is set, or once the record has proved incomplete
 	complete bool    // the record has a value for each column
 	lines    int64
 	err      *RowError
@@ -240,9 +240,12 @@ func (s *splitter) step(i int, b byte) {
 	}
 }
 
-// add ends the current value at index to.
+// add ends the current value at index to. It does not record the values beyond maxLineBytes: such a record is rejected,
+// and the position of a value takes 16 times the memory of a separator.
 func (s *splitter) add(to int) {
-	s.fields = append(s.fields, field{s.from, to})
+	if to <= maxLineBytes {
+		s.fields = append(s.fields, field{s.from, to})
+	}
 	s.from = to + 1
 	s.state = atStart
 }

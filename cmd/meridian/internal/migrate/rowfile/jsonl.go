@@ -13,6 +13,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
+	"meridian/store/textfile"
 )
 
 // maxLineBytes limits a row that is parsed. It is far more than a blob and a context need.
@@ -153,8 +154,8 @@ func (r *jsonRow) isOutcome() bool {
 	return r.from[0] != span{} && r.status[0] != span{} && isOutcome(text(r.from[0]), text(r.status[0]))
 }
 
-// parseFields interprets the fields whose names have a role. A name that differs only in letter case or surrounding
-// spaces is used if no field has the exact name.
+// parseFields interprets the fields whose names have a role. Another spelling of a name is used if no field has the
+// exact name.
 func (j *JSONLines) parseFields(r *jsonRow) {
 	var exact, inexact [numRoles]bool
 	for _, m := range j.object.fields {
@@ -174,7 +175,7 @@ func (j *JSONLines) parseFields(r *jsonRow) {
 		switch {
 		case role == roleNone || exact[role]: // the application's own field
 		case !inexact[role]:
-			r.row.Reject(CodeSyntax, "field %q appears twice, differing only in letter case", m.name)
+			r.row.Reject(CodeSyntax, "field %q appears twice, in different spellings; rename one", m.name)
 		default:
 			inexact[role] = false
 			j.parseField(r, m, role)
@@ -182,14 +183,13 @@ func (j *JSONLines) parseFields(r *jsonRow) {
 	}
 }
 
-// inexactRole returns the role of a name that matches a configured name only if letter case and surrounding spaces are
-// ignored.
+// inexactRole returns the role of a name that is another spelling of a configured name. See [textfile.FoldName].
 func (j *JSONLines) inexactRole(name []byte) columnRole {
 	role, known := j.inexactRoles[string(name)]
 	if !known {
 		if j.columns.role(string(name)) == roleNone {
 			for _, n := range j.columns.namedRoles() {
-				if strings.EqualFold(strings.TrimSpace(string(name)), n.name) {
+				if textfile.FoldName(string(name)) == textfile.FoldName(n.name) {
 					role = n.role
 				}
 			}
@@ -229,7 +229,7 @@ func (j *JSONLines) Check() error {
 	for _, name := range j.columns.Required {
 		if len(seen.names) > 0 && !seen.has(name) {
 			return fmt.Errorf(
-				"%w a field %q; found %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "),
+				"%w a field %q; found %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Values(seen.names)), ", "),
 			)
 		}
 	}
