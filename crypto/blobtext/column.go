@@ -9,7 +9,39 @@ import (
 // be ambiguous: it may contain none of the characters that differ between the alphabets, or need no padding. Its
 // replacement is then written like the other values. The zero value is ready to use, and a Column is safe for
 // concurrent use.
-type Column struct{ sawStandard, sawURL, sawPadded, sawUnpadded atomic.Bool }
+type Column struct {
+	sawStandard, sawURL, sawPadded, sawUnpadded atomic.Bool
+	assumePadded, assumeUnpadded                atomic.Bool
+}
+
+// AssumePadding decides whether replacements are padded as long as no value has shown it.
+func (c *Column) AssumePadding(padded bool) {
+	c.assumePadded.Store(padded)
+	c.assumeUnpadded.Store(!padded)
+}
+
+// LearnFrom adds the variants that another reader of the same values has seen.
+func (c *Column) LearnFrom(other *Column) {
+	c.sawStandard.CompareAndSwap(false, other.sawStandard.Load())
+	c.sawURL.CompareAndSwap(false, other.sawURL.Load())
+	c.sawPadded.CompareAndSwap(false, other.sawPadded.Load())
+	c.sawUnpadded.CompareAndSwap(false, other.sawUnpadded.Load())
+}
+
+// LacksAlphabet reports whether f is Base64, and no value has shown which alphabet the column uses.
+func (c *Column) LacksAlphabet(f *Form) bool {
+	return (f == nil || f.encoding <= rawURLBase64) && !c.sawStandard.Load() && !c.sawURL.Load()
+}
+
+// LacksPadding reports whether [Column.Form] has to guess the padding for a replacement of blobBytes bytes. Standard
+// Base64 is padded by convention, but applications use URL-safe Base64 in both ways and often reject the other.
+func (c *Column) LacksPadding(f *Form, blobBytes int) bool {
+	if blobBytes%3 == 0 || c.sawPadded.Load() || c.sawUnpadded.Load() || c.assumePadded.Load() {
+		return false
+	}
+	f = c.Form(f)
+	return f != nil && f.encoding == urlBase64
+}
 
 // Learn records the alphabet and padding of a value. f is the form that [Parse] or [ParseFile] returned for text.
 // Values that are not Base64 are ignored.
@@ -45,7 +77,8 @@ func (c *Column) Form(f *Form) *Form {
 		return f
 	}
 	forURL := current == urlBase64 || current == rawURLBase64 || (c.sawURL.Load() && !c.sawStandard.Load())
-	unpadded := current == rawStdBase64 || current == rawURLBase64 || (c.sawUnpadded.Load() && !c.sawPadded.Load())
+	isColumnUnpadded := (c.sawUnpadded.Load() || c.assumeUnpadded.Load()) && !c.sawPadded.Load()
+	unpadded := current == rawStdBase64 || current == rawURLBase64 || isColumnUnpadded
 	want := stdBase64
 	switch {
 	case forURL && unpadded:

@@ -36,6 +36,7 @@ const (
 	codePlaintext     = "Plaintext"     // the plaintext is missing or invalid
 	codeFailedEarlier = "FailedEarlier" // the row has an error instead of the input field
 	codeIncorrectKey  = "IncorrectKey"  // the ciphertext is not that of the required key
+	codePadding       = "Padding"       // the padding of the new ciphertext is unknown
 )
 
 // maxKeyRefBytes is longer than any key id, alias or ARN. It keeps one row from making a request too large.
@@ -266,6 +267,16 @@ func (r *row) parseContext(name string) (*crypto.Context, *rowfile.RowError) {
 		return nil, rowfile.RowErrorf(rowfile.CodeContext, "%q: %s", name, invalid.Reason)
 	}
 	return &context, nil
+}
+
+// setResult stores the response for a row. It fails the row if the padding of its new ciphertext would be a guess.
+func (f *rowFormat) setResult(r *row, result []byte) {
+	if f.isReencrypt() && f.blobs.LacksPadding(r.form, len(result)) {
+		r.Err = rowfile.RowErrorf(codePadding, "no row so far shows whether the URL-safe Base64 is padded, and the new "+
+			"ciphertext would differ: use meridian migrate run with --base64-padding")
+		return
+	}
+	r.result = result
 }
 
 // rowFailure is the value of fieldError.

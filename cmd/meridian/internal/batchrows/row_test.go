@@ -210,3 +210,19 @@ func FuzzBatchRow(f *testing.F) {
 		}
 	})
 }
+
+// A ciphertext of a partner region changes its length, and may then need padding for the first time.
+func TestReencryptFailsARowWhosePaddingIsUnknown(t *testing.T) {
+	for result, wantFailure := range map[string]bool{"abc": false, "abcd": true} {
+		f := reencryptFormat()
+		object, err := rowfile.NewObjectReader(strings.NewReader(`{"ciphertext":"-_-_"}`)).Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := f.decode(object)
+		f.setResult(r, []byte(result))
+		if failed := r.Err != nil; failed != wantFailure {
+			t.Errorf("a result of %d bytes: got the error %v, want a failure: %t", len(result), r.Err, wantFailure)
+		}
+	}
+}

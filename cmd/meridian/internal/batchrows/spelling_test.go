@@ -41,3 +41,14 @@ func TestOtherSpellingsOfAFieldFailTheRow(t *testing.T) {
 		}
 	}
 }
+
+// If a row has the exact name, another spelling is the application's own field, and is copied.
+func TestExactNameWins(t *testing.T) {
+	r, line := convertLine(t, reencryptFormat(), `{"Cipher Text":"x","ciphertext":"AAAA","To":"Bob","to":"alias/a"}`)
+	if want := `{"Cipher Text":"x","ciphertext":"bmV3","To":"Bob","to":"alias/a"}`; line != want {
+		t.Errorf("got %s, want %s", line, want)
+	}
+	if r.key != "alias/a" {
+		t.Errorf("the key is %q, want alias/a", r.key)
+	}
+}

@@ -13,9 +13,9 @@ import (
 	"meridian/store/textfile"
 )
 
-// ParseYAMLFields decodes a single YAML or JSON document into a struct, whose field names may differ in case, blanks, "-"
-// or "_". It rejects a field that is given twice with different values, and calls warn for the first unknown fields. An
-// empty text leaves to unchanged. All errors are of type [*YAMLError].
+// ParseYAMLFields decodes a single YAML or JSON document into a struct, whose field names may differ in case, blanks,
+// "-" or "_". It rejects a field that is given twice with different values, and calls warn for the first unknown
+// fields. An empty text leaves to unchanged. All errors are of type [*YAMLError].
 func ParseYAMLFields[T any](text []byte, to *T, warn func(error)) error {
 	doc, err := parseYAML(text)
 	if err != nil {

@@ -7,10 +7,11 @@ import (
 	"meridian/crypto"
 )
 
-// Rules select rows to skip and change encryption contexts. The zero value changes nothing.
+// Rules select rows to skip, change encryption contexts and decide the padding. The zero value changes nothing.
 type Rules struct {
 	Skip     map[string]bool // ids of source keys whose rows are left unchanged
 	Contexts ContextRules    // for rows that do not name a target context themselves
+	Padded   *bool           // whether new Base64 is padded if the rows do not show it; nil if unknown
 }
 
 // Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid. It
@@ -18,6 +19,9 @@ type Rules struct {
 func (r Rules) Apply(row *rowfile.Row) {
 	if row.Err != nil {
 		return
+	}
+	if r.Padded != nil && row.Column != nil {
+		row.Column.AssumePadding(*r.Padded)
 	}
 	if hasSeveralBlobs(row.Blob) { // the first alone would decide that the row is kept
 		row.Reject(rowfile.CodeNoBlob, "the value holds several ciphertexts; see docs/guides/migrate.md")

@@ -72,6 +72,6 @@ func isUsageError(err error) bool {
 	return rowfile.IsFormatError(err) || slices.ContainsFunc([]error{
 		journal.ErrOtherRun, journal.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, undo.ErrRolledBack,
 		runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse, rowdir.ErrInside,
-		migrate.ErrOutputChanged,
+		migrate.ErrOutputChanged, errPadding,
 	}, func(target error) bool { return errors.Is(err, target) })
 }

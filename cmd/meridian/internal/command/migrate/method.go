@@ -65,6 +65,7 @@ type methodFlags struct {
 	contexts       []string
 	skip           []string
 	rate           int
+	padding        string
 }
 
 func (f *methodFlags) addTo(c *cobra.Command) {
@@ -94,7 +95,12 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	)
 	fl.StringArrayVar(&f.skip, "skip-key", nil, "source `KEY` whose rows are left unchanged")
 	fl.IntVar(&f.rate, "rate", 0, "most `ROWS` per second that the source is asked to decrypt; 0 means no limit")
+	fl.StringVar(
+		&f.padding, "base64-padding", "",
+		"whether new ciphertexts in Base64 are padded with =, if the rows do not show it; `CHOICE` is yes or no",
+	)
 	cli.CompleteFlag(c, "way", methodNames)
+	cli.CompleteFlag(c, "base64-padding", []string{"yes", "no"})
 }
 
 // methodNames lists the values of --way.
@@ -122,6 +128,8 @@ func (f *methodFlags) check(moves bool) error {
 	switch method := f.chosen(); {
 	case f.rate < 0:
 		return clierr.UsageError("--rate must be 0 or more")
+	case f.padding != "" && f.padding != "yes" && f.padding != "no":
+		return clierr.UsageError("--base64-padding %q: want yes or no", f.padding)
 	case f.regions.isWithinRegion():
 		if method != journal.MethodReEncrypt || f.allowPlaintext || f.transport != "" {
 			return clierr.UsageError("--way, --transport-key and --allow-plaintext do not apply within one region")
@@ -167,6 +175,9 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 	w.rules.Contexts, err = migrate.ParseContextRules(f.contexts)
 	if err != nil {
 		return nil, clierr.UsageError("--map-context: %w", err)
+	}
+	if f.padding != "" {
+		w.rules.Padded = new(f.padding == "yes")
 	}
 	if err := f.regions.check(c); err != nil {
 		return nil, err

@@ -107,7 +107,8 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if u, ok := rows.(*migrate.Unique); ok {
 		defer u.Close()
 	}
-	plan, err := transfer.Plan(ctx, migrate.RuledFormat{Format: rows, Rules: transfer.rules}, failures.callback())
+	checked := &paddingPlan{Format: migrate.RuledFormat{Format: rows, Rules: transfer.rules}, ctx: ctx, transfer: transfer}
+	plan, err := transfer.Plan(ctx, checked, failures.callback())
 	if err := failures.flush(); err != nil {
 		return err
 	}
@@ -117,6 +118,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; nothing was done"))
 		}
 		return f.method.regions.callError(err)
+	}
+	if checked.lacksPadding() {
+		return clierr.UsageError("%w", errPadding)
 	}
 	if transfer.name == journal.MethodPlaintext && !f.method.allowPlaintext {
 		p.WarnAlways("The encryption contexts were not checked. With this method, that needs --allow-plaintext.")

@@ -44,13 +44,33 @@ func ParseFile(content []byte) ([]byte, Form, error) {
 func (r *Row) ReadFile(column *blobtext.Column, content []byte) (form Form, err error) {
 	r.Blob, r.form, err = ParseFile(content)
 	if err == nil {
-		column.Learn(content, r.form.outer)
+		r.joinColumn(column, content)
 	}
 	return r.form, err
 }
 
+// joinColumn sets the row's column and lets it learn from the blob's text. A short text is no ciphertext, but a word
+// such as "pending" would pass for Base64 without padding.
+func (r *Row) joinColumn(column *blobtext.Column, text []byte) {
+	r.Column = column
+	if len(text) >= minEncodedBytes {
+		column.Learn(text, r.form.outer)
+	}
+}
+
 // IsEncodedTwice reports whether the row holds its blob's Base64 text in a further encoding.
 func (r *Row) IsEncodedTwice() bool { return r.form.isDouble }
+
+// LacksAlphabet is [blobtext.Column.LacksAlphabet] for the row.
+func (r *Row) LacksAlphabet() bool { return r.Column != nil && r.Column.LacksAlphabet(r.form.outer) }
+
+// LacksPadding is [blobtext.Column.LacksPadding] for the row and a new blob of the given size.
+func (r *Row) LacksPadding(blobBytes int) bool {
+	if r.form.isDouble {
+		blobBytes = len(r.form.inner.Append(nil, make([]byte, blobBytes)))
+	}
+	return r.Column != nil && r.Column.LacksPadding(r.form.outer, blobBytes)
+}
 
 // In returns the form in which a column writes the replacement of a blob. See [blobtext.Column.Form].
 func (f Form) In(column *blobtext.Column) Form {

@@ -302,7 +302,7 @@ func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
 		return
 	}
 	r.Blob, r.form = decodeInner(blob, form)
-	column.Learn(text, form)
+	r.joinColumn(column, text)
 }
 
 // setTarget parses the encryption context for the new blob, or rejects the row. An empty or null value leaves Target

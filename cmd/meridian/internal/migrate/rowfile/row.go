@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"meridian/crypto"
+	"meridian/crypto/blobtext"
 )
 
 // Row is one encrypted data key of the input.
@@ -24,6 +25,8 @@ type Row struct {
 	Err       *RowError // set if the row is invalid; it is then not moved
 	// InputRow is the value of the input_row column when reading an output, or 0.
 	InputRow int64
+	// Column decides the Base64 variant of the new blob. It is nil if the row holds no encoded blob.
+	Column *blobtext.Column
 
 	Empty  bool   // the ciphertext is missing, rather than malformed
 	Absent bool   // Empty, and the JSON field does not even exist
@@ -51,6 +54,7 @@ func (r *Row) Detach() *Row {
 	row := *r
 	row.Blob = bytes.Clone(r.Blob)
 	row.Source = nil
+	row.Column = nil
 	row.value = nil
 	return &row
 }

@@ -34,8 +34,8 @@ func (r *Row) ReadBinaryBlob(column *blobtext.Column, value []byte) {
 	if err != nil {
 		return
 	}
-	column.Learn(value, form)
 	r.Blob, r.form = decodeInner(blob, form)
+	r.joinColumn(column, value)
 	r.Source = binaryText(value)
 }
 
