@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/table"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 )
@@ -114,8 +115,12 @@ type paddingPlan struct {
 // Next returns the next row.
 func (p *paddingPlan) Next() (*rowfile.Row, error) {
 	row, err := p.Format.Next()
-	if err != nil || p.open != nil || row.Err != nil || row.Skip || !row.LacksPadding(p.newBlobBytes(row)) {
+	if err != nil || p.open != nil {
 		return row, err
+	}
+	isValid := row.Err == nil || row.Err.Code == table.CodeTooLong // it may fit without padding
+	if !isValid || row.Skip || !row.LacksPadding(p.newBlobBytes(row)) {
+		return row, nil
 	}
 	toMove, err := p.transfer.CountNeedSource(p.ctx, []*rowfile.Row{row})
 	if toMove > 0 {

@@ -40,6 +40,7 @@ func TestResponseOfAWSFailsTheRowOrStopsTheRun(t *testing.T) {
 		"wrong context":  {[]response{awsError(400, "InvalidCiphertextException")}, "InvalidCiphertextException"},
 		"denied key":     {[]response{awsError(400, "AccessDeniedException")}, remote.CodeDenied},
 		"expired":        {[]response{awsError(400, "ExpiredTokenException")}, "renew the AWS credentials"},
+		"clock":          {[]response{awsError(400, "InvalidSignatureException")}, "this machine's clock"},
 		"unknown error":  {[]response{awsError(400, "NewException")}, "stops"},
 		"no key":         {[]response{{200, `{"Plaintext":"` + secretBase64 + `"}`}}, "ARN of a key"},
 	} {

@@ -251,7 +251,7 @@ func checkRoundTrip(t *testing.T, text string, separator byte) {
 		library := csv.NewReader(strings.NewReader(standard))
 		library.Comma, library.LazyQuotes = rune(separator), separator == tab
 		again, err := library.ReadAll()
-		if err != nil || len(again) != 2 || !decodesTo(again[1][matchName(again[0], "ciphertext")], moves) ||
+		if err != nil || len(again) != 2 || !decodesTo(again[1][DefaultColumns.matchName(again[0], "ciphertext")], moves) ||
 			!slices.Contains(again[1], from) {
 			t.Errorf("%q comes out as %q: %v", text, out, err)
 		}

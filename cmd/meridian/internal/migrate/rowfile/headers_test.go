@@ -108,10 +108,10 @@ func TestCSVHeaderVariants(t *testing.T) {
 			t.Errorf("%s: %v, and %d bytes of %d read", name, err, c.Offset(), len(tt.input))
 		}
 	}
-	custom.To, custom.Required = "targetkey", []string{"targetkey"}
+	custom.To, custom.Required = "target", []string{"target"}
 	for input, want := range map[string]string{
 		// These headers lack a required column or have one twice, so they are rejected.
-		"id,ciphertext,target_key\n":  "targetkey",
+		"id,ciphertext,target_key\n":  `"target" is missing`,
 		"id,ciphertext,CIPHERTEXT2\n": "id, ciphertext, CIPHERTEXT2",
 		"a,b\n1,2\n":                  `"ciphertext" is missing`,
 		"Ciphertext,CIPHERTEXT\n":     "appears twice",
@@ -208,7 +208,7 @@ func TestJSONFieldNameVariants(t *testing.T) {
 		t.Errorf("an empty text as the context: %+v", row)
 	}
 	custom := DefaultColumns
-	custom.To, custom.Required = "targetkey", []string{"targetkey"}
+	custom.To, custom.Required = "target", []string{"target"}
 	_, err := DetectFormat(strings.NewReader(`{"ciphertext":"AAAA","target_key":"k"}`+"\n"), custom)
 	if !errors.Is(err, ErrHeader) || !strings.Contains(err.Error(), "target_key") {
 		t.Errorf(`a flag names a missing field: got %v; want ErrHeader that contains "target_key"`, err)
