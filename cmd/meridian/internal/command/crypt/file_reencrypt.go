@@ -36,14 +36,16 @@ func newFileReencryptCommand() *cobra.Command {
 	m.compared = map[crypto.KeyID]bool{}
 	var contexts []string
 	var fromKey string
+	var acceptsLoss bool
 	c := &cobra.Command{
 		Use:   "reencrypt KEY FILE...",
 		Short: "Move encrypted files to another key or region",
 		Long: `Wraps each file's own data key under the primary version of KEY, checks the new
 header, and replaces the file atomically and durably. The encrypted data, other
 recipients and the context stay the same. It needs the permissions to decrypt
-with the old key, and to encrypt and decrypt with KEY. It warns if a replica or
-partner that has the old key cannot use KEY.
+with the old key, and to encrypt and decrypt with KEY. Without --to-region, a file
+fails if KEY excludes a replica or partner of its old key, unless you pass
+--accept-lost-regions.
 
 The file's data key passes through this process, and is not changed. If it may
 have leaked, decrypt the file and encrypt it again instead.
@@ -79,6 +81,9 @@ same calls, but writes no file.`,
 			}
 			m.fromKey = &id
 		}
+		if !acceptsLoss && m.toRegion == "" {
+			m.guard = kms.NewRegionGuard(&s.Client)
+		}
 		defer m.close()
 		return m.run(ctx, args[1:])
 	})
@@ -87,6 +92,8 @@ same calls, but writes no file.`,
 	addContextFlag(c, &contexts)
 	cli.AddDryRun(c, &m.dryRun)
 	cli.AddKeepModTime(c, &m.keepModTime)
+	c.Flags().BoolVar(&acceptsLoss, "accept-lost-regions", false,
+		"move files to a key that excludes a replica or partner of their old key")
 	c.Flags().StringVar(&m.toRegion, "to-region", "", "`ID` of another region to encrypt in")
 	c.Flags().StringVar(&fromKey, "from-key", "",
 		"`KEY` to replace in a file that has several; an alias is looked up in --region")

@@ -18,10 +18,11 @@ import (
 type fileRewrapper struct {
 	command  *cli.APICommand
 	session  *cli.Session
-	key      string        // the destination, as the user wrote it
-	toRegion string        // empty for the session's region
-	fromKey  *crypto.KeyID // nil without --from-key
-	context  string        // in JSON
+	key      string           // the destination, as the user wrote it
+	toRegion string           // empty for the session's region
+	fromKey  *crypto.KeyID    // nil without --from-key
+	context  string           // in JSON
+	guard    *kms.RegionGuard // nil if files may leave their regions
 
 	routes   map[string]*rewrapRoute // by source region
 	compared map[crypto.KeyID]bool   // the old keys that warnOfLostRegions has seen
@@ -59,6 +60,9 @@ func (w *fileRewrapper) rewrap(ctx context.Context, file *agefile.File) (_ crypt
 			err = file.Check(key, r.to.identity(ctx))
 		default:
 			old := key.KeyID
+			if err := w.guard.Check(ctx, old, r.destination.KeyID); err != nil {
+				return crypto.Header{}, false, err
+			}
 			err = file.Rewrap(key, r.from.identity(ctx), r.to.recipient(ctx, r.key), r.to.identity(ctx))
 			isChanged = true
 			if err == nil {

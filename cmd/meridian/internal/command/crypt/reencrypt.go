@@ -28,6 +28,7 @@ type reencryptFlags struct {
 	toRegion    string
 	raw, dryRun bool
 	batch       bool
+	acceptsLoss bool
 }
 
 // NewReencryptCommand returns `meridian reencrypt`.
@@ -53,7 +54,8 @@ the regions it trusts, or those in --regions FILE or the running dev instance.
 With --batch, each line of the input is a JSON object, whose "ciphertext" and
 "context" are replaced. "context", "to" and "context_to" override --context, KEY
 and --to-context. "key_id", "key_version_id" and "key_arn" are updated if present.
-It warns if a partner or replica of the old or the new key cannot use the new one.
+A row fails if its new key excludes a partner or replica of its old key, unless
+you pass --accept-lost-regions.
 
 ` + batchHelp,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay
@@ -70,6 +72,9 @@ It warns if a partner or replica of the old or the new key cannot use the new on
 		}
 		if f.batch {
 			return f.reencryptBatch(ctx, c, s, args)
+		}
+		if f.acceptsLoss {
+			return clierr.UsageError("--accept-lost-regions requires --batch")
 		}
 		if err := f.checkSourceFlags(); err != nil {
 			return err
@@ -94,6 +99,8 @@ It warns if a partner or replica of the old or the new key cannot use the new on
 	fl.StringArrayVar(&f.toContexts, "to-context", nil,
 		"encryption context of the new ciphertext, as `NAME=VALUE` (default: the original context)")
 	fl.BoolVar(&f.dropContext, "drop-context", false, "encrypt the new ciphertext without an encryption context")
+	fl.BoolVar(&f.acceptsLoss, "accept-lost-regions", false,
+		"with --batch, move rows to a key that excludes a replica or partner of their old key")
 	fl.StringVar(&f.toRegion, "to-region", "", "`ID` of another region to encrypt in")
 	fl.StringVar(&f.source.key, "from-key", "",
 		"`KEY` that the ciphertext was encrypted under; required if it is asymmetric")

@@ -32,9 +32,6 @@ or a user would lose Decrypt, and says what it could not check.
 For any source, it warns if a destination key has not reached its own partner or
 one of its replicas.`
 
-// codeLostRegion is the error code of rows that one of their regions could not decrypt after the move.
-const codeLostRegion = "LostRegion"
-
 // maxAccessComparisons limits the pairs of keys whose policies and users are compared, because each comparison lists
 // all users. Regions are always compared.
 const maxAccessComparisons = 1000
@@ -117,7 +114,7 @@ func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 			"others, run meridian migrate plan on parts of the rows", compared)
 	}
 	if len(lost) > 0 && !onlyWarns {
-		return rowfile.RowErrorf(codeLostRegion, "%s; or pass --accept-lost-regions", strings.Join(lost, "; "))
+		return rowfile.RowErrorf(kms.CodeLostRegion, "%s; or pass --accept-lost-regions", strings.Join(lost, "; "))
 	}
 	for _, text := range lost {
 		s.WarnAlways("moved rows may not decrypt everywhere: %s", text)
