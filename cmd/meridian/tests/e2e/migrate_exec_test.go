@@ -88,14 +88,14 @@ func TestProgramOfTheDocs(t *testing.T) {
 		must(t, errors.Join(err, os.WriteFile(lists[when], out, 0o600)))
 	}
 	list("before")
+	if out, err := run("run", "--journal", journal); err == nil || !strings.Contains(out, "pass --writers-stopped") {
+		t.Fatalf("a run without --exec-swap: %v: %s; want it to ask for --writers-stopped", err, out)
+	}
 	for range 2 { // the second run has nothing left to do
 		const want = "rows 5: moved 5, kept 0, failed 0, with the plaintext method; done\n"
-		if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, want) {
+		if out, err := run("run", "--journal", journal, "--writers-stopped"); err != nil || !strings.Contains(out, want) {
 			t.Fatalf("run: %v: %s; want %q", err, out, want)
 		}
-	}
-	if out, err := run("run", "--journal", journal, "-q"); err != nil || !strings.Contains(out, "must be stopped") {
-		t.Errorf("a run without --exec-swap: %v: %s; want a warning about other writers", err, out)
 	}
 	list("after")
 
@@ -118,7 +118,8 @@ func TestProgramOfTheDocs(t *testing.T) {
 		must(t, err)
 		added := strings.Replace(strings.SplitAfter(string(listed), "\n")[0], "row-0", "added", 1)
 		must(t, os.WriteFile(filepath.Join(rows, "added.json"), []byte(added), 0o600))
-		if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, "is still needed by 1 row.") {
+		out, err := run("run", "--journal", journal, "--writers-stopped")
+		if err != nil || !strings.Contains(out, "is still needed by 1 row.") {
 			t.Errorf("a run after a row was added: %v: %s; want a warning about that row", err, out)
 		}
 		must(t, os.Remove(filepath.Join(rows, "added.json")))
@@ -142,11 +143,11 @@ func TestProgramOfTheDocs(t *testing.T) {
 	t.Run("a row with a duplicate id fails", func(t *testing.T) {
 		duplicate := fmt.Appendf(nil, `{"id":"row-3","ciphertext":"%s"}`+"\n", wants["row-3"])
 		must(t, os.WriteFile(filepath.Join(rows, "twice.json"), duplicate, 0o600))
-		out, err := run("run", "--journal", journal+"3", "--compare-ids", "5")
+		out, err := run("run", "--writers-stopped", "--journal", journal+"3", "--compare-ids", "5")
 		if err == nil || !strings.Contains(out, "row-3 DuplicateID: ") || strings.Contains(out, "not checked against") {
 			t.Errorf("a duplicate id: %v: %s; want row-3 to fail, and no warning about unchecked ids", err, out)
 		}
-		out, err = run("run", "--journal", journal+"4", "--compare-ids", "2")
+		out, err = run("run", "--writers-stopped", "--journal", journal+"4", "--compare-ids", "2")
 		if err == nil || !strings.Contains(out, "4 ids were not checked against each other for duplicates") {
 			t.Errorf("more ids than --compare-ids: %v: %s; want a failure, and a warning about 4 unchecked ids", err, out)
 		}
@@ -168,7 +169,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 	})
 	t.Run("a failing program fails the run", func(t *testing.T) {
 		must(t, os.Rename(rows, rows+".away"))
-		if out, err := run("run", "--journal", journal+"2"); err == nil || !strings.Contains(out, "exit status 1") {
+		if out, err := run("run", "--writers-stopped", "--journal", journal+"2"); err == nil || !strings.Contains(out, "exit status 1") {
 			t.Errorf("a program that fails: %v: %s; want a failure that names the program's exit status", err, out)
 		}
 	})
@@ -219,7 +220,7 @@ esac
 	}
 	c := exec.Command(harness.Binary, "migrate", "run", "--exec", program, "--journal", filepath.Join(dir, "journal"),
 		"--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID,
-		"--way", "plaintext", "--allow-plaintext")
+		"--way", "plaintext", "--allow-plaintext", "--writers-stopped")
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -270,6 +271,13 @@ func TestTableChecks(t *testing.T) {
 		if r := m.finish(m.command("verify", "all"), clierr.ExitVerification); len(r.Failures) != 2 || r.Equal != rows-2 {
 			t.Errorf("after two rows were cut: %+v; want these two to fail", r)
 		}
+		// An empty value is the application's change, but a ciphertext in another encoding is not.
+		s.exec("UPDATE TABLE_NAME SET wrapped = '' WHERE id <= 2")
+		m.finish(m.command("verify", "all"), clierr.ExitOK)
+		var text string
+		s.must(s.db.QueryRow(s.sql("SELECT wrapped FROM TABLE_NAME WHERE id = 3")).Scan(&text))
+		s.exec("UPDATE TABLE_NAME SET wrapped = ? WHERE id = 3", fmt.Sprintf(`\x%x`, text))
+		wantFailures("hex of Base64", m.finish(m.command("verify", "all"), clierr.ExitVerification), rowfile.CodeNoBlob, 1)
 		s.exec("DELETE FROM TABLE_NAME")
 		m.finish(m.command("verify", "all"), clierr.ExitVerification)
 	})

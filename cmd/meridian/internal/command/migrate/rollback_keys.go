@@ -22,14 +22,14 @@ import (
 func (f *rollbackFlags) forceAdvice() string { return "pass --force to " + f.words().verb + " anyway" }
 
 // checkKeys returns an error if the ciphertexts that the command writes would not decrypt. If there is no side to ask
-// or the caller may not ask, it returns that reason instead, so that scripts without access to a region still work. A
+// or the caller may not ask, it returns that reason instead, so that a user at a terminal can still go ahead. A
 // regions file that the user has passed must work, and so must the credentials of an external source.
 func (f *rollbackFlags) checkKeys(
 	ctx context.Context, c *cobra.Command, p *cliout.Printer, undoLog undo.File, header journal.Header,
 	groups []journal.GroupCount, oldRows remote.OldRows,
 ) (unchecked string, err error) {
 	if f.force {
-		return "--force is set", nil
+		return "", nil
 	}
 	mayLackAccess := !remote.IsExternal(f.asked) && f.regions.regionsFile == ""
 	check, err := f.openAsked(ctx, c, p, header.Options[optionSourceAddress], oldRows)
@@ -76,15 +76,18 @@ func (f *rollbackFlags) checkKeys(
 	return "", nil
 }
 
-// confirmUnchecked warns that the keys were not checked. At a terminal, it then returns an error unless the user
-// confirms. It does not ask with --force or --dry-run.
+// confirmUnchecked returns an error for keys that were not checked, unless the user confirms at a terminal. A dry run
+// writes nothing, so it only says what the real command needs.
 func (f *rollbackFlags) confirmUnchecked(c *cobra.Command, p *cliout.Printer, reason string) error {
+	if !f.dryRun && !cliout.IsTerminal(c.InOrStdin()) {
+		return f.checkError(clierr.UsageError("%s", reason))
+	}
 	words := f.words()
 	p.WarnAlways(
-		"It was not checked that %s can still decrypt the %s ciphertexts: %s. If it cannot, %s.",
-		f.asked, words.age, strings.TrimSuffix(reason, "."), words.remedy,
+		"It was not checked that %s can still decrypt the %s ciphertexts: %s. Without that check, a script needs --force.",
+		f.asked, words.age, strings.TrimSuffix(reason, "."),
 	)
-	if f.force || f.dryRun || !cliout.IsTerminal(c.InOrStdin()) {
+	if f.dryRun {
 		return nil
 	}
 	return cli.ConfirmInRegion(c.InOrStdin(), p.Err, f.asked, "yes", words.verb+" without that check")

@@ -3,7 +3,9 @@ package migrate
 import (
 	"context"
 	"errors"
+	"fmt"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
@@ -43,32 +45,32 @@ func (f *runFlags) countOutdated(ctx context.Context, p *cliout.Printer, method 
 	}
 }
 
-// warnOfRest reports the findings of the final check of a run.
-func (f *runFlags) warnOfRest(p *cliout.Printer) {
+// reportRest reports the findings of the final check of a run. It returns an error if rows of a table or a directory
+// still need the source, because the caller may disable the old key next. Any other run only warns of them.
+func (f *runFlags) reportRest(p *cliout.Printer) error {
 	if f.checked == nil {
-		return
+		return nil
 	}
 	if rows := f.checked.MovedAgain; rows > 0 {
 		p.Warn("%s had fallen back to the source key, and had to be moved again.", formatRows(rows))
 	}
-	scope := ""
+	if f.checked.NeedSource == 0 {
+		return nil
+	}
+	rows := formatRows(f.checked.NeedSource)
+	rest := fmt.Sprintf("a key of %s is still needed by %s. Keep the old keys", f.method.regions.from, rows)
+	if f.method.regions.isWithinRegion() {
+		rest = fmt.Sprintf("an old key or version is still needed by %s, for example after another rotation", rows)
+	}
+	rest += ". To move the rest, run the command again with --restart"
 	if f.table.spec.Where != "" || f.shard != "" {
-		scope = " Rows outside --where and --shard were not counted."
+		rest += ". Rows outside --where and --shard were not counted"
 	}
-	switch rows := f.checked.NeedSource; {
-	case rows == 0:
-	case f.method.regions.isWithinRegion():
-		p.WarnAlways(
-			"An old key or version is still needed by %s, for example after another rotation. To move the rest, run "+
-				"the command again with --restart.%s",
-			formatRows(rows), scope,
-		)
-	default:
-		p.WarnAlways(
-			"A key of %s is still needed by %s. Keep the old keys until another run has moved the rest.%s",
-			f.method.regions.from, formatRows(rows), scope,
-		)
+	if f.table.given() || f.dir.given() && f.out == "" {
+		return clierr.Fail(clierr.ExitFailedRows, errors.New(rest))
 	}
+	p.WarnAlways("%s", rest)
+	return nil
 }
 
 func formatRows(n int64) string { return cliout.FormatCount(uint64(n), "row", "rows") }

@@ -14,8 +14,8 @@ import (
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-// report prints the result of a run, and then returns an error if any row failed. If runErr is not nil, it prints
-// nothing and returns an error that says how far the run got and how to continue.
+// report prints the result of a run, and then returns an error if any row failed or was left behind. If runErr is not
+// nil, it prints nothing and returns an error that says how far the run got and how to continue.
 func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
 		err := f.method.regions.callError(runErr)
@@ -79,14 +79,18 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		return err
 	}
 	f.method.regions.report(p)
-	f.warnOfRest(p)
+	restErr := f.reportRest(p)
 	if v.Rows == 0 && !p.Quiet {
 		fmt.Fprintln(p.Err, "there were no rows to move; check that the input is correct")
 	}
 	if v.Failed > 0 {
-		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
+		err := fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others)
+		if restErr != nil {
+			err = fmt.Errorf("%w, and %w", err, restErr)
+		}
+		return clierr.Fail(clierr.ExitFailedRows, err)
 	}
-	return nil
+	return restErr
 }
 
 // report names the regions after a result for people. A structured result may itself be on stderr.

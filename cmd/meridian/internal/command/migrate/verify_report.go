@@ -12,8 +12,8 @@ import (
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
-// report prints the result of a verification. It fails if a row has failed, if the run is not done, or if fewer moved
-// rows were found than the journal records.
+// report prints the result of a verification. It fails if a row has failed, if the run is not done, if fewer moved rows
+// were found than the journal records, or if no moved row was compared or rolled back.
 func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs migrate.Pairs) error {
 	var run journal.Checkpoint
 	if f.recorded != nil {
@@ -48,8 +48,11 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, pairs mi
 			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
 			formatNumber(run.Counts.Moved), formatNumber(found),
 		)
-	case found > 0 && found == v.Skipped.Deleted:
-		err = fmt.Errorf("all %s moved rows are gone, so nothing could be verified", formatNumber(found))
+	case found > 0 && v.Checked == 0 && v.Skipped.RolledBack == 0:
+		err = fmt.Errorf(
+			"all %s moved rows are gone or were changed after the run, so nothing could be verified; if a later run has "+
+				"moved them, verify that run", formatNumber(found),
+		)
 	default:
 		return nil
 	}

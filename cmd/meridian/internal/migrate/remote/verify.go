@@ -37,7 +37,7 @@ type Skipped struct {
 	// second is for ciphertexts of the source region.
 	Replaced            int64 `json:"replaced"`
 	ReplacedUnderSource int64 `json:"replaced_under_source"`
-	Deleted             int64 `json:"deleted"`     // moved, and since deleted or set to NULL
+	Deleted             int64 `json:"deleted"`     // moved, and since deleted, emptied or set to NULL
 	RolledBack          int64 `json:"rolled_back"` // moved, and since restored by a rollback
 }
 

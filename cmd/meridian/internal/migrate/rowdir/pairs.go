@@ -80,10 +80,10 @@ func (f *Dir) currentRows(ctx context.Context, changes []undo.Change) (found []u
 	return found, nil
 }
 
-// currentRow returns the current state of a changed file. Anything but a regular file counts as missing.
+// currentRow returns the current state of a changed file. An empty file counts as missing.
 func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
 	info, err := f.root.Lstat(c.Key)
-	if isGone(err) || err == nil && !info.Mode().IsRegular() {
+	if isGone(err) || err == nil && info.Mode().IsRegular() && info.Size() == 0 {
 		return undo.CurrentRow{State: undo.StateMissing}, nil
 	}
 	if err != nil {
@@ -94,7 +94,7 @@ func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
 	row.Err = f.read(row, file, maxReplacedBytes)
 	r := undo.CurrentRow{State: undo.StateOther, Now: row}
 	switch {
-	case row.Err != nil && row.Err.Code == CodeFile:
+	case row.Err != nil && row.Err.Code == CodeFile && info.Mode().IsRegular():
 		return r, fmt.Errorf("%s: %s", c.Key, row.Err.Reason)
 	case len(file.content) == 0:
 	case bytes.Equal(file.content, c.Before):
@@ -103,6 +103,8 @@ func (f *Dir) currentRow(c undo.Change) (undo.CurrentRow, error) {
 		r.State = undo.StateAfter
 		r.Before = &rowfile.Row{Number: c.Row, ID: c.Key, Context: row.Context}
 		r.Before.Blob, _, err = rowfile.ParseFile(c.Before)
+	default:
+		r.IsMisencoded = undo.IsMisencoded(file.content, c.After, &f.blobs)
 	}
 	return r, err
 }

@@ -105,13 +105,13 @@ func TestPairsOfARunInPlace(t *testing.T) {
 		"b.dek":             encoded("blob b"),     // reverted
 		"sub/c.dek.context": "[]",                  // an invalid encryption context for the unchanged sub/c.dek
 	})
-	// A file that has become a symlink counts as deleted.
+	// A file that has become a symlink counts as replaced.
 	if err := errors.Join(os.Remove(at("raw.dek")), os.Symlink("b.dek", at("raw.dek"))); err != nil {
 		t.Fatal(err)
 	}
 	found, counts, err = undoPairs(t, base, f)
-	if err != nil || len(found) != 0 || counts != (undo.Counts{Intact: 1, Replaced: 1, Reverted: 1, Deleted: 1}) {
-		t.Errorf("got %v, %+v, %v; want no pairs, and one file in each state", found, counts, err)
+	if err != nil || len(found) != 0 || counts != (undo.Counts{Intact: 1, Replaced: 2, Reverted: 1}) {
+		t.Errorf("got %v, %+v, %v; want no pairs, and two replaced files", found, counts, err)
 	}
 	// Next, raw.dek is replaced by an oversized file, a.dek is deleted, and sub/c.dek becomes readable again.
 	must(t, os.Remove(at("raw.dek")))

@@ -19,7 +19,7 @@ func (t *Table) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 }
 
 // currentRows returns the current state of the changed rows. For a row that still holds its new ciphertext, it also
-// rebuilds the row from before the change. A row whose blob is NULL counts as deleted.
+// rebuilds the row from before the change. A row whose blob is NULL or empty counts as deleted.
 func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.CurrentRow, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
@@ -28,7 +28,7 @@ func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.
 	found := make([]undo.CurrentRow, len(changes))
 	for i, c := range changes {
 		r := records[i]
-		if r == nil || r.size < 0 {
+		if r == nil || r.size <= 0 {
 			found[i].State = undo.StateMissing
 			continue
 		}
@@ -38,6 +38,8 @@ func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.
 		found[i] = undo.CurrentRow{State: t.layout.compare(c, r), Now: now}
 		if found[i].State == undo.StateAfter {
 			found[i].Before = t.rowBefore(now, c)
+		} else {
+			found[i].IsMisencoded = undo.IsMisencoded(r.blob, []byte(t.layout.columnValue(c, c.After)), &t.blobs)
 		}
 	}
 	return found, nil

@@ -36,7 +36,7 @@ type Counts struct {
 	Reverted   int64 // hold the old blob, although the run was not rolled back
 	RolledBack int64 // hold the old blob after a rollback; a row that was written twice counts twice
 	Replaced   int64 // hold another value
-	Deleted    int64 // are deleted or NULL
+	Deleted    int64 // are deleted, NULL or empty
 }
 
 // Total returns the number of moved rows that are accounted for.
@@ -49,6 +49,8 @@ type CurrentRow struct {
 	Now *rowfile.Row
 	// Before is the row with its old blob. It is set only for [StateAfter].
 	Before *rowfile.Row
+	// IsMisencoded is the result of [IsMisencoded]. It counts only for [StateOther].
+	IsMisencoded bool
 }
 
 // Lookup returns the current state of the changed rows in order, or on failure the states that it found before the
@@ -71,7 +73,8 @@ func OpenPairs(file File, lookup Lookup) (*Pairs, error) {
 }
 
 // Next returns the next row before its change and as it is now, or [io.EOF] after the last. If the row holds its old
-// blob again, after has the error [rowfile.CodeReverted]. If another writer has replaced the blob, before is nil.
+// blob again, after has the error [rowfile.CodeReverted]. If another writer has replaced the blob, before is nil, and
+// after has an error if the value is not in the row's encoding.
 //
 // Next passes over deleted rows, rows that were rolled back or withdrawn, and rows that the journal lists as failed.
 // Any error ends the iteration, even a single corrupt line.
@@ -114,7 +117,7 @@ func (p *Pairs) pairLogged(c Change, r CurrentRow) (before, after *rowfile.Row) 
 		delete(p.differing, c.Key)
 		p.RolledBack++
 	case r.State == StateBefore || p.differing[c.Key].found != StateBefore:
-		p.differing[c.Key] = leftRow{c.Row, r.State}
+		p.differing[c.Key] = leftRow{number: c.Row, found: r.State, isMisencoded: r.IsMisencoded}
 	}
 	return nil, nil
 }
@@ -157,6 +160,9 @@ func (p *Pairs) pairDiffering(c Change, r CurrentRow) (before, after *rowfile.Ro
 		return nil, nil
 	case !isReverted:
 		p.Replaced++
+		if p.differing[c.Key].isMisencoded {
+			r.Now.Reject(rowfile.CodeNoBlob, "the value is not in the encoding that the run has written")
+		}
 		return nil, r.Now
 	}
 	r.Now.Skip = false // the row met the condition when it was moved

@@ -196,8 +196,9 @@ func (b *rollback) result() Result {
 }
 
 type leftRow struct {
-	number int64
-	found  RowState
+	number       int64
+	found        RowState
+	isMisencoded bool // set only by Pairs
 }
 
 // failure explains why the row was not restored.
@@ -345,7 +346,7 @@ func (b *rollback) count(c Change, found RowState) {
 		b.AsBefore++
 		delete(b.left, c.Key)
 	default: // a later change of the same key may still match
-		b.left[c.Key] = leftRow{c.Row, found}
+		b.left[c.Key] = leftRow{number: c.Row, found: found}
 	}
 }
 
