@@ -44,6 +44,8 @@ type fakeRegion struct {
 	// foreign is a prefix for each ciphertext. It hides Meridian's header, as in the format of another KMS.
 	foreign  string
 	omitsKey bool // responses do not name the ciphertext's key
+	// namesTransport makes the response of ReEncrypt name the key that decrypted.
+	namesTransport bool
 }
 
 // named adds the region's key id and version id to a response, unless omitsKey is set.
@@ -257,6 +259,9 @@ func (c *fakeRegion) reEncrypt(form map[string]string) (any, int, string) {
 	}
 	if c.changeSealed != nil {
 		blob = c.changeSealed(blob)
+	}
+	if c.namesTransport {
+		return map[string]any{"CiphertextBlob": blob, "KeyId": transportID, "KeyVersionId": transportID}, 200, ""
 	}
 	return c.named(map[string]any{"CiphertextBlob": blob}), 200, ""
 }

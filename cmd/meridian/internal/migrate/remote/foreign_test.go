@@ -365,3 +365,17 @@ func TestNativeMethodRejectsForeignCiphertexts(t *testing.T) {
 		t.Errorf("the failures are %+v, want two with the code %s", f, rowfile.CodeNoBlob)
 	}
 }
+
+// Alibaba Cloud's SDK says that the response of ReEncrypt names the key that decrypted, which is the transport key.
+func TestTransportKeyIsNeverRecordedAsTheTarget(t *testing.T) {
+	t.Parallel()
+	from := newFakeNativeRegion(t, "cn-a", 1)
+	to := newFakeRegion(t, "cn-b", 1)
+	to.foreign = "\xffopaque"
+	to.namesTransport = true
+	method := foreignMethods["standard"](t, from.identified(t), to.identified(t))
+	_, history := moveAll(t, method, from.row(t, "one", ""))
+	if want := "cn-b/" + to.key.String(); len(history.Groups) != 1 || history.Groups[0].Target != want {
+		t.Errorf("the groups are %+v, want one with the target %s", history.Groups, want)
+	}
+}
