@@ -69,6 +69,10 @@ func (d *sqlDatabase) inspect(ctx context.Context) (layout, error) {
 	if err != nil {
 		return layout{}, err
 	}
+	d.spec = d.spec.spelledAs(columns)
+	if err := d.spec.Check(); err != nil { // two spellings may name one column
+		return layout{}, fmt.Errorf("%w: %w", ErrUnsupported, err)
+	}
 	if err := d.inspectKey(ctx, columns); err != nil {
 		return layout{}, err
 	}

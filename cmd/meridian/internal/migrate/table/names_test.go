@@ -1,6 +1,7 @@
 package table
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -72,5 +73,16 @@ func TestSpecCheck(t *testing.T) {
 		if err := spec.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", spec, err, want)
 		}
+	}
+}
+
+func TestColumnsMatchInOtherSpellings(t *testing.T) {
+	columns := map[string]column{"tenant_id": {}, "ID": {}, "wrappedKey": {}, "ctx": {}, "CTX": {}, "_": {}}
+	given := Spec{Key: "Tenant ID, id", Blob: "wrapped_key", Context: "CTX", To: "Ctx"}
+	got := given.spelledAs(columns)
+	// To stays as it is, and is not found, because two columns match.
+	want := Spec{Key: "tenant_id,ID", Blob: "wrappedKey", Context: "CTX", To: "Ctx"}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -3,12 +3,15 @@ package table
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"meridian/crypto"
+	"meridian/store/textfile"
 )
 
-// Spec says where in a database the data keys are stored. Names are always quoted, so their letter case is preserved.
+// Spec says where in a database the data keys are stored. The table's name must be exact. The name of a column may
+// differ in case, blanks, "-" and "_", unless several columns then match.
 type Spec struct {
 	Table string // optionally with a schema; a quoted part may contain dots
 	Key   string // the non-null columns of a unique index, separated by commas
@@ -74,6 +77,41 @@ func (s Spec) Check() error {
 		errs = append(errs, errors.New("the condition is empty"))
 	}
 	return errors.Join(errs...)
+}
+
+// spelledAs returns the spec with the names of its columns as the table spells them.
+func (s Spec) spelledAs(columns map[string]column) Spec {
+	if _, ok := columns[s.Key]; !ok { // a name may itself contain a comma
+		names := s.keyNames()
+		for i := range names {
+			names[i] = matchColumn(names[i], columns)
+		}
+		s.Key = strings.Join(names, ",")
+	}
+	for _, name := range []*string{&s.Blob, &s.To, &s.SourceKey, &s.Context} {
+		*name = matchColumn(*name, columns)
+	}
+	s.Entries = slices.Clone(s.Entries)
+	for i, e := range s.Entries {
+		if !e.Base64 { // otherwise it may be an expression, such as a-b
+			s.Entries[i].Column = matchColumn(e.Column, columns)
+		}
+	}
+	return s
+}
+
+// matchColumn returns the only column that matches a name, or else the name itself. So an exact name wins.
+func matchColumn(name string, columns map[string]column) string {
+	var matches []string
+	for other := range columns {
+		if textfile.FoldName(other) == textfile.FoldName(name) {
+			matches = append(matches, other)
+		}
+	}
+	if name == "" || len(matches) != 1 {
+		return name
+	}
+	return matches[0]
 }
 
 // keyNames returns the names in Key.
