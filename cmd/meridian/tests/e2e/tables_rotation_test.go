@@ -81,7 +81,12 @@ func TestTableFinishesARotation(t *testing.T) {
 		// The key is rotated just before the migration run is killed, so the resumed run re-encrypts some rows a second
 		// time. A rollback must undo both re-encryptions.
 		m.killRun(rotate, "undone")
-		m.finish(m.command("run", "undone"), clierr.ExitOK)
+		// Rows that a checkpoint covered before the rotation stay outdated, which the exit code must show.
+		resume := m.command("run", "undone")
+		resumed := m.finish(resume, clierr.ExitOK, clierr.ExitFailedRows)
+		if len(resumed.Failures) > 0 || resume.ProcessState.Success() != (resumed.NeedSource == 0) {
+			t.Fatalf("%s with %+v; want no failed row, and success only without outdated rows", resume.ProcessState, resumed)
+		}
 		m.finish(m.command("verify", "undone"), clierr.ExitOK)
 		moved := app.read()
 		m.finish(m.command("rollback", "undone"), clierr.ExitOK)
