@@ -11,7 +11,9 @@ import (
 // concurrent use.
 type Column struct {
 	sawStandard, sawURL, sawPadded, sawUnpadded atomic.Bool
-	assumePadded, assumeUnpadded                atomic.Bool
+	// Only this shows that URL-safe values are padded. A value in the other alphabet comes from another writer.
+	sawPaddedURL                 atomic.Bool
+	assumePadded, assumeUnpadded atomic.Bool
 }
 
 // AssumePadding decides whether replacements are padded as long as no value has shown it.
@@ -25,6 +27,7 @@ func (c *Column) LearnFrom(other *Column) {
 	c.sawStandard.CompareAndSwap(false, other.sawStandard.Load())
 	c.sawURL.CompareAndSwap(false, other.sawURL.Load())
 	c.sawPadded.CompareAndSwap(false, other.sawPadded.Load())
+	c.sawPaddedURL.CompareAndSwap(false, other.sawPaddedURL.Load())
 	c.sawUnpadded.CompareAndSwap(false, other.sawUnpadded.Load())
 }
 
@@ -36,7 +39,7 @@ func (c *Column) LacksAlphabet(f *Form) bool {
 // LacksPadding reports whether [Column.Form] has to guess the padding for a replacement of blobBytes bytes. Standard
 // Base64 is padded by convention, but applications use URL-safe Base64 in both ways and often reject the other.
 func (c *Column) LacksPadding(f *Form, blobBytes int) bool {
-	if blobBytes%3 == 0 || c.sawPadded.Load() || c.sawUnpadded.Load() || c.assumePadded.Load() {
+	if blobBytes%3 == 0 || c.sawPaddedURL.Load() || c.sawUnpadded.Load() || c.assumePadded.Load() {
 		return false
 	}
 	f = c.Form(f)
@@ -61,6 +64,9 @@ func (c *Column) Learn(text []byte, f *Form) {
 	if f.encoding == urlBase64 || f.encoding == rawURLBase64 {
 		c.sawURL.Store(true)
 	}
+	if f.encoding == urlBase64 && bytes.IndexByte(text, '=') >= 0 {
+		c.sawPaddedURL.Store(true)
+	}
 	if f.encoding == rawStdBase64 || f.encoding == rawURLBase64 {
 		c.sawUnpadded.Store(true)
 	}
@@ -77,7 +83,11 @@ func (c *Column) Form(f *Form) *Form {
 		return f
 	}
 	forURL := current == urlBase64 || current == rawURLBase64 || (c.sawURL.Load() && !c.sawStandard.Load())
-	isColumnUnpadded := (c.sawUnpadded.Load() || c.assumeUnpadded.Load()) && !c.sawPadded.Load()
+	sawPadded := c.sawPadded.Load()
+	if forURL {
+		sawPadded = c.sawPaddedURL.Load()
+	}
+	isColumnUnpadded := (c.sawUnpadded.Load() || c.assumeUnpadded.Load()) && !sawPadded
 	unpadded := current == rawStdBase64 || current == rawURLBase64 || isColumnUnpadded
 	want := stdBase64
 	switch {

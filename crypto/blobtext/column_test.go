@@ -51,3 +51,24 @@ func TestColumnLeavesHexadecimalValuesInTheirForm(t *testing.T) {
 		}
 	}
 }
+
+// A stray value in standard Base64, such as the command line prints, says nothing about the application's padding.
+func TestOnlyURLSafeValuesShowTheirPadding(t *testing.T) {
+	var c Column
+	var form *Form
+	for _, text := range []string{"ab+/YQ==", "YWJjYQ==", "ab-_YWJj"} {
+		var err error
+		_, form, err = Parse([]byte(text), make([]byte, 20))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Learn([]byte(text), form)
+	}
+	if !c.LacksPadding(form, 1) {
+		t.Error("the padding counts as known")
+	}
+	c.AssumePadding(false)
+	if got := string(c.Form(form).Append(nil, []byte("a"))); got != "YQ" {
+		t.Errorf("the replacement is %q, want YQ", got)
+	}
+}

@@ -36,7 +36,7 @@ type Check struct {
 	// MovedAgain counts the moved rows that had fallen back to the source key, and that this start has moved again.
 	MovedAgain int64
 	// NeedSource counts the rows of the run's selection that are under a key of the source at the end. They have
-	// failed, were skipped, or were written by the application after the run had passed them.
+	// failed, or were written by the application after the run had passed them.
 	NeedSource int64
 }
 
@@ -145,7 +145,7 @@ func (r *runner) checkOnce(ctx context.Context, mayHaveLost bool) (pass checkPas
 	}
 	complete := r.inPlace.Rewind()
 	if r.cfg.CountNeedSource != nil {
-		next := func() (*rowfile.Row, error) { return r.inPlace.Next(ctx) }
+		next := func() (*rowfile.Row, error) { return r.nextUnskipped(ctx) }
 		pass.needSource, err = r.cfg.CountNeedSource.CountAll(ctx, next, r.cfg.Shard)
 		if err != nil || complete && pass.needSource == 0 {
 			return pass, err
@@ -172,6 +172,16 @@ func (r *runner) checkOnce(ctx context.Context, mayHaveLost bool) (pass checkPas
 	pass.moved = last.Counts.Moved
 	pass.reverted = pairs.Reverted
 	return pass, err
+}
+
+// nextUnskipped returns the next row that the rules do not exclude from the run.
+func (r *runner) nextUnskipped(ctx context.Context) (*rowfile.Row, error) {
+	for {
+		row, err := r.inPlace.Next(ctx)
+		if err != nil || len(r.cfg.Rules.Skip) == 0 || !r.cfg.Rules.Skip[blobKeyID(row.Blob)] {
+			return row, err
+		}
+	}
 }
 
 // fallenRows is the RowStore for moving rows again. It reads the moved rows that hold their old blob, and writes to the

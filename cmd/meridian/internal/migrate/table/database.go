@@ -50,7 +50,7 @@ type swapStatus int
 
 const (
 	swapPassed    swapStatus = iota // the row is locked or missing
-	swapUnchanged                   // the row did not match, or the database ignored the write
+	swapUnchanged                   // the row did not match, or is withheld
 	swapApplied
 )
 

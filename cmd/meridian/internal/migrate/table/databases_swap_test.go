@@ -240,7 +240,7 @@ func TestTriggerOfAPartitionIsNoticed(t *testing.T) {
 	}
 }
 
-// If a trigger silently discards a write, the row is reported as unchanged.
+// If a trigger silently discards a write, that row fails, and the error names the column.
 func TestTriggersThatIgnore(t *testing.T) {
 	for name, body := range map[string]string{
 		"postgres": "IF NEW.id = 2 THEN RETURN NULL; END IF; RETURN NEW;",
@@ -254,10 +254,11 @@ func TestTriggersThatIgnore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []undo.RowState{undo.StateAfter, undo.StateBefore, undo.StateAfter} {
-			if r := results[i]; r.found != want || r.applied != (i != 1) || r.rowErr != nil {
-				t.Errorf("%s, row %d: %+v, want %s", name, i+1, r, want)
-			}
+		if !results[0].applied || !results[2].applied {
+			t.Errorf("%s: got %+v; want rows 1 and 3 applied", name, results)
+		}
+		if rowErr := results[1].rowErr; rowErr == nil || !strings.Contains(rowErr.Reason, `column "b"`) {
+			t.Errorf("%s: row 2 has the error %v; want one that names the column b", name, rowErr)
 		}
 	}
 }

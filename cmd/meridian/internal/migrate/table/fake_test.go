@@ -118,6 +118,16 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]swapSt
 			return nil, err
 		}
 	}
+	altered := map[string]string{}
+	for _, c := range changes {
+		r := f.rows[c.Key]
+		if f.ignored[c.Key] && !c.withheld && f.layout.compare(c.Change, &r) == undo.StateBefore {
+			altered[c.Key] = `"wrapped"`
+		}
+	}
+	if len(altered) > 0 {
+		return nil, &alteredError{altered}
+	}
 	applied := make([]swapStatus, len(changes))
 	for i, c := range changes {
 		r, exists := f.rows[c.Key]
@@ -126,7 +136,7 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]swapSt
 		}
 		applied[i] = swapUnchanged
 		isGuardMet := !guarded || !f.outside[c.Key] && r.to.text() == c.to
-		if !f.ignored[c.Key] && f.layout.compare(c.Change, &r) == undo.StateBefore && isGuardMet {
+		if !c.withheld && f.layout.compare(c.Change, &r) == undo.StateBefore && isGuardMet {
 			r.blob = []byte(f.layout.columnValue(c.Change, c.After))
 			r.size = int64(len(r.blob))
 			f.rows[c.Key] = r

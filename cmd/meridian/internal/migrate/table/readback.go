@@ -23,8 +23,8 @@ func (e *alteredError) Error() string {
 
 func describeAltered(column string) string {
 	return fmt.Sprintf(
-		"the write was rolled back, because column %s did not read back as expected; a trigger or rule must not change "+
-			"a row's key, ciphertext or encryption context", column,
+		"the write was rolled back, because column %s did not read back as expected; a trigger or rule must not discard "+
+			"the write, or change a row's key, ciphertext or encryption context", column,
 	)
 }
 
@@ -34,10 +34,9 @@ type lockedChange struct {
 	row *record
 }
 
-// updateAndReadBack writes the new blobs and reports which rows hold them, because a trigger may have ignored a write.
-// It returns an [*alteredError] if a row's key, context or ciphertext is anything else than expected. The statement's
-// own result would not show the effect of an AFTER trigger.
-func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked []lockedChange) ([]bool, error) {
+// updateAndReadBack writes the new blobs. It returns an [*alteredError] if a row's key, context or ciphertext is then
+// anything else than expected. The statement's own result would not show the effect of an AFTER trigger.
+func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked []lockedChange) error {
 	var keys []string
 	var changes []change
 	for _, l := range locked {
@@ -47,35 +46,37 @@ func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked 
 		}
 	}
 	if len(changes) == 0 {
-		return nil, nil
+		return nil
 	}
 	if err := d.update(ctx, tx, changes, false); err != nil {
-		return nil, err
+		return err
 	}
 	stored, err := d.findRows(ctx, tx, keys, false)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	applied := make([]bool, len(locked))
 	altered := map[string]string{}
 	for i, l := range locked {
-		applied[i] = d.compare(l.Change, stored[i]) == undo.StateAfter
 		if column := d.alteredColumn(l, stored[i]); column != "" {
 			altered[l.Key] = strconv.Quote(column)
 		}
 	}
 	if len(altered) > 0 {
-		return nil, &alteredError{altered}
+		return &alteredError{altered}
 	}
-	return applied, nil
+	return nil
 }
 
 // alteredColumn returns the name of a column in which a row differs from what its change should have left, or "".
 func (s *selection) alteredColumn(l lockedChange, stored *record) string {
+	want := undo.StateAfter
+	if l.withheld {
+		want = undo.StateBefore
+	}
 	switch {
 	case stored == nil, stored.key != l.row.key: // a collation can find a row under another spelling
 		return s.spec.Key
-	case s.compare(l.Change, stored) == undo.StateOther:
+	case s.compare(l.Change, stored) != want:
 		return s.spec.Blob
 	case !stored.context.equals(l.row.context):
 		return s.spec.Context

@@ -38,7 +38,7 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 		case r.rowErr != nil:
 			found[i] = undo.StateRejected
 			t.noteRejection(changes[i].Key, r.rowErr.Reason)
-		case r.found == undo.StateBefore: // the database has silently ignored the write
+		case r.found == undo.StateBefore: // another writer has changed the row, and changed it back
 			found[i] = undo.StateRejected
 		case r.found == undo.StateAfter:
 			found[i] = undo.StateBefore

@@ -220,25 +220,21 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 			return err
 		}
 		var matching []lockedChange
-		var indexes []int
 		for i, r := range locked {
 			if r == nil {
 				continue
 			}
 			statuses[i] = swapUnchanged
 			c := changes[i]
-			if d.compare(c.Change, r) == undo.StateBefore && (!guarded || r.meets && r.to.text() == c.to) {
-				matching = append(matching, lockedChange{c, r})
-				indexes = append(indexes, i)
+			if d.compare(c.Change, r) != undo.StateBefore || guarded && (!r.meets || r.to.text() != c.to) {
+				continue
+			}
+			matching = append(matching, lockedChange{c, r})
+			if !c.withheld {
+				statuses[i] = swapApplied
 			}
 		}
-		applied, err := d.updateAndReadBack(ctx, tx, matching)
-		for n, isApplied := range applied {
-			if isApplied {
-				statuses[indexes[n]] = swapApplied
-			}
-		}
-		return err
+		return d.updateAndReadBack(ctx, tx, matching)
 	})
 }
 

@@ -347,7 +347,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 	if err != nil || len(history.Failures) != 1 {
 		t.Fatalf("the journal lists %+v, %v; want one failure", history.Failures, err)
 	}
-	const reason = "the row still has the old ciphertext"
+	const reason = `column "wrapped" did not read back`
 	if got := history.Failures[0]; got.Code != CodeDatabase || !strings.Contains(got.Reason, reason) {
 		t.Errorf("the failure is %+v, want %s with %q", got, CodeDatabase, reason)
 	}

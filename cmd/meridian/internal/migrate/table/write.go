@@ -50,18 +50,11 @@ func (s *Store) write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfi
 	if err != nil {
 		return err
 	}
-	for _, l := range unwritten {
+	for _, index := range unwritten {
 		rowErr := rowfile.RowErrorf(
 			rowfile.CodeChanged, "another writer changed the row twice during the run; that writer's value is kept",
 		)
-		if l.found == undo.StateBefore {
-			rowErr = rowfile.RowErrorf(
-				CodeDatabase,
-				"the database ignored the write without an error, possibly because of a trigger or rule; the row still "+
-					"has the old ciphertext",
-			)
-		}
-		moved[l.index] = failed(moved[l.index], rowErr)
+		moved[index] = failed(moved[index], rowErr)
 	}
 	for i, index := range indexes {
 		if moved[i].Status == rowfile.Locked { // the next attempt starts from the row that the caller has
@@ -83,18 +76,12 @@ func skipped(o rowfile.Outcome) rowfile.Outcome {
 	return rowfile.Outcome{Status: rowfile.Skipped, From: o.From}
 }
 
-// unwrittenRow is a row whose update matched nothing but caused no error.
-type unwrittenRow struct {
-	index int
-	found undo.RowState
-}
-
 // replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
-// of rows that were rejected, are locked or deleted, or no longer meet the condition. It returns the other rows
-// that do not hold their new blob.
+// of rows that were rejected, are locked or deleted, or no longer meet the condition. It returns the indexes of the
+// other rows that do not hold their new blob.
 func (s *Store) replace(
 	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome,
-) (unwritten []unwrittenRow, err error) {
+) (unwritten []int, err error) {
 	var changes []change
 	var undoChanges []undo.Change
 	var indexes []int
@@ -146,7 +133,7 @@ func (s *Store) replace(
 		case r.outside:
 			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
 		default:
-			unwritten = append(unwritten, unwrittenRow{indexes[i], r.found})
+			unwritten = append(unwritten, indexes[i])
 		}
 	}
 	return unwritten, nil
@@ -155,19 +142,18 @@ func (s *Store) replace(
 // reread reads unwritten rows again. It returns those that still exist and meet the condition, with their indexes in
 // rows. It changes the outcomes of the others to Failed if they were deleted, and otherwise to Skipped.
 func (s *Store) reread(
-	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow,
+	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []int,
 ) (fresh []*rowfile.Row, indexes []int, err error) {
 	keys := make([]string, len(unwritten))
-	for i, l := range unwritten {
-		keys[i] = rows[l.index].ID
+	for i, index := range unwritten {
+		keys[i] = rows[index].ID
 	}
 	records, err := s.lookUp(ctx, keys)
 	if err != nil {
 		return nil, nil, err
 	}
-	for i, l := range unwritten {
+	for i, index := range unwritten {
 		r := records[i]
-		index := l.index
 		if r == nil {
 			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(
 				rowfile.CodeChanged, "another writer deleted the row during the run",
