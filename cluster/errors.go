@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 
-	"meridian/cluster/disk"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
@@ -72,10 +71,6 @@ var (
 	ErrNoLog = raftlog.ErrNoLog
 	// ErrRolledBack means that the data directory of a region's only voter is older than the list of destroyed keys.
 	ErrRolledBack = nodeerr.ErrRolledBack
-	// ErrInUse means that another process has the data directory open.
-	ErrInUse = raftlog.ErrInUse
-	// ErrDisk means that a write to the data directory did not finish in time.
-	ErrDisk = disk.ErrNoWrites
 )
 
 // DiskFullError is an ErrDiskFull with details. Leader is the leader that rejected the write, or empty if a follower

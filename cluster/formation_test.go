@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/raftlog"
 )
 
 func TestFormingNodeReportsWhichVoterItWaitsFor(t *testing.T) {
@@ -59,7 +60,7 @@ func TestDataDirectoryInUseIsNamedInTheError(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		_, err := cluster.Open(context.Background(), r.Config(0))
-		if !errors.Is(err, cluster.ErrInUse) || !strings.Contains(err.Error(), filepath.Join(r.Dir(0), "raft.db")) {
+		if !errors.Is(err, raftlog.ErrInUse) || !strings.Contains(err.Error(), filepath.Join(r.Dir(0), "raft.db")) {
 			t.Fatalf("error %v, want ErrInUse", err)
 		}
 	})

@@ -32,7 +32,7 @@ func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 		}
 		t.Cleanup(func() { _ = s.Close() })
 	}
-	cfg := &datadir.Config{NodeID: "a", Region: "r1", Disk: DefaultDisk()}
+	cfg := &datadir.Config{NodeID: "a", Region: "r1", Disk: disk.DefaultLimits()}
 	log, id, err := datadir.OpenOfflineLog(cfg, t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 // Exit ends the process, so the marker that tells the next start how to treat the state must exist by then.
 func TestFatalErrorLeavesItsMarkerBeforeTheExit(t *testing.T) {
 	tier.Slow(t)
-	limits := DefaultDisk()
+	limits := disk.DefaultLimits()
 	limits.Reserve = -1
 	for _, c := range []struct {
 		reason error

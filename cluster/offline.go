@@ -57,7 +57,7 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 }
 
 // OpenRecoverySource opens the data directory of a stopped node for recovery from the loss of quorum. It first installs
-// any staged files. With withoutLog it uses only the state file. It returns ErrInUse, or an error with which Open
+// any staged files. With withoutLog it uses only the state file. It returns raftlog.ErrInUse, or an error with which Open
 // rejects a directory.
 func OpenRecoverySource(cfg Config, withoutLog bool) (*RecoverySource, error) {
 	cfg.setDefaults()

@@ -34,7 +34,7 @@ import (
 //   - the other members to admit this node (see package members)
 //
 // Open rejects a directory with ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrDuplicateNode, ErrLogTail, ErrLogGap,
-// ErrLogCorrupt, ErrForeignData, ErrNoLog, ErrRolledBack, ErrInUse or ErrDisk.
+// ErrLogCorrupt, ErrForeignData, ErrNoLog, ErrRolledBack, raftlog.ErrInUse or disk.ErrNoWrites.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

@@ -102,14 +102,3 @@ func TestErrorSaysHowLongTheNodeHasHadNoLease(t *testing.T) {
 		}
 	}
 }
-
-// Config.Ciphers is deprecated, because the cache of unwrapped keys always has 10,000 entries. Validate must reject
-// any value other than 10,000 or zero.
-func TestCacheSizeThatWouldBeIgnoredIsRejected(t *testing.T) {
-	for size, wantRejected := range map[int]bool{0: false, 10_000: false, 100: true, -1: true} {
-		err := (&Config{Ciphers: size}).Validate()
-		if rejected := strings.Contains(err.Error(), "Config.Ciphers"); rejected != wantRejected {
-			t.Errorf("size %d: Validate returned %v; want rejected = %v", size, err, wantRejected)
-		}
-	}
-}

@@ -319,10 +319,6 @@ func (a Algorithm) String() string {
 	return fmt.Sprintf("algorithm %d", byte(a))
 }
 
-// Symmetric reports whether the algorithm encrypts blobs with a [Cipher]. Another algorithm need not have key pairs, so
-// prefer [Algorithm.Kind].
-func (a Algorithm) Symmetric() bool { return a.Kind() == KindCipher }
-
 // MACScheme returns the name of the only scheme of an HMAC key, or "" for any other key.
 func (a Algorithm) MACScheme() string { return a.info().macScheme }
 

@@ -47,7 +47,7 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 			wantEqual(t, "number", int(a), number)
 			wantEqual(t, "name", a.String(), want.name)
 			wantEqual(t, "bytes of material", a.MaterialBytes(), want.material)
-			wantEqual(t, "symmetric", a.Symmetric(), a == AlgorithmXAES256GCM || a == AlgorithmXSM4GCM)
+			wantEqual(t, "symmetric", a.Kind() == KindCipher, a == AlgorithmXAES256GCM || a == AlgorithmXSM4GCM)
 			if got := a.EncryptionSchemes(); !slices.Equal(got, want.encryption) {
 				t.Errorf("the encryption schemes are %v, want %v", got, want.encryption)
 			}
@@ -65,7 +65,7 @@ func TestAlgorithmNumbersAndSchemesAreFixed(t *testing.T) {
 	}
 	unknown := Algorithm(255)
 	wantEqual(t, "name of an unknown algorithm", unknown.String(), "algorithm 255")
-	wantEqual(t, "an unknown algorithm is symmetric", unknown.Symmetric(), false)
+	wantEqual(t, "an unknown algorithm is symmetric", unknown.Kind() == KindCipher, false)
 	if err := unknown.Available(); !errors.Is(err, ErrAlgorithm) {
 		t.Errorf("an unknown algorithm: Available returned %v, want ErrAlgorithm", err)
 	}
@@ -148,7 +148,7 @@ func TestNotApproved(t *testing.T) {
 		b := MaterialBinding("eu-1", testHeader.KeyID, testHeader.VersionID, a)
 		wrapped := mustWrap(t, ring, b, material) // Wrap does not check the algorithm
 		wantRejected("SelfCheck", a, ring.SelfCheck(b, wrapped))
-		if a.Symmetric() {
+		if a.Kind() == KindCipher {
 			_, err := NewCipher(a, material)
 			wantRejected("NewCipher", a, err)
 			continue

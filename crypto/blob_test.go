@@ -375,7 +375,7 @@ func FuzzParseBlob(f *testing.F) {
 			return
 		}
 		// The header must be valid, and encoding the blob again must give the same bytes.
-		if !b.Algorithm.Symmetric() || !ValidRegion(b.Region) {
+		if b.Algorithm.Kind() != KindCipher || !ValidRegion(b.Region) {
 			t.Fatalf("%x: got the header %+v, want a symmetric algorithm and a valid region", text, b.Header)
 		}
 		header := referenceHeader(b.Header)

@@ -31,15 +31,12 @@ type Pair struct {
 
 // The reasons for which an encryption context is rejected.
 const (
-	ReasonTooLong       = "longer than 8192 bytes"
-	ReasonNotUTF8       = "holds bytes that are not UTF-8"
-	ReasonNotObject     = strictjson.ReasonNotObject
-	ReasonSyntax        = strictjson.ReasonSyntax
-	ReasonNotString     = strictjson.ReasonNotString
-	ReasonLoneSurrogate = strictjson.ReasonLoneSurrogate
-	ReasonEmptyName     = strictjson.ReasonEmptyName
-	ReasonDuplicate     = "a name is given twice"
-	ReasonTrailing      = strictjson.ReasonTrailing
+	ReasonTooLong   = "longer than 8192 bytes"
+	ReasonNotUTF8   = "holds bytes that are not UTF-8"
+	ReasonSyntax    = strictjson.ReasonSyntax
+	ReasonEmptyName = strictjson.ReasonEmptyName
+	ReasonDuplicate = "a name is given twice"
+	ReasonTrailing  = strictjson.ReasonTrailing
 )
 
 // ContextError reports why an encryption context was rejected. It contains no part of the context.

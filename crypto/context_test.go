@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/crypto/strictjson"
 )
 
 func contextMap(c Context) map[string]string {
@@ -68,12 +70,12 @@ func TestContextsOfDifferentMapsDiffer(t *testing.T) {
 
 func TestInvalidContextIsRejectedWithAReason(t *testing.T) {
 	for _, test := range []struct{ text, reason string }{
-		{` `, ReasonNotObject},
-		{`null`, ReasonNotObject},
-		{`[]`, ReasonNotObject},
-		{`"a"`, ReasonNotObject},
-		{`1`, ReasonNotObject},
-		{"\ufeff{}", ReasonNotObject},
+		{` `, strictjson.ReasonNotObject},
+		{`null`, strictjson.ReasonNotObject},
+		{`[]`, strictjson.ReasonNotObject},
+		{`"a"`, strictjson.ReasonNotObject},
+		{`1`, strictjson.ReasonNotObject},
+		{"\ufeff{}", strictjson.ReasonNotObject},
 		{`{`, ReasonSyntax},
 		{`{"`, ReasonSyntax},
 		{`{"a`, ReasonSyntax},
@@ -99,25 +101,25 @@ func TestInvalidContextIsRejectedWithAReason(t *testing.T) {
 		{"{\"a\":\"\\n\n\"}", ReasonSyntax},
 		{"{\"a\":\"\x00\"}", ReasonSyntax},
 		{"{\"a\":\v\"b\"}", ReasonSyntax},
-		{`{"a":null}`, ReasonNotString},
-		{`{"a":true}`, ReasonNotString},
-		{`{"a":1}`, ReasonNotString},
-		{`{"a":-1}`, ReasonNotString},
-		{`{"a":["b"]}`, ReasonNotString},
-		{`{"a":{"b":"c"}}`, ReasonNotString},
-		{`{"a":"b","c":2}`, ReasonNotString},
+		{`{"a":null}`, strictjson.ReasonNotString},
+		{`{"a":true}`, strictjson.ReasonNotString},
+		{`{"a":1}`, strictjson.ReasonNotString},
+		{`{"a":-1}`, strictjson.ReasonNotString},
+		{`{"a":["b"]}`, strictjson.ReasonNotString},
+		{`{"a":{"b":"c"}}`, strictjson.ReasonNotString},
+		{`{"a":"b","c":2}`, strictjson.ReasonNotString},
 		{`{"":"b"}`, ReasonEmptyName},
 		{`{"a":"b","":""}`, ReasonEmptyName},
 		{`{"a":"b","a":"b"}`, ReasonDuplicate},
 		{`{"a":"b","c":"d","\u0061":"e"}`, ReasonDuplicate},
-		{`{"a":"\ud83d"}`, ReasonLoneSurrogate},
-		{`{"a":"\ude00"}`, ReasonLoneSurrogate},
-		{`{"a":"\ude00\ud83d"}`, ReasonLoneSurrogate},
-		{`{"a":"\ud83d\ud83d\ude00"}`, ReasonLoneSurrogate},
-		{`{"a":"\ud83dx"}`, ReasonLoneSurrogate},
-		{`{"a":"\ud83d\n"}`, ReasonLoneSurrogate},
-		{`{"a":"\ud83d\u0041"}`, ReasonLoneSurrogate},
-		{`{"\udfff":"b"}`, ReasonLoneSurrogate},
+		{`{"a":"\ud83d"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ude00"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ude00\ud83d"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ud83d\ud83d\ude00"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ud83dx"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ud83d\n"}`, strictjson.ReasonLoneSurrogate},
+		{`{"a":"\ud83d\u0041"}`, strictjson.ReasonLoneSurrogate},
+		{`{"\udfff":"b"}`, strictjson.ReasonLoneSurrogate},
 		{"{\"a\":\"\xff\"}", ReasonNotUTF8},
 		{"{\"a\":\"\xed\xa0\x80\"}", ReasonNotUTF8}, // a surrogate encoded as UTF-8
 		{"{\"a\":\"\xc0\x80\"}", ReasonNotUTF8},     // an overlong NUL

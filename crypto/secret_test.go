@@ -121,7 +121,7 @@ func TestTypesThatHoldKeysAreRedacted(t *testing.T) {
 		if a.Available() != nil {
 			continue
 		}
-		if a.Symmetric() {
+		if a.Kind() == KindCipher {
 			values = append(values, mustCipher(t, a, testKey[:a.MaterialBytes()]))
 		} else {
 			values = append(values, testPair(t, a))

@@ -129,7 +129,7 @@ func TestNewCipherAcceptsOnlyMaterialOfTheRightLength(t *testing.T) {
 		for _, size := range []int{0, 15, 16, 17, 24, 31, 32, 33, 64} {
 			x, err := NewCipher(a, make([]byte, size))
 			switch {
-			case !a.Symmetric():
+			case a.Kind() != KindCipher:
 				if x != nil || !errors.Is(err, ErrAlgorithm) {
 					t.Errorf("%v with %d bytes: %v, %v; want nil and ErrAlgorithm", a, size, x, err)
 				}

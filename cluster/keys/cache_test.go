@@ -48,7 +48,7 @@ func newCacheFixture(t testing.TB, algorithm crypto.Algorithm) *cacheFixture {
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
 	material := crypto.NewMaterial(algorithm)
-	if !algorithm.Symmetric() {
+	if algorithm.Kind() != crypto.KindCipher {
 		pair, err := crypto.GenerateKey(algorithm)
 		must(err)
 		material, err = pair.Marshal()
@@ -224,7 +224,7 @@ func TestVersionsOfEveryAlgorithm(t *testing.T) {
 	} {
 		t.Run(a.String(), func(t *testing.T) {
 			f := newCacheFixture(t, a)
-			if a.Symmetric() {
+			if a.Kind() == crypto.KindCipher {
 				wantCached(t, a, f.cipher)
 				if _, err := f.privateKey(); !errors.Is(err, errAlgorithm) {
 					t.Errorf("asking for a key pair returned %v, want errAlgorithm", err)

@@ -197,7 +197,7 @@ func (w *world) violate(rule, format string, args ...any) {
 // inUse returns the versions with which a node encrypts or signs while the key is enabled.
 func (k *keyState) inUse() []crypto.VersionID {
 	return slices.DeleteFunc(k.versions(), func(v crypto.VersionID) bool {
-		if k.Algorithm().Symmetric() {
+		if k.Algorithm().Kind() == crypto.KindCipher {
 			return v != k.PrimaryVersion
 		}
 		return replica.IsUnused(k.Replication, v[:])

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/roster"
 	"meridian/cluster/settings"
 	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/config"
@@ -20,8 +21,8 @@ import (
 func TestConfigCheckAgreesWithTheServer(t *testing.T) {
 	const root = "LTAIroot"
 	enough := strings.Repeat("x", access.MinSecretBytes)
-	tooMany := voterList(cluster.MaxVoters + 1)
-	nine := voterList(cluster.MaxVoters)
+	tooMany := voterList(roster.MaxVoters + 1)
+	nine := voterList(roster.MaxVoters)
 	for _, tt := range []struct {
 		name              string
 		node              string

@@ -54,8 +54,8 @@ func TestAnalysisFindsUnusedCode(t *testing.T) {
 	}
 }
 
-// isForApplications matches the names that other programs may use: those in the packages with a released Go API.
-var isForApplications = regexp.MustCompile(`^(cluster|store|crypto|cluster/api/client)(\.[A-Z]\w*)+$`).MatchString
+// isForApplications matches the names that other programs may use: those of the Go client.
+var isForApplications = regexp.MustCompile(`^cluster/api/client(\.[A-Z]\w*)+$`).MatchString
 
 func (p *program) findUnusedCode() findings {
 	found := findings{}
@@ -83,7 +83,6 @@ func (p *program) findUnusedDeclarations(found findings) {
 		case isUsed[name], isForApplications(shorten(name)), slices.Contains([]string{"_", "main", "init"}, short):
 		case isMethod && (isUsed[short] || calledByLibraries.MatchString(short)):
 		case isMethod && ast.IsExported(short) && strings.Contains(name, "/console."): // Templates call it.
-		case function != nil && strings.Contains(function.Doc.Text(), "Deprecated:"):
 		default:
 			found[shorten(name)+" is never used"] = p.files.Position(declaration.Pos())
 		}

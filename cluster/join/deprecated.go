@@ -1,6 +1,0 @@
-package join
-
-// Answer is the former name of [Response].
-//
-// Deprecated: Use [Response].
-type Answer = Response
