@@ -62,7 +62,7 @@ groups:
         annotations:
           summary: "Prometheus has lost all nodes of {{ $labels.job }}: the region may be down, and its other alerts cannot fire"
           runbook_url: docs/runbooks/nodes-missing.md
-      # Nodes before 0.4.0 do not report the number of members, so the most targets of the last day stand in for it.
+      # If no node reports the number of members, the most targets of the last day stand in for it.
       - alert: MeridianNodesMissing
         expr: >-
           (

@@ -6,7 +6,7 @@
 {{- fail "backups.existingClaim is set, but there would be no backups: set backups.enabled too" -}}
 {{- end -}}
 
-{{- /* Version 0.2.0 ignored its alias. Under a new name, the pods would get empty volumes and form another region. */ -}}
+{{- /* A region may run without its alias. Under a new name, its pods would get empty volumes and form another region. */ -}}
 {{- if and (ne .Chart.Name "meridian") (not .Values.nameOverride) -}}
 {{- $name := include "meridian-region.plainName" . -}}
 {{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}

@@ -15,7 +15,7 @@
 {{- if not (regexMatch "^(@[a-z]+|\\S+( +\\S+){4})$" $offsite.schedule) -}}
 {{- fail (printf "offsite.schedule must be a cron schedule with five fields, such as \"* * * * *\", but is %q" $offsite.schedule) -}}
 {{- end -}}
-{{- /* The manual of version 0.6.0 created a CronJob of this name with kubectl. */ -}}
+{{- /* Helm cannot take over a CronJob of this name that was created with kubectl. */ -}}
 {{- $existing := lookup "batch/v1" "CronJob" .Release.Namespace $name -}}
 {{- if and $existing (not (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" $existing)) -}}
 {{- fail (printf "the CronJob %s was not created by this chart: keep its Secret, run `kubectl --namespace %s delete cronjob %[1]s`, and upgrade again" $name .Release.Namespace) -}}
