@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -190,7 +191,7 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 		return
 	}
 	due := l.newJobs(t)
-	isFailure := func(err error) bool { return err != nil && t.ctx.Err() == nil }
+	isFailure := func(err error) bool { return err != nil && t.ctx.Err() == nil && !errors.Is(err, errBelowFloor) }
 	raiseLevel := func() {
 		if err := n.raiseLevelIfSettled(t.ctx); isFailure(err) {
 			n.log.Warn("failed to raise the feature level", "error", err)

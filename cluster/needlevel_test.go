@@ -34,13 +34,11 @@ func TestNeedLevel(t *testing.T) {
 	})
 }
 
-// The command that initializes a region must use the lowest feature level, because at that time it is not yet known
-// which levels the nodes' builds support.
-func TestRegionIsMadeAtTheFirstLevel(t *testing.T) {
+func TestRegionIsCreatedAtTheFloor(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		n := clustertest.New(t, clustertest.Options{Nodes: 1}).Node(0)
-		if level, err := n.MadeWithLevel(); err != nil || level != store.FirstFeatureLevel {
-			t.Errorf("the region is made with level %d, %v; want FirstFeatureLevel and no error", level, err)
+		if level, err := n.MadeWithLevel(); err != nil || level != store.FloorLevel {
+			t.Errorf("the region is made with level %d, %v; want FloorLevel and no error", level, err)
 		}
 	})
 }

@@ -91,6 +91,8 @@ type Node struct {
 	scrubber          *datadir.Scrubber
 
 	accessKeyExpiries accessKeyExpiries
+
+	raisingToFloor chan struct{} // a lock that raiseToFloor holds
 }
 
 // goOrFail runs a background task until the node closes. An error from the task is fatal for the node.

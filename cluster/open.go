@@ -40,7 +40,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
+	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now(), raisingToFloor: make(chan struct{}, 1)}
 	var err error
 	n.keys, err = keys.New(keys.Config{
 		Region:   cfg.Region,
@@ -152,6 +152,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.goOrFail(n.keys.Run)
 	n.goOrFail(n.gate.Load().Maintain)
 	n.life.Go(func() { n.custody.KeepNodeKey(n.life.Ctx) })
+	n.life.Go(n.raiseToFloorUntilDone)
 	n.life.Go(n.formation.EnsureRegistered)
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)

@@ -52,12 +52,17 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := validateCommand(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
-	if err := n.requireLevel(ctx, store.LevelOf(c)); err != nil {
-		return nil, err
-	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
+	if c.GetRaiseFeatureLevel() == nil && c.GetInitRegion() == nil {
+		if err := n.requireFloor(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := n.requireLevel(ctx, store.LevelOf(c)); err != nil {
+		return nil, err
+	}
 	started := time.Now()
 	result, err := n.writer.proposeAudited(ctx, c)
 	if err != nil && caller.Err() != nil {

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -177,6 +178,8 @@ func allowedWhenLow(c *storepb.Command) bool {
 		return !b.SetLockOuts.GetLift()
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
+	case *storepb.Command_RaiseFeatureLevel: // below the floor, revocations wait for it
+		return b.RaiseFeatureLevel.GetLevel() <= store.FloorLevel
 	// adding a node with a larger disk may be the remedy
 	case *storepb.Command_SetRoster, *storepb.Command_UseNonce:
 		return true

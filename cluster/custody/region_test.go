@@ -84,9 +84,8 @@ func newSealedRegion(t *testing.T) *testRegion {
 			defer unsealer.Refresh(ctx)
 			return r.apply(c), nil
 		},
-		WaitApplied:  func(context.Context, uint64) error { return nil },
-		RequireLevel: func(context.Context, uint32) error { return nil },
-		MemberIDs:    func() []string { return []string{"n1"} },
+		WaitApplied: func(context.Context, uint64) error { return nil },
+		MemberIDs:   func() []string { return []string{"n1"} },
 	})
 
 	clusterID := []byte("cluster id 00001")

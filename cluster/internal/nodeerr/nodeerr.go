@@ -35,7 +35,7 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
-	return "cluster: this node cannot serve reads: " + e.Reason
+	return "cluster: this node cannot serve the request: " + e.Reason
 }
 
 func (e *UnavailableError) Unwrap() error { return ErrUnavailable }

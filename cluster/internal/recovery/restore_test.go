@@ -28,17 +28,14 @@ func TestTakenNameGetsANumberOnlyWithAJoinSecret(t *testing.T) {
 	}
 }
 
-// A restore records the new node's host name in the membership only if the backup's feature level is at least
-// JoinSecretLevel.
-func TestHostIsWrittenOnlyAtItsFeatureLevel(t *testing.T) {
-	for level, want := range map[uint32]string{store.JoinSecretLevel - 1: "", store.JoinSecretLevel: "n1"} {
-		r := &Restore{backup: &backup.Checked{Manifest: backup.Manifest{FeatureLevel: level}}}
-		r.cfg = new(Config)
-		r.cfg.NodeID = "n1-2"
-		r.makeSoleMember(formerMembership(new(storepb.Roster), nil))
-		r.SetHost("n1")
-		if got := r.desired.EnsureSpec("n1-2").Host; got != want {
-			t.Errorf("level %d: the host is %q; want %q", level, got, want)
-		}
+// A restore records the new node's host name, even from a backup whose feature level had no such names.
+func TestRestoreRecordsTheHost(t *testing.T) {
+	r := &Restore{backup: &backup.Checked{Manifest: backup.Manifest{FeatureLevel: store.FirstFeatureLevel}}}
+	r.cfg = new(Config)
+	r.cfg.NodeID = "n1-2"
+	r.makeSoleMember(formerMembership(new(storepb.Roster), nil))
+	r.SetHost("n1")
+	if got := r.desired.EnsureSpec("n1-2").Host; got != "n1" {
+		t.Errorf("the host is %q; want n1", got)
 	}
 }

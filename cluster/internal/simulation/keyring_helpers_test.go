@@ -72,16 +72,8 @@ func (r *region) checkNames(what string, holders []protocol.KeyHolder, want ...s
 	}
 }
 
-// enableHolders raises the feature level to the one that allows recovery keys and node keys. A new region does that by
-// itself only after a day.
-func (r *region) enableHolders(at *node) {
-	r.Helper()
-	r.propose(at, &storepb.Command{Body: cluster.RaiseTo(store.KeyringLevel)})
-}
-
 func (r *region) startRotation(at *node) {
 	r.Helper()
-	r.enableHolders(at)
 	_, err := at.custody().Rotate(r.Context(), false, false)
 	r.must(err)
 }
@@ -119,7 +111,6 @@ func (r *region) tryAdd(at *node, name string, key, by seal.Provider) error {
 
 func (r *region) addRecoveryKey(at *node, name string, by seal.Provider) *seal.Key {
 	r.Helper()
-	r.enableHolders(at)
 	key := r.newKey()
 	r.must(r.tryAdd(at, name, key, by))
 	return key

@@ -109,7 +109,6 @@ func TestRulesForHolders(t *testing.T) {
 		r.slowDownKeyring()
 		leader, n, away := r.leaderAndFollowers()
 		stranger := r.newKey()
-		r.enableHolders(leader)
 
 		// A request must be authenticated with a key that can already unwrap the keyring. Naming such a key's id is not
 		// enough.
