@@ -2,7 +2,6 @@ package client
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -54,30 +53,6 @@ func TestErrorDetails(t *testing.T) {
 	} {
 		if got := detailsFrom(t, test.handler); got != test.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
-		}
-	}
-}
-
-// Servers of earlier releases send errors without Details. The client derives the details from their messages, which
-// the table quotes.
-func TestErrorDetailsAreDerivedFromTheMessagesOfOlderServers(t *testing.T) {
-	const invalidBlob = "The value of CiphertextBlob is not allowed: "
-	for message, want := range map[string]protocol.ErrorDetails{
-		"CiphertextBlob does not open.": {
-			Reason: protocol.ReasonInvalidCiphertext, Parameter: "CiphertextBlob",
-		},
-		"CiphertextBlob does not decrypt.": {
-			Reason: protocol.ReasonInvalidAsymmetricCiphertext, Parameter: "CiphertextBlob",
-		},
-		invalidBlob + "it is no Base64.":                                    {Parameter: "CiphertextBlob"},
-		"CreateUser is not possible here: this needs feature level 2.":      {Reason: protocol.ReasonFeatureLevelTooLow},
-		"This node cannot answer now: it is sealed.":                        {Reason: protocol.ReasonSealed},
-		"This node cannot answer now: the region has no transport key yet.": {Reason: protocol.ReasonNoTransportKey},
-		"The value of KeyId is not allowed: it is too long.":                {},
-	} {
-		body := fmt.Sprintf(`{"Code":"X","Message":%q}`, message)
-		if got := detailsFrom(t, respondWith(http.StatusBadRequest, body)); got != want {
-			t.Errorf("%q: got %+v, want %+v", message, got, want)
 		}
 	}
 }

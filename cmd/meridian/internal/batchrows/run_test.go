@@ -186,26 +186,6 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 	}
 }
 
-// A region of an older release rejects a batch request as an unknown action, or as too large. Either way, the error must
-// say that the region needs an upgrade, and no row may be written.
-func TestRegionWithoutBatchesMustBeUpgraded(t *testing.T) {
-	for status, code := range map[int]string{
-		http.StatusNotFound:              protocol.CodeInvalidActionNotFound,
-		http.StatusRequestEntityTooLarge: protocol.CodeParseRequestParameterException,
-	} {
-		b := newTestRun(encryptRows, io.Discard)
-		connectRun(t, b, func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(status)
-			fmt.Fprintf(w, `{"Code":%q}`, code)
-		})
-		var out strings.Builder
-		err := b.stream(t.Context(), strings.NewReader(numberedRows(1, fieldPlaintext)), &out)
-		if err == nil || !strings.Contains(err.Error(), "the region must be upgraded") || out.Len() > 0 {
-			t.Errorf("%s: got %v and the output %q", code, err, &out)
-		}
-	}
-}
-
 // Every row fails, because it has no plaintext field. stderr must list only the first maxShownFailures of them, while
 // the output marks them all.
 func TestOnlyTheFirstFailuresAreListed(t *testing.T) {

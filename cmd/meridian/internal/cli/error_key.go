@@ -46,7 +46,7 @@ func keyErrorText(e *client.Error) (string, bool) {
 			text += "; the region's limits.version_interval sets the minimum age. " +
 				"If the key has leaked, root can rotate it at once: meridian key rotate " + id + " --force"
 		}
-	case protocol.CodeRejectedReplication: // nodes before 0.7.0 send no Details.Reason, so this matches the text
+	case protocol.CodeRejectedReplication:
 		text = strings.ReplaceAll(text, "(Scope=all)", "(--everywhere)")
 	case protocol.CodeRejectedReplicationPending:
 		text += ". This region keeps trying, and the command can be repeated. To see each region: " +

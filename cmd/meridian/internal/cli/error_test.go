@@ -301,7 +301,7 @@ func TestAPIErrorsHaveAdviceAndAnExitCode(t *testing.T) {
 				Endpoint: "https://h:1",
 			},
 			clierr.ExitFailed,
-			"There is no action X. The endpoint https://h:1 may be running a different version",
+			"There is no action X. If https://h:1 runs a version of Meridian before 0.9.0, " + protocol.UpgradeStep,
 		},
 		{
 			"no API",

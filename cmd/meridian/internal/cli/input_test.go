@@ -3,7 +3,6 @@ package cli
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/http/httptest"
 	"net/url"
@@ -51,7 +50,7 @@ func TestContextFlagsReadValidJSONAsJSON(t *testing.T) {
 		c.SetErr(&stderr)
 		c.Flags().StringArrayVar(&got, tc.flag, nil, "`NAME=VALUE`")
 		checkValues(c, c.Flags().Lookup(tc.flag))
-		if err := errors.Join(c.Flags().Set(tc.flag, tc.text), checkContextFlags(c)); err != nil {
+		if err := c.Flags().Set(tc.flag, tc.text); err != nil {
 			stderr.WriteString(err.Error())
 		}
 		if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -60,43 +59,6 @@ func TestContextFlagsReadValidJSONAsJSON(t *testing.T) {
 		if message := stderr.String(); !strings.Contains(message, tc.wantMessage) || tc.wantMessage == "" && message != "" {
 			t.Errorf("--%s %q: got the message %q, want %q", tc.flag, tc.text, message, tc.wantMessage)
 		}
-	}
-}
-
-// The former reading exists only if it differs from the current one, and if 0.8.0 accepted it.
-func TestFormerReadingOfContext(t *testing.T) {
-	for _, tc := range []struct{ texts, want []string }{
-		{[]string{"a=1", `{"b":"2"}`, `{'c':'='}`}, nil},
-		{[]string{`{"b":"2"}`, " {\"a\":\"=\"}\n", "c=3"}, []string{"b=2", " {\"a\":\"=\"}\n", "c=3"}},
-		{[]string{`{"a":"="}`, "a=1"}, []string{`{"a":"="}`, "a=1"}},
-		{[]string{`{"a":"="}`, `{"a":"=="}`}, nil}, // both pairs have the name {"a":"
-	} {
-		c := new(cobra.Command)
-		c.SetErr(new(strings.Builder))
-		c.Flags().StringArray("context", nil, "`NAME=VALUE`")
-		checkValues(c, c.Flags().Lookup("context"))
-		for _, text := range tc.texts {
-			if err := c.Flags().Set("context", text); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if diff := cmp.Diff(tc.want, ReadingsOfContext(c).Former()); diff != "" {
-			t.Errorf("%q: former pairs (-want +got):\n%s", tc.texts, diff)
-		}
-	}
-}
-
-// The advised flag can be pasted into a shell, and then has the former reading.
-func TestSpellingOfTheFormerContext(t *testing.T) {
-	const text = ` {"it's":"a\\b=\"<"}`
-	r := &ContextReadings{flag: "context", former: []string{text}}
-	object := strings.TrimSuffix(strings.TrimPrefix(r.FormerSpelling(), "--context '"), "'")
-	if strings.Contains(object, "'") || strings.Contains(object, `\\`) {
-		t.Errorf("a shell would change %s", r.FormerSpelling())
-	}
-	got, err := checkedValue{}.splitJSONContext(object)
-	if diff := cmp.Diff([]string{text}, got); diff != "" {
-		t.Errorf("%s: error %v, pairs (-want +got):\n%s", object, err, diff)
 	}
 }
 

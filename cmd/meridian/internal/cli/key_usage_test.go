@@ -54,7 +54,7 @@ func TestKeyPreviewShowsGapsInTheUsageData(t *testing.T) {
 			"callers 30 d 2 calls not shown details that need ram:ListPolicies"},
 		{200, callers(maxPreviewItems), `a\u001b: 1 200 calls, most recently root: 0 calls, most recently policies`},
 		{200, callers(maxPreviewItems + 1), "most recently and 1 more"},
-		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used unknown: the responding node does not support this query"},
+		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used unknown: No. If http://"},
 		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used unknown: "},
 	} {
 		k := kms.Key{ID: "id", Created: "2020-01-01T00:00:00Z"}

@@ -72,7 +72,7 @@ func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) erro
 	case f.Strict && incomplete != nil:
 		return clierr.Wrap(incomplete, "--strict: %s: ", notChecked)
 	case incomplete != nil:
-		s.Warn("Warning: %s: %s", notChecked, PreviewErrorText(incomplete))
+		s.Warn("Warning: %s: %s", notChecked, incomplete)
 	}
 	return nil
 }

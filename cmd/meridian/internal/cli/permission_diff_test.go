@@ -35,7 +35,7 @@ func TestPermissionCheckFailsClosed(t *testing.T) {
 		},
 		"a confirmed change":              {http.StatusInternalServerError, "InternalFailure", ConfirmFlags{Yes: true}, true},
 		"a script without the permission": {http.StatusForbidden, "NoPermission", ConfirmFlags{}, true},
-		"a service without the check":     {http.StatusNotFound, "InvalidAction.NotFound", ConfirmFlags{}, true},
+		"a service without the check":     {http.StatusNotFound, "InvalidAction.NotFound", ConfirmFlags{}, false},
 	} {
 		hung := make(chan struct{})
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

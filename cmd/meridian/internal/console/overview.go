@@ -129,8 +129,8 @@ func fetchReport(ctx context.Context, region Region) (r regionReport) {
 	return r
 }
 
-// loadStatus asks the API. A region without a quorum cannot authorize a user, and an older build lacks the action, so
-// after an error it uses the sources of `meridian status`. If the permission is missing, it only probes the endpoints.
+// loadStatus asks the API. A region without a quorum cannot authorize a user, so after an error it uses the sources of
+// `meridian status`. If the permission is missing, it only probes the endpoints.
 func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session) {
 	var err error
 	r.Status, err = regionstatus.Describe(ctx, s)

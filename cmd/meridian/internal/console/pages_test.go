@@ -155,15 +155,6 @@ func TestDirectionControlsAreShownAsEscapes(t *testing.T) {
 	}
 }
 
-// When a node filters keys by description, its response repeats that description. The test's proxy removes this field,
-// as if the node ran an older release that ignores the filter. The page must say that it cannot search that way.
-func TestSearchFailsIfTheNodeIgnoresTheDescription(t *testing.T) {
-	r := startRegion(t)
-	r.edit.Store(strings.NewReplacer(`"Description":"cards"`, `"Other":""`))
-	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
-	b.shows(t, "keys?description=cards", http.StatusOK, "cannot search by description")
-}
-
 func TestUsersShowTheirWorkloads(t *testing.T) {
 	r := startRegion(t)
 	r.ram(t, protocol.ActionCreateIssuer, "IssuerName", "ci", "IssuerUrl", oidctest.URL, "Audiences", oidctest.Audience,

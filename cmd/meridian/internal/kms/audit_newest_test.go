@@ -105,18 +105,6 @@ func requestIDs(records []AuditRecord) (ids []string) {
 	return ids
 }
 
-// Like a node of an earlier release, the fake ignores the filters for issuer, subject and session. The search must fail
-// instead of returning records that do not match.
-func TestSearchFailsIfTheNodeIgnoresAWorkloadFilter(t *testing.T) {
-	region := new(testLog).fill("Decrypt", 1, 0, 0).serve(t)
-	for _, query := range []AuditQuery{{Issuer: "ci"}, {Subject: "repo:acme/app"}, {Session: "job"}} {
-		_, err := region.SearchAudit(query, t.Errorf).next(t.Context())
-		if err == nil || !strings.Contains(err.Error(), "cannot search by issuer, subject or session") {
-			t.Errorf("%+v: got the error %v, want one about an earlier release", query, err)
-		}
-	}
-}
-
 // The API returns audit records oldest first. ReadNewest must find the newest 100 in a few requests, without paging
 // through a log of up to 50,000 records.
 func TestReadNewestFindsTheNewestInFewRequests(t *testing.T) {

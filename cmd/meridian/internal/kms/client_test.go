@@ -60,7 +60,7 @@ func TestNumberedPagesEndAtTheTotal(t *testing.T) {
 			items := strings.Join(slices.Repeat([]string{`{"KeyMetadata":{"KeyId":"k"}}`}, count), ",")
 			return fmt.Sprintf(`{"Keys":{"Key":[%s]},"TotalCount":%d}`, items, total)
 		})
-		keys, err := Collect(c.DescribeKeys(t.Context()))
+		keys, err := Collect(numberedPages[DescribedKey](t.Context(), c, protocol.ActionDescribeKeys, params{}))
 		if err != nil || len(keys) != total || !slices.Equal(pages, wantPages) {
 			t.Errorf("got %d keys from the pages %v, %v; want %d from %v", len(keys), pages, err, total, wantPages)
 		}

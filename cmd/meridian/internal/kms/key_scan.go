@@ -28,8 +28,7 @@ func (q KeyScan) params() params {
 	return p
 }
 
-// ScanKeys lists the matching keys with their aliases. If the caller may not describe a key, its State is empty. Nodes
-// of earlier releases lack the action.
+// ScanKeys lists the matching keys with their aliases. If the caller may not describe a key, its State is empty.
 func (c *Client) ScanKeys(ctx context.Context, q KeyScan) iter.Seq2[Key, error] {
 	type page struct {
 		Keys []struct {

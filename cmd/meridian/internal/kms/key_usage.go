@@ -41,7 +41,7 @@ func (c UsageCoverage) Gaps() string {
 		gaps = append(gaps, c.otherRegionsGap())
 	}
 	if len(c.UnreachableNodes) > 0 {
-		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no response, or an older build")
+		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no response")
 	}
 	if c.KnownSince != "" {
 		gaps = append(gaps, "some uses before "+c.KnownSince+": a node was killed, was removed or was not counting yet")
@@ -75,7 +75,7 @@ type KeyUsage struct {
 	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
 	UsageCoverage
 
-	// Only KeyUsageByDay sets these. Days is empty if the responding node runs an older build.
+	// Only KeyUsageByDay sets these.
 	Days             []DailyCalls `json:"-"`
 	NodesWithoutDays []string     `json:"-"` // their calls are in Calls, but not in Days
 }

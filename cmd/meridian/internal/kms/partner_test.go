@@ -192,7 +192,7 @@ func TestPartnerIsLookedUpWithoutSpecialPermission(t *testing.T) {
 		{`,"Paired":false}`, ""},
 		{`,"Paired":true,"Partner":{"RegionId":"west"}}`, "west"},
 		{`,"Paired":false,"Partner":{"RegionId":"west"}}`, ""}, // the pairing with west has ended
-		{`}`, "north west"},                                    // an older release: any region may be the partner
+		{`}`, ""}, // another service
 	} {
 		p.mu.Lock()
 		bodies["east DescribeRegions"] = regions + test.fields

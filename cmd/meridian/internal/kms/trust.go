@@ -95,7 +95,7 @@ func (c *Client) RegionIDs(ctx context.Context) (ids []string, _ ResponseInfo, _
 	return ids, info, err
 }
 
-// RegionNames holds the names by which clients know a region. Earlier releases report none.
+// RegionNames holds the names by which clients know a region.
 type RegionNames struct {
 	HostNames []string
 	// Partner is zero unless the region accepts the ARNs of its present or former partner.

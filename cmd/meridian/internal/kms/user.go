@@ -220,8 +220,7 @@ type ImportedUser struct {
 	Exported string   `json:"exported,omitempty" api:"ExportDate"`
 	Changes  []string `json:"changes"`
 	Skipped  []string `json:"left_out" api:"LeftOut"`
-	// NotRevoked repeats the skipped items that the source may have revoked, and that still work here. It is nil
-	// from an earlier release.
+	// NotRevoked repeats the skipped items that the source may have revoked, and that still work here.
 	NotRevoked []string `json:"not_revoked,omitempty"`
 	Findings   []string `json:"findings,omitempty"` // from linting the user's policies
 	Conflict   string   `json:"refused,omitempty"`  // why the user cannot be imported

@@ -19,15 +19,16 @@ func TestInspectRejectsARegionThatCannotPair(t *testing.T) {
 		value any
 		want  string
 	}{
-		{"FeatureLevel", store.PairLevel, ""},
-		{"FeatureLevel", store.PairLevel - 1, "region west: a pair needs feature level 8, but the region is at level 7"},
+		{"FeatureLevel", store.FloorLevel, ""},
+		{"FeatureLevel", store.FloorLevel - 1, "region west: it is at feature level 9, but this command needs level 10"},
+		{"FeatureLevel", 1, "run meridian cluster upgrade there"},
 		{"IdentityType", "RAMUser", "region west: this command needs the region's root access key"},
 		{"ExportKeysOff", true, "region west: export.keys is off"},
 		{"Status", `{"state":"active","partner":"north"}`, "region west: it is paired with north"},
 		{"Status", `{"state":"ended","partner":"north"}`, ""},
 		{"Status", `{`, "malformed"},
 	} {
-		body := func() map[string]any { return map[string]any{"FeatureLevel": store.PairLevel, "Status": "{}"} }
+		body := func() map[string]any { return map[string]any{"FeatureLevel": store.FloorLevel, "Status": "{}"} }
 		east := fakeClient(t, func(string) map[string]any { return body() })
 		west := fakeClient(t, func(string) map[string]any {
 			changed := body()

@@ -16,11 +16,7 @@ import (
 func Describe(ctx context.Context, c *kms.Client, partner string) (protocol.PairStatus, kms.ResponseInfo, error) {
 	status, info, err := c.DescribePair(ctx)
 	switch {
-	case err != nil:
-		if _, tooLow := checkLevel(ctx, c); tooLow != nil && clierr.ExitCode(err) == clierr.ExitFailed {
-			err = tooLow
-		}
-	case c.Explain:
+	case err != nil, c.Explain:
 	case !HasPartner(status):
 		err = clierr.Fail(clierr.ExitNotFound, fmt.Errorf("region %s is not paired", info.Region))
 	case partner == info.Region:

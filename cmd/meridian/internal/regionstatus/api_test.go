@@ -85,15 +85,15 @@ func TestStatusThroughOneAPIEndpointMatchesStatusOnAHost(t *testing.T) {
 }
 
 // DescribeStatus fails, so the summary must say that the other nodes were not checked, and why. The region's state
-// stays OK if the caller lacks the permission, or if the node is too old to know that action. It becomes degraded if
-// the call is throttled or the node is unavailable.
+// stays OK if the caller lacks the permission. It becomes degraded if the node is too old to know that action, if the
+// call is throttled, or if the node is unavailable.
 func TestCheckSaysWhatItCouldNotSee(t *testing.T) {
 	for _, c := range []struct {
 		status            int
 		code, state, text string
 	}{
 		{http.StatusForbidden, protocol.CodeForbiddenNoPermission, StateOK, "get the permission meridian:DescribeStatus"},
-		{http.StatusNotFound, protocol.CodeInvalidActionNotFound, StateOK, "upgrade the region"},
+		{http.StatusNotFound, protocol.CodeInvalidActionNotFound, StateDegraded, protocol.UpgradeStep},
 		{http.StatusTooManyRequests, protocol.CodeRejectedThrottling, StateDegraded, "cannot get the status"},
 		{http.StatusServiceUnavailable, protocol.CodeServiceUnavailableTemporary, StateDegraded, "cannot get the status"},
 	} {

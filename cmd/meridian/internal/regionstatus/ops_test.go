@@ -93,9 +93,9 @@ func TestUnreachableAddressIsReportedUnlessAMemberIsDown(t *testing.T) {
 func TestStatusOfMixedBuilds(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
 	for _, upgraded := range []*protocol.NodeStatus{a.Status, b.Status} {
-		upgraded.Build = "0.2.0+abc"
-		upgraded.BuildLevel = 2
-		upgraded.FeatureLevel = 1
+		upgraded.Build = "0.11.0+abc"
+		upgraded.BuildLevel = 11
+		upgraded.FeatureLevel = 10
 	}
 	screen := func() string {
 		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
@@ -104,12 +104,12 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 		return out.String()
 	}
 	text := screen()
-	for _, want := range []string{"builds   feature level 1 of 2: ", "meridian cluster upgrade", "BUILD", "0.2.0+abc"} {
+	for _, want := range []string{"builds   feature level 10 of 11: ", "meridian cluster upgrade", "BUILD", "0.11.0+abc"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the screen lacks %q:\n%s", want, text)
 		}
 	}
-	a.Status.FeatureLevel = 2
+	a.Status.FeatureLevel = 11
 	if text := screen(); strings.Contains(text, "feature level") {
 		t.Errorf("status mentions the feature level, although the region has the highest:\n%s", text)
 	}

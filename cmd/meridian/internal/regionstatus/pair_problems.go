@@ -6,6 +6,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
+	"meridian/store"
 )
 
 // maxPairExamples limits the objects and users that a problem names. The JSON result has more.
@@ -184,6 +186,11 @@ func (p *Pair) warnings() []Problem {
 	}
 	if text := p.corruptionWarning(); text != "" {
 		warnings = append(warnings, Problem{text, runbookCorrupt})
+	}
+	if p.PartnerLevel > 0 && p.PartnerLevel < store.FloorLevel {
+		text := fmt.Sprintf("the paired region %s is at feature level %d, so it may reject changes, including "+
+			"revocations. %s", p.Partner, p.PartnerLevel, kms.FloorAdvice)
+		warnings = append(warnings, Problem{text, runbookPairIncomplete})
 	}
 	if p.UnusableKeys > 0 {
 		text := fmt.Sprintf("FIPS-only nodes cannot use %s, so their region cannot replace its partner. Restart them "+

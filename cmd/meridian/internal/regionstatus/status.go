@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store"
 )
 
 // Status is the health of one region.
@@ -232,7 +233,11 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 			fmt.Fprintf(w, "trust    %s\n", cliout.Printable(text))
 		}
 	}
-	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
+	if r.FeatureLevel > 0 && r.FeatureLevel < store.FloorLevel {
+		fmt.Fprintf(w, "builds   feature level %d: a version after 0.9.0 raises it to %d by itself\n",
+			r.FeatureLevel, store.FloorLevel)
+	}
+	if r.AwaitsRaise() {
 		fmt.Fprintf(w,
 			"builds   feature level %d of %d: raised once every node has run the newer build for 24 h, or by meridian "+
 				"cluster upgrade\n",

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store"
 )
 
 // WorstProblem returns the first problem, or the region's state if there is none.
@@ -22,6 +23,7 @@ func (r *Status) WorstProblem() string {
 func serving(id, role string, applied uint64) protocol.MemberStatus {
 	s := &protocol.NodeStatus{
 		NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{},
+		BuildLevel: store.FeatureLevel,
 	}
 	if role == "leader" {
 		s.Leading = &protocol.LeaderStatus{Commits: true, CommitDelay: new(time.Duration)}
@@ -264,22 +266,6 @@ func TestRegionStateReflectsTheServiceThatCallersGet(t *testing.T) {
 		{
 			"old, two of three down", members{firstRelease(serving("a", "candidate", 10)), down("b", "x"), down("c", "y")},
 			"refused", "none", "refused", FailureTolerance{0, 0}, "no quorum",
-		},
-		{
-			"old leader with a low disk", members{firstRelease(diskLow(serving("a", "leader", 10))), b, c},
-			"refused", "all", "refused", FailureTolerance{1, 0}, "writes are rejected: the disk of a, the leader",
-		},
-		{
-			"old leader, one low disk", members{firstRelease(serving("a", "leader", 10)), b, diskLow(serving("c", "follower", 10))},
-			"reduced", "all", "taken", FailureTolerance{1, 0}, "c has a nearly full disk",
-		},
-		{
-			"old leader, two low disks", members{
-				firstRelease(serving("a", "leader", 10)),
-				diskLow(serving("b", "follower", 10)),
-				diskLow(serving("c", "follower", 10)),
-			},
-			"refused", "all", "refused", FailureTolerance{1, 0}, "writes are rejected: too many disks",
 		},
 	} {
 		view := statusFromOps(&cli.OpsStatus{Status: tc.members[0].Status, Members: tc.members})

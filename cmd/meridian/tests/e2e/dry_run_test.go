@@ -85,15 +85,6 @@ func dryRunOnFake(t *testing.T, status int, code string, args ...string) (int, s
 	return cli.ReportError(&stderr, cli.Execute(t.Context(), root)), stderr.String()
 }
 
-// A node of an earlier release does not know the action CheckPermissions. A dry run against it must succeed, and warn
-// once that it did not check permissions.
-func TestDryRunSaysThatAnEarlierReleaseChecksNoPermissions(t *testing.T) {
-	code, stderr := dryRunOnFake(t, http.StatusNotFound, protocol.CodeInvalidActionNotFound, "key", "create", "--protect")
-	if code != 0 || strings.Count(stderr, "did not check permissions") != 1 {
-		t.Errorf("got exit code %d and %q, want 0 and one warning", code, stderr)
-	}
-}
-
 // If the node responds to a dry run's CheckPermissions call with an internal error, the dry run must fail.
 func TestDryRunFailsIfItsCheckFails(t *testing.T) {
 	if code, stderr := dryRunOnFake(t, http.StatusInternalServerError, "InternalFailure", "key", "create"); code == 0 {

@@ -82,8 +82,8 @@ var explained = []struct{ line, actions string }{
 	},
 	{
 		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --create-user",
-		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster DescribeFeatureLevel GetUser GetPolicy " +
-			"TrustRegion TrustRegion DescribeFeatureLevel GetUser GetPolicy CreateUser ListTrustedRegions " +
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetUser GetPolicy " +
+			"TrustRegion TrustRegion GetUser GetPolicy CreateUser ListTrustedRegions " +
 			"CreatePolicy ListPoliciesForUser AttachPolicyToUser ListAccessKeys CreateAccessKey",
 	},
 	{

@@ -289,9 +289,8 @@ func TestTableChecks(t *testing.T) {
 	})
 }
 
-// Up to 0.8.0, a JSON --context with "=" was one NAME=VALUE pair. A run with that reading keeps it, even if the JSON
-// reading would conflict with --context-from.
-func TestTableRunKeepsTheFormerContext(t *testing.T) {
+// Up to 0.8.0, a JSON --context with "=" was one NAME=VALUE pair. A run with that pair works if it is spelled out.
+func TestTableRunWithASpelledOutContext(t *testing.T) {
 	d := startDev(t, "--regions", "2")
 	const argument = `{"id":"NDI="}`
 	const former = `{"{\"id\":\"NDI":"\"}"}`
@@ -304,10 +303,11 @@ func TestTableRunKeepsTheFormerContext(t *testing.T) {
 		s.exec("INSERT INTO TABLE_NAME VALUES (1, ?)", strings.TrimSpace(string(blob)))
 		m.finish(m.command("run", "j", "--context", argument), clierr.ExitUsage)
 		m.finish(m.command("run", "j", "--context", former), clierr.ExitOK)
-		m.finish(m.command("run", "j", "--context", argument), clierr.ExitOK)
-		m.finish(m.command("rollback", "j", "--context", argument), clierr.ExitOK)
-		m.finish(m.command("rollback", "j", "--context", argument, "--redo"), clierr.ExitOK)
-		if r := m.finish(m.command("verify", "j", "--context", argument), clierr.ExitOK); r.Equal != 1 {
+		m.finish(m.command("run", "j", "--context", argument), clierr.ExitUsage)
+		m.finish(m.command("run", "j", "--context", former), clierr.ExitOK)
+		m.finish(m.command("rollback", "j", "--context", former), clierr.ExitOK)
+		m.finish(m.command("rollback", "j", "--context", former, "--redo"), clierr.ExitOK)
+		if r := m.finish(m.command("verify", "j", "--context", former), clierr.ExitOK); r.Equal != 1 {
 			t.Errorf("verify: %+v; want one equal row", r)
 		}
 	})

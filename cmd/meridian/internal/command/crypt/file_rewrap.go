@@ -94,7 +94,7 @@ func (w *fileRewrapper) warnOfLostRegions(ctx context.Context, old crypto.KeyID,
 	}
 	if err != nil {
 		w.session.WarnAlways("not checked: whether the new key is in all regions of key %s (%s)",
-			old, cli.PreviewErrorText(err))
+			old, err)
 	}
 	for _, text := range lost {
 		w.session.WarnAlways("moved files may not open everywhere: %s", text)

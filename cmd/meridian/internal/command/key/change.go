@@ -167,8 +167,8 @@ func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 deleted with its aliases after the waiting period (--days).
 
 During the waiting period, "meridian key undelete" cancels the deletion and
-enables the key. At feature level 5 or higher, root can still restore the key for
-three more days. After that, all data encrypted under it is permanently lost.
+enables the key. Root can still restore the key for three more days. After that,
+all data encrypted under it is permanently lost.
 
 ` + scopeHelp,
 		Example: `  meridian key delete alias/payments --dry-run

@@ -60,12 +60,3 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 			"the alias failed: ",
 		id, alias, cli.MinDeletionDays, id)
 }
-
-// discardKey schedules the deletion of a new key that is not what the user asked for. It returns an error that starts
-// with the reason.
-func discardKey(ctx context.Context, s *cli.Session, id, reason string) error {
-	if _, err := s.ScheduleKeyDeletion(ctx, id, cli.MinDeletionDays, kms.ScopeDefault); err != nil {
-		return fmt.Errorf("%s; run meridian key delete %s, because scheduling its deletion failed: %v", reason, id, err)
-	}
-	return fmt.Errorf("%s; key %s will be deleted in %d days", reason, id, cli.MinDeletionDays)
-}

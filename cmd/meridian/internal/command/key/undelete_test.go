@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
-// An older node lacks the action that undeletes a key into the disabled state. `key undelete --disabled` must fail, and
-// not fall back to CancelKeyDeletion, which would enable the key.
-func TestUndeleteDisabledChangesNothingOnAnOlderNode(t *testing.T) {
+// If the server lacks the action for `key undelete --disabled`, the command must name the upgrade step. It must not fall
+// back to CancelKeyDeletion, which would enable the key.
+func TestUndeleteDisabledChangesNothingWithoutItsAction(t *testing.T) {
 	const id = "7c1e0000-0000-4000-8000-000000000001"
 	clitest.Isolate(t)
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
@@ -35,8 +35,8 @@ func TestUndeleteDisabledChangesNothingOnAnOlderNode(t *testing.T) {
 		root.SilenceErrors = true
 		root.SilenceUsage = true
 		root.SetArgs([]string{"undelete", id, "--disabled", scope, "--endpoint", node.URL})
-		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), "nothing was changed: upgrade") {
-			t.Errorf(`%s: got %v; want an error that contains "nothing was changed: upgrade"`, scope, err)
+		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), protocol.UpgradeStep) {
+			t.Errorf("%s: got %v; want an error with the upgrade step", scope, err)
 		}
 	}
 }

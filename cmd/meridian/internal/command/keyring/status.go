@@ -140,7 +140,7 @@ func nodeProblem(node protocol.NodeKeyReport) string {
 	case s == nil && node.SealError != "":
 		return "sealed: " + node.SealError
 	case s == nil:
-		return "no report: the node is sealed, or runs an older build"
+		return "no report: the node is sealed"
 	case s.NodeKeyError != "":
 		return "the node key fails: " + s.NodeKeyError
 	}

@@ -56,7 +56,7 @@ func (f *recordFlags) record(
 	apiErr, ok := errors.AsType[*client.Error](err)
 	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == protocol.CodeInvalidVersion) {
 		err = fmt.Errorf(
-			"the region is another service or an older build, and has no audit log; choose another "+
+			"the region is another service, and has no audit log; choose another "+
 				"region with --region %s",
 			cliout.ShellQuote(header.From),
 		)

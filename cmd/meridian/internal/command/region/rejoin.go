@@ -151,7 +151,7 @@ func (f *rejoinFlags) start(ctx context.Context, p *pairSession, t takeover, vie
 	return p.Rejoin(ctx, f.acceptLostKeys)
 }
 
-// checkDefaultKey warns unless alias/default names its former key again. A region at feature level 8 does not do that.
+// checkDefaultKey warns unless alias/default names its former key again.
 func (view *rejoinView) checkDefaultKey(ctx context.Context, p *pairSession) {
 	if view.DefaultKey == "" {
 		return

@@ -162,16 +162,6 @@ func TestUserThatReplacesItsOwnAccessKeyKeepsItsPartner(t *testing.T) {
 	}
 }
 
-// `user create --local` asks for a user that is not replicated to the partner region. Here the region's response does
-// not mark the user as local. The command must delete the new user, and fail without printing credentials.
-func TestLocalUserIsRemovedIfTheRegionIgnoresTheFlag(t *testing.T) {
-	r := newScriptedRegion(t, map[string]string{"CreateUser": plainUser})
-	stdout, _, err := runLine("user create app --local")
-	if stdout != "" || !strings.Contains(fmt.Sprint(err), "ignored --local") || !slices.Contains(r.actions, "DeleteUser") {
-		t.Errorf("got %q and %v after %v, want an error and a rollback", stdout, err, r.actions)
-	}
-}
-
 // With --yes, `user disable` shows no preview, so it must not query when each access key was last used.
 func TestDisableWithoutAPreviewAsksForNoLastUse(t *testing.T) {
 	r := newScriptedRegion(t, map[string]string{

@@ -24,7 +24,7 @@ func RetargetWarnings(ctx context.Context, s *cli.Session, alias, to string) (wa
 	locksOut = len(r.warnings) > 0
 	if err != nil {
 		r.warn("could not check which users are locked out of %s (%s). Policies do not follow an alias, so each of "+
-			"its users needs: meridian user allow USER --key %s --allow WORDS", alias, cli.PreviewErrorText(err), to)
+			"its users needs: meridian user allow USER --key %s --allow WORDS", alias, err, to)
 	}
 	return r.warnings, locksOut
 }
@@ -38,7 +38,7 @@ func DecryptWarnings(ctx context.Context, s *cli.Session, from, to string) []str
 		policies: map[kms.PolicyRef]*policy.Policy{},
 	}
 	if err := r.run(ctx, s.Probe(), to); err != nil {
-		r.warn("not checked: which users of key %s lose Decrypt (%s)", from, cli.PreviewErrorText(err))
+		r.warn("not checked: which users of key %s lose Decrypt (%s)", from, err)
 	}
 	return r.warnings
 }

@@ -1,0 +1,38 @@
+package regionstatus
+
+import (
+	"fmt"
+
+	"golang.org/x/mod/semver"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+)
+
+// oldestMixedBuild is the oldest version that may run in one region with this one.
+const oldestMixedBuild = "0.9.0"
+
+// AwaitsRaise reports whether a node supports a feature level that an operator may raise the region to. A region below
+// store.FloorLevel needs no operator.
+func (r *Status) AwaitsRaise() bool {
+	return r.FeatureLevel >= store.FloorLevel && r.NewestLevel > r.FeatureLevel
+}
+
+// addOldBuilds names each member whose build is too old to run beside this one.
+func (r *Status) addOldBuilds(members []*member) {
+	for _, m := range members {
+		if m.hasOldBuild() {
+			r.addProblem("", fmt.Sprintf("%s runs a version before %s: %s", m.ID, oldestMixedBuild, protocol.UpgradeStep))
+		}
+	}
+}
+
+func (m *member) hasOldBuild() bool {
+	if m.Status == nil {
+		return false
+	}
+	if version := "v" + m.Status.Build; semver.IsValid(version) {
+		return semver.Compare(version, "v"+oldestMixedBuild) < 0
+	}
+	return m.isActiveVoter() && m.Status.BuildLevel == 0 // 0.1.0 reports no build, and neither does a starting node
+}
