@@ -181,7 +181,6 @@ func TestDryRunOfAsymmetricDecryptChecksTheLength(t *testing.T) {
 // Ed25519 signs a message, and ECDSA signs a digest. If the caller sends the other input, the error says which to send.
 func TestSigningTheWrongKindOfInputNamesTheRightOne(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t) // raises the feature level, which Ed25519 keys need
 	ed25519Key := h.pair(t, "ECC_NIST_EDWARDS25519", usageSign, string(meridian.Ed25519))
 	h.failsSaying(t, protocol.CodeInvalidParameter, "signs the message itself: send Message",
 		"AsymmetricSign", with(ed25519Key, "Digest", zeros(64)))

@@ -34,7 +34,6 @@ func withLineBreak(text string) string { return text[:76] + "\n" + text[76:] }
 // place.
 func TestRejectedParameterIsRecorded(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	key := h.newKey(t)
 	blob := h.encrypt(t, key, "hello")
 	encrypt := params{"KeyId": key, "Plaintext": "AA=="}
@@ -62,7 +61,6 @@ func TestRejectedParameterIsRecorded(t *testing.T) {
 // must contain the case's expected text. The name of an unknown field may be a secret, so it is not recorded.
 func TestAWSRejectedFieldIsRecorded(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	key := h.newKey(t)
 	blob := h.encrypt(t, key, "hello")
 	encrypt := fields{"KeyId": key, "Plaintext": "AA=="}
@@ -91,7 +89,6 @@ func TestAWSRejectedFieldIsRecorded(t *testing.T) {
 func TestAuditedCauseOfARejectionNeverQuotesTheRequest(t *testing.T) {
 	tier.Slow(t)
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	h.allowManyNonces()
 	secret := misplacedSecret + " !" // a value that is invalid as a name, as an alias and as a host
 	forms := []string{secret, b64(secret), `["` + secret + `"]`, `{"` + secret + `":1}`, `[{"` + secret + `":1}]`}

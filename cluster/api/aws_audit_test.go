@@ -10,7 +10,6 @@ import (
 // signature or MAC, and ValidationError for an invalid one.
 func TestAWSDryRunOfAVerificationIsNeverAUseOfTheKey(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	for _, tc := range []struct{ spec, usage, algorithm, field, producer, verifier, errorType string }{
 		{
 			"HMAC_256", "GENERATE_VERIFY_MAC", "HMAC_SHA_256", "Mac",
@@ -41,7 +40,6 @@ func TestAWSDryRunOfAVerificationIsNeverAUseOfTheKey(t *testing.T) {
 // whether the lockout check of a key policy was bypassed.
 func TestAWSAuditRecordsHaveTheChoicesOfTheCaller(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	key := h.newKey(t)
 	bypass := fields{"KeyId": key, "Policy": awsKeyPolicy(), "BypassPolicyLockoutSafetyCheck": true}
 	for _, tc := range []struct {

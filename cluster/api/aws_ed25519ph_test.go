@@ -13,7 +13,6 @@ import (
 // algorithms reject PRE_HASH.
 func TestAWSMessageTypesOfEd25519ph(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	key := h.sharedKey(t, "ECC_NIST_EDWARDS25519", usageSign)
 	public, err := x509.ParsePKIXPublicKey(unb64(t, h.okAWS(t, "GetPublicKey", fields{"KeyId": key}).text("PublicKey")))
 	if err != nil {

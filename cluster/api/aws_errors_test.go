@@ -48,7 +48,7 @@ var (
 // Each field of each AWS operation gets several invalid values. The errors must use AWS's names, and not those of
 // Meridian's native API, which is Alibaba Cloud's. A dry run must fail with the same error as the real call.
 func TestAWSErrorsUseAWSNamesAlsoInDryRuns(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	otherKeys := []any{
 		absentKey, "alias/absent", awsARN("us-east-1", "key/"+absentKey), h.newKey(t),
 		h.keyIn(t, "Disabled"), h.keyIn(t, "PendingDeletion"), h.keyIn(t, "PendingImport"),
@@ -107,7 +107,7 @@ func checkAWSError(t *testing.T, h *harness, operation string, request, valid fi
 
 // AWS's operation Sign needs the permission that user policies call kms:AsymmetricSign. The denial must give that name.
 func TestAWSDenialNamesThePermissionAsPoliciesDo(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	request := fields{"KeyId": h.newKeyOf(t, "EC_P256", ""), "Message": "AA==", "SigningAlgorithm": "ECDSA_SHA_256"}
 	if r := h.newUser(t).failsAWS(t, "AccessDeniedException", "Sign", request); !strings.Contains(r.raw, "kms:AsymmetricSign") {
 		t.Errorf("got %s; want it to name kms:AsymmetricSign", r.raw)
@@ -134,7 +134,7 @@ func TestAWSKeyStates(t *testing.T) {
 		"CancelKeyDeletion": {awsInvalidState, awsInvalidState, ok, awsInvalidState},
 		"RotateKeyOnDemand": use,
 	}
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for _, tc := range parityCases {
 		row, hasKey := want[tc.operation]
 		if !hasKey {
@@ -162,7 +162,7 @@ func TestAWSKeyStates(t *testing.T) {
 // error type.
 func TestAWSLimitsAndEnumerations(t *testing.T) {
 	const ok = ""
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	tags := func(key, value string) []fields { return []fields{{"TagKey": key, "TagValue": value}} }
 	letters := func(n int) string { return strings.Repeat("é", n) }
 	manyTags := func(n int) (all []fields) {
@@ -244,7 +244,7 @@ func TestAWSLimitsAndEnumerations(t *testing.T) {
 // With the modifier IGNORE_CIPHERTEXT, a dry run of Decrypt or ReEncrypt passes with a missing or corrupt ciphertext.
 // The request must then name the key. The key's state and the caller's permissions are still checked.
 func TestAWSDryRunCanIgnoreTheCiphertext(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	pair := h.sharedKey(t, "RSA_2048", usageEncrypt)
 	nobody := h.newUser(t)
@@ -272,7 +272,7 @@ func TestAWSDryRunCanIgnoreTheCiphertext(t *testing.T) {
 
 func TestDecryptingWithAnotherKeyOfAnyTypeIsIncorrectKey(t *testing.T) {
 	const incorrect, cause = "IncorrectKeyException", "encrypted under a different key"
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	blob := h.encrypt(t, key, "hello")
 	for _, tc := range []struct{ spec, usage string }{
@@ -303,7 +303,7 @@ func TestDecryptingWithAnotherKeyOfAnyTypeIsIncorrectKey(t *testing.T) {
 
 func TestAWSErrorNamesTheKeyTypeThatTheRequestDoesNotFit(t *testing.T) {
 	const usage, oaep = "InvalidKeyUsageException", "RSAES_OAEP_SHA_256"
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	symmetric := h.newKey(t)
 	rsa := h.sharedKey(t, "RSA_2048", usageEncrypt)
 	mac := h.newKeyOf(t, "HMAC_256", "")
@@ -332,7 +332,7 @@ func TestAWSErrorNamesTheKeyTypeThatTheRequestDoesNotFit(t *testing.T) {
 }
 
 func TestAWSDecryptChecksTheNamedKeyBeforeAMalformedCiphertext(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	malformed := b64("not a ciphertext")
 	h.failsAWS(t, "NotFoundException", "Decrypt", fields{"CiphertextBlob": malformed, "KeyId": absentKey})

@@ -12,7 +12,6 @@ import (
 
 func TestCiphertextsDecryptThroughEitherAPI(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.raise(t)
 	key := h.newKey(t)
 	arn := awsARN(h.id, "key/"+key)
 	// Encrypt through the AWS API (h.okAWS), and decrypt through Alibaba Cloud's API (h.ok).
@@ -247,7 +246,6 @@ func TestAWSErrorNamesTheUnsupportedOrInvalidInput(t *testing.T) {
 		malformed   = "SerializationException"
 	)
 	h := newHarness(t, Limits{})
-	h.raise(t)
 	keys := strings.NewReplacer("KEY", h.newKey(t), "PAIR", h.sharedKey(t, "RSA_2048", usageEncrypt))
 	for _, tc := range []struct{ operation, body, errorType, named string }{
 		{"CreateGrant", `{}`, unsupported, "CreateGrant"},

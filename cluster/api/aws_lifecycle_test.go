@@ -12,7 +12,7 @@ import (
 )
 
 func TestAWSCancelledDeletionLeavesTheKeyDisabled(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := fields{"KeyId": h.newKey(t)}
 	h.okAWS(t, "EnableKeyRotation", key)
 	h.okAWS(t, "ScheduleKeyDeletion", key)
@@ -26,15 +26,16 @@ func TestAWSCancelledDeletionLeavesTheKeyDisabled(t *testing.T) {
 	}
 }
 
-// A region that has not been upgraded to feature level 8 still serves AWS's alias and rotation operations. It does not
-// store the type of a rotation, so ListKeyRotations omits that field.
-func TestAWSAliasesAndRotationWorkBelowFeatureLevel8(t *testing.T) {
+// A version that was stored without the type of its rotation is listed without that field.
+func TestAWSListsARotationWithoutAStoredType(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.keepsLevel = true
+	h.proposing = func(c *storepb.Command) {
+		if add := c.GetAddKeyVersion(); add != nil {
+			add.RotationType = 0
+			add.KeepSchedule = false
+		}
+	}
 	key := fields{"KeyId": h.newKey(t)}
-	alias := fields{"AliasName": "alias/a", "TargetKeyId": key["KeyId"]}
-	h.okAWS(t, "CreateAlias", alias)
-	h.okAWS(t, "UpdateAlias", alias)
 	h.clock.advance(time.Second)
 	h.okAWS(t, "RotateKeyOnDemand", key)
 	if got := h.okAWS(t, "ListKeyRotations", key).entries("Rotations"); len(got) != 1 || got[0].body["RotationType"] != nil {
@@ -42,12 +43,10 @@ func TestAWSAliasesAndRotationWorkBelowFeatureLevel8(t *testing.T) {
 	}
 }
 
-// AWS's CancelKeyDeletion leaves a key Disabled, or PendingImport if it has no material. That must also hold in a
-// region that has not been upgraded to feature level 8. If the key is not pending deletion, the call fails without
-// effect.
-func TestAWSCancelsADeletionBelowFeatureLevel8(t *testing.T) {
+// AWS's CancelKeyDeletion leaves a key Disabled, or PendingImport if it has no material. If the key is not pending
+// deletion, the call fails without effect.
+func TestAWSCancelsADeletionWithoutEnablingTheKey(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.keepsLevel = true
 	for want, id := range map[string]string{"Disabled": h.newKey(t), "PendingImport": h.keyIn(t, "PendingImport")} {
 		key := fields{"KeyId": id}
 		h.okAWS(t, "ScheduleKeyDeletion", key)
@@ -74,33 +73,8 @@ func (b beforeDisableBackend) Propose(ctx context.Context, command *storepb.Comm
 	return b.Backend.Propose(ctx, command)
 }
 
-// Below feature level 8, AWS's CancelKeyDeletion takes two Raft commands: the first enables the key, and the second
-// disables it again. The second must run even if the caller disconnects. If the second fails, the error must say that
-// the key may be enabled.
-func TestAWSCancellationIsInterruptedBelowFeatureLevel8(t *testing.T) {
-	h := newHarness(t, Limits{})
-	h.keepsLevel = true
-	key := fields{"KeyId": h.newKey(t)}
-	interruptedBy := func(before func(context.Context) error) *harness {
-		h.okAWS(t, "ScheduleKeyDeletion", key)
-		return h.onNewNode(t, func(cfg *Config) { cfg.Backend = beforeDisableBackend{cfg.Backend, before} })
-	}
-
-	ctx, disconnect := context.WithCancel(t.Context())
-	defer disconnect()
-	node := interruptedBy(func(ctx context.Context) error {
-		disconnect()
-		return ctx.Err()
-	})
-	node.sendAWS(t, node.signedAWSRequest("CancelKeyDeletion", key.json(t)).WithContext(ctx))
-	h.okAWS(t, "DescribeKey", key).has(t, params{"KeyMetadata.KeyState": "Disabled"})
-
-	node = interruptedBy(func(context.Context) error { return context.DeadlineExceeded })
-	says(t, node.failsAWS(t, awsInvalidState, "CancelKeyDeletion", key), "may now be enabled", "Call DisableKey")
-}
-
 func TestAWSRotationAcceptsAnAlias(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	id := h.newKey(t)
 	h.okAWS(t, "CreateAlias", fields{"AliasName": "alias/a", "TargetKeyId": id})
 	h.clock.advance(time.Second)
@@ -112,7 +86,7 @@ func TestAWSRotationAcceptsAnAlias(t *testing.T) {
 // An alias is created and then updated twice, a minute apart. AWS's ListAliases must keep its creation date and advance
 // the date of its last update. Alibaba Cloud's ListAliases has no dates.
 func TestAWSAliasesHaveDates(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	first := h.newKey(t)
 	created := int(h.clock.now().Unix())
 	for i, step := range []struct{ operation, key string }{
@@ -136,7 +110,7 @@ func TestAWSAliasesHaveDates(t *testing.T) {
 // version's id, in hexadecimal. After a rotation, each response must name the version that was used. Keys of other
 // types have no such id.
 func TestAWSResponsesNameTheKeyMaterial(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	created := h.okAWS(t, "CreateKey", fields{})
 	id := created.text("KeyMetadata.KeyId")
 	key := fields{"KeyId": id}
@@ -169,7 +143,7 @@ func TestAWSResponsesNameTheKeyMaterial(t *testing.T) {
 // asks for all key material.
 func TestAWSRotationsOnDemand(t *testing.T) {
 	const rotations = 26 // one more than AWS allows
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := fields{"KeyId": h.newKey(t)}
 	current := func() string { return h.okAWS(t, "DescribeKey", key).text("KeyMetadata.CurrentKeyMaterialId") }
 	h.okAWS(t, "EnableKeyRotation", key)

@@ -177,7 +177,7 @@ func TestBothAPIsAuthorizeAndAuditAlike(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	u := h.newUser(t, deny("kms:*", "*"))
 	untested := aws.Operations()
 	for _, tc := range parityCases {

@@ -5,11 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/awspolicy"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 const (
@@ -309,18 +306,4 @@ func TestAWSPolicySurvivesABackupAndRestore(t *testing.T) {
 		r.wantAWSPolicy(t, id, awsKeyPolicy(statement))
 		u.signingIn(r.harness).okAWS(t, "DescribeKey", fields{"KeyId": id})
 	}
-}
-
-func TestAWSPolicyNeedsFeatureLevel8(t *testing.T) {
-	h := newHarness(t, Limits{})
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.AWSPolicyLevel - 1)})
-	key := h.newKey(t)
-	policy := fields{"Policy": awsKeyPolicy()}
-	before := h.Applied()
-	says(t, h.failsAWS(t, awsUnsupported, "PutKeyPolicy", policy.with("KeyId", key)), "level 8", "cluster upgrade")
-	says(t, h.failsAWS(t, awsUnsupported, "CreateKey", policy), "level 8", "cluster upgrade")
-	if commands := h.Applied() - before; commands != 0 {
-		t.Errorf("the rejected requests applied %d commands", commands)
-	}
-	h.wantAWSPolicy(t, key, awspolicy.Default(testAccount))
 }

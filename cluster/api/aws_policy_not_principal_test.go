@@ -17,7 +17,7 @@ func denyAllBut(action string, users ...string) string {
 // A key policy denies Encrypt to everyone but two users. Any other user is denied in both APIs, even with kms:*. The
 // two still need a permission of their own.
 func TestOnlyTheExceptedUsersCanUseAKey(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	all := allow("kms:*", "*")
 	owner := h.newUser(t, all)
 	other := h.newUser(t, all)
@@ -56,7 +56,7 @@ func TestOnlyTheExceptedUsersCanUseAKey(t *testing.T) {
 }
 
 func TestKeyPolicyThatDeniesAllButSomeUsersMustExceptItsAuthor(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	author := h.newUser(t, allow("kms:*", "*"))
 	other := h.newUser(t)
 	key := h.newKey(t)
@@ -68,7 +68,7 @@ func TestKeyPolicyThatDeniesAllButSomeUsersMustExceptItsAuthor(t *testing.T) {
 // In Alibaba Cloud's syntax, a key policy may use NotPrincipal to deny everyone but some users. NotPrincipal is
 // rejected in three cases: in an Allow statement, together with Principal, and if it names an unknown user or "*".
 func TestNativeKeyPolicyHasNotPrincipal(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	owner := h.newUser(t, allow("kms:*", "*"))
 	other := h.newUser(t, allow("kms:*", "*"))
 	key := h.newKey(t)
@@ -110,26 +110,10 @@ func TestExceptionsHoldInThePartnerAndAfterARestore(t *testing.T) {
 	check()
 }
 
-// A release at feature level 8 cannot parse a key policy that denies everyone but some users. So such a policy is
-// rejected while either region of a pair is at that level. The region at the higher level still accepts it for a key
-// that is not replicated.
-func TestExceptionsNeedFeatureLevel9InBothRegions(t *testing.T) {
-	old := asPeer(t, newHarnessAtPairLevel(t, regionB, testAccount))
-	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), old).lost
-	upgraded.learnPartnerLevel(t)
-	for _, p := range []*peer{old, upgraded} {
-		request := fields{"Policy": awsKeyPolicy(denyAllBut("kms:Encrypt", p.newUser(t).user))}
-		says(t, p.failsAWS(t, awsUnsupported, "PutKeyPolicy", request.with("KeyId", p.newKey(t))), "level 9")
-		says(t, p.failsAWS(t, awsUnsupported, "CreateKey", request), "level 9")
-	}
-	local := upgraded.ok(t, "CreateKey", params{"Local": "true"}).text("KeyMetadata.KeyId")
-	upgraded.putAWSPolicy(t, local, denyAllBut("kms:Encrypt", upgraded.newUser(t).user))
-}
-
 // A key policy denies every action except kms:ListAliases. Listing that key's aliases through the AWS API must still
 // work, although the server handles it internally as another action, ListAliasesByKeyId.
 func TestDenyOfEverythingButListAliasesLetsThemBeListed(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	u := h.newUser(t, allow("kms:*", "*"))
 	key := h.newKey(t)
 	h.putAWSPolicy(t, key, strings.Replace(deny("kms:ListAliases", "*", `"Principal":"*"`), "Action", "NotAction", 1))

@@ -9,8 +9,6 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // isFoundByKey reports whether an audit search for a key finds the request that got the given response.
@@ -138,23 +136,19 @@ func rowItems(count int) (items []params) {
 }
 
 // In the audit log, batch items with the same encryption context form a group, and each group normally has its own
-// record. A batch with at least MinMergedGroups groups puts many groups into one record, provided that the region's
-// feature level is at least ItemGroupsLevel. Each batch here repeats its first item, so only the first group has two
-// items.
-func TestManyContextsShareRecordsFromTheirFeatureLevel(t *testing.T) {
+// record. A batch with at least MinMergedGroups groups puts many groups into one record. Each batch here repeats its
+// first item, so only the first group has two items.
+func TestManyContextsShareRecords(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	for _, tc := range []struct {
-		level           uint32
 		groups, records int
 	}{
-		{store.ItemGroupsLevel - 1, audit.MinMergedGroups, audit.MinMergedGroups},
-		{store.ItemGroupsLevel, audit.MinMergedGroups - 1, audit.MinMergedGroups - 1},
-		{store.ItemGroupsLevel, audit.MinMergedGroups, 1},
+		{audit.MinMergedGroups - 1, audit.MinMergedGroups - 1},
+		{audit.MinMergedGroups, 1},
 		// A record is limited to less than 17 KiB, so this many items need 12 records.
-		{store.ItemGroupsLevel, protocol.MaxBatchItems - 1, 12},
+		{protocol.MaxBatchItems - 1, 12},
 	} {
-		h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(tc.level)})
 		items := rowItems(tc.groups)
 		r := h.ok(t, "BatchGenerateDataKey", params{"KeyId": key, "Items": jsonArray(t, append(items, items[0])...)})
 		records := auditRecordsOf(t, h.server, r)

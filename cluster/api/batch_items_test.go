@@ -38,7 +38,6 @@ func emptyItems(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" 
 // item's error does not affect the others.
 func TestBatchKeepsItsOrderAndFailsItemsIndividually(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.raise(t)
 	key := h.newKey(t)
 	other := h.newKey(t)
 	disabled := h.keyIn(t, "Disabled")

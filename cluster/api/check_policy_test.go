@@ -201,8 +201,10 @@ func TestOldKeyPolicyIsEnforcedOnlyAfterItsEffectsWereShown(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.keyCalled(t, "alias/old")
 	plain := h.newKey(t)
+	h.proposing = func(c *storepb.Command) { c.GetSetKeyPolicy().Principals = nil } // as in a region without users
 	h.setKeyPolicy(t, key, allow("kms:DescribeKey", "*", whom("user/ann")), allow("kms:*", "*", whom("user/gone")))
 	h.setKeyPolicy(t, plain, allow("kms:*", "*", whom("root")))
+	h.proposing = nil
 	// A key that is pending deletion cannot get a new policy, but it must still be possible to put its stored policy
 	// into force.
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
@@ -246,7 +248,6 @@ func TestOldKeyPolicyIsEnforcedOnlyAfterItsEffectsWereShown(t *testing.T) {
 // response can show. So the response is truncated, and must list only one key.
 func TestTruncatedPreviewOffersOnlyKeysWhoseEffectsItShowsInFull(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	const users = protocol.MaxPolicyDifferences/2 + 1
 	var commands []*storepb.Command
 	var names []string

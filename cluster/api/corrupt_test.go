@@ -63,7 +63,6 @@ type corruptFixture struct {
 
 func newCorruptFixture(t *testing.T) *corruptFixture {
 	b := newBatches(t)
-	b.raise(t)
 	region := &corruptRegion{testRegion: b.testRegion, key: b.newKey(t)}
 	f := &corruptFixture{batches: b, region: region, intactKey: b.newKey(t)}
 	f.intact = b.encrypt(t, f.intactKey, "x")

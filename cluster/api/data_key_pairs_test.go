@@ -76,10 +76,6 @@ func TestDataKeyPairIsCheckedBeforeAndAfterItsGeneration(t *testing.T) {
 // DeriveSharedSecret returns the same secret that the other party computes with crypto/ecdh.
 func TestDeriveSharedSecretAgreesWithThePeersECDH(t *testing.T) {
 	h := newHarness(t, Limits{})
-	// Keys for key agreement are rejected at the feature level at which this region starts. The helper allowUsers then
-	// raises the level far enough.
-	h.fails(t, protocol.CodeUnsupportedOperation, "CreateKey", params{"KeySpec": "EC_P256", "KeyUsage": "KEY_AGREEMENT"})
-	h.allowUsers(t)
 	for spec, curve := range map[string]elliptic.Curve{
 		"ECC_NIST_P256": elliptic.P256(), "ECC_NIST_P384": elliptic.P384(), "ECC_NIST_P521": elliptic.P521(),
 	} {
@@ -109,7 +105,6 @@ func TestDeriveSharedSecretAgreesWithThePeersECDH(t *testing.T) {
 // against the SHA-512 of the digest. (Alibaba Cloud's API signs the digest as it is.)
 func TestAWSHashesTheDigestOfEd25519phAgain(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	key := h.newKeyOf(t, "ECC_NIST_EDWARDS25519", "")
 	der := unb64(t, h.okAWS(t, "GetPublicKey", fields{"KeyId": key}).text("PublicKey"))
 	public := must(x509.ParsePKIXPublicKey(der)).(ed25519.PublicKey)

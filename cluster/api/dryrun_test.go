@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"meridian/cluster/api/protocol"
@@ -37,14 +38,15 @@ func TestDryRunReportsWhetherTheCallWouldSucceed(t *testing.T) {
 	h.fails(t, protocol.CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
 	h.fails(t, protocol.CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
 
-	// Invalid values: a context that is not an object, bad Base64, a bad ciphertext, and the ARN of another region.
+	// Invalid values: a context that is not an object, a long plaintext, a bad ciphertext, and the ARN of another region.
 	h.fails(t, protocol.CodeValidationError, "Encrypt", params{
 		"KeyId":             key,
 		"Plaintext":         "AA==",
 		"DryRun":            "true",
 		"EncryptionContext": "[]",
 	})
-	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AB==", "DryRun": "true"})
+	long := strings.Repeat("x", 6<<10) + "!"
+	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": long, "DryRun": "true"})
 	h.fails(t, protocol.CodeValidationError, "Decrypt", params{"CiphertextBlob": "AAAA", "DryRun": "true"})
 	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": "acs:kms:x:1:key/" + key, "Plaintext": "AA==", "DryRun": "true"})
 

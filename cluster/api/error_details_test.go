@@ -11,6 +11,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/store"
 )
 
 // errorCase is a request that fails, with the error that it must produce.
@@ -155,13 +156,13 @@ var errorCases = map[string]func(t *testing.T, h *harness) errorCase{
 		}
 	},
 	"feature level too low": func(t *testing.T, h *harness) errorCase {
+		h.proposeErr = &cluster.LevelError{Needed: store.FloorLevel + 1, Levels: cluster.Levels{Region: store.FloorLevel}}
 		return errorCase{
 			action: "TrustRegion",
 			params: params{
 				"Region":      "cn-other-1",
 				"Fingerprint": "sha256:" + strings.Repeat("0", 64),
 				"Endpoints":   "https://other.test:443",
-				"DryRun":      "true",
 			},
 			code:    protocol.CodeUnsupportedOperation,
 			details: params{"Reason": "FeatureLevelTooLow"},

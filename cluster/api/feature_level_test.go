@@ -8,13 +8,15 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // RaiseFeatureLevel raises the region to the highest feature level that all responding nodes support. The test sets
 // three fields of b.levels: Region is the region's current level, Common is the highest level that all responding nodes
 // support, and Highest is the highest that any of them supports.
 func TestRaiseFeatureLevel(t *testing.T) {
-	b := &batches{harness: newHarness(t, Limits{})}
+	b := &batches{harness: newHarnessAt(t, 1, Limits{}, testRegionID, testAccount)}
 	b.serve(t)
 	var response struct {
 		FeatureLevel, KnownLevel int
@@ -68,9 +70,11 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		}
 	})
 	t.Run("without permission", func(t *testing.T) {
+		b := newBatches(t)
 		b = b.as(t, b.newUser(t))
 		for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-			if err := call(t, action); errorCode(err) != protocol.CodeForbiddenNoPermission {
+			_, err := b.client.CallMeridian(t.Context(), action, nil, &response)
+			if errorCode(err) != protocol.CodeForbiddenNoPermission {
 				t.Errorf("%s returned %v; want Forbidden.NoPermission", action, err)
 			}
 		}
@@ -80,8 +84,34 @@ func TestRaiseFeatureLevel(t *testing.T) {
 func TestErrorForAHigherFeatureLevelNamesTheUnreachableNodes(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	h.proposeErr = &cluster.LevelError{Needed: 3, Levels: cluster.Levels{Region: 2, Silent: []string{"hz-3"}}}
+	h.proposeErr = &cluster.LevelError{Needed: 11, Levels: cluster.Levels{Region: 10, Silent: []string{"hz-3"}}}
 	r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
 	r.statusIs(t, http.StatusBadRequest)
-	r.messageContains(t, "needs feature level 3, the region has 2; no response from: hz-3")
+	r.messageContains(t, "needs feature level 11, the region has 10; no response from: hz-3")
+}
+
+// Reads are not gated, so a region serves its keys until it has raised itself. The ciphertexts of that time must mean
+// the same afterwards.
+func TestRegionBelowTheFloorEncryptsAsItWillAfterTheRaise(t *testing.T) {
+	h := newHarnessAt(t, 1, Limits{}, testRegionID, testAccount)
+	const text = "not Base64!"
+	blob := h.ok(t, "Encrypt", params{
+		"KeyId": h.newKey(t), "Plaintext": text, "EncryptionContext.1.Key": "app", "EncryptionContext.1.Value": "pay",
+	}).text("CiphertextBlob")
+	request := params{"CiphertextBlob": blob, "EncryptionContext": `{"app":"pay"}`}
+	h.ok(t, "Decrypt", request).has(t, params{"Plaintext": text})
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.FloorLevel)})
+	h.ok(t, "Decrypt", request).has(t, params{"Plaintext": text})
+}
+
+func TestRegionBelowTheFloorIsNeitherLinkedNorPaired(t *testing.T) {
+	h := newHarnessAt(t, store.FloorLevel-1, Limits{}, regionA, testAccount)
+	pairing := params{"Region": regionB, "Account": testAccount, "Generation": "1"}
+	for action, p := range map[string]params{
+		"LinkRegion":   newPeer(t, regionB, Limits{}).trustParams(t),
+		"PairRegion":   pairing,
+		"RejoinRegion": with(pairing, "Role", protocol.RoleReturning),
+	} {
+		h.failsSaying(t, protocol.CodeRejectedReplication, protocol.UpgradeStep, action, p)
+	}
 }

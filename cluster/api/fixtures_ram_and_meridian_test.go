@@ -68,7 +68,6 @@ func rowFixture(carries string, body func(tb testing.TB, message []byte, key str
 }
 
 func macFixture(tb testing.TB, h *harness) params {
-	h.allowUsers(tb) // raises the feature level
 	p := params{"KeyId": h.newKeyOf(tb, "HMAC_256", ""), "Message": b64("message")}
 	return with(p, "Mac", h.ok(tb, "GenerateMac", p).text("Mac"))
 }
@@ -115,13 +114,10 @@ var moreFixtures = map[string]fixture{
 
 	"ListTagResources@" + protocol.RAMVersion: emptyFixture,
 
-	"CheckPolicy":    userFixture("Change", "Detach"),
-	"RestrictUser":   userFixture("Status", "Inactive"),
-	"DescribeKeyUse": keyFixture("Enabled", "WithPolicies", "true", "WithDays", "true"),
-	"KeepKeyDisabled": func(tb testing.TB, h *harness) params {
-		h.allowUsers(tb) // raises the feature level
-		return keyFixture("PendingDeletion", "Scope", "region")(tb, h)
-	},
+	"CheckPolicy":     userFixture("Change", "Detach"),
+	"RestrictUser":    userFixture("Status", "Inactive"),
+	"DescribeKeyUse":  keyFixture("Enabled", "WithPolicies", "true", "WithDays", "true"),
+	"KeepKeyDisabled": keyFixture("PendingDeletion", "Scope", "region"),
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
 	},
@@ -154,7 +150,6 @@ var moreFixtures = map[string]fixture{
 	ownGenerateMac:         macFixture,
 	ownVerifyMac:           macFixture,
 	"DeriveSharedSecret": func(tb testing.TB, h *harness) params {
-		h.allowUsers(tb) // raises the feature level
 		key := h.newKeyOf(tb, "EC_P256", crypto.UsageKeyAgreement)
 		peer := mustGenerate(tb, crypto.AlgorithmECP256)
 		return params{"KeyId": key, "KeyVersionId": h.newestVersion(tb, key), "PublicKey": b64(string(peer.Public().DER()))}

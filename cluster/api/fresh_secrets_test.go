@@ -115,7 +115,7 @@ func (h *harness) wantFresh(t *testing.T, paths []string, context string, replie
 // A data key of zeros, or one that is reused, passes every test of a round trip.
 func TestEveryActionGeneratesFreshValues(t *testing.T) {
 	tier.Slow(t)
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for _, a := range allActions() {
 		paths := generatedFieldsOf(t, a.Name)
 		if len(paths) == 0 {
@@ -148,7 +148,7 @@ func TestEveryActionGeneratesFreshValues(t *testing.T) {
 
 func TestEveryAWSOperationGeneratesFreshValues(t *testing.T) {
 	tier.Slow(t)
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for _, operation := range aws.Operations() {
 		paths := generatedFieldsOf(t, "aws "+operation)
 		if len(paths) == 0 {
@@ -169,7 +169,7 @@ func TestEveryAWSOperationGeneratesFreshValues(t *testing.T) {
 
 func TestEverySessionHasFreshCredentials(t *testing.T) {
 	tier.Slow(t)
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	w := h.newWorkload(t, podSubject)
 	token := w.token(t)
 	paths := []string{"Credentials.AccessKeyId", "Credentials.AccessKeySecret", "Credentials.SecurityToken"}

@@ -54,7 +54,7 @@ type exportShape struct {
 }
 
 func newGuardRegion(t *testing.T) *guardRegion {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	h.ok(t, "RotateTransportKey", nil)
 	r := &guardRegion{
 		harness:   h,

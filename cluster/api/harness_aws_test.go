@@ -12,10 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"meridian/cluster"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // awsAccount is testAccount as it appears in the ARNs of the AWS API: its last twelve digits.
@@ -23,14 +19,6 @@ const awsAccount = "567890123456"
 
 func awsARN(region, resource string) string {
 	return "arn:aws:kms:" + region + ":" + awsAccount + ":" + resource
-}
-
-// newAWSHarness returns a region with all features enabled, which is to say at the highest feature level.
-func newAWSHarness(t *testing.T) *harness {
-	t.Helper()
-	h := newHarness(t, Limits{})
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.FeatureLevel)})
-	return h
 }
 
 // entries returns the objects in a list of an AWS response.

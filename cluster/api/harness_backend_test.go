@@ -30,7 +30,6 @@ const (
 // testRegion is a single-node region without Raft. It applies commands directly to a real store, and wraps key material
 // with a real keyring. Tests set its fields to inject failures.
 type testRegion struct {
-	keepsLevel bool                                         // if set, the method allowUsers keeps the feature level
 	checkSpace func(*storepb.Command) (low bool, err error) // fakes the disk space check; nil means enough space
 	leader     *protocol.LeaderStatus                       // if set, another node is the leader, with this status
 
@@ -77,10 +76,10 @@ type testRegion struct {
 }
 
 func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
-	return newRegionOf(tb, now, testRegionID, testAccount)
+	return newRegionOf(tb, now, store.FloorLevel, testRegionID, testAccount)
 }
 
-func newRegionOf(tb testing.TB, now func() time.Time, id, account string) *testRegion {
+func newRegionOf(tb testing.TB, now func() time.Time, level uint32, id, account string) *testRegion {
 	tb.Helper()
 	path := filepath.Join(memdir.New(tb), "state.db")
 	s, err := store.Open(store.Config{Path: path})
@@ -103,7 +102,7 @@ func newRegionOf(tb testing.TB, now func() time.Time, id, account string) *testR
 		DataEpoch:    randomID(),
 		Region:       id,
 		Account:      account,
-		FeatureLevel: 1,
+		FeatureLevel: level,
 		Keyrings:     []*storepb.WrappedKeyring{{Provider: "test", KeyId: "root", Ciphertext: []byte("wrapped keyring")}},
 		Canary:       []byte("canary"),
 	}
@@ -263,12 +262,6 @@ func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Re
 	}
 	if r.proposed != nil {
 		return r.proposed(), nil
-	}
-	if needed := store.LevelOf(c); needed >= store.AccessLevel {
-		if region, _, err := r.store.Region(); err != nil || region.FeatureLevel < needed {
-			levelErr := &cluster.LevelError{Needed: needed, Levels: cluster.Levels{Region: region.FeatureLevel}}
-			return nil, cmp.Or[error](err, levelErr)
-		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -47,7 +47,7 @@ type peerMessage struct {
 	body   []byte
 }
 
-// newPeer starts a region at the highest feature level.
+// newPeer starts a region that other regions can call.
 func newPeer(tb testing.TB, region string, limits Limits) *peer {
 	tb.Helper()
 	return asPeer(tb, newHarnessOf(tb, limits, region, testAccount))
@@ -56,7 +56,6 @@ func newPeer(tb testing.TB, region string, limits Limits) *peer {
 // asPeer serves a region over TLS, and gives the region a transport key.
 func asPeer(tb testing.TB, h *harness) *peer {
 	tb.Helper()
-	h.allowUsers(tb)
 	p := &peer{harness: h}
 	p.listener = httptest.NewTLSServer(p)
 	tb.Cleanup(p.listener.Close)

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 )
 
 const (
@@ -35,17 +36,24 @@ type testClock struct{ at atomic.Int64 }
 func (c *testClock) now() time.Time          { return time.Unix(0, c.at.Load()).UTC() }
 func (c *testClock) advance(d time.Duration) { c.at.Add(int64(d)) }
 
-// newHarness returns a region with one node, at feature level 1, whose clock stands still. Requests are signed as root.
+// newHarness returns a region with one node, at store.FloorLevel, whose clock stands still. Requests are signed as root.
 func newHarness(tb testing.TB, limits Limits) *harness {
 	return newHarnessOf(tb, limits, testRegionID, testAccount)
 }
 
 func newHarnessOf(tb testing.TB, limits Limits, region, account string) *harness {
 	tb.Helper()
+	return newHarnessAt(tb, store.FloorLevel, limits, region, account)
+}
+
+// newHarnessAt returns a region at a feature level. Unlike a real one, it accepts writes below store.FloorLevel, so that
+// a test can give it the data of such a region.
+func newHarnessAt(tb testing.TB, level uint32, limits Limits, region, account string) *harness {
+	tb.Helper()
 	clock := new(testClock)
 	clock.at.Store(time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC).UnixNano())
 	h := &harness{
-		testRegion: newRegionOf(tb, clock.now, region, account),
+		testRegion: newRegionOf(tb, clock.now, level, region, account),
 		clock:      clock,
 		peers:      actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true, ExportKeys: true},
 		shared:     map[string]string{},

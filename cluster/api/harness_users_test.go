@@ -5,10 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 const (
@@ -32,16 +29,8 @@ func (h *harness) root() *harness {
 	return &root
 }
 
-// allowUsers raises the region to the highest feature level, because the lowest levels do not support users.
-func (h *harness) allowUsers(tb testing.TB) {
-	tb.Helper()
-	if h.testRegion != nil && h.level(tb) < store.FeatureLevel && !h.keepsLevel {
-		h.mustPropose(tb, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.FeatureLevel)})
-	}
-}
-
 // newUser creates a user with an access key, and returns a harness that signs as that user. Any statements become the
-// user's policy. To support users, the region is first raised to the highest feature level, unless h.keepsLevel is set.
+// user's policy.
 func (h *harness) newUser(tb testing.TB, statements ...string) *harness {
 	tb.Helper()
 	u := h.userNamed(tb, freshName())
@@ -53,7 +42,6 @@ func (h *harness) newUser(tb testing.TB, statements ...string) *harness {
 
 func (h *harness) userNamed(tb testing.TB, name string) *harness {
 	tb.Helper()
-	h.allowUsers(tb)
 	u := h.root()
 	u.ok(tb, "CreateUser", params{"UserName": name})
 	u.user = name

@@ -33,7 +33,6 @@ type workload struct {
 // addIssuer adds an issuer with one key, and returns its name.
 func (h *harness) addIssuer(tb testing.TB, key *oidctest.Key) string {
 	tb.Helper()
-	h.allowUsers(tb)
 	name := freshName()
 	h.root().ok(tb, "CreateIssuer", issuerParams(name, "Keys", oidctest.KeySet(tb, key)))
 	return name

@@ -7,11 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 const keyWrap = string(crypto.RSAAESKeyWrapSHA256)
@@ -70,7 +67,7 @@ func (h *harness) wantSigner(t *testing.T, key string, public *crypto.PublicKey)
 }
 
 func TestImportedKeyPairKeepsItsPublicKey(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for _, spec := range []string{"RSA_2048", "EC_P256", "EC_P256K", "ECC_NIST_P521", "ECC_NIST_EDWARDS25519"} {
 		if crypto.AlgorithmOf(spec).Available() != nil {
 			continue
@@ -87,7 +84,7 @@ func TestImportedKeyPairKeepsItsPublicKey(t *testing.T) {
 }
 
 func TestImportedKeyPairExpiresAndAcceptsOnlyItsOwnMaterial(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	key := h.newExternalKey(t, "EC_P256")
 	material, public := newForeignPair(t, "EC_P256")
 	other, _ := newForeignPair(t, "EC_P256")
@@ -121,7 +118,7 @@ func TestImportedKeyPairExpiresAndAcceptsOnlyItsOwnMaterial(t *testing.T) {
 
 // An imported HMAC key may have 32 to 512 bytes. Vault allows the same range, so any of its HMAC keys can be imported.
 func TestImportedHMACKeyMayHave32To512Bytes(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for size, isValid := range map[int]bool{31: false, 32: true, 512: true, 513: false} {
 		key := h.newExternalKey(t, "HMAC_512")
 		material := strings.Repeat("k", size)
@@ -142,7 +139,7 @@ func TestImportedHMACKeyMayHave32To512Bytes(t *testing.T) {
 }
 
 func TestKeyPairsAndHMACKeysAreImportedOnlyWithAESKeyWrap(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	for spec, scheme := range map[string]string{"RSA_2048": "RSAES_OAEP_SHA_256", "HMAC_256": "RSAES_PKCS1_V1_5"} {
 		p := params{"KeyId": h.newExternalKey(t, spec), "WrappingAlgorithm": scheme, "WrappingKeySpec": "RSA_2048"}
 		h.failsSaying(t, protocol.CodeInvalidParameter, "use "+keyWrap, "GetParametersForImport", p)
@@ -153,7 +150,7 @@ func TestKeyPairsAndHMACKeysAreImportedOnlyWithAESKeyWrap(t *testing.T) {
 // material, and a second import.
 func TestAWSImportsKeyMaterial(t *testing.T) {
 	const incorrect = "IncorrectKeyMaterialException"
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	created := h.okAWS(t, "CreateKey", fields{"Origin": "EXTERNAL", "KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"})
 	key := fields{"KeyId": created.text("KeyMetadata.KeyId")}
 	wantKey := func(state, model string) {
@@ -206,7 +203,7 @@ func TestAWSImportsKeyMaterial(t *testing.T) {
 }
 
 func TestAWSKeyKeepsTheIDOfDeletedMaterial(t *testing.T) {
-	h := newAWSHarness(t)
+	h := newHarness(t, Limits{})
 	id := h.newExternalKey(t, "Aliyun_AES_256")
 	key := fields{"KeyId": id}
 	current := func() string { return h.okAWS(t, "DescribeKey", key).text("KeyMetadata.CurrentKeyMaterialId") }
@@ -253,31 +250,4 @@ func (h *harness) learnPartnerLevel(t *testing.T) {
 	if _, err := h.server.replication.service.NewPairInspector().Step(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// newHarnessAtPairLevel returns a region that stays at feature level 8 (store.PairLevel), that of the previous release.
-func newHarnessAtPairLevel(t *testing.T, region, account string) *harness {
-	h := newHarnessOf(t, Limits{}, region, account)
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PairLevel)})
-	h.keepsLevel = true
-	return h
-}
-
-// Three things need feature level 9: importing an HMAC key, AES key wrap, and RSA_3072 wrapping keys. A region at level
-// 8 rejects them. An upgraded region whose partner is still at level 8 can create an HMAC key for import only with
-// Local=true, which keeps the key from being replicated.
-func TestNewImportsNeedFeatureLevel9(t *testing.T) {
-	const tooLow = protocol.CodeUnsupportedOperation
-	old := newHarnessAtPairLevel(t, regionB, otherAccount)
-	external := params{"KeySpec": "HMAC_256", "Origin": "EXTERNAL"}
-	old.failsSaying(t, tooLow, "level 9", "CreateKey", external)
-	old.failsSaying(t, tooLow, "level 9", "CreateKey", with(external, "Local", "true"))
-	token := params{"KeyId": old.importedKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
-	old.failsSaying(t, tooLow, "level 9", "GetParametersForImport", with(token, "WrappingAlgorithm", keyWrap))
-	old.failsSaying(t, tooLow, "level 9", "GetParametersForImport", with(token, "WrappingKeySpec", "RSA_3072"))
-
-	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, old)).lost
-	upgraded.learnPartnerLevel(t)
-	upgraded.failsSaying(t, tooLow, "the partner "+regionB, "CreateKey", external)
-	upgraded.ok(t, "CreateKey", with(external, "Local", "true"))
 }

@@ -93,7 +93,6 @@ func spelledOut(p params, name, parts string) params {
 // A new action that takes a context fails this test until newFormFixture has a request for it.
 func TestEveryActionReadsEachFormOfAContextAlike(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.raise(t)
 	key := h.newKey(t)
 	for name, form := range map[string]struct{ parts, means string }{
 		"names":          {"app=pay env=dev", `{"app":"pay","env":"dev"}`},
@@ -132,7 +131,6 @@ func TestEveryActionDecryptsLegacyContextPairs(t *testing.T) {
 	const bound = `{"1.Key":"app","1.Value":"pay"}`
 	h := newHarness(t, Limits{})
 	s := newFormFixture(t, h, h.newKey(t), bound)
-	h.raise(t)
 	for action, name := range openingActions {
 		s.wantOnePlaintext(t, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=pay"), bound)
 		h.fails(t, protocol.CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))

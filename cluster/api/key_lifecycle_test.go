@@ -125,7 +125,7 @@ func TestCreateKeyRejectsInvalidParameters(t *testing.T) {
 		{
 			params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)},
 			protocol.CodeInvalidParameter,
-			"feature level 6",
+			"Deny",
 		},
 		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, protocol.CodeInvalidParameter, "Policy"},
 	} {

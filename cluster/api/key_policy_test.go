@@ -60,7 +60,6 @@ func TestKeyPolicy(t *testing.T) {
 		for _, bad := range []string{
 			`{"Version":"1"}`,
 			`{"Version":"2","Statement":[]}`,
-			strings.Replace(testPolicy, "Allow", "Deny", 1), // The region's feature level is too low for a Deny.
 			`[]`,
 		} {
 			r := h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": bad})

@@ -4,10 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // A key's scheduled deletion has taken place, but the key is not purged yet. The ordinary actions must no longer find
@@ -15,9 +12,6 @@ import (
 // keys, one more than fits on a page.
 func TestOnlyRootCanListAndUndeleteDeletedKeys(t *testing.T) {
 	b := newBatches(t)
-	// Raise the feature level to store.GuardLevel, the first at which a deleted key can be undeleted.
-	b.levels = cluster.Levels{Region: 1, Common: store.GuardLevel}
-	b.own(t, noRejection, "RaiseFeatureLevel", nil)
 	before := b.ok(t, "ListKeys", nil).number("TotalCount")
 	var keys []string
 	for range 101 {
@@ -78,9 +72,6 @@ func TestOnlyRootCanListAndUndeleteDeletedKeys(t *testing.T) {
 func TestKeepKeyDisabledCancelsADeletionWithoutEnablingTheKey(t *testing.T) {
 	for _, scope := range []string{"region", "all"} {
 		h := newHarness(t, Limits{})
-		raiseTo := func(level uint32) {
-			h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(level)})
-		}
 		key := params{"KeyId": h.newKey(t)}
 		wantState := func(want string) {
 			t.Helper()
@@ -91,13 +82,7 @@ func TestKeepKeyDisabledCancelsADeletionWithoutEnablingTheKey(t *testing.T) {
 		request := with(key, "Scope", scope)
 		h.ok(t, "ScheduleKeyDeletion", with(key, "PendingWindowInDays", "7"))
 
-		// The action is rejected while the region's feature level is below the one that introduced it.
-		raiseTo(store.CancelDisabledLevel - 1)
-		says(t, h.fails(t, protocol.CodeUnsupportedOperation, "KeepKeyDisabled", request), "level 8")
-		wantState("PendingDeletion")
-
 		// A single command takes the key from PendingDeletion to Disabled, so it is never enabled in between.
-		raiseTo(store.CancelDisabledLevel)
 		before := h.Applied()
 		h.ok(t, "KeepKeyDisabled", request)
 		wantState("Disabled")
@@ -110,17 +95,4 @@ func TestKeepKeyDisabledCancelsADeletionWithoutEnablingTheKey(t *testing.T) {
 		h.fails(t, protocol.CodeRejectedStateModifiedFailed, "KeepKeyDisabled", request)
 		wantState("Enabled")
 	}
-}
-
-// A region at feature level 1 keeps no deleted keys. So UndeleteKey must report that the key is not found. The usual
-// error, which asks for a higher feature level, would wrongly suggest that an upgrade could bring the key back.
-func TestUndeleteFindsNoKeyAtTheFirstFeatureLevel(t *testing.T) {
-	h := newHarness(t, Limits{})
-	p := params{"KeyId": absentKey}
-	h.proposeErr = &cluster.LevelError{Needed: store.GuardLevel, Levels: cluster.Levels{Region: 1}}
-	h.failsSaying(t, protocol.CodeForbiddenKeyNotFound, absentKey, "UndeleteKey", p)
-
-	// If the write fails with any other error, UndeleteKey reports that error as usual.
-	h.proposeErr = cluster.ErrUnavailable
-	h.fails(t, protocol.CodeServiceUnavailableTemporary, "UndeleteKey", p)
 }

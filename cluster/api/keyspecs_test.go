@@ -2,32 +2,22 @@ package api
 
 import (
 	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
-	"meridian/store"
-	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )
 
-// Each key spec needs a certain feature level of the region. CreateKey fails below that level, and succeeds at it. A
-// signing key must then sign and verify with each of its algorithms, also through the AWS API if AWS has the spec.
-func TestEveryKeySpecWorksFromItsLevel(t *testing.T) {
+// CreateKey accepts each key spec. A signing key must then sign and verify with each of its algorithms, also through the
+// AWS API if AWS has the spec.
+func TestEveryKeySpecWorks(t *testing.T) {
 	tier.Slow(t)
 	for _, spec := range crypto.KeySpecs() {
 		t.Run(spec, func(t *testing.T) {
 			a := crypto.AlgorithmOf(spec)
 			h := newHarness(t, Limits{})
-			h.keepsLevel = true
-			if level := a.FeatureLevel(); level > store.FirstFeatureLevel {
-				rejection := h.fails(t, protocol.CodeUnsupportedOperation, "CreateKey", params{"KeySpec": spec})
-				says(t, rejection, fmt.Sprint("level ", level))
-				h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(level)})
-			}
 			p := params{"KeySpec": spec}
 			if len(a.SignatureSchemes()) > 0 {
 				p["KeyUsage"] = crypto.UsageSign

@@ -93,7 +93,6 @@ func (h *harness) addKeyUsers(t *testing.T, prefix string, n int) (names []strin
 // long. So 10, 11 and 21 users take one, two and three steps, and each user must be listed once.
 func TestListKeyUsersEvaluatesTenUsersInAStep(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	question := params{"KeyId": h.newKey(t)}
 	_, fewest := h.countViews(t, "ListKeyUsers", question)
 	var names []string
@@ -113,7 +112,6 @@ func TestListKeyUsersEvaluatesTenUsersInAStep(t *testing.T) {
 // may use. The response must describe only that key, with no users left over from the first read.
 func TestListKeyUsersStartsAgainIfTheAliasMoves(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	h.namedKey(t, "pay", "pay")
 	closed := h.newKey(t)
 	h.setKeyPolicy(t, closed, deny("kms:*", "*", whom("root")))
@@ -131,7 +129,6 @@ func TestListKeyUsersStartsAgainIfTheAliasMoves(t *testing.T) {
 // during the first, they must fail without opening another.
 func TestReadsInStepsStopWhenTheCallerHasGone(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	h.addKeyUsers(t, "u", 11)
 	h.addKeys(t, 1001)
 	style := requestStyle{method: http.MethodPost}

@@ -77,7 +77,7 @@ func (t *linkTransport) classify(peer string, err error) error {
 	switch e.Code {
 	case protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeSignatureDoesNotMatch:
 		return &replicate.RejectedError{Text: peer + " does not accept the link with " + t.region + ", because " +
-			"it was restored, untrusted or linked again, or runs an older build: " +
+			"it was restored, untrusted or linked again: " +
 			"run meridian region trust --both --replicas --create-user"}
 	}
 	return &replicate.RejectedError{Text: peer + " responds: " + message}

@@ -37,7 +37,6 @@ func (h *harness) materialOf(t *testing.T, keyID string) []byte {
 
 func TestBothAPIsComputeTheStandardHMAC(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	message := strings.Repeat("m", protocol.MaxMessageBytes)
 	for bits, newHash := range map[string]func() hash.Hash{
 		"224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New,

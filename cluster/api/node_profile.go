@@ -43,8 +43,7 @@ func (s *Server) handleProfileQuery(ctx context.Context, _ []byte) ([]byte, erro
 	return json.Marshal(profile)
 }
 
-// queryProfiles implements replicate.Config.QueryNodes. A node that is down, or runs an earlier release, has no
-// profile.
+// queryProfiles implements replicate.Config.QueryNodes. A node that is down has no profile.
 func (s *Server) queryProfiles(ctx context.Context) (nodes []replicate.NodeProfile, isComplete bool) {
 	responses := s.cfg.Backend.QueryPeers(ctx, profileTopic, nil)
 	for _, response := range responses {

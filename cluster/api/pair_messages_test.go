@@ -15,20 +15,6 @@ import (
 	"meridian/store/storepb"
 )
 
-func TestPairsNeedTheirFeatureLevel(t *testing.T) {
-	h := newHarness(t, Limits{})
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PairLevel - 1)})
-	for action, p := range map[string]params{
-		"CreateKey":    {"Local": "true"},
-		"CreateUser":   {"Local": "true", "UserName": "app"},
-		"CreatePolicy": {"Local": "true", "PolicyName": "app", "PolicyDocument": document(allow("kms:Encrypt", "*"))},
-		"PairRegion":   {"Region": regionB, "Account": testAccount, "Generation": "1"},
-		"RejoinRegion": {"Region": regionB, "Account": testAccount, "Generation": "1", "Role": protocol.RoleReturning},
-	} {
-		h.failsSaying(t, protocol.CodeUnsupportedOperation, "needs feature level 8", action, p)
-	}
-}
-
 // pairedPeers returns two paired regions with different accounts that talk over TLS.
 func pairedPeers(t *testing.T) (a, b *peer) {
 	a = newPeer(t, regionA, Limits{})

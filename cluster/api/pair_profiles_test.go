@@ -265,7 +265,7 @@ func TestRegionStoresThePartnersFeatureLevel(t *testing.T) {
 	older.isUntrusted = true
 	want(0)
 	older.isUntrusted = false
-	want(store.PairLevel)
+	want(8)
 
 	// Replication to the older partner works, but the regions cannot compare their settings.
 	a.ok(t, "DisableKey", params{"KeyId": f.paired})
@@ -283,21 +283,5 @@ func TestRegionStoresThePartnersFeatureLevel(t *testing.T) {
 	a.ok(t, "RejoinRegion", params{"Region": regionB, "Account": otherAccount, "Generation": "2", "Role": "survivor"})
 	if got := a.server.PairStatus().PartnerLevel; got != 0 {
 		t.Errorf("after a rejoin, the partner's feature level is stored as %d, want 0 for unknown", got)
-	}
-}
-
-// Both regions of a pair support only the features of the previous release (feature level 8). One declares the other
-// lost, and later they reunite. The stored record of the pair must still lack the fields KeepsName and PartnerFacts,
-// which nodes of the previous release do not understand.
-func TestPairAtTheEarlierFeatureLevelStoresNothingNew(t *testing.T) {
-	atLevel := func(region, account string) *peer { return asPeer(t, newHarnessAtPairLevel(t, region, account)) }
-	f := newFailoverFixtureOf(t, atLevel(regionA, testAccount), atLevel(regionB, otherAccount))
-	f.takeOver(t, f.partner)
-	f.partner.ok(t, "CreateKey", forFirst())
-	f.rejoin(t, f.partner)
-	f.partner.pairStatus(t)
-	p, err := store.FromView(f.partner.store, (*store.View).Pair)
-	if err != nil || p.KeepsName || p.PartnerFacts != nil {
-		t.Errorf("at feature level 8, the region stores %v (error %v); want neither KeepsName nor PartnerFacts", p, err)
 	}
 }

@@ -347,9 +347,6 @@ func (run *pairRun) heal() {
 		survivor := pickFrom(w, survivors...)
 		survivor.rejoinAccepting(survivor.findsLostKeys())
 	default:
-		for _, r := range w.regions() {
-			r.allowUsers(w.t)
-		}
 		w.link()
 		w.pair()
 	}

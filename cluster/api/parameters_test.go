@@ -20,16 +20,9 @@ func TestParameters(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	h := newHarness(t, Limits{})
-	upgraded := newHarness(t, Limits{})
-	upgraded.allowUsers(t)
 	for i := range kmsActions {
 		a := &kmsActions[i]
 		for _, spec := range cmp.Or(a.Single, a).Params {
-			h := h
-			// The parameter Local needs a higher feature level, which only the harness "upgraded" has.
-			if spec.Name == actions.LocalParam.Name {
-				h = upgraded
-			}
 			t.Run(a.Name+" "+spec.Name, func(t *testing.T) { walkParameter(t, h, a, spec) })
 		}
 	}

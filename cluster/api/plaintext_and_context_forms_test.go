@@ -6,18 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
-
-// raise raises the region's feature level to store.CiphertextLevel. From that level on, Encrypt accepts a Plaintext
-// that is not Base64, and reads numbered Key and Value parameters as the entries of an encryption context.
-func (h *harness) raise(t *testing.T) {
-	t.Helper()
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.CiphertextLevel)})
-}
 
 // Some clients send a Plaintext that is not Base64. Decrypt returns such text unchanged.
 func TestPlaintextThatIsNotBase64RoundTrips(t *testing.T) {
@@ -28,15 +18,8 @@ func TestPlaintextThatIsNotBase64RoundTrips(t *testing.T) {
 		"====", strings.Repeat("x", 4095) + "!",
 	}
 
-	// Until the region reaches the feature level store.CiphertextLevel, text that is not Base64 is rejected. The region
-	// may still have an older node, which could not decrypt the result.
-	for _, text := range texts {
-		h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text})
-	}
-
-	// From the feature level store.CiphertextLevel on, the text comes back unchanged, also after ReEncrypt. The exception
-	// is a carriage return in an XML response, which XML does not preserve.
-	h.raise(t)
+	// The text comes back unchanged, also after ReEncrypt. The exception is a carriage return in an XML response, which
+	// XML does not preserve.
 	other := h.newKey(t)
 	for _, text := range texts {
 		for _, style := range requestStyles {
@@ -83,7 +66,6 @@ func TestPlaintextThatIsNotBase64RoundTrips(t *testing.T) {
 // look like Base64.
 func TestErrorForALongPlaintextFitsItsForm(t *testing.T) {
 	h := newHarness(t, Limits{Plaintext: 7})
-	h.raise(t)
 	key := params{"KeyId": h.newKey(t)}
 	h.ok(t, "Encrypt", with(key, "Plaintext", b64("7 bytes")))
 	h.ok(t, "Encrypt", with(key, "Plaintext", "7 bytes"))
@@ -127,23 +109,20 @@ func TestContextAsListOfPairs(t *testing.T) {
 		}
 	}
 
-	// Until the region reaches the feature level store.CiphertextLevel, it encrypts as the first release did, so that
-	// older nodes can decrypt.
-	legacy := encrypt(inOrder)
+	// This is the context to which the first release bound the pairs.
+	legacy := encrypt(params{
+		"EncryptionContext": `{"1.Key":"app","1.Value":"app value","2.Key":"env","2.Value":"env value"}`,
+	})
 	want("a legacy ciphertext", legacy, inOrder, true)
 	want("a legacy ciphertext", legacy, reversed, false)
 	want("a legacy ciphertext", legacy, object, false)
 
-	// From the feature level store.CiphertextLevel on, a context of numbered pairs, in any order, means the same as a
-	// JSON object.
-	h.raise(t)
+	// A context of numbered pairs, in any order, means the same as a JSON object.
 	blob := encrypt(inOrder)
 	want("a ciphertext with pairs", blob, inOrder, true)
 	want("a ciphertext with pairs", blob, reversed, true)
 	want("a ciphertext with pairs", blob, object, true)
 	want("a ciphertext with an object", encrypt(object), reversed, true)
-	want("after the upgrade, a legacy ciphertext", legacy, inOrder, true)
-	want("after the upgrade, a legacy ciphertext", legacy, reversed, false)
 	reEncrypt := maps.Clone(pairs("SourceEncryptionContext.", "app", "env"))
 	maps.Copy(reEncrypt, pairs("DestinationEncryptionContext.", "team"))
 	for _, old := range []string{legacy, blob} {

@@ -5,10 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // A key policy denies Encrypt to a user, who is then deleted. A new user of the same name must still be denied that
@@ -79,36 +76,6 @@ func TestConditionsOfPublishedPolicies(t *testing.T) {
 	}
 }
 
-// A region's feature level says which features all its nodes support. Three features need level 7, because older nodes
-// cannot evaluate them: the condition acs:MFAPresent, the system policy AliyunRAMFullAccess, and a limit on a user's
-// write rate. The region must reject them below that level, and accept them at it.
-func TestNewPoliciesNeedTheirFeatureLevel(t *testing.T) {
-	h := newHarness(t, Limits{})
-	h.keepsLevel = true
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.AccessLevel)})
-	u, mfa := h.newUser(t), when("Bool", "acs:MFAPresent", "true")
-	calls := []struct {
-		action, code string
-		p            params
-	}{
-		{"CreatePolicy", protocol.CodeMalformedPolicyDocument, u.named("PolicyDocument", document(allow("*", "*", mfa)))},
-		{
-			"SetKeyPolicy",
-			protocol.CodeMalformedPolicyDocument,
-			params{"KeyId": h.newKey(t), "Policy": document(deny("*", "*", whom("*"), mfa))},
-		},
-		{"AttachPolicyToUser", protocol.CodeEntityNotExistPolicy, u.named("PolicyName", "AliyunRAMFullAccess", "PolicyType", "System")},
-		{"RestrictUser", protocol.CodeUnsupportedOperation, u.named("WriteRate", "1")},
-	}
-	for _, c := range calls {
-		says(t, h.fails(t, c.code, c.action, c.p), "level 7")
-	}
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PolicyLevel)})
-	for _, c := range calls {
-		h.ok(t, c.action, c.p)
-	}
-}
-
 // A user is exported from one region (transfer.here) and imported into another (transfer.there). Each case then takes
 // away the user's permission to encrypt in the second region, and imports the user again. That import must not bring
 // the permission back.
@@ -175,7 +142,6 @@ func TestImportKeepsADenyWhenAnAliasMoves(t *testing.T) {
 // BenchmarkCheckPolicyAtTheLimits changes a policy that 1,000 users share, in a region of 10,000 keys.
 func BenchmarkCheckPolicyAtTheLimits(b *testing.B) {
 	h := newHarness(b, Limits{})
-	h.allowUsers(b)
 	const allKeys = "acs:kms:*:*:key/*"
 	h.ok(b, "CreatePolicy", params{"PolicyName": "base", "PolicyDocument": document(allow("kms:DescribeKey kms:ListKeyVersions", allKeys))})
 	for i := range 999 {

@@ -108,7 +108,6 @@ func TestDenyOfAUserOverridesTheKeyPolicy(t *testing.T) {
 
 func TestKeyPolicyCannotDenyAnUnknownUser(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.raise(t)
 	request := params{"KeyId": h.newKey(t), "Policy": document(deny("kms:*", "*", whom("user/absent")))}
 	h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", request)
 }
@@ -145,19 +144,6 @@ func TestKeyPolicyIsBoundToTheUser(t *testing.T) {
 	h.ok(t, "DeleteAccessKey", second.named())
 	h.ok(t, "DeleteUser", second.named())
 	h.userNamed(t, "app").wantEncryptAllowed(t, false, key)
-}
-
-// The key policy is first set while the region is at feature level 1, which does not support users yet. Creating the
-// user then raises the feature level, but the policy grants that user nothing until it is set again.
-func TestKeyPolicyFromBeforeUsersExistedGrantsNothingUntilItIsSetAgain(t *testing.T) {
-	h := newHarness(t, Limits{})
-	key := h.newKey(t)
-	statement := allow("kms:*", "*", whom("user/app"))
-	h.setKeyPolicy(t, key, statement)
-	u := h.userNamed(t, "app")
-	u.wantEncryptAllowed(t, false, key)
-	h.setKeyPolicy(t, key, statement)
-	u.wantEncryptAllowed(t, true, key)
 }
 
 func TestConditionsOnTheRequest(t *testing.T) {
@@ -238,7 +224,7 @@ func forApp(name string) string { return when("StringEquals", "kms:EncryptionCon
 // as app=pay.
 func TestConditionsApplyToAContextInTheFirstReleasesForm(t *testing.T) {
 	h := newHarness(t, Limits{})
-	blob := h.encrypt(t, h.newKey(t), "x", "EncryptionContext.1.Key", "app", "EncryptionContext.1.Value", "pay")
+	blob := h.encrypt(t, h.newKey(t), "x", "EncryptionContext", `{"1.Key":"app","1.Value":"pay"}`)
 	old := params{"CiphertextBlob": blob, "EncryptionContext": `{"1.Key":"app","1.Value":"pay"}`}
 	h.newUser(t, allow("kms:Decrypt", "*", forApp("pay"))).ok(t, "Decrypt", old)
 	denied := h.newUser(t, allow("kms:Decrypt", "*"), deny("kms:Decrypt", "*", forApp("pay")))

@@ -32,7 +32,6 @@ func TestOnlyCustomPoliciesCountTowardAUsersLimit(t *testing.T) {
 
 func TestPolicyAtItsLimitOfVersionsLosesOneOnlyOnRequest(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	p := params{"PolicyName": "app", "PolicyDocument": document(allow("kms:Encrypt", "*"))}
 	h.ok(t, "CreatePolicy", p)
 	for range ram.MaxPolicyVersions - 1 {

@@ -32,7 +32,6 @@ func eachRAMAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 // those declarations with Alibaba's documentation.
 func TestRAMResponsesHaveExactlyTheDeclaredFields(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
 		for _, style := range []requestStyle{{method: "POST", v3: true}, {method: "GET", xml: true}} {
 			r := h.callWithStyle(t, style, a.Name, fixtureOf(t, h, a))
@@ -79,7 +78,6 @@ func checkDeclaredFields(t *testing.T, a *actions.Action, r reply, isXML bool) {
 // requests may write anything.
 func TestCodesOfRAMParameters(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	unknownCondition := document(allow("*", "*", when("StringEquals", "kms:Colour", "red")))
 	causes := map[string][]string{
 		protocol.CodeEntityNotExistUser:                      {"UserName", "absent"},
@@ -184,7 +182,6 @@ func (h *harness) fill(t testing.TB, n int64, command func(name string) *storepb
 // A region can have 1,000 users, and lists them in pages of up to 1,000.
 func TestLimitsOfUsers(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	h.fill(t, 999, func(name string) *storepb.Command {
 		set := &storepb.SetUser{Name: name, User: &storepb.User{Id: name, Name: name}, Limit: 999}
 		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}}
@@ -387,27 +384,5 @@ func TestSecretIsShownOnce(t *testing.T) {
 	_, err = access.NewRoot(testAccount, access.RootKey{ID: u.accessKey, Secret: []byte(testSecret)})
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("root with the id of a user's access key: got the error %v, want %q", err, want)
-	}
-}
-
-func TestUsersNeedTheirFeatureLevel(t *testing.T) {
-	h := newHarness(t, Limits{})
-	key := h.newKey(t)
-	before := h.Applied()
-	for action, code := range map[string]string{
-		"CreateUser": protocol.CodeUnsupportedOperation, "CreatePolicy": protocol.CodeUnsupportedOperation,
-		"SetKeyPolicy": protocol.CodeMalformedPolicyDocument, "CreateKey": protocol.CodeInvalidParameter,
-	} {
-		p := with(newPolicyFixture(t, h), "UserName", "a", "KeyId", key, "Policy", document(deny("kms:*", "*", whom("*"))))
-		if action == "SetKeyPolicy" {
-			delete(p, "PolicyName")
-		}
-		h.failsSaying(t, code, "feature level 6", action, p)
-	}
-	if users := h.ok(t, "ListUsers", nil).list("Users", "User", "UserName"); len(users) > 0 {
-		t.Errorf("the region has the users %v, want none", users)
-	}
-	if h.Applied() != before {
-		t.Errorf("the rejected requests have written %d commands, want none", h.Applied()-before)
 	}
 }

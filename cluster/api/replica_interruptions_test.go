@@ -18,7 +18,6 @@ func TestKeyThatIsDeletedDuringAReplicaActionIsNotFound(t *testing.T) {
 	} {
 		t.Run(action, func(t *testing.T) {
 			h := newHarness(t, Limits{})
-			h.allowUsers(t)
 			key := h.keyIn(t, "PendingDeletion")
 			h.clock.advance(7 * 24 * time.Hour)
 			p := params{"KeyId": key, "Region": regionB}

@@ -1,16 +1,12 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"meridian/cluster"
 	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 const adviceToLink = "meridian region trust --both --replicas"
@@ -117,29 +113,6 @@ func TestInvitationWorksOnlyBetweenItsTwoRegions(t *testing.T) {
 		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion",
 			with(a.trustParams(t), "Invitation", b64("short")))
 	})
-}
-
-func TestReplicationNeedsTheFeatureLevelOnBothSides(t *testing.T) {
-	h := newHarnessOf(t, Limits{}, regionB, testAccount)
-	h.keepsLevel = true
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.ReplicaLevel - 1)})
-	older := asPeer(t, h)
-	newer := newPeer(t, regionA, Limits{})
-	trustPeer(t, newer, older)
-	invitation := newer.ok(t, "LinkRegion", older.trustParams(t)).text("Invitation")
-	key := older.newKey(t)
-	needed := fmt.Sprint("needs feature level ", store.ReplicaLevel)
-	unchanged(t, []*peer{newer, older}, func() {
-		for _, invitation := range []string{"-", invitation} {
-			p := with(newer.trustParams(t), "Invitation", invitation)
-			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, "LinkRegion", p)
-		}
-		for _, action := range slices.Concat(replicaActions, orderActions) {
-			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, action,
-				with(everywhere(key), "Region", regionA))
-		}
-	})
-	wantNoReplica(t, newer, older, newer.newKey(t), "older build")
 }
 
 func TestReplicationFailsIfARegionIsSealedOrUnreachable(t *testing.T) {

@@ -103,8 +103,6 @@ func TestScanKeysEndsPagesAtItsLimits(t *testing.T) {
 
 func TestScanKeysContinuesAfterADeletedKey(t *testing.T) {
 	h := newHarness(t, Limits{})
-	// allowUsers raises the feature level, which also enables soft deletion.
-	h.allowUsers(t)
 	deleted := h.namedKey(t, "pay")
 	next := h.namedKey(t, "pay")
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": deleted, "PendingWindowInDays": "7"})

@@ -130,16 +130,3 @@ func TestDrainEndsTheWaitForAnIssuersKeys(t *testing.T) {
 		}
 	})
 }
-
-// After a downgrade, the first release rejects requests that are dated in the second of the shutdown. So CloseForOlder
-// returns only when that second has ended.
-func TestCloseForOlderWaitsUntilTheSecondEnds(t *testing.T) {
-	withSlowReads(t, func(t *testing.T, s *Server, _ *slowReadRegion) {
-		want := time.Now().Add(time.Second)
-		time.Sleep(300 * time.Millisecond)
-		s.CloseForOlder()
-		if got := time.Now(); !got.Equal(want) {
-			t.Errorf("CloseForOlder has returned at %v, want %v", got, want)
-		}
-	})
-}

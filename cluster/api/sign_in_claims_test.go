@@ -24,7 +24,6 @@ const (
 // claim.
 func (h *harness) newPerson(tb testing.TB) *workload {
 	tb.Helper()
-	h.allowUsers(tb)
 	w := &workload{region: h.root(), user: freshName(), issuer: freshName(), key: oidctest.NewKey(tb, "first")}
 	w.region.ok(tb, "CreateIssuer", issuerParams(w.issuer, "Keys", oidctest.KeySet(tb, w.key), "NameClaim", "email"))
 	w.region.ok(tb, "CreateUser", params{"UserName": w.user})
@@ -151,84 +150,6 @@ func TestClaimsAreEnforcedInThePartnerAndAfterAnExport(t *testing.T) {
 		says(t, ada.in(h).newSession(t).ok(t, "GetCallerIdentity", nil), adaEmail)
 		ada.in(h).exchange(t, exchangeDenied, ada.asPerson("eve", "eve@example.com", "guests").token(t))
 	}
-}
-
-// A region's feature level says which features all its nodes support. Four features of OIDC sign-in need level 9, so a
-// region at level 8 rejects them: a trust rule that requires claims, a grant of root-only permissions to a user's
-// sessions, a block on a person's sign-in (LockOutPeople), and an issuer with the parameter NameClaim.
-func TestSignInNeedsFeatureLevel9InBothRegions(t *testing.T) {
-	const tooLow = protocol.CodeUnsupportedOperation
-	old := newHarnessAtPairLevel(t, regionB, otherAccount)
-	wantRejected := func(h *harness, reason string) {
-		w := h.newWorkload(t, anyPod)
-		h.failsSaying(t, tooLow, reason, "AddUserTrust", w.requiring(ofAdmins))
-		h.failsSaying(t, tooLow, reason, "SetUserGrant", w.grant("operate", "true"))
-		h.failsSaying(t, tooLow, reason, "LockOutPeople", w.named("People", people(podSubject)))
-		withNameClaim := issuerParams("named", "Keys", oidctest.KeySet(t, w.key), "NameClaim", "upn")
-		h.failsSaying(t, tooLow, reason, "CreateIssuer", withNameClaim)
-	}
-	wantRejected(old, "level 9")
-
-	// The older region also refuses to import a user who has a trust rule with claims, or a block on a person's sign-in.
-	j := &userTransfer{here: newHarness(t, Limits{}), there: old}
-	j.key = j.here.pin(t, old)
-	for _, change := range []func(*workload){
-		func(w *workload) { j.here.ok(t, "AddUserTrust", w.requiring(ofAdmins)) },
-		func(w *workload) { j.here.ok(t, "LockOutPeople", w.named("People", people(podSubject))) },
-	} {
-		w := j.here.newWorkload(t, anyPod)
-		change(w)
-		user := j.here.root()
-		user.user = w.user
-		old.failsSaying(t, tooLow, "level 9", "ImportUser", j.export(t, user))
-		old.fails(t, protocol.CodeEntityNotExistUser, "GetUser", w.named())
-	}
-
-	// A region at level 9 also rejects these features while its partner region is at level 8.
-	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, old)).lost
-	upgraded.learnPartnerLevel(t)
-	wantRejected(upgraded.harness, "the partner "+regionB)
-}
-
-// When an OIDC session creates an access key or a trust rule, the new credential records who created it. A partner
-// region with an older release (feature level 8) cannot store that field. So a session may then create credentials only
-// for local users, which are not replicated. CheckPermissions, the dry run of a write, must give the same result as the
-// write.
-func TestSessionCreatesCredentialsOnlyForLocalUsersWhileThePartnerIsOlder(t *testing.T) {
-	old := newHarnessAtPairLevel(t, regionB, otherAccount)
-	upgraded := newFailoverFixtureOf(t, newPeer(t, regionA, Limits{}), asPeer(t, old)).lost
-	upgraded.learnPartnerLevel(t)
-	paired := upgraded.newWorkload(t, podSubject)
-
-	// Create a local (not replicated) user with all permissions, and sign in as that user. A session also needs the right
-	// "administer" to create credentials, so grant that too.
-	local := paired.as(podSubject)
-	local.user = freshName()
-	upgraded.ok(t, "CreateUser", local.named("Local", "true"))
-	upgraded.ok(t, "AttachPolicyToUser", local.named("PolicyName", "AdministratorAccess", "PolicyType", "System"))
-	upgraded.ok(t, "AddUserTrust", local.named())
-	upgraded.ok(t, "SetUserGrant", local.grant("administer", "true"))
-	session := local.newSession(t)
-
-	// This workload's user does not exist yet.
-	planned := paired.as(podSubject)
-	planned.user = freshName()
-	for _, write := range []string{"CreateAccessKey", "AddUserTrust"} {
-		// For the replicated user, the session's write and its dry run are rejected. Root's dry run passes.
-		p := paired.named("Subject", otherSubject, protocol.ParamCheckedAction, write)
-		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", write, p)
-		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
-		upgraded.ok(t, "CheckPermissions", p)
-
-		// The parameter Local=true does not help for an existing replicated user. For a user that does not exist yet, it
-		// makes the dry run pass.
-		p = paired.named("Subject", otherSubject, protocol.ParamCheckedAction, write, "Local", "true")
-		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
-		p = planned.named(protocol.ParamCheckedAction, write)
-		session.failsSaying(t, protocol.CodeUnsupportedOperation, "the partner", "CheckPermissions", p)
-		session.ok(t, "CheckPermissions", planned.named(protocol.ParamCheckedAction, write, "Local", "true"))
-	}
-	session.ok(t, "CheckPermissions", local.named(protocol.ParamCheckedAction, "CreateAccessKey"))
 }
 
 // Every GitHub customer gets OIDC tokens from the same issuer. A new rule that trusts such tokens must therefore name a

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -215,16 +217,27 @@ func TestReturningRegionWithdrawsGrantsButGivesNone(t *testing.T) {
 	}
 }
 
-// A user is imported into a region that still has the previous release's features (feature level 8). The import must
-// succeed, but leaves out two things that this region cannot store. One is the record of which OIDC session created an
-// access key. The other is the grant "administer", so the user's sessions cannot create access keys there.
+// An export leaves out two things. One is the record of which OIDC session created an access key. The other is the grant
+// "administer", so the user's sessions cannot create access keys in the destination.
 func TestExportCarriesNoGrantAndNoCreator(t *testing.T) {
-	j := &userTransfer{here: newHarness(t, Limits{}), there: newHarnessAtPairLevel(t, farRegion, farAccount)}
+	j := &userTransfer{here: newHarness(t, Limits{}), there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
 	j.key = j.here.pin(t, j.there)
 	w := j.here.newWorkload(t, podSubject)
 	w.may(t, allow("*", "*"))
 	j.here.ok(t, "SetUserGrant", w.grant("administer", "true"))
 	w.newSession(t).ok(t, "CreateAccessKey", w.named())
 	j.carryWorkload(t, w)
+	err := j.there.ReadWith(t.Context(), cluster.ReadOptions{}, func(v *store.View) error {
+		u, err := v.User(w.user)
+		for _, k := range u.GetAccessKeys() {
+			if k.CreatedBy != nil {
+				t.Errorf("the imported access key %s has the creator %v, want none", k.Id, k.CreatedBy)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	w.in(j.there).newSession(t).fails(t, protocol.CodeInvalidParameter, "CreateAccessKey", w.named())
 }

@@ -10,15 +10,11 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/transport"
-	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // newTrusting returns a region that trusts no other region yet. It also returns the parameters of a TrustRegion call
 // for a region named "other". For simplicity, both regions have the same transport key (the public key to which data
 // keys are exported). The configuration file lists one more region, named "configured".
-//
-// newTrusting also checks that TrustRegion is rejected until the feature level is raised.
 func newTrusting(t *testing.T) (*batches, params) {
 	b := newBatches(t)
 	b.server.SetPeers(actions.Peers{Regions: []string{"configured"}})
@@ -27,9 +23,6 @@ func newTrusting(t *testing.T) (*batches, params) {
 		"Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)),
 		"Endpoints":   "https://a:1,https://b",
 	}
-	b.own(t, protocol.CodeUnsupportedOperation, "TrustRegion", with(p, "DryRun", "true"))
-	b.levels = cluster.Levels{Region: 1, Common: store.TrustLevel}
-	b.own(t, noRejection, "RaiseFeatureLevel", nil)
 	return b, p
 }
 
@@ -128,18 +121,4 @@ func TestTrustAtItsLimits(t *testing.T) {
 		b.own(t, protocol.CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", "DryRun", dryRun))
 		b.own(t, success, "TrustRegion", with(p, "DryRun", dryRun))
 	}
-}
-
-func TestDryRunOfTrustRegionNeedsItsFeatureLevel(t *testing.T) {
-	b := newBatches(t)
-	p := params{
-		"Region":      "other",
-		"Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)),
-		"Endpoints":   "https://a:1",
-		"DryRun":      "true",
-	}
-	b.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.TrustLevel - 1)})
-	b.own(t, protocol.CodeUnsupportedOperation, "TrustRegion", p)
-	b.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.TrustLevel)})
-	b.own(t, protocol.CodeDryRunOperationError, "TrustRegion", p)
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -222,28 +221,6 @@ func TestUserImportOmitsEntriesWithNewerUnicode(t *testing.T) {
 	far.carryWorkload(t, ada, "the lock-out of", "the trust in "+newerName+": it has", "because of its name claim")
 	ada.in(far.there).newSession(t)
 	ada.in(far.there).exchange(t, exchangeDenied, ada.as(newerName).token(t))
-}
-
-// One node of the partner region runs release 0.7.0. Ordinary changes still reach the partner. But a trusted OIDC
-// subject with characters newer than Unicode 15 is not replicated until all of the partner's nodes are upgraded.
-func TestNewerUnicodeIsReplicatedOnlyAfterThePartnersNodesAreUpgraded(t *testing.T) {
-	p := newPairedWorld(t, 0)
-	upgraded := p.b.memories[profileTopic]
-	p.b.HandlePeerQuery(profileTopic, func(context.Context, []byte) ([]byte, error) {
-		return []byte(`{"id": "of-0.7.0"}`), nil
-	})
-	ada := p.a.newPerson(t).in(p.b.harness)
-	p.settle()
-	ada.newSession(t)
-
-	p.a.plantTrust(ada.user, newerName)
-	p.settle()
-	wang := ada.as(newerName)
-	wang.exchange(t, exchangeDenied, wang.token(t))
-
-	p.b.memories[profileTopic] = upgraded
-	p.requireReady()
-	wang.newSession(t)
 }
 
 // The state may already have characters newer than Unicode 15, in an OIDC issuer or in the name of a person who is

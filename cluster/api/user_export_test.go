@@ -34,8 +34,6 @@ func newUserTransfer(t testing.TB) *userTransfer {
 // pin makes this region trust the given region's transport key, the public key under which exports to that region are
 // encrypted. It returns the parameters of ExportUser for that destination.
 func (h *harness) pin(t testing.TB, other *harness) params {
-	h.allowUsers(t)
-	other.allowUsers(t)
 	other.ok(t, "RotateTransportKey", nil)
 	k := other.ok(t, "GetTransportKey", nil)
 	h.ok(t, "TrustRegion", params{"Region": other.id, "Fingerprint": k.text("Fingerprint"), "Endpoints": "https://far:9410"})

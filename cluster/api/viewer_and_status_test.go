@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/access"
 	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
-	"meridian/store"
 )
 
 const viewerPolicy = "MeridianViewerAccess"
@@ -43,9 +41,6 @@ func TestViewerOnlyReads(t *testing.T) {
 				t.Errorf("%s denies %s, which %s needs; want it allowed", viewerPolicy, need.Action, a.Name)
 			}
 		}
-	}
-	if level := access.SystemPolicyLevel(viewerPolicy); level != store.PolicyLevel {
-		t.Errorf("the policy can be attached at feature level %d, want %d: older builds lack it", level, store.PolicyLevel)
 	}
 }
 

@@ -84,8 +84,6 @@ func TestCreateIssuerRejectsBadInput(t *testing.T) {
 	uploaded := issuerParams("cluster", "Keys", oidctest.KeySet(t, key))
 	polled := issuerParams("cluster", server.source()...)
 	discovered := with(polled, "KeysUrl", "-", "Discover", "true", "IssuerUrl", server.URL)
-	h.fails(t, protocol.CodeUnsupportedOperation, "CreateIssuer", uploaded) // issuers need a higher feature level
-	h.allowUsers(t)
 	for _, tt := range []struct {
 		p      params
 		reason string
@@ -127,7 +125,6 @@ func TestCreateIssuerRejectsBadInput(t *testing.T) {
 // character. So the value that is one byte too long would still pass a limit on characters.
 func TestIssuersCAIsLimitedInBytes(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	p := issuerParams("cluster", newKeyServer(t, oidctest.NewKey(t, "first")).source()...)
 	longest := p["CA"] + "é"
 	longest += strings.Repeat("x", trust.MaxCABytes-len(longest))
@@ -370,7 +367,6 @@ func TestOnlyTheRegionThatSetTheURLPollsWhileItIsReachable(t *testing.T) {
 
 func TestIssuerNeedsAValidNameClaim(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.allowUsers(t)
 	p := issuerParams("shop", "Keys", oidctest.KeySet(t, oidctest.NewKey(t, "first")))
 	reason := fmt.Sprintf("it must have 1 to %d bytes of printable text, without spaces and =", trust.MaxClaimNameBytes)
 	for _, claim := range []string{"e mail", "email=a"} {

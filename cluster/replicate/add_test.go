@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"meridian/crypto"
-	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
 )
@@ -39,38 +38,6 @@ func TestAddChangesNothingIfItsDryRunFails(t *testing.T) {
 		wantRejection(w.t, err, "cannot reach b: connection reset")
 
 		w.setIntercept(nil)
-		w.ok(a.add(request))
-	})
-}
-
-// An imported EC key needs feature level 9 (the level rises when a region is upgraded). Region b is below that level,
-// so it rejects the replica until it is upgraded. Region a appends the required level to the error that it gets from
-// region b, because an earlier release would not name the level.
-func TestAddRejectsKeyAboveTheFeatureLevelOfTheRegion(t *testing.T) {
-	simulate(t, 1, func(w *world) {
-		a := w.addIdleRegion("a")
-		w.level = store.PairLevel
-		b := w.addIdleRegion("b")
-		id := crypto.KeyID(randomID())
-		a.mustApply(&storepb.CreateKey{
-			KeyId: id[:], Origin: replica.OriginExternal, Spec: "EC_P256", Usage: "SIGN/VERIFY",
-		})
-		binding := crypto.MaterialBinding("a", id, crypto.NewVersionID(), asymmetric.algorithm())
-		material := asymmetric.newMaterial()
-		a.mustApply(&storepb.ImportKeyMaterial{
-			KeyId:       id[:],
-			VersionId:   binding.VersionID[:],
-			Algorithm:   uint32(binding.Algorithm),
-			Wrapped:     must(a.Wrap(binding, material)),
-			Fingerprint: must(a.Fingerprint(binding, material)),
-		})
-		request := AddRequest{Key: id, Region: "b"}
-
-		err := w.withoutCommands(func() error { return a.add(request) })
-		wantRejection(w.t, err, "imported keys of spec EC_P256 need feature level 9: run meridian cluster upgrade in b "+
-			"(imported keys of spec EC_P256 need feature level 9 in b)")
-
-		b.mustApply(&storepb.RaiseFeatureLevel{Level: 9})
 		w.ok(a.add(request))
 	})
 }

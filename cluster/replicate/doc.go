@@ -82,7 +82,10 @@
 // # Profiles
 //
 // A [PairInspector] asks the partner for its profile every [CheckInterval]: its feature level, and its nodes' endpoints
-// and settings. The question is a request of its own, because a partner at feature level 8 rejects it, and would reject
-// any revocation that came with it. A field that a later level adds to the other requests must likewise be sent only if
-// Pair.partner_facts has that level, and a change of a paired object that needs the field must be rejected until then.
+// and settings. The question is a request of its own, so that a partner that rejects it still gets revocations.
+//
+// A partner rejects a request with a field above its feature level. Below store.FloorLevel, changes may therefore wait in
+// the outbox until the partner is upgraded, and the status warns of that. A field that a later level adds must be sent
+// only if Pair.partner_facts has that level, and a change of a paired object that needs the field must be rejected until
+// then.
 package replicate

@@ -10,7 +10,6 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"
-	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -103,19 +102,6 @@ func TestDecodeContents(t *testing.T) {
 			wantError(t, err, test.want)
 		})
 	}
-}
-
-func TestContentsNeedTheFeatureLevelOfTheirKeys(t *testing.T) {
-	page := pageWithKey()
-	share := page.Keys[0]
-	share.Spec = "EC_P256"
-	share.Origin = replica.OriginExternal
-	encoded := must(proto.Marshal(page))
-
-	wantError(t, CheckContentsLevel(encoded, "b", 8), "key "+crypto.KeyID(share.KeyId).String()+" cannot follow to b, "+
-		"because imported keys of spec EC_P256 need feature level 9: update all nodes of b, then run meridian cluster "+
-		"upgrade there")
-	wantError(t, CheckContentsLevel(encoded, "b", 9), "")
 }
 
 // Before a pairing, region b checks that region a's objects fit within its limits. Region b already has one key with

@@ -15,7 +15,7 @@ func readyStatus() *protocol.PairStatus {
 		State:        protocol.PairActive,
 		PartnerState: protocol.PairActive,
 		Partner:      "b",
-		PartnerLevel: store.HandoverLevel,
+		PartnerLevel: store.FloorLevel,
 	}
 }
 
@@ -42,8 +42,8 @@ func TestCheckHandover(t *testing.T) {
 		{"the partner is unreachable", func(s *status) { s.Unreachable = true },
 			notReady("the regions do not exchange changes")},
 		{"the partner has a lower level", func(s *status) { s.PartnerLevel-- },
-			"a handover needs feature level 10 in both regions, but b is not known to have it: update all nodes, then " +
-				"run meridian cluster upgrade in each region"},
+			"a handover needs feature level 10 in both regions, but b is not known to have it: upgrade that region to " +
+				"this version"},
 		{"an opposite handover runs here", func(s *status) {
 			s.Handover = protocol.Handover{ID: 1, To: "a", Phase: protocol.HandoverExpecting}
 		}, opposite},
@@ -139,9 +139,9 @@ func TestCancelHandover(t *testing.T) {
 			recordLevel := func(level uint32) {
 				a.mustApply(&storepb.RecordPartner{Generation: 1, Facts: &storepb.PartnerFacts{FeatureLevel: level}})
 			}
-			recordLevel(store.HandoverLevel - 1)
+			recordLevel(store.FloorLevel - 1)
 			wantRejection(w.t, w.withoutCommands(func() error { return cancel(a) }), "no handover is running")
-			recordLevel(store.HandoverLevel)
+			recordLevel(store.FloorLevel)
 			w.ok(cancel(a))
 		})
 	})

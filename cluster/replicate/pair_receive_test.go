@@ -1,15 +1,10 @@
 package replicate
 
 import (
-	"context"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/internal/nodeerr"
 	"meridian/store/storepb"
-	"meridian/store/trust"
 )
 
 // Region a sends a replica of a key to region b. Once region b has declared its partner region lost (the state
@@ -61,40 +56,6 @@ func TestMalformedProfileIsRejected(t *testing.T) {
 			wantRejection(w.t, err, "b rejects the message: the profile is malformed")
 		}
 		w.ok(receive(`{"feature_level":10,"generation":1}`))
-	})
-}
-
-// Region a replicates a record to region b, in which a person's name has a character from Unicode 16. One node of
-// region b, b2, runs release 0.7.0. It might reject that name while the other nodes store it, and their states would
-// diverge. Region b must therefore accept the record only after node b2 is upgraded. An ASCII name is accepted at any
-// time.
-func TestTextBeyondUnicode15WaitsForEveryNode(t *testing.T) {
-	withPair(t, func(w *world, a, b *region) {
-		receiveLockOut := func(person string) error {
-			const issuer = trust.IssuerIDPrefix + "AAAAAAAAAAAAAAAAAAAA"
-			id := trust.LockOutID(issuer, person)
-			request := must(a.readExchange(a.ctx, pairCall{changes: true})).request
-			request.Changes = []*storepb.PairChange{{
-				Item:    &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(id)},
-				LockOut: &storepb.LockOut{IssuerId: issuer, Person: person},
-			}}
-			return b.receiveFromA(&storepb.SyncRequest{Challenge: randomID(), Pair: request})
-		}
-		nodes := []NodeProfile{{ID: "b1", Unicode17: true}, {ID: "b2"}}
-		b.cfg.QueryNodes = func(context.Context) ([]NodeProfile, bool) { return nodes, true }
-		const ofUnicode16 = "alice\U0001FAE9"
-
-		var want error = &nodeerr.UnavailableError{
-			Reason: "a change with text beyond Unicode 15.0 awaits the upgrade of node b2",
-		}
-		got := w.withoutCommands(func() error { return receiveLockOut(ofUnicode16) })
-		if diff := cmp.Diff(want, got); diff != "" {
-			w.t.Errorf("the error (-want +got):\n%s", diff)
-		}
-		w.ok(receiveLockOut("alice"))
-
-		nodes[1].Unicode17 = true
-		w.ok(receiveLockOut(ofUnicode16))
 	})
 }
 

@@ -200,8 +200,8 @@ func positionBefore(position, asOf, last []byte) []byte {
 	return binary.BigEndian.AppendUint64(before, serial+1+uint64(binary.BigEndian.Uint32(step[:])))
 }
 
-// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. The partner postpones text
-// beyond Unicode 15 with HTTP 503: see checkNodesApplyAlike.
+// mayRejectOneOf reports whether one of a request's changes may be the cause of an error. A partner on 0.9.0 may
+// postpone text beyond Unicode 15 with HTTP 503, which must not delay revocations.
 func mayRejectOneOf(changes []*storepb.PairChange, err error) bool {
 	if isRejected(err) {
 		return len(changes) > 0

@@ -122,9 +122,9 @@ func (w *StartupWait) Describe() (_ *protocol.PairWait, index uint64) {
 	}, 0
 }
 
-// FollowNodes ends the wait if another node of the region serves paired users, as an older build always does, unless
-// the region has lost changes. The partner's response to any node counts for this one, so that a node that cannot reach
-// the partner does not end the wait of the others. applied is this node's applied index.
+// FollowNodes ends the wait if another node of the region serves paired users, unless the region has lost changes. The
+// partner's response to any node counts for this one, so that a node that cannot reach the partner does not end the wait
+// of the others. applied is this node's applied index.
 func (w *StartupWait) FollowNodes(nodes []NodeProfile, applied uint64) {
 	w.mu.Lock()
 	for _, node := range nodes {

@@ -251,26 +251,6 @@ func TestImportAfterReturnLiftsNoRevocation(t *testing.T) {
 	})
 }
 
-// Region a, a key's primary region, is lost. Region b becomes the primary, and schedules the key's deletion. Region b
-// has not been upgraded to the feature level RejoinLevel, so it cannot pass that deletion on to a returning region.
-// Adding region a back as a replica must fail twice: first with the advice to delete the copy in region a, and then
-// with the advice to upgrade region b. It succeeds once both are done.
-func TestReturnFailsBelowFeatureLevelUntilCopyIsRevoked(t *testing.T) {
-	simulate(t, 1, func(w *world) {
-		w.level = store.RejoinLevel - 1
-		s := &scene{world: w, a: w.addRegion("a"), b: w.addRegion("b")}
-		s.k = s.a.createKey(symmetric)
-		s.loseA(s.b)
-		s.ok(deleteHere(s.b, s.k))
-		s.reconnect()
-		s.requireRejected(s.b.addReturningReplica(s.k, s.a), "meridian key delete "+s.k.id.String()+" --here --region a")
-		s.ok(deleteHere(s.a, s.k))
-		s.requireRejected(s.b.addReturningReplica(s.k, s.a), "meridian cluster upgrade in b")
-		s.b.mustApply(&storepb.RaiseFeatureLevel{Level: store.RejoinLevel})
-		s.ok(s.b.addReturningReplica(s.k, s.a))
-	})
-}
-
 func TestKeyThatIsPendingDeletionGetsNoNewCopy(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.loseA(s.b)

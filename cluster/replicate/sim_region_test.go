@@ -98,7 +98,7 @@ func (r *region) initialize() {
 		Account:      r.cfg.Account,
 		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k1", Ciphertext: []byte("keyring")}},
 		Canary:       []byte("canary"),
-		FeatureLevel: r.w.level,
+		FeatureLevel: store.FloorLevel,
 	})
 	wrapped := must(r.Wrap(store.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
 	r.mustApply(&storepb.AddTransportKey{Public: r.transportKey.Public().Bytes(), Wrapped: wrapped})

@@ -44,7 +44,6 @@ type world struct {
 	mu        sync.Mutex
 	regions   map[string]*region
 	skews     map[string]time.Duration
-	level     uint32 // the feature level with which new regions start
 	opened    int
 	enables   int // the number of applied commands that can put a key back into use
 	keys      []*trackedKey
@@ -92,7 +91,6 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 			ctx:       ctx,
 			regions:   map[string]*region{},
 			skews:     map[string]time.Duration{},
-			level:     store.FeatureLevel,
 			cuts:      map[[2]string]bool{},
 			linkRands: map[string]*rand.Rand{},
 			violated:  map[string]bool{},

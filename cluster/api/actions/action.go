@@ -29,7 +29,7 @@ type Action struct {
 	// Handle finds the key, checks the permission on it and its state, does the work and writes the response fields. It
 	// returns nil, a *wire.Error, or a backend error that ToAPIError can translate.
 	Handle func(ctx context.Context, c *Call) error
-	// Authorize makes the checks of the caller and of the feature level that Handle makes, for [Call.CheckPermissions].
+	// Authorize makes the checks of the caller that Handle makes, for [Call.CheckPermissions].
 	// A write needs it unless Handle checks at most the first of Permissions, on the key that KeyId names.
 	Authorize func(ctx context.Context, c *Call) error
 	// OnlyDisables, unless nil, reports whether a request does nothing but take a key, a user or a credential out of

@@ -12,7 +12,7 @@ import (
 // LocalParam keeps a new key, user or policy from being replicated to a partner.
 var LocalParam = ParamSpec{
 	Name: "Local", Type: TypeBoolean, Default: "false",
-	Note: "Meridian extension: the object is not replicated to a partner, now or later; needs feature level 8",
+	Note: "Meridian extension: the object is not replicated to a partner, now or later",
 }
 
 // IsLocal reports whether the request sets LocalParam.

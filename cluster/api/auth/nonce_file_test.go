@@ -3,7 +3,6 @@ package auth
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -46,7 +45,7 @@ func savedNonces(t testing.TB) []byte {
 	for _, nonce := range []string{"a", "b", "c"} {
 		wantNonce(t, g, nonceFresh, nonce, nonceStart, nonceStart)
 	}
-	g.Close(nonceStart, false)
+	g.Close(nonceStart)
 	content, err := os.ReadFile(settings.Path)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +121,7 @@ func TestOpenNoncesRemovesOldFilesOrFails(t *testing.T) {
 	if left, err := os.ReadDir(filepath.Dir(settings.Path)); err != nil || len(left) != 0 {
 		t.Errorf("the directory has the files %v, and the error is %v; want it empty", left, err)
 	}
-	g.Close(nonceStart, false)
+	g.Close(nonceStart)
 	if info, err := os.Stat(settings.Path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("after a clean stop, Stat returned %v, %v; want a file with mode 0600", info, err)
 	}
@@ -147,7 +146,7 @@ func TestFailureToSaveNoncesIsLogged(t *testing.T) {
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	g.Close(nonceStart, false)
+	g.Close(nonceStart)
 	if !strings.Contains(log.String(), "api.nonces_unsaved") {
 		t.Errorf(`the log says %q; want it to contain "api.nonces_unsaved"`, log.String())
 	}
@@ -199,20 +198,6 @@ func FuzzNonceFile(f *testing.F) {
 	})
 }
 
-// For a downgrade, a node can write its nonce file in the format of the first release. That output must not change, so
-// the test compares its SHA-256 with that of a file that the first release has accepted. The current build must ignore
-// such a file.
-func TestLegacyNonceFileKeepsItsBytes(t *testing.T) {
-	text := encodeLegacyFile([16]byte{1, 2, 3}, []byte("0b1c2d3e-4f50-6172-8394-a5b6c7d8e9fa"), nonceStart.Unix())
-	const want = "718ce1f168578c4cd1ad3d288691b73b8e8f2e6972ecf94098ea37cc5e130e38"
-	if sum := sha256.Sum256(text); len(text) != 32<<10 || hex.EncodeToString(sum[:]) != want {
-		t.Errorf("the file has %d bytes and the hash %x; want %d and %s", len(text), sum, 32<<10, want)
-	}
-	if !isNonceFileIgnored(t, text) {
-		t.Error("the current build accepts the legacy file")
-	}
-}
-
 // leaveNonceFiles returns the settings of a node whose previous process has left a nonce file in both formats.
 func leaveNonceFiles(t *testing.T) (_ NonceConfig, dir string) {
 	t.Helper()
@@ -239,7 +224,7 @@ func TestRemovalAndCreationOfTheNonceFileAreSynced(t *testing.T) {
 	}
 
 	got = durabletest.Syncs(t, dir, func() error {
-		g.Close(nonceStart, false)
+		g.Close(nonceStart)
 		return nil
 	})
 	if want := ". with current"; len(got) == 0 || got[len(got)-1] != want {

@@ -67,7 +67,7 @@ func TestNoncesAgainstModel(t *testing.T) {
 	for i := range 120_000 {
 		now = now.Add(time.Duration(random.IntN(480)) * time.Millisecond)
 		if i%20_000 == 19_999 {
-			g.Close(now, false)
+			g.Close(now)
 			settings.Process++
 			g = mustOpenNonces(t, settings)
 		}
@@ -197,7 +197,7 @@ func TestAfterACrashReadsFromBeforeTheStartAreRejected(t *testing.T) {
 	}
 
 	// Old timestamps must still be rejected after a later clean restart.
-	g.Close(next, false)
+	g.Close(next)
 	settings.Process++
 	g = mustOpenNonces(t, settings)
 	wantNonce(t, g, nonceBeforeFloor, "b", nonceStart, next)
@@ -261,7 +261,7 @@ func TestNonceFloorIsNotLoweredByLaterEvents(t *testing.T) {
 		settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 		g := mustOpenNonces(t, settings)
 		wantNonce(t, g, nonceFresh, "a", old, old)
-		g.Close(later, false)
+		g.Close(later)
 		settings.Process++
 		wantNonce(t, mustOpenNonces(t, settings), nonceBeforeFloor, "a", old, back)
 	})
@@ -342,7 +342,7 @@ func TestConcurrentNoncesAreAcceptedOnceAcrossARestart(t *testing.T) {
 	first := mustOpenNonces(t, settings)
 	use(first, func(i int) {
 		if i == n/2 {
-			first.Close(nonceStart, false)
+			first.Close(nonceStart)
 		}
 	})
 	if accepted.Load() != n/2 {
@@ -448,7 +448,7 @@ func TestFloorFromAWrongClockIsLoweredWithoutARequest(t *testing.T) {
 	// After a shutdown, the 15 minutes pass while the node is down.
 	g := afterWrongClock()
 	g.Path = filepath.Join(t.TempDir(), "nonces")
-	g.Close(nonceStart, false)
+	g.Close(nonceStart)
 	settings := testNonceConfig(g.Path, want)
 	settings.Process++
 	if got := mustOpenNonces(t, settings).Since(want); !got.Equal(want) {

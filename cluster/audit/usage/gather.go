@@ -56,9 +56,8 @@ func (r *Report) IsCompleteSince(created time.Time) bool {
 	return len(r.Unreachable) == 0 && !r.Since.After(created)
 }
 
-// Gather queries all members and merges their counts. A member that does not respond, or whose build does not
-// understand Query.Keys, is listed in Unreachable, and is not an error. Gather fails only if it cannot read the local
-// state.
+// Gather queries all members and merges their counts. A member that does not respond, or whose response is invalid, is
+// listed in Unreachable, and is not an error. Gather fails only if it cannot read the local state.
 func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
 	replies := region.QueryPeers(ctx, Topic, request)

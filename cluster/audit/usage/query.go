@@ -23,7 +23,7 @@ const MaxRows = 2000
 const maxScannedPairs = 10 * MaxRows
 
 // Query asks for the uses of one key or, if Key is nil, for the uses by the principals in Who. It is sent to other
-// nodes as JSON. An older build ignores Keys and WithDays, which [Gather] detects.
+// nodes as JSON.
 type Query struct {
 	Key *crypto.KeyID `json:",omitempty"`
 	Who []string      `json:",omitempty"`
@@ -58,8 +58,7 @@ type queryResponse struct {
 	ByDay       *dayTable `json:",omitempty"` // only for Query.WithDays
 }
 
-// isValidFor reports whether the response has the data that q needs. An older build sends no LastUses, so its response
-// is not valid for Query.Keys. An older build sends no ByDay either, but its totals are still valid.
+// isValidFor reports whether the response has the data that q needs. Its totals are valid even without ByDay.
 func (r *queryResponse) isValidFor(q Query) bool {
 	return len(r.LastUses) == len(q.Keys) && (r.ByDay == nil || r.ByDay.hasRows(len(r.Uses)))
 }

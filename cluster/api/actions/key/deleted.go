@@ -3,9 +3,7 @@ package key
 import (
 	"cmp"
 	"context"
-	"errors"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
@@ -84,9 +82,6 @@ func handleUndeleteKey(ctx context.Context, c *actions.Call) error {
 		Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: actions.IDBytes(id)}},
 	}
 	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: id})
-	if errors.As(err, new(*cluster.LevelError)) { // below that feature level, no deleted key is kept
-		return c.ErrKeyNotFound(id.String())
-	}
 	if k, ok := store.KeyOf(result); ok {
 		c.Response.Text("KeyState", c.KeyState(k).String())
 	}

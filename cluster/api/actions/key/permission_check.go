@@ -10,8 +10,8 @@ import (
 	"meridian/store"
 )
 
-// checkPermissionsAction is an action of its own, and not a parameter of each write, because an earlier release would
-// ignore an unknown parameter and make the change.
+// checkPermissionsAction is an action of its own, and not a parameter of each write, because a server ignores
+// a parameter that it does not know, and would make the change.
 var checkPermissionsAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCheckPermissions,

@@ -185,7 +185,7 @@ var restrictUserAction = actions.Action{
 		rateParam("SymmetricRate", "cryptographic actions that use no key pair"),
 		rateParam("AsymmetricRate", "actions that use a key pair, including batches, exports, exchanges of tokens and ImportKeyMaterial"),
 		rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport and data key pairs"),
-		rateParam("WriteRate", "every write; needs feature level 7"),
+		rateParam("WriteRate", "every write"),
 	},
 	ResponseFields: nestFields("User", userFields),
 	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},

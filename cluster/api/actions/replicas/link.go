@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -51,6 +52,9 @@ func handleLinkRegion(ctx context.Context, c *actions.Call) error {
 	r.TransportKey, err = crypto.ParseTransportPublic(public)
 	if err != nil {
 		return wire.Invalid("PublicKey", "it is not a transport key")
+	}
+	if err := c.Read(ctx, func(v *store.View) error { return checkFloor(c, v) }); err != nil {
+		return err
 	}
 	invitation, err = c.Config().Replicas.Link(ctx, r, c.Proposer(actions.WriteSubject{}))
 	c.Response.Base64("Invitation", invitation)

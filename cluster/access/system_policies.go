@@ -4,18 +4,8 @@ import (
 	"sync"
 
 	"meridian/cluster/api/policycatalog"
-	"meridian/store"
 	"meridian/store/policy"
 )
-
-// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy. It does not check
-// that the policy exists.
-func SystemPolicyLevel(name string) uint32 {
-	if policycatalog.IsLaterSystemPolicy(name) {
-		return store.PolicyLevel
-	}
-	return store.AccessLevel
-}
 
 // compiledSystemPolicies parses each system policy once, on first use. Identities share the result, because they are
 // rebuilt after every change to any user.
