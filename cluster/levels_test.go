@@ -57,6 +57,26 @@ func TestSummaryOfTheMembersFeatureLevels(t *testing.T) {
 	}
 }
 
+func TestBuildsBeforeTheLastReleaseAreTooOld(t *testing.T) {
+	for _, tt := range []struct {
+		build string
+		level uint32
+		want  bool
+	}{
+		{"", 0, true},
+		{"0.6.0", 9, true},
+		{"0.8.0+51593db6abcd", 10, true},
+		{"0.9.0", 10, false},
+		{"0.9.0+3db71a75abcd.modified", 10, false},
+		{"0.10.0", 10, false},
+		{"", 10, false},
+	} {
+		if got := isOlderBuild(&protocol.NodeStatus{Build: tt.build, BuildLevel: tt.level}); got != tt.want {
+			t.Errorf("version %q with level %d is too old: %v; want %v", tt.build, tt.level, got, tt.want)
+		}
+	}
+}
+
 // A region's feature level says which features it may use. The region raises that level automatically only if every
 // member responds, and has run a build that supports a higher level for at least levelSettleTime.
 func TestConditionsForRaisingTheFeatureLevel(t *testing.T) {

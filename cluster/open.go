@@ -153,6 +153,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.goOrFail(n.gate.Load().Maintain)
 	n.life.Go(func() { n.custody.KeepNodeKey(n.life.Ctx) })
 	n.life.Go(n.raiseToFloorUntilDone)
+	n.life.Go(n.warnOfOlderBuilds)
 	n.life.Go(n.formation.EnsureRegistered)
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)

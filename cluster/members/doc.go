@@ -26,7 +26,8 @@
 //     it may have lost the record of a vote. If a voter is missing and there is no leader, it first skips a random
 //     number of terms, so that no forgotten term is reused. It then records the run, and so do the members that can
 //     reach it. (admission.go, runs.go)
-//  6. Older builds. A member that does not implement the handshake counts as having no objection. (decision.go)
+//  6. Older builds. A member that lacks the handshake counts as not responding. The node's reason for waiting then
+//     names that member and the upgrade step. (decision.go)
 //  7. Afterwards. The node keeps handshaking with the members that have not recorded its run, and with all members
 //     while it knows no leader. A leader also handshakes with members that renew no lease. (maintain.go)
 //  8. Gossip. Requests and responses carry the peer list. A node that was down thus learns which members have joined,

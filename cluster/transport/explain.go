@@ -8,9 +8,13 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// ReasonOlderBuild is the reason that Explain gives for a peer that lacks the called RPC.
+const ReasonOlderBuild = "its version is too old"
+
 // knownFailures maps a substring of an error's text to a reason and a remedy. The text is all that gRPC preserves of
 // the cause. The first match wins.
 var knownFailures = []struct{ text, reason, repair string }{
+	{"unknown method", ReasonOlderBuild, "upgrade that node"},
 	{"connection refused", "connection refused",
 		"start that node, or put its listen.cluster address into bootstrap.voters"},
 	{"no such host", "no such host", "correct its host name in bootstrap.voters, or fix DNS"},

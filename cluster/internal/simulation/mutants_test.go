@@ -23,7 +23,6 @@ var catches = map[string]struct{ test, failure string }{
 	"the start is not raised":       {"TestOldDiskCatchesUpUnderALeader", "never: n. serves"},
 	"all voters have to be up":      {"TestTwoQuickRestarts", "never: n. serves"},
 	"the log is remembered":         {"TestOverwrittenEntriesAreNotMistakenForARollback", "never: n. serves"},
-	"older builds object":           {"TestUpgradeFromABuildWithoutTheAdmissionHandshake", "never: n. serves"},
 	"copies are let in":             {"TestCopies/follower,_0", "never: the copy ends"},
 	"any address is let in":         {"TestMovedNodeWaitsUntilItIsReached", "an address that nobody calls"},
 	"an unheard leader stays":       {"TestUnreachableLeader", "never: a leader"},

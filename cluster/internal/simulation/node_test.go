@@ -32,7 +32,6 @@ type node struct {
 	heartbeat        time.Duration         // the heartbeat timeout for the next start; zero is the default
 	protector        seal.Protector        // encrypts the key with which the node unseals; may be nil
 	era              int                   // the number of earlier restores from backup; each may repeat Raft terms
-	older            atomic.Bool           // simulates an older build, which lacks the start-up RPC Enter
 	*process                               // the node's most recent process
 }
 
@@ -68,7 +67,6 @@ func (n *node) transport() transport.Config {
 		CertFile: r.file(n.id + ".crt"), KeyFile: r.file(n.id + ".key"), CAFile: r.file("ca.crt"),
 		Listen: r.listen,
 		Dial:   func(ctx context.Context, _, to string) (net.Conn, error) { return r.dial(ctx, route{from, to}) },
-		Admit:  func(sender, method string) error { return r.emulateOlderBuild(n, sender, method) },
 	}
 }
 

@@ -100,26 +100,3 @@ func TestTwoQuickRestarts(t *testing.T) {
 		r.checkNoRollbackReported()
 	})
 }
-
-// Five nodes run an old build that lacks the start-up handshake for detecting a rolled-back disk. They are upgraded one
-// by one, the leader last. Each must accept a write after its upgrade, and upgrading a follower must cause no election.
-func TestUpgradeFromABuildWithoutTheAdmissionHandshake(t *testing.T) {
-	simulate(t, 5, func(r *region) {
-		for _, n := range r.nodes {
-			n.older.Store(true)
-		}
-		leader, others := r.leader(r.nodes...)
-		term := leader.status().Term
-		r.kill(others[3]) // This node stays down until it is upgraded.
-		for _, n := range append(others, leader) {
-			if now := leader.status().Term; now != term {
-				r.Fatalf("the upgrade of a follower has ended term %d; now it is %d", term, now)
-			}
-			r.kill(n)
-			n.older.Store(false)
-			r.start(n)
-			r.write(n)
-		}
-		r.checkNoRollbackReported()
-	})
-}
