@@ -55,11 +55,6 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
-	if c.GetRaiseFeatureLevel() == nil && c.GetInitRegion() == nil {
-		if err := n.requireFloor(ctx); err != nil {
-			return nil, err
-		}
-	}
 	if err := n.requireLevel(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
 	}

@@ -90,7 +90,7 @@ func TestASpecIsUnknownBelowItsLevel(t *testing.T) {
 
 // Importing a key pair needs a higher feature level than generating one.
 func TestKeyPairCanBeImportedOnlyFromItsImportLevel(t *testing.T) {
-	level := KeyLevel("EC_P256", originExternal)
+	level := crypto.AlgorithmECP256.ImportLevel()
 	create := importKey(1)
 	create.Spec = "EC_P256"
 	r := newRegion(t)

@@ -13,11 +13,11 @@ import (
 	"meridian/store/storepb"
 )
 
-// Every field that was added to a command, result or record since the first release must be assigned a feature level,
+// Every field that was added to a command, result or record since FloorLevel must be assigned a feature level,
 // which keeps it unused until all nodes are upgraded. Otherwise it could reach an older node, which stops at an unknown
-// field. Also, no field of the first release may be removed.
+// field. Also, no released field may be removed.
 func TestFieldsHaveLevels(t *testing.T) {
-	text, err := os.ReadFile("testdata/fields-level-1.txt")
+	text, err := os.ReadFile("testdata/fields-level-10.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,16 +49,16 @@ func TestFieldsHaveLevels(t *testing.T) {
 		}
 		switch {
 		case slices.Contains(released, name) && later:
-			t.Errorf("%s is of the first release and has level %d", name, level)
+			t.Errorf("%s exists at FloorLevel, but has level %d", name, level)
 		case !slices.Contains(released, name) && !later:
 			t.Errorf("%s is new: give it a level in fieldLevels", name)
-		case later && (level <= FirstFeatureLevel || level > FeatureLevel):
-			t.Errorf("%s has level %d; this build knows 1 to %d", name, level, FeatureLevel)
+		case later && (level <= FloorLevel || level > FeatureLevel):
+			t.Errorf("%s has level %d; want one above %d and at most %d", name, level, FloorLevel, FeatureLevel)
 		}
 	}
 	for _, name := range released {
 		if !slices.Contains(all, name) {
-			t.Errorf("%s of the first release is gone: what it wrote can't be read", name)
+			t.Errorf("the released field %s is gone, so stored data cannot be read", name)
 		}
 	}
 }
@@ -106,6 +106,9 @@ func TestLevelOf(t *testing.T) {
 		if got := highestLevel(c.ProtoReflect(), levels, crypto.Algorithm.FeatureLevel); got != 6 {
 			t.Errorf("%s with a nonce: level %d, want 6", tt.name, got)
 		}
+	}
+	if got := LevelOf(r.command(createKey(1))); got != FloorLevel {
+		t.Errorf("creating a key needs level %d, want %d", got, FloorLevel)
 	}
 	if got := LevelOf(r.command(&storepb.RaiseFeatureLevel{Level: FeatureLevel})); got != FirstFeatureLevel {
 		t.Errorf("raising the level needs level %d, want %d", got, FirstFeatureLevel)

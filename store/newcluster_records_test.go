@@ -128,24 +128,22 @@ func TestRestoreThatResetsTheTimeMovesTheOutbox(t *testing.T) {
 }
 
 // A revocation list has records that the backup's feature level does not allow. The restore must raise the level.
-func TestRestoreRaisesTheLevelForTheRecordsThatItWrites(t *testing.T) {
+func TestRestoreRaisesTheLevelToTheFloor(t *testing.T) {
 	lockOut := &storepb.LockOut{IssuerId: fullIssuerID, Person: "eve"}
-	for name, tt := range map[string]struct {
-		config NewClusterConfig
-		want   uint32
-	}{
-		"keyring":  {NewClusterConfig{Keyring: keyringCommand(1, 1)}, KeyringLevel},
-		"issuers":  {NewClusterConfig{Trusts: []*TrustNote{{}}}, IssuerLevel},
-		"lock-out": {NewClusterConfig{Trusts: []*TrustNote{{LockOuts: []*storepb.LockOut{lockOut}}}}, SignInLevel},
-		"replica":  {NewClusterConfig{Withdrawals: []KeyRevocation{{Key: id(1), Regions: peerRegion}}}, ReplicaLevel},
-		"deletion": {NewClusterConfig{Withdrawals: []KeyRevocation{{Key: id(1), State: Deleted.String()}}}, GuardLevel},
+	for name, config := range map[string]*NewClusterConfig{
+		"no records": {},
+		"keyring":    {Keyring: keyringCommand(1, 1)},
+		"issuers":    {Trusts: []*TrustNote{{}}},
+		"lock-out":   {Trusts: []*TrustNote{{LockOuts: []*storepb.LockOut{lockOut}}}},
+		"replica":    {Withdrawals: []KeyRevocation{{Key: id(1), Regions: peerRegion}}},
+		"deletion":   {Withdrawals: []KeyRevocation{{Key: id(1), State: Deleted.String()}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRegion(t)
 			r.mustApply(createKey(1))
-			r.forceNewCluster(&tt.config)
+			r.forceNewCluster(config)
 			region, _ := r.view().Region()
-			wantEqual(t, "feature level", region.FeatureLevel, tt.want)
+			wantEqual(t, "feature level", region.FeatureLevel, FloorLevel)
 		})
 	}
 }

@@ -78,8 +78,8 @@ func TestRestoreDoesNotReviveRevokedKeys(t *testing.T) {
 			if v.Index() != c.Index || !bytes.Equal(region.DataEpoch, c.DataEpoch) {
 				rt.Errorf("got index %d and data epoch %q, want %d and %q", v.Index(), region.DataEpoch, c.Index, c.DataEpoch)
 			}
-			if region.FeatureLevel < MembershipLevel {
-				rt.Errorf("got feature level %d, want at least %d", region.FeatureLevel, MembershipLevel)
+			if region.FeatureLevel < FloorLevel {
+				rt.Errorf("got feature level %d, want at least %d", region.FeatureLevel, FloorLevel)
 			}
 			if tokens := v.Totals().ImportTokens; tokens > 0 {
 				rt.Errorf("got %d import tokens, want none", tokens)

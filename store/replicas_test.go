@@ -131,7 +131,7 @@ func TestRejectedChangesOfAKeyWithReplicas(t *testing.T) {
 // cases, an empty spec or origin means the default.
 func TestShareMustSuitItsSpec(t *testing.T) {
 	const unsuitable = "a key is imported or rotates automatically although its spec cannot"
-	importLevel := KeyLevel("EC_P256", originExternal)
+	importLevel := crypto.AlgorithmECP256.ImportLevel()
 	for _, tt := range []struct {
 		name, spec, origin string
 		intervalMs         int64
