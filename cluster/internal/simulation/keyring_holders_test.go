@@ -107,7 +107,7 @@ func TestJoinRacesARemoval(t *testing.T) {
 func TestRulesForHolders(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		r.slowDownKeyring()
-		leader, n, away := r.leaderAndFollowers()
+		_, n, away := r.leaderAndFollowers()
 		stranger := r.newKey()
 
 		// A request must be authenticated with a key that can already unwrap the keyring. Naming such a key's id is not
