@@ -171,6 +171,9 @@ func badValues(spec actions.ParamSpec) []string {
 		return []string{"yes", "1"}
 	case actions.TypeBase64:
 		bad := []string{"aGVsbG8", "aGVs\nbG8=", "aGVsbG8=\r\n", "aGVs bG8=", "aGVsbG9=", "a-_=", "===="}
+		if spec.AllowText { // these values are then taken as text
+			bad = nil
+		}
 		if spec.Max > 0 {
 			bad = append(bad, zeros(highest(spec)+1))
 		}
