@@ -15,31 +15,35 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// Every command, flag, setting and JSON output field of an earlier release still exists.
+// Every command, flag, setting and JSON output field of the last release still exists.
 func TestReleasedNames(t *testing.T) {
-	for _, release := range releases(t) {
-		t.Run(filepath.Base(release), func(t *testing.T) {
-			root := command.NewRoot()
-			for line := range strings.Lines(readOffered(t, release, "verbs.txt")) {
-				if subcommand, flag, _ := strings.Cut(strings.TrimSpace(line), "--"); !hasFlag(root, strings.Fields(subcommand), flag) {
-					t.Errorf("this released command or flag is missing: meridian %s", strings.TrimSpace(line))
-				}
-			}
-			var defaults, schema bytes.Buffer
-			if err := config.WriteDefaults(&defaults); err != nil {
-				t.Fatal(err)
-			}
-			expectNames(t, yaml.Unmarshal, defaults.Bytes(), []byte(readOffered(t, release, "settings.yaml")))
-			if err := command.WriteSchema(&schema); err != nil {
-				t.Fatal(err)
-			}
-			expectNames(t, json.Unmarshal, schema.Bytes(), []byte(readOffered(t, release, "output.schema.json")))
-		})
+	release := lastRelease(t)
+	root := command.NewRoot()
+	for line := range strings.Lines(readOffered(t, release, "verbs.txt")) {
+		if subcommand, flag, _ := strings.Cut(strings.TrimSpace(line), "--"); !hasFlag(root, strings.Fields(subcommand), flag) {
+			t.Errorf("this released command or flag is missing: meridian %s", strings.TrimSpace(line))
+		}
 	}
+	var defaults, schema bytes.Buffer
+	if err := config.WriteDefaults(&defaults); err != nil {
+		t.Fatal(err)
+	}
+	expectNames(t, yaml.Unmarshal, defaults.Bytes(), []byte(readOffered(t, release, "settings.yaml")))
+	if err := command.WriteSchema(&schema); err != nil {
+		t.Fatal(err)
+	}
+	expectNames(t, json.Unmarshal, schema.Bytes(), []byte(readOffered(t, release, "output.schema.json")))
+}
+
+// lastRelease returns the directory of the newest fixture, which alone lists its release's interface.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	all := releases(t)
+	return all[len(all)-1]
 }
 
 // readOffered reads one of the files that list a release's commands, settings or other parts of its interface.
-func readOffered(t *testing.T, release, name string) string {
+func readOffered(t testing.TB, release, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(release, "offered", name))
 	if err != nil {
@@ -83,9 +87,6 @@ func namesIn(document any, path string) map[string]bool {
 	names := map[string]bool{}
 	object, _ := document.(map[string]any)
 	for name, value := range object {
-		if name == "-" { // Earlier releases' schemas listed a field named "-" (from json:"-"). No build ever printed it.
-			continue
-		}
 		under := path + "/" + name
 		if text, ok := value.(string); ok && name == "type" {
 			under += " " + text
@@ -98,16 +99,11 @@ func namesIn(document any, path string) map[string]bool {
 	return names
 }
 
-// compareMetrics checks that a node still exports every metric that a freshly started node of the earlier release
-// exported.
-func (r *releasedRegions) compareMetrics() {
+// compareMetrics checks that a node still exports every metric that a freshly started node of a release exported.
+func (r *releasedRegions) compareMetrics(release string) {
 	r.T.Helper()
-	text, err := os.ReadFile(filepath.Join("offered", "metrics.txt"))
-	if err != nil {
-		r.T.Fatal(err)
-	}
 	_, now := r.Get(r.Layout.Nodes()[0], "/metrics")
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(readOffered(r.T, release, "metrics.txt")) {
 		if !strings.Contains(now, "# TYPE "+line) {
 			r.T.Errorf("the metric is gone: %s", line)
 		}

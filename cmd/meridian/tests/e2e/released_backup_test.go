@@ -9,6 +9,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store"
 )
 
 // A backup of the data of release v0.1.0, at feature level 1, passes "backup check" and "backup drill". A node that is
@@ -58,6 +59,9 @@ func (r *releasedRegions) restore(backup, keyFile string, flags ...string) {
 	r.reprieve = 7 * 24 * time.Hour
 	r.Start(n)
 	r.WaitReady(n)
+	if level := r.featureLevel(n); level < store.FloorLevel {
+		r.T.Errorf("the restored region has feature level %d, want %d", level, store.FloorLevel)
+	}
 	waitUsable(r.Regions, region)
 }
 

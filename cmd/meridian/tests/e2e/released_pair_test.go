@@ -20,7 +20,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
-	"meridian/store"
 )
 
 // This build runs on the data of two regions that an earlier release has paired. Both regions must give the responses
@@ -40,6 +39,9 @@ func TestReleasedPair(t *testing.T) {
 	})
 }
 
+// oldestProfileLevel is the feature level of v0.4.0, the first release that stored a partner's profile.
+const oldestProfileLevel = 9
+
 // Under an earlier release, each region of a pair stored two facts from its partner (the "profile"): the DNS name that
 // both regions share, and the partner's feature level. This build must report both from the stored data. It cannot have
 // fetched them again, because the test gives the partner a new port and CA.
@@ -48,7 +50,7 @@ func TestReleasedPartnerProfile(t *testing.T) {
 		r := startReleased(t, filepath.Join(release, "pair"))
 		for _, n := range r.Layout.Nodes() {
 			pair := r.statusPage(n).Status.Pair
-			if pair == nil || pair.SharedName != "kms.example.test" || pair.PartnerLevel < store.OneNameLevel {
+			if pair == nil || pair.SharedName != "kms.example.test" || pair.PartnerLevel < oldestProfileLevel {
 				t.Errorf("%s reports %+v; want the name kms.example.test and the partner's feature level", n.ID, pair)
 			}
 		}
