@@ -6,7 +6,7 @@
 //   - every ciphertext decrypts in both regions, once the replica has been confirmed;
 //   - no region serves a key after it was reported to have disabled it.
 //
-// They check no time limits. The tests with an older release need the tag upgrade and -upgrade.from BINARY.
+// They check no time limits. The tests with the last release need the tag upgrade and -upgrade.from BINARY.
 package failover
 
 import (

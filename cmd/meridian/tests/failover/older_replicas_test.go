@@ -12,9 +12,9 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 )
 
-// Regions are upgraded separately, so keys must replicate between the current build and an older release that supports
-// multi-region keys. Each region replicates one key to the other, where the replica is promoted to primary. The test
-// then upgrades the older region, and changes each key in its new primary region.
+// Regions are upgraded separately, so keys must replicate between the current build and the last release. Each region
+// replicates one key to the other, where the replica is promoted to primary. The test then upgrades the older region,
+// and changes each key in its new primary region.
 func TestReplicationWithAnOlderRelease(t *testing.T) {
 	r, newer, older := startWithOlderRelease(t)
 	o := &operator{t: t, regionsFile: r.RegionsFile()}
@@ -24,28 +24,8 @@ func TestReplicationWithAnOlderRelease(t *testing.T) {
 	fromOlder := o.replicateAndPromote(older, newer)
 
 	restartWithThisBuild(r, older, fromNewer)
-	o.run(older, "cluster", "upgrade")
 	o.change(fromNewer, older, newer)
 	o.change(fromOlder, newer, older)
-}
-
-// startWithOlderRelease starts a region of this build and one of the older release.
-func startWithOlderRelease(t *testing.T) (r *harness.Regions, newer, older *devregion.Region) {
-	if *olderBinary == "" {
-		t.Fatal("-upgrade.from must name the binary of an older release")
-	}
-	clitest.Isolate(t)
-	r = harness.PrepareRegions(t, 2, 1)
-	newer = r.Layout.Regions[0]
-	older = r.Layout.Regions[1]
-	r.Start(newer.Nodes...)
-	r.Launcher.Binary = *olderBinary
-	r.Start(older.Nodes...)
-	r.Launcher.Binary = harness.Binary
-	r.WaitReady(r.Layout.Nodes()...)
-	transportKey(t, r.Client(newer))
-	transportKey(t, r.Client(older))
-	return r, newer, older
 }
 
 // restartWithThisBuild upgrades the nodes of the older region to the current build. It then waits until that region can

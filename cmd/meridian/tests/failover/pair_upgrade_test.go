@@ -3,9 +3,11 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"os/exec"
 	"strings"
 	"sync"
@@ -14,37 +16,29 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
 )
 
-// Two paired regions run an older release, and are upgraded node by node, one region after the other. No call may fail.
-// At each step, a key that is disabled in one region must be disabled in the other.
+var creatorBinary = flag.String("upgrade.creator", "", "the meridian binary of a release below the floor, which creates the pair")
+
+// Two paired regions run the last release. They are upgraded node by node, one region after the other, then downgraded,
+// and upgraded again. No read or write may fail. At each step, a key that is disabled in one region must be disabled in
+// the other. With -upgrade.creator, both regions begin below the floor.
 //
 // Afterwards, one region declares the other lost (a takeover). It must then reject an EnableKey that was signed before
 // the takeover, because that request could be a replay.
 func TestPairOfAnOlderReleaseUpgradesUnderLoad(t *testing.T) {
-	clitest.Isolate(t)
-	r := harness.PrepareRegions(t, 2, 3)
-	r.Launcher.Binary = *olderBinary
-	r.Start(r.Layout.Nodes()...)
-	r.Launcher.Binary = harness.Binary
-	r.WaitReady(r.Layout.Nodes()...)
+	r, o := startPairOfLastRelease(t)
 	first := r.Layout.Regions[0]
 	second := r.Layout.Regions[1]
-	transportKey(t, r.Client(first))
-	transportKey(t, r.Client(second))
-	o := &operator{t: t, regionsFile: r.RegionsFile()}
-	pairing := exec.Command(*olderBinary, "region", "pair", o.regionsFile, "--regions", o.regionsFile, "--region", first.ID)
-	if out, err := pairing.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v: %s", pairing, err, out)
-	}
 	o.run(first, "key", "create", "--alias", "alias/load")
 	key := o.run(first, "key", "create", "--quiet")
 
-	stopLoad := startRoundTrips(t, r.Client(first), r.Client(second))
+	stopLoad := startApplication(t, r.Client(first), r.Client(second))
 	revoke := func(in, other *devregion.Region) {
 		t.Helper()
 		o.run(in, "key", "disable", key, "--yes", "--reason", "test")
@@ -53,47 +47,97 @@ func TestPairOfAnOlderReleaseUpgradesUnderLoad(t *testing.T) {
 		}
 		o.run(first, "key", "enable", key)
 	}
-	for _, region := range r.Layout.Regions {
-		for _, n := range region.Nodes {
-			r.Stop(n)
-			r.Start(n)
-			r.WaitReady(n)
-			revoke(first, second)
-			revoke(second, first)
+	for _, binary := range []string{harness.Binary, *olderBinary, harness.Binary} {
+		for _, region := range r.Layout.Regions {
+			leader := r.Leader(region)
+			for _, n := range append(harness.Others(region, leader), leader) {
+				r.Stop(n)
+				startBuild(r, binary, n)
+				r.WaitReady(n)
+				revoke(first, second)
+				revoke(second, first)
+			}
 		}
-		o.run(region, "cluster", "upgrade")
-		revoke(first, second)
-		revoke(second, first)
 	}
 	stopLoad()
 	for _, region := range r.Layout.Regions {
-		if !clitest.Eventually(func() bool { return pairStatus(t, r.Client(region)).PartnerLevel == store.FeatureLevel }) {
+		if !clitest.Eventually(func() bool { return pairStatus(t, r.Client(region)).PartnerLevel >= store.FloorLevel }) {
 			t.Errorf("%s has not learned its partner's feature level", region.ID)
 		}
 	}
 	requireTakeoverEndsReplays(o, r, key)
 }
 
-// startRoundTrips encrypts in each region and decrypts in the other, until stop is called. Any failure fails the test.
-func startRoundTrips(t *testing.T, a, b *client.Client) (stop func()) {
+// startPairOfLastRelease starts two paired regions of three nodes, which run the last release.
+func startPairOfLastRelease(t *testing.T) (*harness.Regions, *operator) {
+	clitest.Isolate(t)
+	r := harness.PrepareRegions(t, 2, 3)
+	nodes := r.Layout.Nodes()
+	creator := cmp.Or(*creatorBinary, *olderBinary)
+	startBuild(r, creator, nodes...)
+	r.WaitReady(nodes...)
+	for _, region := range r.Layout.Regions {
+		transportKey(t, r.Client(region))
+	}
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	first := r.Layout.Regions[0]
+	pairing := exec.Command(creator, "region", "pair", o.regionsFile, "--regions", o.regionsFile, "--region", first.ID)
+	if out, err := pairing.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v: %s", pairing, err, out)
+	}
+	if *creatorBinary == "" {
+		return r, o
+	}
+	r.Stop(nodes...)
+	startBuild(r, *olderBinary, nodes...)
+	r.WaitReady(nodes...)
+	for _, n := range nodes {
+		var page cli.OpsStatus
+		_, body := r.Get(n, "/status")
+		if err := json.Unmarshal([]byte(body), &page); err != nil {
+			t.Fatal(err)
+		}
+		if level := page.Status.FeatureLevel; level >= store.FloorLevel {
+			t.Fatalf("%s has feature level %d before the upgrade, want less than %d", n.ID, level, store.FloorLevel)
+		}
+	}
+	return r, o
+}
+
+// startApplication calls both regions until stop is called. It encrypts in each region and decrypts in the other, and
+// it creates and changes keys in each. Any failure fails the test.
+func startApplication(t *testing.T, a, b *client.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	for _, direction := range [][2]*client.Client{{a, b}, {b, a}} {
+	repeat := func(name string, interval time.Duration, call func() error) {
 		running.Go(func() {
 			count := 0
-			for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
-				var encrypted struct{ CiphertextBlob string }
-				_, err := direction[0].Call(ctx, "GenerateDataKey", params{"KeyId": "alias/load"}, &encrypted)
-				if err == nil {
-					_, err = direction[1].Call(ctx, "Decrypt", params{"CiphertextBlob": encrypted.CiphertextBlob}, nil)
-				}
-				if err != nil && ctx.Err() == nil {
-					t.Errorf("round trip %d: %v", count, err)
+			for pace := time.Tick(interval); ctx.Err() == nil; <-pace {
+				if err := call(); err != nil && ctx.Err() == nil {
+					t.Errorf("%s %d: %v", name, count, err)
 					return
 				}
 				count++
 			}
-			t.Logf("%d round trips", count)
+			t.Logf("%d %ss", count, name)
+		})
+	}
+	for here, there := range map[*client.Client]*client.Client{a: b, b: a} {
+		repeat("round trip", 20*time.Millisecond, func() error {
+			var encrypted harness.CryptResponse
+			if _, err := here.Call(ctx, "GenerateDataKey", params{"KeyId": "alias/load"}, &encrypted); err != nil {
+				return err
+			}
+			_, err := there.Call(ctx, "Decrypt", params{"CiphertextBlob": encrypted.CiphertextBlob}, nil)
+			return err
+		})
+		repeat("new key", 100*time.Millisecond, func() error {
+			var created harness.KeyResponse
+			if _, err := here.Call(ctx, "CreateKey", nil, &created); err != nil {
+				return err
+			}
+			_, err := here.Call(ctx, "DisableKey", params{"KeyId": created.KeyMetadata.KeyId}, nil)
+			return err
 		})
 	}
 	stop = func() {

@@ -21,7 +21,7 @@ import (
 var shortWaitBinary = flag.String("purges.binary", "", "this build with short waiting periods; see .ci/run full purges")
 
 // shortUndeleteWindow is how long a deleted key can still be undeleted. The test runs the current build in one region
-// and an older release in the other, and CI builds both with this value for store.UndeleteWindow.
+// and the last release in the other, and CI builds both with this value for store.UndeleteWindow.
 const shortUndeleteWindow = 4 * time.Minute
 
 // Two paired regions have 10,000 deleted keys, half of them created in each region. All become due for purging while

@@ -264,14 +264,20 @@ var clockSteps = scenario{
 	pass: "reads and writes continue",
 }
 
-// rollingUpgrade is the scenario of TestRollingUpgrade. TestFaults does not run it, because it needs an earlier
-// release.
-var rollingUpgrade = scenario{
-	name:  "rolling upgrade",
-	fault: "upgrade from a release, downgrade, upgrade; then `cluster upgrade`, joins, `authority import` and a removal",
-	pass: "no client call fails; from the first release, tokens and users need `cluster upgrade` and old key policies grant nothing; " +
-		"from the second, permissions persist and the audit log has no gap",
-}
+// TestFaults does not run the scenarios of upgrade_test.go, because they need the binary of a release.
+var (
+	rollingUpgrade = scenario{
+		name:  "rolling upgrade",
+		fault: "upgrade from the last release, downgrade, upgrade; then joins, `authority import` and a removal",
+		pass:  "no client call fails, permissions persist and the audit log has no gap",
+		spare: 2,
+	}
+	upgradeFromBelowFloor = scenario{
+		name:  "rolling upgrade from below the floor",
+		fault: "upgrade from the last release at a low feature level, the leader last; then downgrade",
+		pass:  "the first upgraded follower raises the level, and no client call fails",
+	}
+)
 
 // leaveAlone injects no fault, and checks that every request gets a definite response.
 func leaveAlone(r *run) {

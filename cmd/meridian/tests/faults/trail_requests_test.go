@@ -91,8 +91,7 @@ func (t *auditLogs) countFailures() int {
 // unrecorded reports whether the request failed because the audit log was not writable. The request's audit record may
 // still appear later.
 func (o *op) unrecorded() bool {
-	// The older build that the upgrade test runs (commit 2e24710) says "audit trail" in this error.
-	return o.Outcome == unavailable && (strings.Contains(o.Error, "audit log") || strings.Contains(o.Error, "audit trail"))
+	return o.Outcome == unavailable && strings.Contains(o.Error, "audit log")
 }
 
 // mayLackRecord reports whether a request may have no audit record, such as one rejected before authentication.

@@ -20,51 +20,104 @@ import (
 	"meridian/store"
 )
 
-var earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
+var (
+	earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
+	creator = flag.String("upgrade.creator", "", "the meridian binary of a release below the floor, which creates the region")
+)
 
-// No client call fails while a region under load is upgraded node by node from an earlier release, downgraded, upgraded
+// No client call fails while a region under load is upgraded node by node from the last release, downgraded, upgraded
 // again, and given new members.
 func TestRollingUpgrade(t *testing.T) {
-	if *earlier == "" {
-		t.Fatal("-upgrade.from has to name the binary of an earlier release")
+	t.Parallel() // The gate runs it beside TestStoppedRegionStartsOnThisBuild, which mostly waits.
+	startUpgrade(t, rollingUpgrade, func(*run) {}, upgradeThereAndBack)
+}
+
+// A region runs the last release, but still has the feature level of the release that created it. Its leader would not
+// raise that level for a day, so the first upgraded follower must do so. No client call may fail.
+func TestRollingUpgradeFromBelowTheFloor(t *testing.T) {
+	if *creator == "" {
+		t.Fatal("-upgrade.creator has to name the binary of a release below the floor")
 	}
-	scenario{
-		name: rollingUpgrade.name, steady: true, smooth: true, overlap: 1000, spare: 2,
-		load: sizes{writers: 2, readers: 2, crypto: 1, trials: 4, contenders: 2},
-		set: []string{"raft.state_check=1s", "raft.snapshot_interval=1s", "raft.snapshot_threshold=20",
-			"raft.trailing_logs=" + strconv.Itoa(trailingLogs)},
-		prepare: func(r *run) { r.install(*earlier, r.region.nodes...) },
-		run:     upgradeThereAndBack,
-	}.start(t)
+	create := func(r *run) {
+		r.startRelease(*creator)
+		r.region.stop(r.region.nodes...)
+	}
+	startUpgrade(t, upgradeFromBelowFloor, create, upgradeLeaderLast)
+}
+
+// startUpgrade runs a scenario on a region of the last release, beside clients whose calls must all succeed. The
+// function create may give the region a history before that release starts.
+func startUpgrade(t *testing.T, s scenario, create func(*run), steps func(*upgrade)) {
+	if *earlier == "" {
+		t.Fatal("-upgrade.from has to name the binary of the last release")
+	}
+	s.steady = true
+	s.smooth = true
+	s.overlap = 1000
+	s.load = sizes{writers: 2, readers: 2, crypto: 1, trials: 4, contenders: 2}
+	s.set = append([]string{frequentStateChecks}, frequentSnapshots...)
+	s.prepare = func(r *run) {
+		create(r)
+		r.install(*earlier, r.region.nodes...)
+	}
+	s.run = func(r *run) {
+		clients := startClients(r)
+		u := &upgrade{run: r}
+		u.checkCiphertexts()
+		steps(u)
+		clients.end()
+		// Each restart may lose one request, by closing an idle connection just as the request arrives on it.
+		r.countUnanswered(r.rounds)
+	}
+	s.start(t)
+}
+
+// frequentStateChecks is the setting that sameState needs.
+const frequentStateChecks = "raft.state_check=1s"
+
+// frequentSnapshots are the settings that outrun needs.
+var frequentSnapshots = []string{
+	"raft.snapshot_interval=1s", "raft.snapshot_threshold=20", "raft.trailing_logs=" + strconv.Itoa(trailingLogs),
 }
 
 // trailingLogs is how many log entries a leader keeps after a snapshot. A node that is further behind receives the
 // snapshot, which in this test comes from the other build.
 const trailingLogs = 100
 
-func upgradeThereAndBack(r *run) {
-	u := &upgrade{run: r, clients: startClients(r)}
-	u.checkCiphertexts()
-	u.level = u.earlierLevel()
-	if u.level < store.AccessLevel {
-		u.fromReleaseWithoutUsers()
-	} else {
-		u.fromReleaseWithUsers()
-	}
-	u.createNewKeySpecs(store.FeatureLevel)
+// upgradeThereAndBack installs this build on every node, then the last release, then this build again. A user must keep
+// exactly its permissions on every node at every step.
+func upgradeThereAndBack(u *upgrade) {
+	u.awaitLevel(store.FloorLevel)
+	u.createUser()
+	u.replaceAll(*binary)
+	u.replaceAll(*earlier)
+	u.replaceAll(*binary)
 	u.changeMembers()
-	u.clients.end()
-	// Each restart may lose one request, by closing an idle connection just as the request arrives on it.
-	r.countUnanswered(r.rounds)
 }
 
-// upgrade is the state of a rolling upgrade.
+// upgradeLeaderLast upgrades a region that is below the floor, and then puts the last release back.
+func upgradeLeaderLast(u *upgrade) {
+	leader := u.region.leader()
+	followers := u.region.without(leader)
+	if level := u.status(leader).FeatureLevel; level >= store.FloorLevel {
+		u.Fatalf("the region has feature level %d before the upgrade, want less than %d", level, store.FloorLevel)
+	}
+	u.replace(followers[0], *binary, func() {})
+	u.awaitLevel(store.FloorLevel)
+	if u.region.leader() == followers[0] {
+		u.Fatalf("%s has become the leader, so the test does not show that a follower raises the level", followers[0].id)
+	}
+	u.createUser()
+	u.replace(followers[1], *binary, func() {})
+	u.replace(leader, *binary, func() {})
+	u.replaceAll(*earlier)
+}
+
+// upgrade is the state of a region's upgrade.
 type upgrade struct {
 	*run
-	clients  *clients
-	level    uint32   // the highest feature level that the earlier release knows
 	sealed   []string // ciphertexts from both builds
-	user     *caller  // created by the earlier release; nil if that release has no users
+	user     *caller  // nil until createUser
 	otherKey string   // a key that the user above has no permission for
 }
 
@@ -86,52 +139,36 @@ func (n *node) readStatus() (nodeStatus, error) {
 	return page.Status, err
 }
 
-// earlierLevel waits until the new region has the highest feature level that the earlier release knows, and returns it.
-func (u *upgrade) earlierLevel() uint32 {
-	var s nodeStatus
-	u.retry(func() (err error) {
-		s, err = u.region.nodes[0].readStatus()
-		if err == nil && s.FeatureLevel < s.BuildLevel {
-			return fmt.Errorf("the region has feature level %d, and its build knows %d", s.FeatureLevel, s.BuildLevel)
-		}
+// status returns the status of a running node.
+func (r *run) status(n *node) (s nodeStatus) {
+	r.Helper()
+	r.retry(func() (err error) {
+		s, err = n.readStatus()
 		return err
 	})
-	return max(s.BuildLevel, store.FirstFeatureLevel)
+	return s
 }
 
-// fromReleaseWithoutUsers upgrades a region from the first release (commit be14486), which has no users, joins or audit
-// log. Users and joins must be rejected until the feature level is raised.
-func (u *upgrade) fromReleaseWithoutUsers() {
-	promised := u.promiseKey()
-	u.upgradeDowngradeUpgrade()
-	// Allow a gap in each node's audit log up to now, because the earlier build writes none.
-	for _, n := range u.region.nodes {
-		u.gaps = append(u.gaps, gap{member: n.member, until: time.Now()})
+// awaitLevel waits until every node has at least the given feature level.
+func (r *run) awaitLevel(want uint32) {
+	r.Helper()
+	for _, n := range r.region.nodes {
+		r.retry(func() error {
+			if level := r.status(n).FeatureLevel; level < want {
+				return fmt.Errorf("%s has feature level %d, want %d", n.id, level, want)
+			}
+			return nil
+		})
 	}
-	u.wantTokenRejected()
-	u.wantUserRejected()
-	u.raiseLevel()
-	u.tryUser(u.newUser(newcomer, u.load.stable), promised)
 }
 
-// fromReleaseWithUsers upgrades a region from the second release (commit 2e24710) or a later one. A user must keep
-// exactly its permissions on every node at every step, and the audit log must have no gap.
-func (u *upgrade) fromReleaseWithUsers() {
-	root := u.load.caller("other-key")
-	defer root.close()
-	u.otherKey = u.load.mustCreateKey(root)
-	u.user = u.newUser(newcomer, u.load.stable)
-	u.upgradeDowngradeUpgrade()
-	u.raiseLevel()
-}
-
-// upgradeDowngradeUpgrade installs the current build on every node, then the earlier one, then the current one again.
-func (u *upgrade) upgradeDowngradeUpgrade() {
-	u.replaceAll(*binary)
-	// Use only key specs that the earlier release knows. Any other key would keep that release from starting.
-	u.createNewKeySpecs(u.level)
-	u.replaceAll(*earlier)
-	u.replaceAll(*binary)
+// startRelease creates the region with a release, and waits until it has the highest feature level of that release.
+func (r *run) startRelease(build string) {
+	r.Helper()
+	r.install(build, r.region.nodes...)
+	r.region.start(r.region.nodes...)
+	r.region.waitReady(r.region.nodes...)
+	r.awaitLevel(r.status(r.region.nodes[0]).BuildLevel)
 }
 
 // replaceAll restarts each node with the given build, the leader last. The first node is kept down until it has fallen
@@ -139,61 +176,32 @@ func (u *upgrade) upgradeDowngradeUpgrade() {
 func (u *upgrade) replaceAll(build string) {
 	u.Helper()
 	leader := u.region.leader()
-	for i, n := range append(u.region.without(leader), leader) {
-		const mark = "Installed remote snapshot"
-		before := n.logged(mark)
-		u.withFault("replace the binary of", []*node{n}, func() {
-			u.region.stop(n)
-			u.install(build, n)
-			if i == 0 {
-				u.outrun(n)
-			}
-			u.region.start(n)
-			u.region.waitReady(n)
-			u.waitUsable(n)
-		})
-		if i == 0 && !eventually(waitLimit, func() bool { return n.logged(mark) > before }) {
-			u.Errorf("%s took no snapshot from a node of the other build", n.id)
-		}
-		u.checkCiphertexts()
-		u.sameState()
+	followers := u.region.without(leader)
+	first := followers[0]
+	const mark = "Installed remote snapshot"
+	before := first.logged(mark)
+	u.replace(first, build, func() { u.outrun(first) })
+	if !eventually(waitLimit, func() bool { return first.logged(mark) > before }) {
+		u.Errorf("%s took no snapshot from a node of the other build", first.id)
+	}
+	for _, n := range append(followers[1:], leader) {
+		u.replace(n, build, func() {})
 	}
 }
 
-// raiseLevel runs "cluster upgrade", which raises the region's feature level to that of this build. If the earlier
-// release lacks that level, it must then refuse to start, and log the reason once.
-func (u *upgrade) raiseLevel() {
+// replace restarts a node with the given build, and then checks the ciphertexts and the state of every node.
+func (u *upgrade) replace(n *node, build string, whileDown func()) {
 	u.Helper()
-	if output := u.retryClusterCommand("upgrade"); !strings.HasPrefix(output, fmt.Sprintf("feature level %d,", store.FeatureLevel)) {
-		u.Errorf("the region has %s; want %d", output, store.FeatureLevel)
-	}
-	if u.level == store.FeatureLevel {
-		return // The feature level has not risen, so the earlier build can still run.
-	}
-	n := u.region.nodes[0]
-	u.withFault("go back too late with", []*node{n}, func() {
-		const refusal = "state needs a newer version of Meridian"
+	u.withFault("replace the binary of", []*node{n}, func() {
 		u.region.stop(n)
-		u.install(*earlier, n)
-		u.mustNotStart(n, "after the level was raised")
-		if output := n.logged(refusal); output != 1 {
-			u.Errorf("%s logged %d times that its build is too old, want once%s", n.id, output, n.logTail())
-		}
-		u.install(*binary, n)
+		u.install(build, n)
+		whileDown()
 		u.region.start(n)
 		u.region.waitReady(n)
+		u.waitUsable(n)
 	})
 	u.checkCiphertexts()
 	u.sameState()
-}
-
-// wantTokenRejected checks that the region refuses to issue a token for adding a node. It must refuse as long as it
-// could still be downgraded to a build that does not support such tokens.
-func (u *upgrade) wantTokenRejected() {
-	output, err := u.clusterCommand(u.region.nodes[0], "token")
-	if err == nil || !strings.Contains(output, "meridian cluster upgrade") || strings.Contains(output, "\n") {
-		u.Errorf("a token before the level is raised: %v, %q; want one line that says what to do", err, output)
-	}
 }
 
 // changeMembers adds two voters to the region that the earlier release created, and removes an original one.
@@ -300,8 +308,8 @@ func (u *upgrade) encrypt(c *caller, n *node) (blob string, o op) {
 	return out.CiphertextBlob, o
 }
 
-// checkCiphertexts encrypts on every node, and then decrypts all ciphertexts so far on every node. If the earlier
-// release created a user, it also checks on every node that this user can use its own key and not another.
+// checkCiphertexts encrypts on every node, and then decrypts all ciphertexts so far on every node. After
+// createUser, it also checks on every node that this user can use its own key and not another.
 func (u *upgrade) checkCiphertexts() {
 	u.Helper()
 	c := u.load.caller("exchange")

@@ -4,18 +4,21 @@ package faults
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strings"
-
-	"meridian/cluster/api/client"
-	"meridian/store"
 )
 
 // newcomer is the first user of an upgraded region.
 const newcomer = "newcomer"
 
-// promiseKey creates a key whose policy allows the user "newcomer", who does not exist yet. The earlier release stores
+// createUser creates the user whose permissions checkCiphertexts checks from then on.
+func (u *upgrade) createUser() {
+	root := u.load.caller("other-key")
+	defer root.close()
+	u.otherKey = u.load.mustCreateKey(root)
+	u.user = u.newUser(newcomer, u.load.stable)
+}
+
+// promiseKey creates a key whose policy allows the user "newcomer", who does not exist yet. The first release stores
 // key policies without enforcing them.
 func (u *upgrade) promiseKey() string {
 	c := u.load.caller("promise")
@@ -25,26 +28,9 @@ func (u *upgrade) promiseKey() string {
 	return key
 }
 
-// wantUserRejected checks that CreateUser is rejected. It must be, as long as the region can still be downgraded to a
-// release that does not support users.
-func (u *upgrade) wantUserRejected() {
-	c := u.load.caller("early")
-	defer c.close()
-	for _, n := range u.region.nodes {
-		_, err := c.clients[n].CallVersion(u.Context(), client.RAMVersion, "CreateUser", map[string]string{"UserName": newcomer}, nil)
-		var refusal *client.Error
-		if !errors.As(err, &refusal) || refusal.Code != "UnsupportedOperation" ||
-			!strings.Contains(refusal.Message, fmt.Sprintf("needs feature level %d,", store.AccessLevel)) {
-			u.Errorf("CreateUser at %s before the level is raised: %v; want a refusal that names the level", n.id, err)
-		}
-	}
-}
-
-// tryUser checks that the user can use its own key on every node. It also checks a second key (the parameter promised).
-// That key's policy allows the user, but was stored by a release that did not enforce policies. The user must be denied
-// that key until the operator activates the policy with "policy check".
-func (u *upgrade) tryUser(user *caller, promised string) {
-	u.encryptEverywhere(user, "its own key", u.load.stable, "")
+// activatePolicy checks the key of promiseKey. The user must be denied that key until the operator activates its policy
+// with "policy check".
+func (u *upgrade) activatePolicy(promised string) {
 	checkPolicies := func(want string, flags ...string) {
 		output, err := meridian(u.environment(u.region.nodes[0]), append([]string{"policy", "check", "--judge", "--all"}, flags...)...)
 		if err != nil || !strings.Contains(output, newcomer+" gains ") || !strings.Contains(output, want) {
@@ -52,9 +38,9 @@ func (u *upgrade) tryUser(user *caller, promised string) {
 		}
 	}
 	checkPolicies("nothing was changed")
-	u.encryptEverywhere(user, "a key whose old policy is inactive", promised, "Forbidden.NoPermission")
+	u.encryptEverywhere(u.user, "a key whose old policy is inactive", promised, "Forbidden.NoPermission")
 	checkPolicies("1 key policy activated", "--yes", "--reason", "upgraded")
-	u.encryptEverywhere(user, "a key whose policy was activated", promised, "")
+	u.encryptEverywhere(u.user, "a key whose policy was activated", promised, "")
 }
 
 // encryptEverywhere has a user call Encrypt on every node, and expects an error code, or success if code is empty.
