@@ -129,7 +129,7 @@ func TestSetKeyPolicyConflictsIfTheTagsChangedSinceTheyWereRead(t *testing.T) {
 // where other changes to an issuer cause no conflict.
 func TestWriteConflictsWithTheRemovalOfItsIssuer(t *testing.T) {
 	r := regionWithUsers(t)
-	r.mustApply(&storepb.RaiseFeatureLevel{Level: IssuerLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: PairLevel})
 	issuer := newIssuer("A", "cluster")
 	issuer.Issuer.Revision = r.mustApply(issuer).CommandIndex
 	eve := newUser("eve")

@@ -20,7 +20,7 @@ func newIssuer(letter, name string) *storepb.SetIssuer {
 
 func TestIssuerChangesOnlyFromItsCurrentRevisionAndStaysRemoved(t *testing.T) {
 	r := regionWithUsers(t)
-	r.mustApply(&storepb.RaiseFeatureLevel{Level: IssuerLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: PairLevel})
 	r.mustApply(newIssuer("A", "cluster"))
 	created := r.index
 	r.mustReject(codeConflict, newIssuer("A", "cluster")) // an update without the issuer's current revision
@@ -59,7 +59,7 @@ func TestLimitOfLockOuts(t *testing.T) {
 
 func TestMalformedIssuerIsRejected(t *testing.T) {
 	r := newRegion(t)
-	r.mustApply(&storepb.RaiseFeatureLevel{Level: IssuerLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: PairLevel})
 	r.wantRejected(invalidResult("a malformed or removed issuer"), newIssuer("A", ""))
 	r.mustApply(newIssuer("A", "cluster"))
 }

@@ -105,7 +105,7 @@ func (v *View) PartnerHasVersionsSince(since, awaitedSince time.Time) (bool, err
 	region, _ := v.Region()
 	isActive := p.GetState() == storepb.Pair_ACTIVE && p.ConvertFrom == nil
 	isHealthy := isActive && p.AwaySinceMs == 0 && !p.PartnerLacksKeys
-	if !isHealthy || region.FeatureLevel < ConfirmedKeysLevel {
+	if !isHealthy || region.FeatureLevel < confirmedKeysLevel {
 		return false, err
 	}
 	oldest, err := v.readQueue(storepb.PairItem_KEY, p.Acknowledged, 1)

@@ -101,7 +101,7 @@ func (a *applier) changePair(c *storepb.ChangePair) (*storepb.Result, error) {
 		pair.CarryNames(a.pair(), next, c)
 	}
 	if next.State == storepb.Pair_ENDED && a.pair().HasTakenOver() {
-		next.EndedAsSurvivor = a.featureLevel() >= FenceLevel
+		next.EndedAsSurvivor = a.featureLevel() >= fenceLevel
 	}
 	a.putPair(next)
 	return okResult(), nil
@@ -274,7 +274,7 @@ func (a *applier) convertKey(rawID []byte) {
 	k := proto.CloneOf(old)
 	pair.ConvertKey(k, a.pair(), a.replicaEnv())
 	isOwnDeletion := k.Pairing.IsPaired() && isDeletedHere(k) && replica.IsPrimary(k.Replication, a.regionID())
-	if isOwnDeletion && a.featureLevel() >= SafeRejoinLevel { // for example, a copy was promoted while pending deletion
+	if isOwnDeletion && a.featureLevel() >= safeRejoinLevel { // for example, a copy was promoted while pending deletion
 		k.Replication.StateBeforeOrder = storepb.KeyState_ENABLED
 		a.trackRevocation(k, true)
 	}

@@ -271,7 +271,7 @@ func (s *pairSync) followDeletion(item *storepb.PairItem) {
 		if k := s.findPairedKey(item.Name); k != nil && k.Replication.PrimaryRegion == s.partner() {
 			s.deleteCopy(crypto.KeyID(item.Name), k)
 			s.dequeue(item)
-		} else if s.featureLevel() >= SafeRejoinLevel { // a restore, or a deletion with --here, may have come first
+		} else if s.featureLevel() >= safeRejoinLevel { // a restore, or a deletion with --here, may have come first
 			s.awaitHome(crypto.KeyID(item.Name))
 		}
 	}

@@ -78,10 +78,10 @@ func (s *pairSync) followKey(c *storepb.PairChange) *storepb.PairProblem {
 	}
 	// A copy that was soft-deleted, or that a restore had lost, may bring a revocation that its home lacks.
 	hasOwnRevocation := wasAbsent && addsRevocation(c.Revocations, plan.Key.GetPairing().GetRevocations())
-	if hasOwnRevocation && s.featureLevel() >= SafeRejoinLevel {
+	if hasOwnRevocation && s.featureLevel() >= safeRejoinLevel {
 		s.enqueue(c.Item, outboxChange{revocation: true})
 	}
-	if plan.Extra > 0 && s.featureLevel() >= SafeRejoinLevel { // the copy was soft-deleted, so no merge has seen them
+	if plan.Extra > 0 && s.featureLevel() >= safeRejoinLevel { // the copy was soft-deleted, so no merge has seen them
 		problem = newProblem(storepb.PairProblem_EXTRA_VERSIONS, "")
 		s.result.Waiting = false // the copy keeps its primary version, which the next merge may take
 	}

@@ -186,15 +186,15 @@ func TestMergeTakesNoVersionFromAKeyOfAnotherSpecOrOrigin(t *testing.T) {
 }
 
 // The partner region rotated a key while the two regions were apart. When they are merged again, the partner's new
-// version becomes the primary version here, but only if the feature level is at least KeptKeysLevel. Below that level
+// version becomes the primary version here, but only if the feature level is at least keptKeysLevel. Below that level
 // this region keeps its own primary version, because older builds do so.
 func TestMergeAdoptsThePartnersRotationOnlyFromKeptKeysLevel(t *testing.T) {
 	for _, tt := range []struct {
 		level       uint32
 		wantPrimary crypto.VersionID
 	}{
-		{level: KeptKeysLevel - 1, wantPrimary: version(ownKey)},
-		{level: KeptKeysLevel, wantPrimary: version(100)},
+		{level: keptKeysLevel - 1, wantPrimary: version(ownKey)},
+		{level: keptKeysLevel, wantPrimary: version(100)},
 	} {
 		t.Run(fmt.Sprint("level ", tt.level), func(t *testing.T) {
 			r := mergingRegionAt(t, tt.level)

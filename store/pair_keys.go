@@ -74,7 +74,7 @@ func (a *applier) requireNotReturning(isLocal bool) error {
 // checkPairAllows rejects a command that the region's pair forbids. The commands for users, named policies and the
 // states of keys check for themselves.
 func (a *applier) checkPairAllows(c *storepb.Command) error {
-	a.pairing.keepsKey = keepsKey(c) && a.featureLevel() >= KeptKeysLevel
+	a.pairing.keepsKey = keepsKey(c) && a.featureLevel() >= keptKeysLevel
 	p := a.pair()
 	if !p.Exists() {
 		return nil
@@ -151,7 +151,7 @@ func (a *applier) checkPairAllows(c *storepb.Command) error {
 // requireCanKeep rejects the cancellation of a deletion while the region is returning, because the survivor may have
 // merged the key already, and would delete it again. k may be nil.
 func (a *applier) requireCanKeep(k *storepb.KeyRecord) error {
-	if k == nil || a.featureLevel() < SafeRejoinLevel {
+	if k == nil || a.featureLevel() < safeRejoinLevel {
 		return nil
 	}
 	return a.requireNotReturning(k.Pairing.GetLocal())
@@ -165,7 +165,7 @@ func (a *applier) finishesTakeover(k *storepb.KeyRecord, primary string) bool {
 		return p.HasTakenOver()
 	}
 	isThird := primary != p.Partner && slices.Contains(k.Replication.Regions, primary)
-	return isThird && p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= SafeRejoinLevel
+	return isThird && p.State == storepb.Pair_SURVIVOR && a.featureLevel() >= safeRejoinLevel
 }
 
 // keepsKey reports whether a command cancels or prevents the deletion of a key.
@@ -345,7 +345,7 @@ func (a *applier) trackRemovedRegions(old, r *storepb.Replication) {
 	}
 	isListed := func(region string) bool { return slices.Contains(r.Regions, region) }
 	removed := slices.DeleteFunc(slices.Concat(old.RemovedRegions, replica.Others(old, a.pair().Partner)), isListed)
-	if !slices.Equal(removed, r.RemovedRegions) && a.featureLevel() >= SafeRejoinLevel {
+	if !slices.Equal(removed, r.RemovedRegions) && a.featureLevel() >= safeRejoinLevel {
 		r.RemovedRegions = removed
 	}
 }

@@ -59,7 +59,7 @@ func (s *pairSync) keepKey(c *storepb.PairChange) *storepb.PairProblem {
 	}
 	// After an undelete, the deletion is still the key's last global change, which the new copy has obeyed.
 	repeatsDeletion := plan.Accepted && replica.IsPendingGlobalDeletion(plan.Key) && !c.Key.PendingDeletion
-	if repeatsDeletion && s.featureLevel() >= SafeRejoinLevel {
+	if repeatsDeletion && s.featureLevel() >= safeRejoinLevel {
 		s.changeKey(crypto.KeyID(c.Item.Name), replica.CancelGlobalDeletion)
 	}
 	return problem
@@ -73,7 +73,7 @@ func (s *pairSync) isCopyOf(k *storepb.KeyRecord, share *storepb.KeyShare) bool 
 	}
 	primary := k.Replication.GetPrimaryRegion()
 	if primary != "" && primary != s.regionID() && primary != s.partner() {
-		return k.Pairing.IsPaired() && s.featureLevel() >= SafeRejoinLevel // its promotion was interrupted
+		return k.Pairing.IsPaired() && s.featureLevel() >= safeRejoinLevel // its promotion was interrupted
 	}
 	return k.Pairing.IsPaired() || slices.Contains(k.Replication.GetRegions(), s.partner())
 }
@@ -90,7 +90,7 @@ func (s *pairSync) adoptLocalKey(c *storepb.PairChange, k *storepb.KeyRecord) {
 func (s *pairSync) mergeRegions(k *storepb.KeyRecord, share *storepb.KeyShare) {
 	r := k.Replication
 	added, _ := pair.MergeRegions(r, share, s.partner(), PositionTime(s.next.Split.GetKeys()))
-	if len(added) > 0 && s.featureLevel() >= SafeRejoinLevel {
+	if len(added) > 0 && s.featureLevel() >= safeRejoinLevel {
 		r.Regions = append(r.Regions, added...)
 		slices.Sort(r.Regions)
 		r.DeletionDelivered = false
@@ -146,7 +146,7 @@ func (s *pairSync) keyMerge(c *storepb.PairChange, k *storepb.KeyRecord, share *
 func (s *pairSync) undeleteKept(c *storepb.PairChange, share *storepb.KeyShare) {
 	id := crypto.KeyID(c.Item.Name)
 	k := s.findDeletedKey(id)
-	if s.featureLevel() < KeptKeysLevel || !k.GetPairing().IsPaired() || !s.keyMerge(c, k, share).CancelsDeletion {
+	if s.featureLevel() < keptKeysLevel || !k.GetPairing().IsPaired() || !s.keyMerge(c, k, share).CancelsDeletion {
 		return
 	}
 	s.reinstateKey(id, k)
@@ -160,7 +160,7 @@ func (s *pairSync) undeleteKept(c *storepb.PairChange, share *storepb.KeyShare) 
 // mergeOrder merges a key's last global change, its deletion and its deletion protection. The caller must write k.
 func (s *pairSync) mergeOrder(c *storepb.PairChange, k *storepb.KeyRecord, share *storepb.KeyShare) {
 	env := s.replicaEnv()
-	if s.featureLevel() < KeptKeysLevel {
+	if s.featureLevel() < keptKeysLevel {
 		replica.OvertakeOrder(k, share, env)
 		return
 	}
@@ -188,7 +188,7 @@ func (s *pairSync) mergeOrder(c *storepb.PairChange, k *storepb.KeyRecord, share
 // isPrimaryReplaced reports whether the returning region had replaced a key's primary version. It must be called before
 // the key gets that region's versions.
 func (s *pairSync) isPrimaryReplaced(k *storepb.KeyRecord, share *storepb.KeyShare) bool {
-	if s.featureLevel() < KeptKeysLevel || k.Origin == originExternal {
+	if s.featureLevel() < keptKeysLevel || k.Origin == originExternal {
 		return false
 	}
 	theirs := record.VersionKey(crypto.KeyID(share.KeyId), crypto.VersionID(share.PrimaryVersion))
@@ -220,7 +220,7 @@ func (s *pairSync) takePrimary(k *storepb.KeyRecord, share *storepb.KeyShare) {
 // mayLackPrimary reports whether a third region of a key may lack the returning region's primary version. That region's
 // rotation has waited for the regions that it lists.
 func (s *pairSync) mayLackPrimary(k *storepb.KeyRecord, share *storepb.KeyShare) bool {
-	if s.featureLevel() < SafeRejoinLevel {
+	if s.featureLevel() < safeRejoinLevel {
 		return s.hasThirdRegion(k)
 	}
 	isUnlisted := func(region string) bool { return !slices.Contains(share.Regions, region) }

@@ -55,7 +55,7 @@ func isDeletedHere(k *storepb.KeyRecord) bool {
 // deletion too. An undelete leaves that change in place, so only the home can say whether it keeps the key.
 func (a *applier) hiddenDeletion(k *storepb.KeyRecord) *storepb.PairProblem {
 	isHidden := isDeletedHere(k) && k.Replication.GetOrder().GetKind() == storepb.Order_DELETE
-	if isHidden && k.Replication.PrimaryRegion == a.pair().GetPartner() && a.featureLevel() >= SafeRejoinLevel {
+	if isHidden && k.Replication.PrimaryRegion == a.pair().GetPartner() && a.featureLevel() >= safeRejoinLevel {
 		return newProblem(storepb.PairProblem_DELETED_HERE, "")
 	}
 	return nil
@@ -64,7 +64,7 @@ func (a *applier) hiddenDeletion(k *storepb.KeyRecord) *storepb.PairProblem {
 // wasDeletedHere reports whether a key's problem is its deletion in this region alone. Undoing that deletion must not
 // undo one of the key's home.
 func (a *applier) wasDeletedHere(item *storepb.PairItem) bool {
-	return a.findProblem(item).GetKind() == storepb.PairProblem_DELETED_HERE && a.featureLevel() >= SafeRejoinLevel
+	return a.findProblem(item).GetKind() == storepb.PairProblem_DELETED_HERE && a.featureLevel() >= safeRejoinLevel
 }
 
 // isPurgedKey reports whether a key for which wasDeletedHere holds has been purged since.

@@ -7,11 +7,11 @@ import (
 )
 
 // A paired region is restored from a backup that predates the pairing, and that has a lower feature level (the set of
-// features in use). The restore must raise the level to SafeRejoinLevel. At a lower level, the region would keep no
+// features in use). The restore must raise the level to safeRejoinLevel. At a lower level, the region would keep no
 // record of deleting a user that its partner still has.
 func TestRestoreFromBeforeThePairingRaisesTheLevel(t *testing.T) {
 	r := newRegion(t)
-	if before, _, err := r.store.Region(); err != nil || before.FeatureLevel >= SafeRejoinLevel {
+	if before, _, err := r.store.Region(); err != nil || before.FeatureLevel >= safeRejoinLevel {
 		t.Fatalf("the backup has level %d, want a lower one: %v", before.FeatureLevel, err)
 	}
 	r.must(r.store.ForceNewCluster(&NewClusterConfig{
@@ -22,8 +22,8 @@ func TestRestoreFromBeforeThePairingRaisesTheLevel(t *testing.T) {
 		Roster:    new(storepb.Roster),
 		Pair:      &PairNote{Partner: "west", Generation: 1},
 	}))
-	if after, _, err := r.store.Region(); err != nil || after.FeatureLevel != SafeRejoinLevel {
-		t.Errorf("the restored region has level %d, want %d: %v", after.FeatureLevel, SafeRejoinLevel, err)
+	if after, _, err := r.store.Region(); err != nil || after.FeatureLevel != safeRejoinLevel {
+		t.Errorf("the restored region has level %d, want %d: %v", after.FeatureLevel, safeRejoinLevel, err)
 	}
 }
 
@@ -38,11 +38,11 @@ func TestOnlyObjectsOfUnknownPairingAreTrackedAfterARestore(t *testing.T) {
 		fromPartner bool // the change came from the partner region, which therefore knows of it
 		want        bool
 	}{
-		{name: "unknown pairing", level: SafeRejoinLevel, want: true},
-		{name: "lower feature level", level: SafeRejoinLevel - 1},
-		{name: "paired", level: SafeRejoinLevel, pairing: &storepb.Pairing{Follows: true}},
-		{name: "local", level: SafeRejoinLevel, pairing: &storepb.Pairing{Local: true}},
-		{name: "change from the partner", level: SafeRejoinLevel, fromPartner: true},
+		{name: "unknown pairing", level: safeRejoinLevel, want: true},
+		{name: "lower feature level", level: safeRejoinLevel - 1},
+		{name: "paired", level: safeRejoinLevel, pairing: &storepb.Pairing{Follows: true}},
+		{name: "local", level: safeRejoinLevel, pairing: &storepb.Pairing{Local: true}},
+		{name: "change from the partner", level: safeRejoinLevel, fromPartner: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRegion(t)

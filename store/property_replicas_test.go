@@ -17,7 +17,7 @@ func linkingBodies(peer string) []any {
 		Wrapped:      []byte("secret"),
 	}
 	return []any{
-		&storepb.RaiseFeatureLevel{Level: ReplicaLevel},
+		&storepb.RaiseFeatureLevel{Level: policyLevel},
 		trustCommand(peer, 1),
 		&storepb.LinkRegion{Id: peer, Link: link},
 	}

@@ -92,7 +92,7 @@ func drawEntries(rt *rapid.T, r *testRegion) []Entry {
 	revisions := []int64{r.timestamp}
 	var users history
 	if rapid.Bool().Draw(rt, "users") {
-		level := rapid.SampledFrom([]uint32{AccessLevel, IssuerLevel}).Draw(rt, "level of users")
+		level := rapid.SampledFrom([]uint32{AccessLevel, PairLevel}).Draw(rt, "level of users")
 		commands = append(commands, r.command(&storepb.RaiseFeatureLevel{Level: level}))
 		users = history{}
 	}

@@ -140,7 +140,7 @@ func syncMessage(c *storepb.SyncReplicas, s *storepb.KeyShare, featureLevel uint
 		KeyShare:     s,
 		From:         c.From,
 		UsesPrimary:  ShareAlgorithm(s).UsesPrimaryVersion(),
-		AdoptsImport: featureLevel >= RejoinLevel,
+		AdoptsImport: featureLevel >= rejoinLevel,
 		UseVersions:  c.UseVersions,
 	}
 	for _, v := range c.Versions {

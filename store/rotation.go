@@ -145,7 +145,7 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 // discountAbandonedVersion sets the time of the last rotation back to the creation of the newest version in use, unless
 // a version is pending. A version that was abandoned never encrypts, so it must not postpone the next rotation.
 func (a *applier) discountAbandonedVersion(id crypto.KeyID, k *storepb.KeyRecord) {
-	if a.featureLevel() < RejoinLevel || k.Replication == nil || k.Origin == originExternal || len(k.NextVersion) > 0 {
+	if a.featureLevel() < rejoinLevel || k.Replication == nil || k.Origin == originExternal || len(k.NextVersion) > 0 {
 		return
 	}
 	newest := k.CreatedMs

@@ -105,7 +105,7 @@ func (a *applier) undeleteKey(c *storepb.UndeleteKey) (*storepb.Result, error) {
 		return nil, reject(storepb.Code_KEY_NOT_FOUND)
 	}
 	// The home's undelete restores both copies. A survivor has not promoted a deleted key that has a third region.
-	isSurvivor := a.pair().HasTakenOver() && a.featureLevel() >= SafeRejoinLevel
+	isSurvivor := a.pair().HasTakenOver() && a.featureLevel() >= safeRejoinLevel
 	if pair.AwaitsHome(k, a.regionID()) && k.Replication.PrimaryRegion != "" && !isSurvivor {
 		return nil, a.requireHome(k.Pairing, k.Replication.PrimaryRegion)
 	}

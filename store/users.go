@@ -87,7 +87,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 		}
 	}
 	if u == nil {
-		if old.Transferred() && a.featureLevel() >= PolicyLevel {
+		if old.Transferred() && a.featureLevel() >= policyLevel {
 			tombstone := &storepb.DeletedUser{Transfers: old.Transfers}
 			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), tombstone)
 		}

@@ -139,7 +139,7 @@ var rarePairMutants = []pairMutant{
 	},
 	{
 		"an unpair ends the takeover", "TestSurvivorThatHasUnpairedStillReportsItsTakeover", revokedServes,
-		mutant.Edit{Path: "store", Old: "a.featureLevel() >= FenceLevel", New: "false"},
+		mutant.Edit{Path: "store", Old: "a.featureLevel() >= fenceLevel", New: "false"},
 	},
 	{
 		"a new access key does not wait", "TestAccessKeyIsNeverInForceBeforeAnEarlierRevocationOfAKey", neverAllowed,

@@ -20,7 +20,7 @@ import (
 // link stores the secret that this region shares with region r2 for replication. The secret is wrapped with the given
 // region name as associated data. With any name but "r2", unwrapping it later fails.
 func (r *region) link(wrappedFor string) {
-	level := &storepb.RaiseFeatureLevel{Level: store.ReplicaLevel}
+	level := &storepb.RaiseFeatureLevel{Level: 7} // the first level with multi-region keys
 	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: level}})
 	if len(must(store.FromView(r.state, (*store.View).TrustedRegions))) == 0 {
 		trust := &storepb.TrustRegion{Region: &storepb.TrustedRegion{Id: "r2", TransportKey: random(32)}, Limit: 1}

@@ -186,7 +186,7 @@ func (p *Policy) Extended() bool {
 	return false
 }
 
-// HasNotPrincipal reports whether a key policy has a NotPrincipal, which builds before feature level 9 cannot parse.
+// HasNotPrincipal reports whether a key policy has a NotPrincipal.
 func (p *Policy) HasNotPrincipal() bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.NotPrincipals != nil })
 }

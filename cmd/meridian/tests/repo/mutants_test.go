@@ -175,7 +175,7 @@ var lifecycleMutants = []struct {
 	{
 		"a restore from before the pairing keeps a low level",
 		"store", "TestRestoreFromBeforeThePairingRaisesTheLevel",
-		mutant.Edit{Path: "store", Old: "level = SafeRejoinLevel //", New: "//"},
+		mutant.Edit{Path: "store", Old: "{Level: FloorLevel}", New: "{Level: PairLevel}"},
 	},
 }
 
