@@ -5,11 +5,10 @@ package faults
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -270,23 +269,12 @@ func (r *run) install(build string, nodes ...*node) {
 		if n.binary == "" {
 			n.binary = filepath.Join(r.TempDir(), "meridian")
 		}
-		r.must(copyProgram(build, n.binary+".new"))
+		// If this process wrote the file, the child of a parallel test could inherit it open, and exec would fail.
+		if out, err := exec.Command("cp", build, n.binary+".new").CombinedOutput(); err != nil {
+			r.Fatalf("copying %s: %v: %s", build, err, out)
+		}
 		r.must(os.Rename(n.binary+".new", n.binary))
 	}
-}
-
-func copyProgram(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o700)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Close())
 }
 
 // waitUsable waits until a node that reports ready also encrypts. That can take a moment: the node may return 503 for a
