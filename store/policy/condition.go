@@ -220,11 +220,6 @@ func (c *Condition) compileValues() error {
 	return nil
 }
 
-// isExtended reports whether builds before feature level 7 reject the condition.
-func (c *Condition) isExtended() bool {
-	return c.unsupported != nil || c.quantifier != "" || c.Key == KeyMFA || c.Key == KeyVPC || c.Key == KeyContextKeys
-}
-
 // Holds reports whether the request satisfies the condition. A condition that cannot be evaluated holds in a Deny and
 // does not hold in an Allow.
 func (c *Condition) Holds(r *Request) bool {

@@ -174,18 +174,6 @@ func (p *Policy) DeniesName(name string) bool {
 	})
 }
 
-// Extended reports whether the policy has a condition that builds before feature level 7 cannot parse.
-func (p *Policy) Extended() bool {
-	for i := range p.Statements {
-		for j := range p.Statements[i].Conditions {
-			if p.Statements[i].Conditions[j].isExtended() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // HasNotPrincipal reports whether a key policy has a NotPrincipal.
 func (p *Policy) HasNotPrincipal() bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.NotPrincipals != nil })

@@ -33,7 +33,7 @@ var raiseFeatureLevelAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRaiseFeatureLevel,
 	Summary: "Raises the region to the highest feature level that all its nodes support, which enables the new " +
-		"features of their builds. Older builds can no longer run in the region.",
+		"features of their builds. A build that lacks the level can no longer run in the region.",
 	ResponseFields: levelFields,
 	Errors:         []string{protocol.CodeUnsupportedOperation},
 	Handle:         handleRaiseFeatureLevel,

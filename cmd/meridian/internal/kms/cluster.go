@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"meridian/cluster/api/protocol"
-	"meridian/store"
 )
 
 // Member is a member of a region in the form in which commands print it. See client.ClusterNode for the meaning
@@ -83,18 +82,18 @@ func (c *Client) DescribeFeatureLevel(ctx context.Context) (FeatureLevels, error
 	return get[FeatureLevels](ctx, c, protocol.ActionDescribeFeatureLevel, nil)
 }
 
-// CheckFloorLevel returns an error with the upgrade step if the region is below store.FloorLevel. Such a region could
+// CheckFloorLevel returns an error with the upgrade step if the region is below protocol.FloorLevel. Such a region could
 // reject the changes of a region that it is connected to.
 func (c *Client) CheckFloorLevel(ctx context.Context) error {
 	levels, err := c.DescribeFeatureLevel(ctx)
-	if err != nil || c.Explain || levels.FeatureLevel >= store.FloorLevel {
+	if err != nil || c.Explain || levels.FeatureLevel >= protocol.FloorLevel {
 		return err
 	}
 	return fmt.Errorf("it is at feature level %d, but this command needs level %d. %s",
-		levels.FeatureLevel, store.FloorLevel, FloorAdvice)
+		levels.FeatureLevel, protocol.FloorLevel, FloorAdvice)
 }
 
-// FloorAdvice says how to raise another region to store.FloorLevel. A region of this version raises itself.
+// FloorAdvice says how to raise another region to protocol.FloorLevel. A region of this version raises itself.
 const FloorAdvice = "If it runs 0.9.0, run meridian cluster upgrade there. If it is older, " + protocol.UpgradeStep
 
 // RaiseFeatureLevel raises the region to the highest level that all its nodes support.

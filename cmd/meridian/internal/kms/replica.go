@@ -87,7 +87,7 @@ type NewReplica struct {
 	KeyState       string
 	Versions       int
 	AliasConflicts []string
-	Returned       *bool // the region had the key before; nil from an earlier release, which revokes nothing
+	Returned       bool // the region had the key before
 }
 
 // ReplicaAddition is the input of ReplicateKey.

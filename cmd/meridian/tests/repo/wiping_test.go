@@ -22,7 +22,6 @@ var unwipedSecrets = map[string][]string{
 		"cluster/backup.Manifest.OpenKeyring: ring (early return)",
 		"command/crypt.NewEncryptCommand: result.Plaintext",
 		"command/crypt.asymmetricFlags.tryVersions: result.Plaintext",
-		"command/crypt.decryptRequest.sendWithEitherContext: result.Plaintext",
 		"command/crypt.decryptRequest.sendWithFailover: _",
 		"command/crypt.explainAcrossRegions: _",
 		"command/crypt.reencryptFlags.reencryptInRegion: result.Plaintext",

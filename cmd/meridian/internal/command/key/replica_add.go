@@ -180,14 +180,11 @@ func (f *replicaAddFlags) add(
 		return nil, clierr.Wrap(err, "the copy in %s now follows %s, but is not a confirmed replica: ", f.to, k.Region)
 	case err != nil:
 		return nil, err
-	case body.Returned == nil && f.takeOver && k.State == "Disabled" && body.KeyState == "Enabled":
-		return nil, fmt.Errorf("the key is Disabled in %s, but its copy in %s still serves: run meridian key disable %s "+
-			"--everywhere --region %[1]s", k.Region, f.to, k.ID)
 	}
 	result.State = body.KeyState
 	result.Versions = body.Versions
 	result.AliasConflicts = body.AliasConflicts
-	result.hadCopy = result.hadCopy || body.Returned != nil && *body.Returned
+	result.hadCopy = result.hadCopy || body.Returned
 	result.ResponseInfo = info
 	return result, nil
 }

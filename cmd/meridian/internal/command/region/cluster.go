@@ -63,11 +63,11 @@ func newClusterUpgradeCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Raises the region's feature level to the highest level that its nodes support.
 Until then the nodes use only features that the previous build understands, so
 the region keeps working during a rolling upgrade and each node can be
-downgraded. Afterwards, an older build cannot start on the region's data.
+downgraded. Afterwards, the previous build cannot start on the region's data.
 
 Without this command, the region raises the level automatically once every node
 has run the newer build for 24 hours. The command fails while a reachable node
-runs an older build. An unreachable node must be upgraded before it can rejoin.`,
+lacks the level. An unreachable node must be upgraded before it can rejoin.`,
 		Example: `  meridian cluster upgrade --dry-run
   meridian cluster upgrade`,
 		Args: cli.NoArgs,
