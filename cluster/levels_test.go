@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 )
 
 // Each member reports the highest feature level that its build supports, and how long it has run that build.
@@ -97,5 +98,11 @@ func TestConditionsForRaisingTheFeatureLevel(t *testing.T) {
 		if got := test.levels.isSettled(); got != test.want {
 			t.Errorf("%s: isSettled returned %v, want %v", name, got, test.want)
 		}
+	}
+}
+
+func TestClientsKnowTheFloor(t *testing.T) {
+	if protocol.FloorLevel != store.FloorLevel {
+		t.Errorf("protocol.FloorLevel is %d, want %d", protocol.FloorLevel, store.FloorLevel)
 	}
 }
