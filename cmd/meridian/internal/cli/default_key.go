@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -44,20 +42,4 @@ func (s *Session) WarnOfPartnerDefault(ctx context.Context, k kms.Key) {
 		s.WarnAlways("key %s is %s in %s. That alias stops working when the key is deleted there.",
 			k.ID, protocol.FirstAlias, partner)
 	}
-}
-
-// DefaultKeyWarning returns the warning for a paired user whose permission names k, the default key of either region.
-// The remedy is an alias that both regions have: one of k.Aliases, or a new one.
-func DefaultKeyWarning(user string, k kms.Key) string {
-	home := k.Region
-	if k.Pairing.IsPaired() {
-		home = k.Pairing.Home
-	}
-	remedy := fmt.Sprintf("an alias of its own. To create one, run in %s: meridian alias create alias/key-%.8s %[2]s",
-		home, k.ID)
-	if i := slices.IndexFunc(k.Aliases, func(alias string) bool { return alias != protocol.FirstAlias }); i >= 0 {
-		remedy = k.Aliases[i] + " instead."
-	}
-	return fmt.Sprintf("user %s has a permission for key %s, which is %s in only one region of the pair. Calls with that "+
-		"name can fail after a failover, so let the application use %s", user, k.ID, protocol.FirstAlias, remedy)
 }

@@ -83,11 +83,6 @@ func (f *pairFlags) run(ctx context.Context, s *cli.Session, source string) erro
 	if err := view.checkConflicts(); err != nil {
 		return printThenFail(s, view, view.writeReviews, err)
 	}
-	for _, region := range []*cli.Session{p.here, p.there} {
-		if err := p.warnOfDefaultKey(ctx, region, f.leftOut); err != nil {
-			s.WarnAlways("could not check which users depend on %s: %v", protocol.FirstAlias, err)
-		}
-	}
 	if f.dryRun && !s.Explain {
 		return s.Value(view, view.write)
 	}
