@@ -94,7 +94,7 @@ var createUserAction = actions.Action{
 	Errors: []string{
 		protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser,
 		protocol.CodeInvalidParameterUserNameInvalidChars,
-		protocol.CodeInvalidParameterUserNameLength, protocol.CodeUnsupportedOperation,
+		protocol.CodeInvalidParameterUserNameLength,
 	},
 	Handle: handleCreateUser,
 }
