@@ -20,7 +20,7 @@ func TestPartnerTargetKeepsEveryFieldButTheRegion(t *testing.T) {
 func TestCopiedCredentialsAreComplete(t *testing.T) {
 	own := &Target{
 		Config:    client.Config{AccessKeyID: "id", Secret: []byte("secret"), Workload: new(client.Workload)},
-		KeySource: "source", Login: new(signin.Settings), LoginName: "login", isKeyNamed: true, hostCaller: "caller",
+		KeySource: "source", Login: new(signin.Settings), LoginName: "login", isKeyNamed: true, hostCaller: hostCaller{region: "r"},
 	}
 	other := new(Target)
 	other.copyCredentials(own)

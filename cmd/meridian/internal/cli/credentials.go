@@ -86,7 +86,7 @@ func (t *Target) useAccessKey(id string, secret crypto.Secret, source string) {
 	t.LoginName = ""
 	t.KeySource = source
 	t.isKeyNamed = false
-	t.hostCaller = ""
+	t.hostCaller = hostCaller{}
 }
 
 // findAccessKey sets the target's credentials from the first source that has any: the flags, the key that the target

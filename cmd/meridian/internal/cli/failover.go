@@ -40,7 +40,9 @@ func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*F
 	if slices.ContainsFunc(t.Endpoints, inFirst) || s.Target.Known != nil && s.Target.Known.ID == id {
 		return nil, clierr.UsageError("--failover %s: the command already calls that region; name a second one", id)
 	}
-	v.Flags.warnOfHostCaller(t, s.warnOf)
+	if err := v.Flags.checkHostCaller(t, s.warnOf); err != nil {
+		return nil, clierr.Wrap(err, "--failover %s: ", id)
+	}
 	second, err := s.WithTarget(t)
 	if err != nil {
 		return nil, clierr.Wrap(err, "--failover %s: ", id)

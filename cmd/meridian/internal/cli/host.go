@@ -185,7 +185,7 @@ func (t *Target) useHostCredentials(h *hostNode) error {
 		return hostError(err)
 	}
 	t.useAccessKey(h.Access.Root.ID, secret, h.source)
-	t.hostCaller = "root of region " + h.Region.ID
+	t.hostCaller = hostCaller{region: h.Region.ID, account: h.Region.Account}
 	t.CA = h.ca
 	t.OnlyCA = true
 	return nil
@@ -207,14 +207,10 @@ func (t *Target) fallBackToHostKey() error {
 	return t.useHostCredentials(h)
 }
 
-// hostOfEndpoints returns this host's node if the target or its partner has that node's endpoint and CA, or else nil.
+// hostOfEndpoints returns this host's node if the target has that node's endpoint and CA, or else nil.
 func (t *Target) hostOfEndpoints() *hostNode {
 	h, _ := loadHostNode() // the search for credentials reports an error
-	endpoints := t.Endpoints
-	if t.Partner != nil {
-		endpoints = slices.Concat(endpoints, t.Partner.Endpoints)
-	}
-	if h == nil || !slices.Contains(endpoints, h.AdvertisedEndpoint()) {
+	if h == nil || !slices.Contains(t.Endpoints, h.AdvertisedEndpoint()) {
 		return nil
 	}
 	if trusted := joinCAs(string(t.CA), ""); joinCAs(trusted, string(h.ca)) != trusted {

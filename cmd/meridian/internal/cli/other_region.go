@@ -15,10 +15,12 @@ func (v *APICommand) resolverOf(s *Session) resolver {
 // OtherRegion returns a copy of s that calls the region with this id.
 func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*Session, error) {
 	t, err := v.resolverOf(s).other(ctx, s.Target, id, asDestination)
+	if err == nil {
+		err = v.Flags.checkHostCaller(t, s.warnOf)
+	}
 	if err != nil {
 		return nil, err
 	}
-	v.Flags.warnOfHostCaller(t, s.warnOf)
 	return s.WithTarget(t)
 }
 
@@ -43,7 +45,7 @@ func (v *APICommand) OpenTransfer(ctx context.Context, s *Session, sourceID, toI
 	}
 	r := v.resolverOf(s)
 	if v.Flags.Region == "" {
-		if err := own.leaveKeyToOthers([]string{sourceID, toID}); err != nil {
+		if err := r.prepareHome(ctx, &own, []string{sourceID, toID}); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -56,8 +58,9 @@ func (v *APICommand) OpenTransfer(ctx context.Context, s *Session, sourceID, toI
 		return nil, nil, err
 	}
 	destination.Named = toID
-	v.Flags.warnOfHostCaller(source, s.warnOf)
-	v.Flags.warnOfHostCaller(destination, s.warnOf)
+	if err := cmp.Or(r.checkHostCaller(source, s.warnOf), r.checkHostCaller(destination, s.warnOf)); err != nil {
+		return nil, nil, err
+	}
 	from, errFrom := s.withPair(source)
 	to, errTo := s.WithTarget(destination)
 	if err := cmp.Or(errFrom, errTo); err != nil { // neither client has a connection yet

@@ -185,6 +185,9 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
 		targets[i], err = r.other(ctx, start, id, asDestination)
+		if err == nil {
+			err = f.checkHostCaller(targets[i], warnOnStderr)
+		}
 		if err == nil && start.File == nil {
 			err = targets[i].refreshEndpoints(ctx)
 		}
@@ -192,7 +195,6 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 			return nil, err
 		}
 		targets[i].warnIfLeavingDev(warnOnStderr)
-		f.warnOfHostCaller(targets[i], warnOnStderr)
 	}
 	return targets, nil
 }
@@ -214,7 +216,10 @@ func (r resolver) startingPoint(ctx context.Context, ids []string) (*Target, err
 		return start, r.addKnownKeyOrLogin(ctx, start)
 	}
 	// Otherwise the region is asked for those that it trusts, with the usual credentials.
-	return start, cmp.Or(r.addCredentials(ctx, start), start.leaveKeyToOthers(ids))
+	if err := r.addCredentials(ctx, start); err != nil {
+		return nil, err
+	}
+	return start, r.prepareHome(ctx, start, ids)
 }
 
 // refreshEndpoints replaces the endpoints with the region's current ones. If that request fails, the known endpoints

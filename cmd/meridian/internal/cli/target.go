@@ -34,7 +34,8 @@ type ClientFlags struct {
 	Timeout     time.Duration
 	consistency string
 	minIndex    uint64
-	warnings    []string // those that warnOfHostCaller has given
+
+	warnedRegions []string // those of which checkHostCaller has warned
 }
 
 // addTo declares the flags on a command and its subcommands. timeout is the default of --timeout.
@@ -82,8 +83,7 @@ type Target struct {
 	locatedBy       *signin.Login // set if the endpoints come from a login
 	isKeyNamed      bool          // a flag has named the access key or its profile
 	excludesPartner bool          // the partner may not stand in for the named region
-	hostCaller      string        // names the user and the region, if the access key comes from this host's files
-	replacedRegion  string        // the region of the environment, if this host's node is called in its place
+	hostCaller      hostCaller    // set if the access key comes from this host's files
 }
 
 // baseTarget validates the flags for signature, consistency and timeout, and returns a target with only those settings.
@@ -189,9 +189,6 @@ func (f *ClientFlags) findEndpoint(t *Target, loginRegion string) error {
 			return t.useRegionOfFile(dev, cmp.Or(f.Region, t.Known.ID), dev.name())
 		}
 		if h := t.hostOfEndpoints(); h != nil && !f.hasExplicitKey() {
-			if t.Region != h.Region.ID {
-				t.replacedRegion = t.Region
-			}
 			t.Region = ""
 			t.Partner = nil // root's access key is regional
 			t.useHost(h)

@@ -71,17 +71,13 @@ func (t *Target) warnOfDefault(warn func(error)) {
 const userKeyPrefix = "MRDU"
 
 // warnOfOverridden announces that a variable names an identity, but that another source has replaced it.
-// isCallerNamed means that an earlier warning has covered the variables with credentials.
-func (t *Target) warnOfOverridden(warn func(error), isCallerNamed bool) {
+func (t *Target) warnOfOverridden(warn func(error)) {
 	warnOf := func(ignored string) {
 		warn(fmt.Errorf("ignoring %s: calling %s with the credentials from %s",
 			ignored, cmp.Or(t.ID(), t.Named, t.Endpoints[0]), t.KeySource))
 	}
 	if login := Getenv(LoginVariable); login != "" && t.locatedBy == nil && t.LoginName != login {
 		warnOf(LoginVariable)
-	}
-	if isCallerNamed {
-		return
 	}
 	if profile := firstEnv(profileVariables...); profile != "" && t.KeySource != "profile "+profile && !t.isKeyNamed {
 		warnOf("the profile " + profile + " of the environment")

@@ -62,13 +62,34 @@ func (r resolver) throughTrust(ctx context.Context, home Target, id string) (*Ta
 	return r.trustedTarget(&home, trust, id, r.in)
 }
 
-// leaveKeyToOthers makes this host's node sign as root if one of the regions has no access key file. The environment
-// holds only one access key, which must then be meant for that region.
+// leaveKeyToOthers makes this host's node look up the regions as root if one of them has no access key file. The
+// environment holds only one access key, which must then be meant for that region.
 func (t *Target) leaveKeyToOthers(ids []string) error {
-	if t.IsHostNode() && !t.isKeyNamed && t.Login == nil && slices.ContainsFunc(ids, t.lacksKeyFileFor) {
+	if t.sharesKeyWith(ids) {
 		return t.useHostCredentials(t.host)
 	}
 	return nil
+}
+
+// prepareHome prepares home for a command that calls these regions, where "" stands for home. If home is among them,
+// root never acts in place of the environment's access key, so home must know that key.
+func (r resolver) prepareHome(ctx context.Context, home *Target, ids []string) error {
+	if !slices.Contains(ids, "") && !slices.Contains(ids, home.ID()) {
+		return home.leaveKeyToOthers(ids)
+	}
+	if r.isOffline || !home.sharesKeyWith(ids) || home.KeySource != keySourceEnv {
+		return nil
+	}
+	if err := home.checkAccessKeyKnown(ctx); err != nil {
+		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("%s: %w. Name a user for each region in --regions, or unset "+
+			"that key and store one of the other region on this host: %s", home.ID(), err, CreateUserCommand))
+	}
+	return nil
+}
+
+// sharesKeyWith reports whether t is this host's node, and one of the regions needs the environment's credentials.
+func (t *Target) sharesKeyWith(ids []string) bool {
+	return t.IsHostNode() && !t.isKeyNamed && t.Login == nil && slices.ContainsFunc(ids, t.lacksKeyFileFor)
 }
 
 // lacksKeyFileFor reports whether id is another region than t's, and has no access key file on this host.
@@ -100,7 +121,7 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *kms.Trust, id string, i
 	}
 	t := home.ForRegion(&d, string(keyFile))
 	if stored.AccessKeyID != "" {
-		t.hostCaller = stored.owner() + " of region " + id
+		t.hostCaller = hostCaller{region: id, user: stored.User}
 	}
 	err := f.findAccessKey(t, in)
 	if errors.Is(err, ErrNoAccessKey) {

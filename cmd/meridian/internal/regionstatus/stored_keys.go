@@ -35,8 +35,8 @@ func (k StoredKey) Revocation() string {
 	return fmt.Sprintf("on a host of %s, run meridian ak delete %s", k.Region, k.AccessKeyID)
 }
 
-// RootWarning explains the danger of an access key that is not known to be a user's, and what to do.
-func (k StoredKey) RootWarning() string {
+// rootWarning explains the danger of an access key that is not known to be a user's, and what to do.
+func (k StoredKey) rootWarning() string {
 	what := fmt.Sprintf("the root access key of %s (%s)", k.Region, k.AccessKeyID)
 	if !k.Root {
 		what = fmt.Sprintf("an access key of %s (%s) that is probably root's", k.Region, k.AccessKeyID)
@@ -64,7 +64,7 @@ func (r *Status) AddStoredKeys() {
 		key := NewStoredKey(region, file, content)
 		r.StoredKeys = append(r.StoredKeys, key)
 		if key.User == "" {
-			r.addProblem(runbookKeyOnHost, key.RootWarning())
+			r.addProblem(runbookKeyOnHost, key.rootWarning())
 		}
 	}
 }

@@ -72,13 +72,18 @@ var explained = []struct{ line, actions string }{
 	{"region describe --with-access-key", "GetTransportKey DescribeCluster"},
 	{
 		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN",
-		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity TrustRegion TrustRegion",
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity GetUser GetPolicy " +
+			"TrustRegion TrustRegion " +
+			"GetUser GetPolicy CreateUser ListTrustedRegions " +
+			"CreatePolicy ListPoliciesForUser AttachPolicyToUser ListAccessKeys CreateAccessKey",
 	},
 	{
 		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --both --replicas",
-		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity " +
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity GetUser GetPolicy " +
 			"DescribeFeatureLevel ListTrustedRegions DescribeFeatureLevel ListTrustedRegions " +
-			"TrustRegion TrustRegion TrustRegion TrustRegion GetTransportKey GetTransportKey LinkRegion LinkRegion",
+			"TrustRegion TrustRegion TrustRegion TrustRegion GetTransportKey GetTransportKey LinkRegion LinkRegion " +
+			"GetUser GetPolicy CreateUser ListTrustedRegions " +
+			"CreatePolicy ListPoliciesForUser AttachPolicyToUser ListAccessKeys CreateAccessKey",
 	},
 	{
 		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --create-user",

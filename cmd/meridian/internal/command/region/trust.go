@@ -19,7 +19,7 @@ import (
 type trustView struct {
 	Pins          []trustPin        `json:"pins"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
-	User          string            `json:"user,omitempty"`            // whose access key that is; empty for root
+	User          string            `json:"user,omitempty"`            // whose access key that is
 	Linked        bool              `json:"linked,omitempty"`          // the regions can replicate keys to each other
 	DryRun        bool              `json:"dry_run"`
 }
@@ -50,15 +50,16 @@ decrypt --failover works here while this region is down.
 
 FILE is the output of "meridian region describe" in the other region, or a file in
 the --regions format. A URL is queried if its certificate is signed by --other-ca
-or a system CA. Both a URL and --both need an access key for the other region. An
-access key that you supply is tested and then stored only on this host, with
-mode 0600. The command warns if that key is root's.
+or a system CA. Both a URL and --both need an access key for the other region. A
+user's access key that you supply is tested and then stored only on this host,
+with mode 0600.
 
---create-user does not store the supplied key. It uses it to create the user
-host.REGION.NODE in the other region, and stores that user's access key. The user
-may migrate data keys into that region, and out of it if it trusts this one. If the
-regions are linked, it may also promote keys. It may not decrypt. Repeating the
-command updates these permissions and replaces the access key.
+Root's access key is never stored, nor is any key under --create-user. The command
+uses it to create the user host.REGION.NODE in the other region, and stores that
+user's access key. The user may migrate data keys into that region, and out of it
+if it trusts this one. If the regions are linked, it may also promote keys. It may
+not decrypt. Repeating the command updates these permissions and replaces the
+access key.
 
 --replicas also links the two regions, so that "meridian key replica add" works
 between them. It needs --both, and the root access key of each region. Link them
@@ -73,7 +74,7 @@ again after either has been restored or has rotated its transport key.`,
 	c.Flags().BoolVar(&f.both, "both", false, "also make the other region trust this one")
 	c.Flags().BoolVar(&f.replicas, "replicas", false, "with --both: also link the regions, so that they can replicate keys")
 	c.Flags().BoolVar(&f.createUser, "create-user", false,
-		"create a user for this host in the other region, and store its access key instead of the supplied one")
+		"create a user for this host in the other region, even if the supplied access key is not root's")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -135,8 +136,8 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	if s.Explain {
 		return nil
 	}
-	if remote != nil {
-		if err := f.storeAccessKey(s, other.ID, view.AccessKeyFile, key); err != nil {
+	if remote != nil && !f.dryRun {
+		if err := replaceAccessKey(s, other.ID, view.AccessKeyFile, key, user != nil); err != nil {
 			return err
 		}
 	}
@@ -148,14 +149,15 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	return s.Value(view, view.write)
 }
 
-// planAccessKey returns the access key to store, and changes nothing. Under --create-user, the key has only its user's
-// name so far, and the user to provision is returned too.
+// planAccessKey returns the access key to store, and changes nothing. Under --create-user, or if the supplied key is
+// root's, the key has only its user's name so far, and the user to provision is returned too.
 func (f *trustFlags) planAccessKey(
 	ctx context.Context, home string, remote *cli.Session,
 ) (cli.StoredAccessKey, *hostUser, error) {
 	if !f.createUser {
-		key, err := remote.OwnAccessKey(ctx)
-		return key, nil, err
+		if key, err := remote.OwnAccessKey(ctx); err != nil || !key.Root {
+			return key, nil, err
+		}
 	}
 	user, err := newHostUser(home, remote)
 	if err != nil {
@@ -165,31 +167,14 @@ func (f *trustFlags) planAccessKey(
 	return cli.StoredAccessKey{User: user.name}, user, err
 }
 
-// storeAccessKey writes the access key of a region to file, except under --dry-run.
-func (f *trustFlags) storeAccessKey(
-	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey,
-) error {
-	if f.dryRun {
-		if key.Root {
-			s.WarnAlways("the root access key of %s would be stored on this host: add --create-user to store a "+
-				"user's instead", region)
-		}
-		return nil
-	}
-	return replaceAccessKey(s, region, file, key, f.createUser)
-}
-
-// replaceAccessKey writes the access key of a region to file. It warns if the file gets root's key, and if it had a key
-// that stays valid. isProvisioned says that the key is now its user's only one.
+// replaceAccessKey writes the access key of a region to file. It warns if the file had a key that stays valid.
+// isProvisioned says that the key is now its user's only one.
 func replaceAccessKey(
 	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey, isProvisioned bool,
 ) error {
 	previous, errPrevious := file.Read() // a file that cannot be read is replaced all the same
 	if err := file.Write(key); err != nil {
 		return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", region, err)
-	}
-	if key.Root {
-		s.WarnAlways("%s", regionstatus.NewStoredKey(region, file, key).RootWarning())
 	}
 	isStillValid := previous.AccessKeyID != key.AccessKeyID && (!isProvisioned || previous.User != key.User)
 	if errPrevious == nil && isStillValid {
