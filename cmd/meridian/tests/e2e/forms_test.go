@@ -252,7 +252,7 @@ const (
 // rollBackAndCompare rolls back the migration of a directory, and checks that each file has its original bytes.
 func (u user) rollBackAndCompare(files map[string]string) {
 	u.Helper()
-	u.mustRun("migrate rollback --journal keys.journal", 0, fmt.Sprintf("restored %d,", len(files)))
+	u.mustRun("migrate rollback --journal keys.journal --regions "+u.regions, 0, fmt.Sprintf("restored %d,", len(files)))
 	for name, was := range files {
 		if is := u.read(name); is != was {
 			u.Errorf("%s is %q after the rollback, and was %q", name, is, was)

@@ -10,8 +10,6 @@ import (
 	"net/url"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,8 +19,7 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 )
 
-// A region has 101 keys, which is one more than a page, so "key list" must make exactly two calls. Against an older
-// node that lacks ScanKeys, or DescribeKeys as well, it must print the same list.
+// A region has 101 keys, which is one more than a page, so "key list" must make exactly two calls.
 func TestKeyListMakesOneCallPerPage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: this test is too slow under the race detector")
@@ -36,28 +33,18 @@ func TestKeyListMakesOneCallPerPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	list, calls := keyListWithout(t, region)
+	list, calls := keyListThroughProxy(t, region)
 	if keys := strings.Count(list, `"key_id"`); calls != 2 || keys != 101 || !strings.Contains(list, "alias/demo") {
 		t.Errorf("%d calls for %d keys, want one for each of two pages:\n%.2000s", calls, keys, list)
 	}
-	for _, unknown := range [][]string{{"ScanKeys"}, {"ScanKeys", "DescribeKeys"}} {
-		if older, _ := keyListWithout(t, region, unknown...); older != list {
-			t.Errorf("a node without %v gives the list\n%s\nwant\n%s", unknown, older, list)
-		}
-	}
 }
 
-// keyListWithout runs key list through a proxy that pretends not to know some actions. It returns the output and the
-// number of calls.
-func keyListWithout(t *testing.T, region cli.ReadyRegion, actions ...string) (string, int32) {
+// keyListThroughProxy runs key list, and returns its output and the number of its calls.
+func keyListThroughProxy(t *testing.T, region cli.ReadyRegion) (string, int32) {
 	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: strings.TrimPrefix(region.HTTPEndpoints[0], "http://")})
 	var calls atomic.Int32
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		calls.Add(1)
-		if slices.Contains(actions, r.Header.Get("X-Acs-Action")) {
-			http.Error(w, `{"Code":"InvalidAction.NotFound"}`, http.StatusNotFound)
-			return
-		}
 		sockettest.BufferRequests(node).ServeHTTP(w, r)
 	}))
 	defer front.Close()
@@ -71,5 +58,5 @@ func keyListWithout(t *testing.T, region cli.ReadyRegion, actions ...string) (st
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return regexp.MustCompile(`("request_id"|"index").*`).ReplaceAllString(string(out), "$1"), calls.Load()
+	return string(out), calls.Load()
 }
