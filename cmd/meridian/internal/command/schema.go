@@ -26,7 +26,7 @@ type schemaNode struct {
 	Schema      string                 `json:"$schema,omitempty"`
 	Title       string                 `json:"title,omitempty"`
 	Description string                 `json:"description,omitempty"`
-	Type        string                 `json:"type,omitempty"`
+	Type        any                    `json:"type,omitempty"` // a name, or a list of names
 	Items       *schemaNode            `json:"items,omitempty"`
 	Properties  map[string]*schemaNode `json:"properties,omitempty"`
 	Additional  *schemaNode            `json:"additionalProperties,omitempty"`
@@ -73,6 +73,9 @@ func schemaOf(t reflect.Type) *schemaNode {
 	case reflect.Pointer:
 		return schemaOf(t.Elem())
 	case reflect.Slice:
+		if t.Elem().Kind() == reflect.Uint8 { // Base64
+			return &schemaNode{Type: "string"}
+		}
 		return &schemaNode{Type: "array", Items: schemaOf(t.Elem())}
 	case reflect.Map:
 		return &schemaNode{Type: "object", Additional: schemaOf(t.Elem())}
@@ -105,6 +108,9 @@ func (n *schemaNode) addFields(t reflect.Type) {
 		n.Properties[name] = schemaOf(f.Type)
 		if !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero") {
 			n.Required = append(n.Required, name)
+			if kind := f.Type.Kind(); kind == reflect.Slice || kind == reflect.Map || kind == reflect.Pointer {
+				n.Properties[name].Type = []any{n.Properties[name].Type, "null"}
+			}
 		}
 	}
 }

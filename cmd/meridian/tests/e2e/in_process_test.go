@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/command"
+	"meridian/cmd/meridian/tests/resultschema"
 )
 
 // flagCompletions is cobra's global registry of completions. It keeps every command tree alive, at over 1 MB each, and
@@ -35,5 +36,8 @@ func runInProcess(t testing.TB, args ...string) (code int, stdout, stderr string
 	root.SetOut(&out)
 	root.SetErr(&errOut)
 	code = cli.ReportError(&errOut, cli.Execute(t.Context(), root))
+	if err := resultschema.Check(args, out.String()); err != nil {
+		t.Error(err)
+	}
 	return code, out.String(), errOut.String()
 }

@@ -58,7 +58,7 @@ func TestUpgradeScripts(t *testing.T) {
 // runScripts runs the scripts in a directory of testdata.
 func runScripts(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
-		Dir: filepath.Join("testdata", dir),
+		Files: withSchemaChecks(t, filepath.Join("testdata", dir)),
 		Setup: func(e *testscript.Env) error {
 			runtime := filepath.Join(e.WorkDir, "run")
 			if err := os.Mkdir(runtime, 0o700); err != nil {
@@ -75,6 +75,7 @@ func runScripts(t *testing.T, dir string) {
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"waitfile": waitFile,
 			"exits":    exits,
+			"execjson": execJSON,
 			"ports":    portRows,
 			"until":    until,
 			"retry":    retryProgram,
@@ -118,7 +119,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE PROGRAM [ARGUMENT...]")
 	}
-	err := ts.Exec(args[1], args[2:]...)
+	err := execAndCheck(ts, args[1:])
 	code := "0"
 	if exit, ok := err.(*exec.ExitError); ok {
 		code = fmt.Sprint(exit.ExitCode())
@@ -135,7 +136,7 @@ func retryProgram(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: retry PROGRAM [ARGUMENT...]")
 	}
-	if !clitest.Eventually(func() bool { return ts.Exec(args[0], args[1:]...) == nil }) {
+	if !clitest.Eventually(func() bool { return execAndCheck(ts, args) == nil }) {
 		ts.Fatalf("%s did not succeed", strings.Join(args, " "))
 	}
 }

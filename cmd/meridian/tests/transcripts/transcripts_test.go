@@ -46,6 +46,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/command"
+	"meridian/cmd/meridian/tests/resultschema"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"
 )
@@ -184,7 +185,15 @@ func (s *shell) run(line string) (events []string, code int) {
 		std.out = &captured
 	}
 	if words[0] == "meridian" {
-		code = execute(s.t.Context(), words[1:], std.in, std.out, s.events.writer("! "))
+		var result strings.Builder
+		stdout := std.out
+		if resultschema.AsksForJSON(words) { // other commands may need to see that stdout is a file
+			stdout = io.MultiWriter(std.out, &result)
+		}
+		code = execute(s.t.Context(), words[1:], std.in, stdout, s.events.writer("! "))
+		if err := resultschema.Check(words[1:], result.String()); err != nil {
+			s.t.Error(err)
+		}
 	} else {
 		s.builtin(words[0], words[1:], std.out)
 	}

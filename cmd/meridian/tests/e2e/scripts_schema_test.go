@@ -1,0 +1,55 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"meridian/cmd/meridian/tests/resultschema"
+)
+
+// execOfJSON matches a script line that runs meridian in the foreground, and may ask for JSON.
+var execOfJSON = regexp.MustCompile(`(?m)^((?:\[\S+\] |! )*)exec( meridian [^&\n]*json[^&\n]*)$`)
+
+// withSchemaChecks returns copies of the scripts in dir that use execjson for JSON results, because testscript has no
+// hook for its own exec. The lines keep their numbers.
+func withSchemaChecks(t *testing.T, dir string) (copies []string) {
+	scripts, err := filepath.Glob(filepath.Join(dir, "*.txt"))
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("%s has no scripts: %v", dir, err)
+	}
+	copyDir := t.TempDir()
+	for _, script := range scripts {
+		text, err := os.ReadFile(script)
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(copyDir, filepath.Base(script))
+		if err := os.WriteFile(path, execOfJSON.ReplaceAll(text, []byte("${1}execjson${2}")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		copies = append(copies, path)
+	}
+	return copies
+}
+
+// execJSON is like the script command exec, and also checks the result against the schema.
+func execJSON(ts *testscript.TestScript, neg bool, args []string) {
+	if err := execAndCheck(ts, args); (err != nil) != neg {
+		ts.Fatalf("the command ended with %v, want a failure: %t", err, neg)
+	}
+}
+
+// execAndCheck runs a program, and ends the script if it is meridian and prints JSON that violates the schema.
+func execAndCheck(ts *testscript.TestScript, args []string) error {
+	err := ts.Exec(args[0], args[1:]...)
+	if args[0] == "meridian" {
+		ts.Check(resultschema.Check(args[1:], ts.ReadFile("stdout")))
+	}
+	return err
+}
