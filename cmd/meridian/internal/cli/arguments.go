@@ -37,3 +37,19 @@ func checkArguments(c *cobra.Command, args []string) error {
 	}
 	return nil
 }
+
+// flagBeforeAnnotation is the format of a command's annotation that names the flag before a positional argument.
+const flagBeforeAnnotation = "meridian-flag-before-%d"
+
+// recordPosition notes which positional argument comes next, because pflag keeps no order of flags and arguments.
+func (v checkedValue) recordPosition() {
+	if v.command.Annotations == nil {
+		v.command.Annotations = map[string]string{}
+	}
+	v.command.Annotations[fmt.Sprintf(flagBeforeAnnotation, v.command.Flags().NArg())] = v.flag.Name
+}
+
+// FollowsFlag reports whether the positional argument at index comes directly after the named flag and its value.
+func FollowsFlag(c *cobra.Command, index int, name string) bool {
+	return c.Annotations[fmt.Sprintf(flagBeforeAnnotation, index)] == name && c.ArgsLenAtDash() != index
+}

@@ -33,7 +33,7 @@ func TestContextFlagsReadValidJSONAsJSON(t *testing.T) {
 		{"context", `{"a":"YQ==","b":1}`, nil, "or a JSON object of strings"},
 		{"context", `{"a":"=","a":"2"}`, nil, "or a JSON object of strings"},
 		{"context", `{"a=b":"1"}`, nil, `has a name with "="`},
-		{"map-context", `{"a":"="}`, []string{`{"a":"="}`}, "does not read JSON"},
+		{"map-context", `{"a":"="}`, []string{"a=="}, ""},
 		{"context", `{'a':'YQ=='}`, []string{`{'a':'YQ=='}`}, "read as one NAME=VALUE pair"},
 		{"context", `{"a":"YQ==",}`, []string{`{"a":"YQ==",}`}, "read as one NAME=VALUE pair"},
 		{"context", `{a}=1`, []string{`{a}=1`}, ""},
@@ -41,7 +41,7 @@ func TestContextFlagsReadValidJSONAsJSON(t *testing.T) {
 		{"context", `{"a":"1","a":"2"}`, nil, "or a JSON object of strings"},
 		{"context", `{"a\u003db":"1"}`, nil, `has a name with "="`},
 		{"to-context", `{}`, nil, "is an empty JSON object"},
-		{"map-context", `{"a":"1"}`, []string{`{"a":"1"}`}, "does not read JSON"},
+		{"map-context", `{"a":"1"}`, []string{"a=1"}, ""},
 		{"tag", `{"a":"1"}`, []string{`{"a":"1"}`}, ""},
 	} {
 		var got []string

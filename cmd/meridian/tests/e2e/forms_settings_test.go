@@ -51,6 +51,7 @@ func (u user) wantExportOf(exported string, plaintext []byte) {
 func checkPublicKeyForms(u user) {
 	each(u.publicKeys(), func(u user, text string) {
 		u.write("public", text)
+		u.write("exported", "")
 		u.stdin = u.mustRun("datakey alias/demo $FROM --raw --to-public public --exported-out exported", 0, "")
 		plaintext := []byte(u.mustRun("decrypt $FROM", 0, ""))
 		u.wantExportOf(u.read("exported"), plaintext)

@@ -2,6 +2,7 @@ package dataio
 
 import (
 	"cmp"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -62,9 +63,22 @@ func (check FileCheck) Run(c *cobra.Command, args []string) error {
 	return nil
 }
 
+// IgnoresStdinFile reports whether stdin is a regular file with data that has not been read, and that the command will
+// not read either. In a "while read" loop, the shell has read a part of the file.
+func (check FileCheck) IgnoresStdinFile(c *cobra.Command, args []string) bool {
+	stdin, isFile := c.InOrStdin().(*os.File)
+	inputs, _ := check.listFiles(c, args)
+	if !isFile || slices.ContainsFunc(inputs, func(input commandFile) bool { return input.isStdio }) {
+		return false
+	}
+	info, statErr := stdin.Stat()
+	offset, seekErr := stdin.Seek(0, io.SeekCurrent)
+	return statErr == nil && seekErr == nil && info.Mode().IsRegular() && info.Size() > 0 && offset == 0
+}
+
 // listFiles returns the files that the command's flags name, and stdin and stdout where they are the defaults in use.
 func (check FileCheck) listFiles(c *cobra.Command, args []string) (inputs, outputs []commandFile) {
-	hasDataArg := check.DataArg > 0 && len(args) >= check.DataArg
+	hasDataArg := check.DataArg > 0 && len(args) >= check.DataArg && args[check.DataArg-1] != "-"
 	readsData := !hasDataArg && !slices.ContainsFunc(flagsWithoutData, c.Flags().Changed)
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		placeholder, _ := pflag.UnquoteUsage(f)

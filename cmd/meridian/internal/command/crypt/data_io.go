@@ -49,36 +49,33 @@ func (f *dataFlags) read(s *cli.Session, arg []string, label string, limit int) 
 	return data, err
 }
 
-// open returns a reader for arg[0] if there is an argument, and otherwise for --in or stdin. An argument together with
-// --in is a usage error.
+// open returns a reader for arg[0] if there is an argument other than "-", and otherwise for --in or stdin. An argument
+// together with --in is a usage error.
 func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadCloser, error) {
 	switch {
-	case len(arg) == 0:
-		return dataio.OpenInput(s, f.In, label)
-	case f.In != "":
+	case len(arg) > 0 && f.In != "":
 		return nil, clierr.UsageError("%s was given twice, as an argument and with --in", label)
-	}
-	switch {
-	case arg[0] == "-":
-		s.WarnAlways("the argument - is used as %s itself. To read stdin, omit the argument.", label)
-	case namesFile(arg[0]):
+	case len(arg) == 0 || arg[0] == "-":
+		return dataio.OpenInput(s, f.In, label)
+	case namedFile(arg[0]) != "":
 		s.WarnAlways("the argument names a file, but is used as %s itself. To read the file, pass --in FILE.", label)
 	}
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
 
-// namesFile reports whether text is the path of an existing file, also in the notations of Vault and the AWS CLI.
-func namesFile(text string) bool {
+// namedFile returns the path of the regular file or pipe that text names, also in the notations of Vault and the AWS
+// CLI. It returns "" if there is no such file.
+func namedFile(text string) string {
 	for _, prefix := range []string{"", "@", "file://", "fileb://"} {
 		path := strings.TrimPrefix(text, prefix)
 		if strings.HasPrefix(path, "~/") { // a shell does not expand it after a prefix
 			path = os.Getenv("HOME") + path[1:]
 		}
-		if _, err := os.Stat(path); err == nil {
-			return true
+		if info, err := os.Stat(path); err == nil && (info.Mode().IsRegular() || info.Mode().Type() == os.ModeNamedPipe) {
+			return path
 		}
 	}
-	return false
+	return ""
 }
 
 // maxBlobText bounds a ciphertext as it is read. The longest form is hexadecimal in UTF-16, which takes four bytes per
@@ -191,15 +188,14 @@ func isPlaintextRejected(err error) bool {
 // checkMessageIsKept rejects an --out whose content is the message, which dataio.FileCheck cannot see if the message
 // arrives through a pipe or as a digest. isMessage is called only for a file that has data and would be replaced.
 func (f *dataFlags) checkMessageIsKept(isMessage func(path string) bool) error {
-	if f.replacesData() && isMessage(f.Out) {
+	if replacesData(f.Out) && isMessage(f.Out) {
 		return clierr.UsageError("--out %s holds the message, which would be lost: write to another file", f.Out)
 	}
 	return nil
 }
 
-// replacesData reports whether --out names a regular file that is not empty and would be replaced.
-func (f *dataFlags) replacesData() bool {
-	existing, err := os.Stat(f.Out)
-	return !f.writesStdout() && err == nil && existing.Mode().IsRegular() && existing.Size() > 0 &&
-		!dataio.IsStream(f.Out)
+// replacesData reports whether an output names a regular file that is not empty and would be replaced.
+func replacesData(path string) bool {
+	existing, err := os.Stat(path)
+	return path != "-" && err == nil && existing.Mode().IsRegular() && existing.Size() > 0 && !dataio.IsStream(path)
 }

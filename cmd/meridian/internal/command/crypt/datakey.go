@@ -36,7 +36,8 @@ func NewDatakeyCommand() *cobra.Command {
 		Long: `Generates a random data key, encrypts it under KEY, and writes the ciphertext as
 Base64. Store the ciphertext with your data, and use "meridian decrypt" to get
 the data key back. The plaintext data key is written only on request: to a file
-(--plaintext-out) or in the output (--plaintext).
+(--plaintext-out) or in the output (--plaintext). --out and --exported-out must
+be new or empty files, because an earlier data key cannot be generated again.
 
 With --to-public, the data key is also written encrypted under a public key, so
 that the holder of the private key can decrypt it.`,
@@ -47,7 +48,7 @@ that the holder of the private key can decrypt it.`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		request, err := f.buildRequest(s, c.Flags().Changed("spec"))
-		if err != nil {
+		if err := cmp.Or(err, cli.CheckNewContext(c.Flag("context"))); err != nil {
 			return err
 		}
 		request.KeyID, err = s.KeyRef(ctx, key)
@@ -113,7 +114,7 @@ func (f *datakeyFlags) buildRequest(s *cli.Session, specGiven bool) (r kms.DataK
 	return r, err
 }
 
-// checkOutputs rejects output flags that conflict, and a raw data key that would be written to a terminal.
+// checkOutputs rejects outputs that conflict or would destroy a wrapped key, and a raw data key on a terminal.
 func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	other := cmp.Or(f.plaintextOut, f.exportedOut)
 	isStdout := func(name string) bool {
@@ -137,8 +138,31 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 		return clierr.UsageError("cannot write a binary data key to a terminal; use --plaintext-out FILE or a pipe")
 	case outfile.SameFile(f.data.Out, other):
 		return clierr.UsageError("cannot write both outputs to %s; name another file for the ciphertext", f.data.Out)
+	case replacesData(f.data.Out):
+		return overwriteError("--out", f.data.Out)
+	case replacesData(f.exportedOut):
+		return overwriteError("--exported-out", f.exportedOut)
+	case replacesCiphertext(f.plaintextOut):
+		return overwriteError("--plaintext-out", f.plaintextOut)
 	}
 	return nil
+}
+
+// replacesCiphertext reports whether an output would replace a file that holds a ciphertext of Meridian.
+func replacesCiphertext(path string) bool {
+	if !replacesData(path) {
+		return false
+	}
+	data, readErr := dataio.ReadSmallFile("", path)
+	defer clear(data) // it may be a plaintext data key
+	blob, decodeErr := dataio.DecodeBlob(data)
+	_, parseErr := crypto.ParseBlob(blob)
+	return cmp.Or(readErr, decodeErr, parseErr) == nil
+}
+
+func overwriteError(flag, path string) error {
+	return clierr.UsageError("%s %s may hold the only copy of a data key: name a new file. To use that key again, run "+
+		"meridian decrypt --in %[2]s. If no data needs it, first run rm %[2]s", flag, cliout.ShellQuote(path))
 }
 
 // write writes the plaintext, exported and encrypted forms of the data key to the outputs that the flags select.

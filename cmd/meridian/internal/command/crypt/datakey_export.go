@@ -116,6 +116,9 @@ The exporting region decides which public keys are allowed.`,
 		if err != nil {
 			return err
 		}
+		if replacesCiphertext(data.Out) {
+			return overwriteError("--out", data.Out)
+		}
 		if err := export.load(&request.WrappingKey); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package crypt
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -46,7 +47,7 @@ func newFileRecipientCommand() *cobra.Command {
 			return clierr.UsageError("%q does not identify a key: expected alias/NAME, a full key id or an ARN", key)
 		}
 		contextJSON, err := cli.ContextJSON(contexts)
-		if err != nil {
+		if err := cmp.Or(err, cli.CheckNewContext(c.Flag("context"))); err != nil {
 			return err
 		}
 		recipient, err := agefile.EncodeRecipient(key, contextJSON)

@@ -70,6 +70,9 @@ you pass --accept-lost-regions.
 		if f.dropContext && len(f.toContexts) > 0 {
 			return clierr.UsageError("--to-context and --drop-context cannot be used together")
 		}
+		if err := cli.CheckNewContext(c.Flag("to-context")); err != nil {
+			return err
+		}
 		if f.batch {
 			return f.reencryptBatch(ctx, c, s, args)
 		}
@@ -82,6 +85,12 @@ you pass --accept-lost-regions.
 		blob, err := f.data.readBlob(s, args[1:])
 		if err != nil {
 			return err
+		}
+		// An asymmetric ciphertext has no context, so one that the new ciphertext takes from --context is new.
+		if f.source.selectsAsymmetricKey(blob) && len(f.toContexts) == 0 && !f.dropContext {
+			if err := cli.CheckNewContext(c.Flag("context")); err != nil {
+				return err
+			}
 		}
 		if f.toRegion != "" {
 			return f.reencryptAcrossRegions(ctx, v, s, args[0], blob)

@@ -165,6 +165,14 @@ func (f *methodFlags) check(moves bool) error {
 	return nil
 }
 
+// checkNewContexts checks the flags that give the new ciphertexts entries which the source does not confirm.
+func (f *methodFlags) checkNewContexts(c *cobra.Command) error {
+	if err := cli.CheckNewContext(c.Flag("context")); err != nil && f.regions.fromVault() {
+		return err
+	}
+	return cli.CheckNewContext(c.Flag("map-context"))
+}
+
 // open connects to both sides and sets up the transfer method and the rules.
 func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Printer) (*transfer, error) {
 	mapping, err := f.parseMapping()

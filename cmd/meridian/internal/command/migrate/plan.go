@@ -80,7 +80,7 @@ Exits with code 7 if any row would fail.` + comparisonHelp + externalHelp,
 // ExitFailedRows if any row would fail.
 func (f *planFlags) run(c *cobra.Command, args []string) error {
 	f.dropUnusedColumns(&f.method.regions)
-	if err := errors.Join(f.check(c), f.method.check(false), f.output.Check(c)); err != nil {
+	if err := errors.Join(f.check(c), f.method.check(false), f.method.checkNewContexts(c), f.output.Check(c)); err != nil {
 		return err
 	}
 	p := f.output.Printer(c)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
@@ -107,6 +108,7 @@ func allowFlagHelp() string {
 // grantFlags are the flags of `user create` and `user allow` from which a policy is built.
 type grantFlags struct {
 	keys, allow, context []string
+	contextFlag          *pflag.Flag
 
 	resolved map[string]kms.Key // by reference; set by buildDocument
 }
@@ -117,6 +119,7 @@ func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 		"encrypt,decrypt")
 	c.Flags().StringArrayVar(&g.context, "context", nil,
 		"`NAME=VALUE` that the encryption context must contain (repeatable)")
+	g.contextFlag = c.Flag("context")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 	cli.CompleteFlag(c, "allow", actionGroupNames())
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/policy"
 )
@@ -189,7 +188,7 @@ func contextFlags(s *policy.Statement, actions []string) (flags string, isExact 
 		case !isContext || c.Operator != "StringEquals" || len(c.Values) != 1 || strings.Contains(name, "="):
 			return "", false
 		default:
-			flags += " --context " + cliout.ShellQuote(name+"="+c.Values[0])
+			flags += " --context " + cli.QuoteContextPair(name+"="+c.Values[0])
 		}
 	}
 	return flags, flags == "" || !slices.ContainsFunc(actions, func(action string) bool {
