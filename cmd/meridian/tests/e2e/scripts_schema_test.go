@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -45,11 +46,15 @@ func execJSON(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+var finalObject = regexp.MustCompile(`(?ms)^\{$.*^\}\n\z`)
+
 // execAndCheck runs a program, and ends the script if it is meridian and prints JSON that violates the schema.
 func execAndCheck(ts *testscript.TestScript, args []string) error {
 	err := ts.Exec(args[0], args[1:]...)
 	if args[0] == "meridian" {
-		ts.Check(resultschema.Check(args[1:], ts.ReadFile("stdout")))
+		// The result follows the messages on stderr if stdout has the command's data.
+		result := cmp.Or(finalObject.FindString(ts.ReadFile("stderr")), ts.ReadFile("stdout"))
+		ts.Check(resultschema.Check(args[1:], result))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ func Results() map[string]any {
 		"key export-public, public-key":        kms.PublicKey{},
 		"encrypt, decrypt, datakey, reencrypt": kms.CryptoResult{},
 		"file encrypt, file decrypt":           fileResult{},
+		"datakey export":                       kms.CryptoResult{},
 		"file reencrypt":                       movedFiles{},
 		"file recipient":                       recipientView{},
 		"file identity":                        identityView{},

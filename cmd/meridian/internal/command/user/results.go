@@ -29,6 +29,7 @@ func Results() map[string]any {
 		"user allow; user create with --out or an existing user":   changeResult{},
 		"whoami":                         callerView{},
 		"user list":                      userList{},
+		"user env":                       userSettings{},
 		"user describe":                  userDetails{},
 		"user export":                    exportFile{},
 		"user import":                    importResult{},
