@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/rogpeppe/go-internal/txtar"
 
 	"meridian/cmd/meridian/tests/resultschema"
 )
@@ -26,12 +27,13 @@ func withSchemaChecks(t *testing.T, dir string) (copies []string) {
 	}
 	copyDir := t.TempDir()
 	for _, script := range scripts {
-		text, err := os.ReadFile(script)
+		archive, err := txtar.ParseFile(script)
 		if err != nil {
 			t.Fatal(err)
 		}
+		archive.Comment = execOfJSON.ReplaceAll(archive.Comment, []byte("${1}execjson${2}")) // the script without its files
 		path := filepath.Join(copyDir, filepath.Base(script))
-		if err := os.WriteFile(path, execOfJSON.ReplaceAll(text, []byte("${1}execjson${2}")), 0o600); err != nil {
+		if err := os.WriteFile(path, txtar.Format(archive), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		copies = append(copies, path)
