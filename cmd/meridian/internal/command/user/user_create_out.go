@@ -2,6 +2,7 @@ package user
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,9 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/outfile"
+	"meridian/store/textfile"
 )
 
 const maxSettingsBytes = 1 << 20
@@ -71,9 +75,38 @@ func (f *settingsFile) checkEmpty() error {
 		"pass another --out", f.path)
 }
 
-// hasValue reports whether one of the file's variables has a value.
-func (f *settingsFile) hasValue(value string) bool {
-	return bytes.Contains(f.content, []byte("="+value+"\n"))
+// assignment matches a line that sets a variable. One of the last three groups has the value.
+var assignment = regexp.MustCompile(`(?m)^(?:export[ \t]+)?(\w+)[ \t]*=[ \t]*(?:"(.*?)"|'(.*?)'|([^\s#;]*))`)
+
+// variables returns the last value that the file gives to each variable.
+func (f *settingsFile) variables() (map[string]string, error) {
+	text, err := textfile.Normalize(f.content)
+	if err != nil {
+		return nil, clierr.UsageError("--out: %s %w", f.path, err)
+	}
+	variables := map[string]string{}
+	for _, match := range assignment.FindAllStringSubmatch(string(text), -1) {
+		variables[match[1]] = cmp.Or(match[2:]...)
+	}
+	return variables, nil
+}
+
+// secretVariables maps each variable for the id of an access key to the variable for its secret.
+var secretVariables = map[string]string{
+	"ALIBABA_CLOUD_ACCESS_KEY_ID": "ALIBABA_CLOUD_ACCESS_KEY_SECRET",
+	"ALICLOUD_ACCESS_KEY":         "ALICLOUD_SECRET_KEY",
+	"AWS_ACCESS_KEY_ID":           "AWS_SECRET_ACCESS_KEY",
+}
+
+// hasAccessKey reports whether the variables name an access key, and have a secret wherever they name it.
+func hasAccessKey(variables map[string]string, id string) (found bool) {
+	for name, secret := range secretVariables {
+		if variables[name] == id && variables[secret] == "" {
+			return false
+		}
+		found = found || variables[name] == id
+	}
+	return found
 }
 
 func (f *settingsFile) write(settings func(io.Writer)) error {
