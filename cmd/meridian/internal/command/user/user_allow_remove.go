@@ -3,10 +3,13 @@ package user
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/store/policy"
@@ -28,10 +31,12 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 	}
 	held := current.active()
 	removed := a.selectRemoved(held)
+	a.missed = nil
 	for _, k := range a.keys {
 		if len(removed.onKey(k.ID)) == 0 {
-			s.WarnAlways("there is nothing to take back on key %s. If an alias has moved, pass the id of its former "+
-				"key. User %s has %s", k.ID, a.user.Name, cmp.Or(held.String(), "no generated permissions"))
+			s.WarnAlways("there is nothing to take back on key %s. User %s has %s",
+				k.ID, a.user.Name, cmp.Or(held.String(), "no generated permissions"))
+			a.missed = cmp.Or(a.missed, a.checkMovedAlias(k, held.without(removed)))
 		}
 	}
 	if len(removed) == 0 {
@@ -65,6 +70,35 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 		}
 	}
 	return nil
+}
+
+// checkMovedAlias is for a key on which nothing is removed. It fails if an alias named that key, and the user keeps the
+// operations on another key, to which the alias may have pointed before.
+func (a *accessChange) checkMovedAlias(k kms.Key, kept permissions) error {
+	operations := difference(a.named.actions(), slices.Concat(sharedLookups, a.grant.addedActions()))
+	if len(operations) == 0 {
+		operations = a.named.actions()
+	}
+	kept = kept.filter(func(p permission) bool {
+		return p.keyID() != "" && p.keyID() != k.ID && (a.named == nil || slices.Contains(operations, p.action))
+	})
+	if a.aliases[k.ID] == "" || len(kept) == 0 {
+		return nil
+	}
+	ids := union(mapSlice(kept, permission.keyID), nil)
+	flags := ""
+	if len(a.grant.allow) > 0 {
+		flags = " --allow " + cliout.ShellQuote(strings.Join(a.grant.allow, ","))
+	}
+	for _, pair := range a.grant.context {
+		flags += " --context " + cliout.ShellQuote(pair)
+	}
+	commands := mapSlice(ids, func(id string) string {
+		return "meridian user allow " + a.user.Name + " --key " + id + flags + " --remove"
+	})
+	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("nothing was taken back for %s, but user %s has such permissions "+
+		"on other keys. If the alias has moved, name its former key: %s",
+		a.aliases[k.ID], a.user.Name, strings.Join(commands, ", or ")))
 }
 
 // selectRemoved returns the held permissions that the flags name, apart from the lookups that remaining operations
