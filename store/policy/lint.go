@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ type Finding struct {
 	Value      string `json:"value"`     // the entry of that element
 	Problem    string `json:"problem"`
 	Correction string `json:"correction"`
+
+	Weakens bool `json:"-"` // the statement is a Deny that denies less than it says
+	IsVoid  bool `json:"-"` // it also has no part that works as meant
 }
 
 func (f Finding) String() string {
@@ -34,7 +38,7 @@ func (c *Catalog) Lint(p *Policy) []Finding {
 
 // LintKeyPolicy checks the policy of a key. keyID is empty for a key that is not created yet.
 func (c *Catalog) LintKeyPolicy(p *Policy, keyID string) []Finding {
-	l := linter{Catalog: c, targets: filterTargets(c.targets(keyID), target.isOnKey)}
+	l := linter{Catalog: c, targets: filterTargets(c.targets(keyID), target.isOnKey), isNewKey: keyID == ""}
 	return l.lint(p)
 }
 
@@ -42,10 +46,12 @@ func (c *Catalog) LintKeyPolicy(p *Policy, keyID string) []Finding {
 type linter struct {
 	*Catalog
 	targets  []target // the permissions for which the policy is evaluated
+	isNewKey bool     // the policy is for a key that has no id yet
 	findings []Finding
 
 	statement *Statement
 	number    int
+	isVoid    bool // a condition, or the use of aliases, defeats the whole statement
 }
 
 // lint checks the principals, actions, resources and conditions of each statement in p, and returns the findings.
@@ -54,6 +60,8 @@ func (l *linter) lint(p *Policy) []Finding {
 	for i := range p.Statements {
 		l.statement = &p.Statements[i]
 		l.number = i + 1
+		l.isVoid = false
+		first := len(l.findings)
 		l.checkPrincipals()
 		l.checkActions()
 		reachable := l.statement.reachableTargets(l.targets)
@@ -64,12 +72,53 @@ func (l *linter) lint(p *Policy) []Finding {
 		if len(reachable) > 0 {
 			l.checkConditions()
 		}
+		if l.statement.Deny {
+			l.checkDeny(first)
+		}
 	}
 	return l.findings
 }
 
-func (l *linter) report(element, value, problem, correction string) {
-	l.findings = append(l.findings, Finding{l.number, element, value, problem, correction})
+// report adds a finding, and returns it for further changes.
+func (l *linter) report(element, value, problem, correction string) *Finding {
+	weakens := l.statement.Deny && (element == "Action" || element == "Resource")
+	l.findings = append(l.findings, Finding{l.number, element, value, problem, correction, weakens, false})
+	return &l.findings[len(l.findings)-1]
+}
+
+var cryptographicAction = regexp.MustCompile(`crypt|DataKey|Sign|Verify|Mac$`)
+
+// checkDeny reports a Deny that names only aliases for cryptographic actions, and marks the statement's findings, which
+// begin at the index first, if no part of it works.
+func (l *linter) checkDeny(first int) {
+	working := *l.statement
+	working.actions = working.actions.without("Action", l.findings[first:])
+	working.resources = working.resources.without("Resource", l.findings[first:])
+	reachable := working.reachableTargets(l.targets)
+	operations := filterTargets(l.targets, func(t target) bool {
+		return t.isOnKey() && cryptographicAction.MatchString(t.Action) && l.statement.actions.match(t.Action)
+	})
+	onAliases := filterTargets(reachable, func(t target) bool { return strings.Contains(t.Resource, ":alias") })
+	if len(operations) > 0 && len(onAliases) > 0 && len(onAliases) == len(reachable) && !working.resources.not {
+		alias := working.resources.entries[0].String()
+		l.report("Resource", alias, "denies no cryptographic action",
+			l.resourceCorrection(alias, operations)+". To protect only the alias, write the Action kms:*Alias")
+		l.isVoid = true
+	}
+	for i := first; i < len(l.findings) && (l.isVoid || len(reachable) == 0); i++ {
+		l.findings[i].Weakens = true
+		l.findings[i].IsVoid = true
+	}
+}
+
+// without returns the list without the entries that never match, according to the findings for an element.
+func (ps *patternList) without(element string, findings []Finding) patternList {
+	entries := slices.DeleteFunc(slices.Clone(ps.entries), func(p pattern) bool {
+		return slices.ContainsFunc(findings, func(f Finding) bool {
+			return f.Element == element && f.Value == p.String() && strings.HasPrefix(f.Problem, neverMatches)
+		})
+	})
+	return patternList{entries, ps.not}
 }
 
 // element returns Action or Resource as the statement spells it.
@@ -145,6 +194,11 @@ func (l *linter) checkResources() bool {
 		case s.isOtherServicesResource(text):
 		case !anyIntersects(actionTargets, text):
 			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, actionTargets))
+		case isKeyID && l.isNewKey:
+			l.report(s.resources.element("Resource"), text, neverMatches, "a new key gets a new id, so write *")
+		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID) && l.Partner.Region != "":
+			l.report(s.resources.element("Resource"), text, "matches no key of this region",
+				"check the id, unless it is a local key of "+l.Partner.Region)
 		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID):
 			l.report(s.resources.element("Resource"), text, neverMatches,
 				"this region has no such key; meridian key list shows the ids")
@@ -217,11 +271,13 @@ func (l *linter) checkConditions() {
 		case reason != "":
 			l.report("Condition", value, "is never true, because "+reason+", so the statement "+neverMatches,
 				"remove it, or use "+KeySource)
+			l.isVoid = true
 		case c.source == KeyTag:
 			l.checkTagCondition(&c, value)
 		case c.hasExpired(l.Now):
 			l.report("Condition", value, "can no longer be true, because its time has passed",
 				"set a later time, or remove the statement")
+			l.isVoid = true
 		}
 	}
 }

@@ -24,17 +24,23 @@ func IsTagCharacter(r rune) bool {
 // checkTagCondition reports a key, and each value, that no tag can have. Its comparison has the same result for every
 // tag, also under a Not operator. entry is the condition's name in a finding.
 func (l *linter) checkTagCondition(c *Condition, entry string) {
+	needsMatch := !c.Holds(&Request{})
 	if correction := tagKeyCorrection(c.name); correction != "" {
 		l.report("Condition", entry, "names a key that no tag can have", correction)
+		l.isVoid = l.isVoid || needsMatch
 	}
 	if c.kind != kindString {
 		return
 	}
+	impossible := 0
 	for _, value := range c.Values {
 		if correction := tagValueCorrection(value, strings.HasSuffix(c.Operator, "Like")); correction != "" {
-			l.report("Condition", entry, "compares a tag with a value that no tag can have", correction)
+			finding := l.report("Condition", entry, "compares a tag with a value that no tag can have", correction)
+			finding.Weakens = l.statement.Deny && !c.not
+			impossible++
 		}
 	}
+	l.isVoid = l.isVoid || needsMatch && !c.not && impossible == len(c.Values)
 }
 
 // tagKeyCorrection says how to fix a key that no tag can have. It returns "" for any other key.

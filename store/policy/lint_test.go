@@ -61,3 +61,60 @@ func TestLinterIgnoresOnlyWellFormedARNsOfOtherServices(t *testing.T) {
 		}
 	}
 }
+
+// The findings of a Deny say whether it works as written, in part, or not at all.
+func TestLinterRatesHowMuchOfADenyWorks(t *testing.T) {
+	const (
+		key      = "acs:kms:REGION:ACCOUNT:key/KEYID"
+		absent   = "acs:kms:*:*:key/00000000-0000-4000-8000-000000000000"
+		everyKey = `'Action':'kms:Decrypt','Resource':'*'`
+	)
+	catalog := Catalog{
+		Permissions: []Permission{
+			{Action: ActionDecrypt, Resource: key, HasContext: true},
+			{Action: "kms:DeleteAlias", Resource: key},
+			{Action: "kms:DeleteAlias", Resource: "acs:kms:REGION:ACCOUNT:alias/NAME"},
+		},
+		Now:       time.Date(2027, 1, 31, 0, 0, 0, 0, time.UTC),
+		KeyExists: func(string) bool { return false },
+	}
+	for _, c := range []struct{ fields, want string }{
+		{everyKey, "all"},
+		{`'Action':'oss:GetObject','Resource':'*'`, "all"},
+		{`'Action':'kms:*Alias','Resource':'acs:kms:*:*:alias/a'`, "all"},
+		{`'Action':'kms:*','Resource':['acs:kms:*:*:alias/a','acs:kms:*:*:key/*']`, "all"},
+		{`'NotAction':'kms:Decrpyt','Resource':'*'`, "all"},
+		{everyKey + when("Bool", KeyMFA, `'false'`), "all"},
+		{everyKey + when("StringNotEquals", "kms:tag/a", `'$x'`), "all"},
+		{`'Action':['kms:Decrypt','kms:Decrpyt'],'Resource':'*'`, "part"},
+		{`'Action':'kms:Decrypt','Resource':['acs:kms:*:*:alias/a','acs:kms:*:*:key/*']`, "part"},
+		{everyKey + when("StringEquals", "kms:tag/a", `['$x','y']`), "part"},
+		{`'Action':'kms:Decrpyt','Resource':'*'`, "none"},
+		{`'NotAction':'*','Resource':'*'`, "none"},
+		{`'Action':'kms:Decrypt','Resource':'` + absent + `'`, "none"},
+		{`'Action':'kms:Decrypt','Resource':'acs:kms:*:*:alias/a'`, "none"},
+		{`'Action':'kms:*','Resource':'acs:kms:*:*:alias/a'`, "none"},
+		{`'Action':'kms:*','Resource':['acs:kms:*:*:alias/a','` + absent + `']`, "none"},
+		{`'Action':'kms:DeleteAlias','Resource':'*'` + when("StringEquals", "kms:EncryptionContext:a", `'b'`), "none"},
+		{everyKey + when("Bool", KeyMFA, `'true'`), "none"},
+		{everyKey + when("DateLessThan", KeyTime, `'2020-01-01T00:00:00Z'`), "none"},
+		{everyKey + when("StringEquals", "kms:tag/a", `'$x'`), "none"},
+		{everyKey + when("StringEquals", "kms:tag/$a", `'x'`), "none"},
+	} {
+		p, err := Parse("p", document(`'Effect':'Deny',`+c.fields))
+		if err != nil {
+			t.Fatalf("%s: %v", c.fields, err)
+		}
+		got := "all"
+		for _, finding := range catalog.Lint(p) {
+			if finding.IsVoid {
+				got = "none"
+			} else if finding.Weakens {
+				got = "part"
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: %s of it works, want %s", c.fields, got, c.want)
+		}
+	}
+}

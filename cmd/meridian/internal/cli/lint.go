@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,14 +44,19 @@ func (f *LintFlags) AddTo(c *cobra.Command) {
 
 // Check lints policies and prints the findings as warnings. With --strict, a finding or a failed lookup is an error.
 func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...kms.PolicyDocument) error {
+	_, err := f.check(ctx, s, documents...)
+	return err
+}
+
+func (f *LintFlags) check(ctx context.Context, s *Session, documents ...kms.PolicyDocument) ([]PolicyFinding, error) {
 	findings, incomplete := s.Lint(ctx, documents)
 	for _, finding := range findings {
 		s.WarnAlways("%s", finding)
 	}
-	return f.ApplyStrict(s, len(findings), incomplete)
+	return findings, f.ApplyStrict(s, len(findings), incomplete)
 }
 
-// CheckNew is like Check for a document that is going to be stored. It returns and checks the text of
+// CheckNew is like Check for a preview of a new document. It returns and checks the text of
 // [Session.AdoptPolicy].
 func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool) (string, error) {
 	var err error
@@ -59,6 +65,71 @@ func (f *LintFlags) CheckNew(ctx context.Context, s *Session, d kms.PolicyDocume
 		return "", err
 	}
 	return d.Text, f.Check(ctx, s, d)
+}
+
+// CheckedPolicy is a document that may be stored.
+type CheckedPolicy struct {
+	Text string
+	// Fault is set if a new Deny works only in part. The command stores the policy, so that this part takes effect at
+	// once, and then fails with Fault.
+	Fault error
+}
+
+// CheckToStore is like CheckNew, and also refuses a new Deny of which no part works. A fault that the stored version
+// already has is only a warning, so that it cannot block an urgent edit.
+func (f *LintFlags) CheckToStore(
+	ctx context.Context, s *Session, d kms.PolicyDocument, isLocal bool,
+) (checked CheckedPolicy, err error) {
+	d.Text, err = s.AdoptPolicy(ctx, d, isLocal)
+	if err != nil {
+		return checked, err
+	}
+	checked.Text = d.Text
+	faults, err := f.check(ctx, s, d)
+	faults = slices.DeleteFunc(faults, func(f PolicyFinding) bool { return !f.Weakens })
+	if err != nil || len(faults) == 0 {
+		return checked, err
+	}
+	known, err := s.lintStored(ctx, d)
+	isUnknown := IsPermissionDenied(err) // any of the faults may be old
+	if err != nil && !isUnknown && clierr.ExitCode(err) != clierr.ExitNotFound {
+		return checked, err
+	}
+	for _, fault := range faults {
+		i := slices.IndexFunc(known, func(old PolicyFinding) bool {
+			return old.Weakens && old.Element == fault.Element && old.Value == fault.Value
+		})
+		switch {
+		case i >= 0:
+			known = slices.Delete(known, i, i+1)
+		case fault.IsVoid && !isUnknown:
+			return checked, clierr.Fail(clierr.ExitVerification, fmt.Errorf("the Deny in statement %d would not work, so "+
+				"nothing was changed. Correct it as shown above, and run the command again", fault.Statement))
+		default:
+			checked.Fault = clierr.Fail(clierr.ExitVerification, fmt.Errorf("the policy is accepted, but the Deny in "+
+				"statement %d denies less than it says. Correct it as shown above, and put the policy again", fault.Statement))
+		}
+	}
+	return checked, nil
+}
+
+// lintStored returns the findings in the document that d would replace.
+func (s *Session) lintStored(ctx context.Context, d kms.PolicyDocument) (_ []PolicyFinding, err error) {
+	switch {
+	case d.Name != "":
+		var stored kms.PolicyVersion
+		_, stored, err = s.Probe().GetPolicy(ctx, kms.CustomPolicy(d.Name))
+		d.Text = stored.Document
+	case d.KeyID != "":
+		d, _, err = s.Probe().KeyPolicy(ctx, d.KeyID)
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	findings, _ := s.Lint(ctx, []kms.PolicyDocument{d}) // the check of the new document has reported failed lookups
+	return findings, nil
 }
 
 // ApplyStrict applies --strict to the results of [Session.Lint]. With --strict, findings and an incomplete check are

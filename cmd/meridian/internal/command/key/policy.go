@@ -2,6 +2,7 @@ package key
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -92,7 +93,8 @@ func newKeyPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Replaces the policy of a key with a JSON document of up to 32768 bytes from a
 file or stdin. The region validates and enforces the policy. Grants apply only
 to users that exist now: a user created later gets no permissions until you put
-the policy again.
+the policy again. A new Deny that cannot work is refused. If it works in part,
+the policy is stored. Both cases exit with code 6.
 
 In a terminal, the command first shows who uses the key and which permissions
 each user gains or loses, and asks for confirmation.`,
@@ -153,22 +155,22 @@ func putKeyPolicy(
 		return err
 	}
 	warnRegional(ctx, s, k, policyIsRegional)
-	policy, err = lint.CheckNew(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}, false)
+	checked, err := lint.CheckToStore(ctx, s, kms.PolicyDocument{KeyID: k.ID, Text: policy}, false)
 	if err != nil {
 		return err
 	}
 	if f.NeedsPreview(s) {
-		preview, err = confirmKeyPolicy(ctx, s, f, k, ref, policy)
+		preview, err = confirmKeyPolicy(ctx, s, f, k, ref, checked.Text)
 		if err != nil {
 			return err
 		}
 	}
 	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
-	result.ResponseInfo, err = s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).SetKeyPolicy(ctx, k.ID, policy)
+	result.ResponseInfo, err = s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).SetKeyPolicy(ctx, k.ID, checked.Text)
 	if err == nil && f.DryRun && !s.Explain {
-		return preview.printDryRun(s, "replace", "the policy of key "+k.ID)
+		return cmp.Or(preview.printDryRun(s, "replace", "the policy of key "+k.ID), checked.Fault)
 	}
-	return printOutcome(s, err, result, "replaced the policy of key "+k.ID)
+	return cmp.Or(printOutcome(s, err, result, "replaced the policy of key "+k.ID), checked.Fault)
 }
 
 // confirmKeyPolicy shows who uses the key and which permissions the new policy adds and removes, and asks for

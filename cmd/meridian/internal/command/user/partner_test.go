@@ -175,8 +175,8 @@ func TestDisableWithoutAPreviewAsksForNoLastUse(t *testing.T) {
 }
 
 // A policy is updated through the region "east", but belongs to the region "west" (its home region). The ARNs in the
-// policy must therefore be checked against west: a Deny for east's keys causes a warning, and a Deny for west's keys
-// does not.
+// policy must therefore be checked against west: a Deny for east's keys is refused, and a Deny for west's keys
+// is not.
 func TestPolicyARNsAreCheckedAgainstThePolicysHomeRegion(t *testing.T) {
 	const stored = `{"Policy":{"PolicyName":"p","Pairing":{"HomeRegion":"west"}}}`
 	for region, wantWarning := range map[string]bool{"east": true, "west": false} {
@@ -197,7 +197,7 @@ func TestPolicyARNsAreCheckedAgainstThePolicysHomeRegion(t *testing.T) {
 		}
 		_, stderr, err := runLine("policy put p --yes --reason test --in " + file)
 		hasWarning := strings.Contains(stderr, "this region is west")
-		if err != nil || hasWarning != wantWarning || strings.Contains(stderr, "names the partner") {
+		if (err != nil) != wantWarning || hasWarning != wantWarning || strings.Contains(stderr, "names the partner") {
 			t.Errorf("a Deny for %s: got %v and %q, want a finding: %t", region, err, stderr, wantWarning)
 		}
 	}
