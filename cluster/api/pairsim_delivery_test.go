@@ -96,6 +96,10 @@ func TestPairedWriteDeliversItselfOrSaysThatItIsPending(t *testing.T) {
 	if len(s.sent) != sent {
 		t.Error("a write has waited for a partner that is known to be away")
 	}
+
+	// A cancelled deletion revokes nothing, although it leaves the key disabled.
+	s.a.ok(t, "ScheduleKeyDeletion", params{"KeyId": s.key.id, "PendingWindowInDays": "7"})
+	wantPending(t, s.a.write(protocol.ActionKeepKeyDisabled, params{"KeyId": s.key.id}), regionB)
 	s.requireReady()
 }
 

@@ -61,7 +61,7 @@ func (b *batchCache) wipe() {
 	}
 }
 
-// findKeyInBatch is FindKey for an item. A reference means the same key for all items, whatever their permissions.
+// findKeyInBatch is resolveAndFindKey for an item. A reference resolves to the same key for all items.
 func (c *Call) findKeyInBatch(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	text := c.Params.Value(param)
 	if ref, found := c.batch.refs.get(text); found {

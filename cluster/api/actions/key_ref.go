@@ -123,11 +123,28 @@ func (c *Call) KeyRefParam(param string) KeyRef {
 // FindKey finds the key that a parameter refers to, adds it to the audit record, and checks the permission on it but
 // not its state. The alias and the key are read from the same view. If there is no such key, the permission is checked
 // on the name as sent, so that only an authorized caller learns that the key does not exist.
-func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
+//
+// If no statement matches the key behind alias/default, FindKey may return the pair's other default key instead.
+func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (k *store.Key, err error) {
+	earlierDenial, earlierKeys := c.Denial, len(c.Record.Keys)
 	if c.batch != nil {
-		return c.findKeyInBatch(v, param, permission)
+		k, err = c.findKeyInBatch(v, param, permission)
+	} else {
+		k, err = c.resolveAndFindKey(v, param, permission)
 	}
-	return c.resolveAndFindKey(v, param, permission)
+	if err == nil || earlierDenial != nil || !c.mayTryOtherDefaultKey(param) {
+		return k, err
+	}
+	other, found, errOther := c.otherDefaultKey(v)
+	if !found {
+		return nil, cmp.Or(errOther, err)
+	}
+	if err := c.AuthorizeKey(v, permission.Action, other, protocol.FirstAlias); err != nil {
+		return nil, err // the audit record and c.Denial keep the first key
+	}
+	c.Denial = nil
+	c.Record.Keys = c.Record.Keys[:earlierKeys]
+	return c.findResolvedKey(v, other, permission.Action, protocol.FirstAlias)
 }
 
 func (c *Call) resolveAndFindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {

@@ -94,7 +94,8 @@ func (c *Call) ProposeWithoutNonce(
 	c.Index = result.CommandIndex
 	c.lastResult = result
 	c.forPartner = append(c.forPartner, result.ForPartner...)
-	c.revokes = c.revokes || result.Revokes
+	// A cancelled deletion is stored as a revocation if it leaves the key disabled, but the key was unusable before.
+	c.revokes = c.revokes || result.Revokes && c.Action.Name != protocol.ActionKeepKeyDisabled
 	return result, nil
 }
 
@@ -147,14 +148,18 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 	case storepb.Code_NONCE_USED:
 		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
 	case storepb.Code_DELETION_PROTECTION:
-		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
-		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
+		return ErrDeletionProtection(subject.Key)
 	case storepb.Code_REJECTED:
 		return c.rejectedResultError(ctx, result, subject)
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being initialized", time.Second)
 	}
 	return fmt.Errorf("api: command for %s returned %s %s", c.Action.Name, result.Code, result.What)
+}
+
+// ErrDeletionProtection rejects the deletion of a protected key, or of its material.
+func ErrDeletionProtection(id crypto.KeyID) error {
+	return wire.NewError(protocol.CodeRejectedDeletionProtection, id).With(protocol.ErrorDetails{KeyID: id.String()})
 }
 
 // Proposer returns the function with which an operation on several regions proposes its commands for this call. The first

@@ -46,7 +46,7 @@ func ExplainRegionalState(key, region, state string) string {
 			region, key)
 	case "PendingDeletion":
 		return fmt.Sprintf("the key is pending deletion in %s, and does not decrypt there: if that is a mistake, run "+
-			"meridian key undelete %s --here --region %[1]s", region, key)
+			"meridian key undelete %s --here --region %[1]s, and enable it there", region, key)
 	case "PendingImport":
 		return fmt.Sprintf("%s lacks the key's imported material, and does not decrypt: run meridian key import %s "+
 			"--region %[1]s", region, key)

@@ -319,17 +319,29 @@ var deleteKeyMaterialAction = actions.Action{
 	Name:    protocol.ActionDeleteKeyMaterial,
 	Summary: "Destroys imported key material and sets the key to PendingImport. Does nothing if the key has no material.",
 	Params:  []actions.ParamSpec{keyIDParam},
-	Errors:  keyErrors(protocol.CodeUnsupportedOrigin),
+	Errors:  keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeRejectedDeletionProtection),
 	Handle:  handleDeleteKeyMaterial,
 }
 
+// handleDeleteKeyMaterial checks the deletion protection itself, because the command ignores it: every release must
+// apply a log alike.
 func handleDeleteKeyMaterial(ctx context.Context, c *actions.Call) error {
-	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		body := &storepb.DeleteKeyMaterial{KeyId: actions.IDBytes(id)}
-		return &storepb.Command{
-				Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body},
-			}, actions.ResultErrors{
-				storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginKMS),
-			}
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	err = checkBeforeWrite(ctx, c, id, func(_ *store.View, k *store.Key) error {
+		if k.DeletionProtection && k.Origin == actions.OriginExternal && !k.PrimaryVersion.IsZero() {
+			return actions.ErrDeletionProtection(k.ID)
+		}
+		return nil
 	})
+	if err != nil {
+		return err
+	}
+	body := &storepb.DeleteKeyMaterial{KeyId: actions.IDBytes(id)}
+	command := &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}
+	resultErrors := actions.ResultErrors{storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginKMS)}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Errors: resultErrors})
+	return err
 }
