@@ -78,8 +78,9 @@ func (s shell) VersionsMenu(k kms.Key) menu {
 	switch {
 	case k.Origin == cli.OriginExternal && k.State == statePendingImport:
 		calls = append(calls, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
-	case k.Origin == cli.OriginExternal:
+	case k.Origin == cli.OriginExternal && k.DeletionProtection != "Enabled":
 		calls = append(calls, newCall("Delete the imported material", "key delete-material", k.ID))
+	case k.Origin == cli.OriginExternal: // it cannot rotate
 	case isPrimary(k) && k.State == stateEnabled && crypto.AlgorithmOf(k.Spec).CanRotate():
 		calls = append(calls, newCall("Add a version now", "key rotate", k.ID))
 		if crypto.AlgorithmOf(k.Spec).CanAutoRotate() {

@@ -203,7 +203,7 @@ func (k *PromotedKey) Write(w io.Writer, primary string, dryRun bool) {
 	}
 	if k.PendingDeletion {
 		fmt.Fprintf(w, "! key %s is pending deletion; if the lost region may have cancelled that: meridian key undelete %[1]s "+
-			"--everywhere --disabled\n", k.Key)
+			"--everywhere\n", k.Key)
 	}
 	if k.Detached {
 		fmt.Fprintf(w, "! %s had been removed from the key, so its copy %s independent of the other regions\n",

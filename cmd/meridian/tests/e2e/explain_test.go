@@ -56,7 +56,7 @@ var explained = []struct{ line, actions string }{
 	{"key replica list alias/a", "DescribeKeyReplicas"},
 	{"key promote alias/a --lost other", "DescribeKey UpdatePrimaryRegion UpdatePrimaryRegion"},
 	{"key deleted", "ListDeletedKeys"},
-	{"key undelete alias/a", "DescribeKey CancelKeyDeletion"},
+	{"key undelete alias/a", "DescribeKey KeepKeyDisabled"},
 	{"key protect alias/a", "DescribeKey SetDeletionProtection"},
 	{"key update alias/a --description new", "DescribeKey UpdateKeyDescription"},
 	{"key update alias/a --description= --dry-run", "DescribeKey UpdateKeyDescription"},

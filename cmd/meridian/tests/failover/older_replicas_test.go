@@ -93,7 +93,8 @@ func (o *operator) change(key string, primary, replica *devregion.Region) {
 		{append([]string{"key", "disable", id, "--everywhere"}, confirm...), "Disabled"},
 		{[]string{"key", "enable", id, "--everywhere"}, "Enabled"},
 		{append([]string{"key", "delete", id, "--everywhere"}, confirm...), "PendingDeletion"},
-		{[]string{"key", "undelete", id, "--everywhere"}, "Enabled"},
+		{[]string{"key", "undelete", id, "--everywhere"}, "Disabled"},
+		{[]string{"key", "enable", id, "--everywhere"}, "Enabled"},
 	} {
 		o.run(primary, step.args...)
 		described := o.run(replica, "key", "describe", id, "--output", "json")

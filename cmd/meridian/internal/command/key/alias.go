@@ -27,9 +27,9 @@ type aliasList struct {
 type LockOutCheck func(ctx context.Context, s *cli.Session, alias, id string) (warnings []string, locksOut bool)
 
 const retargetHelp = `Points an alias at another key. Policies do not follow an alias, so the command
-names each user that would lose access, and how to allow it. In a terminal, it
-then asks for confirmation. Without a terminal, or if it may not read the users
-and their policies, it only warns. It checks only the called region's users, so not
+names each user that would lose access, and how to allow it. It then needs
+confirmation: in a terminal, or with --yes. If it may not read the users and
+their policies, it only warns. It checks only the called region's users, so not
 those of a replica's region or the local users of a partner.`
 
 // NewAliasCommand returns `meridian alias` with its subcommands.
@@ -130,7 +130,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 		if subcommand == "retarget" && !s.Explain {
 			warnings, locksOut = findLockOuts(ctx, s, name, id)
 		}
-		if locksOut && f.WillPrompt(s) {
+		if locksOut && !f.Yes && !f.DryRun {
 			if err := confirmLockOuts(ctx, s, name, id, warnings); err != nil {
 				return err
 			}
@@ -168,8 +168,8 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, outcome string, fi
 	return c
 }
 
-// confirmLockOuts prints the warnings about the users that a retarget locks out, and asks for confirmation. It first
-// makes the checks of a dry run, which also turn to the home of a paired alias.
+// confirmLockOuts prints the warnings about the users that a retarget locks out, and asks for confirmation, or fails
+// without a terminal. It first makes the checks of a dry run, which also turn to the home of a paired alias.
 func confirmLockOuts(ctx context.Context, s *cli.Session, name, id string, warnings []string) error {
 	if _, err := s.CheckOnlyIf(true).UpdateAlias(ctx, name, id); err != nil {
 		return err
@@ -179,6 +179,10 @@ func confirmLockOuts(ctx context.Context, s *cli.Session, name, id string, warni
 	}
 	for _, warning := range warnings {
 		s.WarnAlways("%s", warning)
+	}
+	if !cliout.IsTerminal(s.In) {
+		return clierr.UsageError("%s was not moved, because that locks users out. Allow them first, or move it anyway: "+
+			"meridian alias retarget %[1]s %s --yes --reason TEXT", name, id)
 	}
 	return s.ConfirmByTyping(name, "move it anyway")
 }

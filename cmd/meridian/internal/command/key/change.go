@@ -166,9 +166,9 @@ func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Schedules a key for deletion. The key becomes unusable immediately, and is
 deleted with its aliases after the waiting period (--days).
 
-During the waiting period, "meridian key undelete" cancels the deletion and
-enables the key. Root can still restore the key for three more days. After that,
-all data encrypted under it is permanently lost.
+During the waiting period, "meridian key undelete" cancels the deletion. Root can
+still restore the key for three more days. After that, all data encrypted under
+it is permanently lost.
 
 ` + scopeHelp,
 		Example: `  meridian key delete alias/payments --dry-run
@@ -193,7 +193,7 @@ all data encrypted under it is permanently lost.
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
 				"  destroyed", cliout.FormatDate(deleteAt) + ", after which data encrypted under it is lost",
-				"  to cancel", "meridian key undelete" + scope.flag() + ", which enables the key unless you add --disabled",
+				"  to cancel", "meridian key undelete" + scope.flag() + ", and then meridian key enable" + scope.flag(),
 			},
 			invalidStates: []string{"PendingDeletion"},
 			check:         cli.CheckUnprotected,

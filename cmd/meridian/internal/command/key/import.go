@@ -61,7 +61,7 @@ To wrap the material with an HSM or openssl instead, use three steps:
 The first step writes the public key and a token that is valid for one import
 within 24 hours. It prints the openssl commands for the key and for --wrapping.`,
 		Example: `  meridian key import alias/own --in material.bin
-  openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d
+  openssl rand -hex -out keep-safe.hex 32 && meridian key import alias/own --format hex --in keep-safe.hex
   meridian key import alias/releases --in private.pem
   vault read -format=json transit/export/hmac-key/emails | meridian key import alias/emails --vault-version 1`,
 		PreRunE: dataio.FileCheck{}.Run,
@@ -297,7 +297,10 @@ the root key.`,
 			},
 			check: func(k kms.Key) error {
 				warnMaterialIsRegional(ctx, s, k)
-				return checkExternalOrigin(k)
+				if err := checkExternalOrigin(k); err != nil || k.PrimaryVersion == "" {
+					return err
+				}
+				return cli.CheckUnprotected(k)
 			},
 		})
 	})

@@ -17,9 +17,9 @@ func newKeyProtectCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "protect KEY",
 		Short: "Protect a key from deletion",
-		Long: `Enables deletion protection for a key. No user can delete the key until the
-protection is turned off with --off. A protected key can still be disabled, and
-"meridian key delete-material" can still delete its imported material.`,
+		Long: `Enables deletion protection for a key. No user can delete the key or its
+imported material until the protection is turned off with --off. A protected key
+can still be disabled, and material that was imported with --expires expires.`,
 		Example: `  meridian key protect alias/payments --description "holds the card numbers"
   meridian key protect alias/payments --off`,
 	}

@@ -138,7 +138,7 @@ func (f scopeFlags) rejectStates(k kms.Key, operation string, states ...string) 
 			return nil
 		case operation != "undelete":
 			return cli.RejectStates(k, operation, "PendingDeletion")
-		case r.LastOrder == "delete", r.LastOrder == "enable":
+		case r.LastOrder == "delete", r.LastOrder == "disable":
 			return nil
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
-// If the server lacks the action for `key undelete --disabled`, the command must name the upgrade step. It must not fall
+// If the server lacks the action for `key undelete`, the command must name the upgrade step. It must not fall
 // back to CancelKeyDeletion, which would enable the key.
-func TestUndeleteDisabledChangesNothingWithoutItsAction(t *testing.T) {
+func TestUndeleteChangesNothingWithoutItsAction(t *testing.T) {
 	const id = "7c1e0000-0000-4000-8000-000000000001"
 	clitest.Isolate(t)
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
@@ -34,7 +34,7 @@ func TestUndeleteDisabledChangesNothingWithoutItsAction(t *testing.T) {
 		root := NewCommand()
 		root.SilenceErrors = true
 		root.SilenceUsage = true
-		root.SetArgs([]string{"undelete", id, "--disabled", scope, "--endpoint", node.URL})
+		root.SetArgs([]string{"undelete", id, scope, "--endpoint", node.URL})
 		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), protocol.UpgradeStep) {
 			t.Errorf("%s: got %v; want an error with the upgrade step", scope, err)
 		}

@@ -173,7 +173,7 @@ func (t takeover) findInheritedDeletions(ctx context.Context) (ids []string) {
 func writeInheritedDeletions(w io.Writer, lost string, keys []string) {
 	for _, id := range keys {
 		fmt.Fprintf(w, "! key %s is pending deletion, and is held for at least seven more days; if %s may have "+
-			"cancelled that: meridian key undelete %[1]s --disabled\n", id, lost)
+			"cancelled that: meridian key undelete %[1]s\n", id, lost)
 	}
 }
 
