@@ -94,6 +94,8 @@ func orderAction(order, last *storepb.Order) string {
 		return ""
 	case order.Kind == storepb.Order_DELETE:
 		return protocol.ActionScheduleKeyDeletion
+	case order.Kind == storepb.Order_DISABLE && last.GetKind() == storepb.Order_DELETE:
+		return protocol.ActionKeepKeyDisabled
 	case order.Kind == storepb.Order_DISABLE:
 		return protocol.ActionDisableKey
 	case last.GetKind() == storepb.Order_DELETE:
