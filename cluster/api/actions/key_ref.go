@@ -142,7 +142,7 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 	if err := c.AuthorizeKey(v, permission.Action, other, protocol.FirstAlias); err != nil {
 		return nil, err // the audit record and c.Denial keep the first key
 	}
-	c.Denial = nil
+	c.Denial = nil // the call succeeds, so the first key's denial is dropped
 	c.Record.Keys = c.Record.Keys[:earlierKeys]
 	return c.findResolvedKey(v, other, permission.Action, protocol.FirstAlias)
 }
