@@ -224,4 +224,6 @@ type ImportedUser struct {
 	NotRevoked []string `json:"not_revoked,omitempty"`
 	Findings   []string `json:"findings,omitempty"` // from linting the user's policies
 	Conflict   string   `json:"refused,omitempty"`  // why the user cannot be imported
+	// UnmappedDenies names the policies with a Deny that cannot be mapped. The import disables such a user.
+	UnmappedDenies []string `json:"unmapped_denies,omitempty"`
 }
