@@ -4,8 +4,10 @@
 region: ""
 # Permanent account number, as used in ARNs. Write it in quotes.
 account: "100000000000001"
-# Number of nodes: 1, 3, 5, 7 or 9. Demote nodes before you lower it.
+# Number of nodes: 1, 3, 5, 7 or 9.
 replicas: 3
+# The chart lowers replicas only to this number. Pass it with --set for one upgrade, once the other nodes are demoted.
+shrinkTo: 0
 # Set this to true after the first install. Pods without data then join the region or wait, and never create an empty one.
 # The chart then generates no Secret either: it reuses its earlier one, or needs existingSecret.
 regionExists: false
@@ -45,7 +47,8 @@ storage:
 
 # Scheduled backups, on one ReadWriteMany volume that all nodes share.
 backups:
-  enabled: false
+  # An install that generates the Secret must set this to true or false. Otherwise, null means false.
+  enabled: null
   every: 1h
   keep: 48
   # Name of a PersistentVolumeClaim. If it is empty, the chart creates a claim with the size and class below.

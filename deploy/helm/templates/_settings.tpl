@@ -29,6 +29,9 @@
 {{- $_ = set $settings "backups.to" "/backups" -}}
 {{- $_ = set $settings "backups.every" .Values.backups.every -}}
 {{- $_ = set $settings "backups.keep" (toJson .Values.backups.keep) -}}
+{{- else -}}
+{{- /* By default, a new node would write backups to its own data volume, with which they would be lost. */ -}}
+{{- $_ = set $settings "backups.to" "" -}}
 {{- end -}}
 {{- range $path, $text := $own -}}
 {{- $_ = set $settings $path $text -}}

@@ -20,7 +20,7 @@
 {{- if and $existing (not (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" $existing)) -}}
 {{- fail (printf "the CronJob %s was not created by this chart: keep its Secret, run `kubectl --namespace %s delete cronjob %[1]s`, and upgrade again" $name .Release.Namespace) -}}
 {{- end -}}
-{{- $copy := list "rclone" "copy" "--update" "--max-age" (printf "%dd" (int $offsite.maxAgeDays))
+{{- $copy := list "rclone" "copy" "--update" "--no-traverse" "--max-age" (printf "%dd" (int $offsite.maxAgeDays))
   "--exclude" ".*" "--exclude" "lost+found/" "/backups" $offsite.to -}}
 apiVersion: batch/v1
 kind: CronJob

@@ -24,6 +24,9 @@ the release.
 {{- if $used -}}
 {{- fail (printf "the Secret %s is missing, and a new root key cannot unseal the existing region: create a Secret from your offline copy and set existingSecret" $name) -}}
 {{- end -}}
+{{- if not (kindIs "bool" .Values.backups.enabled) -}}
+{{- fail "a new region must set backups.enabled. With true, the nodes write backups to a shared volume, which needs a ReadWriteMany storage class (backups.className) or claim (backups.existingClaim). With false, losing the data volumes loses every key, unless you save backups yourself. See docs/operations/kubernetes.md" -}}
+{{- end -}}
 
 {{- /* docs/contributing/formats.md describes the root key file. */ -}}
 {{- $key := randBytes 32 -}}

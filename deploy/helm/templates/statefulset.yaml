@@ -1,4 +1,13 @@
 {{- $name := include "meridian-region.name" . -}}
+{{- /* The lookup finds nothing without access to the cluster, as in helm template and Argo CD. */ -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $from := dig "spec" "replicas" 0 $existing | int -}}
+{{- $to := int .Values.replicas -}}
+{{- if and (lt $to $from) (ne $to (int .Values.shrinkTo)) (not .Values.maintenance.args) -}}
+{{- fail (printf "replicas is %d, but %s has %d, and stopping voters can cost the quorum: set replicas to %[3]d, or shrink as docs/operations/kubernetes.md#scale shows. If the further pods never joined, or are demoted, pass --set shrinkTo=%[1]d" $to $name $from) -}}
+{{- end -}}
+{{- /* A ready pod proves that the region exists. The flag then stays, also once every pod has lost its volume. */ -}}
+{{- $hasServed := or (dig "status" "readyReplicas" 0 $existing) (contains "\"--join-only\"" (toJson $existing.spec)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -68,7 +77,7 @@ spec:
             {{- end }}
             - --root-secret=/secrets/root.secret
             - --join-secret=/secrets/join.secret
-            {{- if .Values.regionExists }}
+            {{- if or .Values.regionExists $hasServed }}
             - --join-only
             {{- end }}
           ports:
