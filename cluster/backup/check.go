@@ -39,6 +39,13 @@ type Checked struct {
 // A secret that does not unwrap does not fail the check; [Checked.UnwrapError] reports it. lists may be nil. The caller
 // must close the result.
 func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *RevocationFile) (*Checked, error) {
+	return CheckFinding(ctx, from, root, func(Origin, join.Settings) (*RevocationFile, error) { return lists, nil })
+}
+
+// CheckFinding is [Check] with the lists that find returns, given the backup's origin and settings.
+func CheckFinding(
+	ctx context.Context, from io.Reader, root seal.Provider, find func(Origin, join.Settings) (*RevocationFile, error),
+) (c *Checked, err error) {
 	r, err := NewReader(ctx, from)
 	if err != nil {
 		return nil, err
@@ -47,7 +54,11 @@ func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Revoc
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.check(ring, lists)
+	settings, _ := r.unwrapSettings(ring) // check reports this error, unless it finds the cause first
+	lists, err := find(r.Origin, settings)
+	if err == nil {
+		c, err = r.check(ring, lists)
+	}
 	if err != nil {
 		ring.Close()
 		return nil, err

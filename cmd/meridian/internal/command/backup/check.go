@@ -33,7 +33,8 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 	output.AddTo(c)
 	c.Flags().StringVar(&rootKey, "root-key", "",
 		"`FILE` with a key that opens the backup, or - for stdin (default: the keys of this host's node)")
-	c.Flags().StringVar(&destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, as for a restore")
+	c.Flags().StringVar(&destroyed, "destroyed", "",
+		"`FILE` with the list of destroyed keys, or none (default: the list in BACKUP, if that is a directory)")
 	c.Args = cobra.ExactArgs(1)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if err := output.Check(c); err != nil {
@@ -41,12 +42,12 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		}
 		o := &offlineBackup{Printer: output.Printer(c), start: time.Now()}
 		source := backupfile.KeySource{Flag: rootKey, Stdin: c.InOrStdin()}
-		o.file, err = backupfile.OpenBackup(c.Context(), args[0], source)
+		o.file, err = backupfile.OpenBackup(c.Context(), o.Printer, args[0], source)
 		if err != nil {
 			return err
 		}
 		defer o.file.Close()
-		o.checked, err = o.file.Check(c.Context(), destroyed)
+		o.checked, err = o.file.Check(c.Context(), destroyed, nil)
 		if err != nil {
 			return err
 		}
@@ -54,7 +55,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		if err := o.checked.UnwrapError(); err != nil {
 			return backupfile.BackupError(o.file.Name, err)
 		}
-		if destroyed != "" && o.checked.Sequel.Index == 0 {
+		if destroyed != "" && o.file.HasList && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is intact but older than the backup, so a restore would not use it\n", destroyed)
 		}
 		if warning := o.checked.DateWarning(o.start); warning != "" {
@@ -82,7 +83,8 @@ func newCheckCommand() *cobra.Command {
 		Short: "Verify that a backup is intact and that all its keys can be decrypted",
 		Long: `Reads every record and decrypts every key version and access key. The command
 needs no server and writes nothing. Pass - to read from stdin. The exit code is 6
-if the backup is corrupt, was modified, or needs a different key.
+if the backup is corrupt, was modified, or needs a different key. If BACKUP is a
+directory, its newest backup is checked.
 
 --root-key takes any key that opened the keyring when the backup was made: the
 root key, a recovery key, a shared key, or a node key with seal.type file.

@@ -26,14 +26,14 @@ type drillView struct {
 func newDrillCommand() *cobra.Command {
 	var scratch string
 	c := offlineCommand(&cobra.Command{
-		Use:   "drill FILE",
+		Use:   "drill BACKUP",
 		Short: "Test a backup by restoring it to a temporary node and using every key",
 		Long: `Checks the backup, restores it into a temporary directory and starts a node on the
 loopback interface. Through that node's API it uses every key: it encrypts and
 decrypts, signs and verifies, computes a MAC, or derives a shared secret. Keys
 that are not enabled are enabled for the test. The node makes no outgoing
 connections, so a drill is safe while the region is running. The temporary files
-are removed afterwards.
+are removed afterwards. If BACKUP is a directory, its newest backup is tested.
 
 A drill keeps the backup's key holders and calls no provider for its node. If a
 real restore needs more than the given key, the result says so, as for "meridian

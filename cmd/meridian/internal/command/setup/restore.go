@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +18,6 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/prompt"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
@@ -49,10 +46,12 @@ access key, so that clients keep working. The region's former nodes are excluded
 and the command fails while any of them responds. Run it on one host only: it
 prints the command that joins two more hosts.
 
-Without --destroyed, keys, users and access keys that were destroyed, deleted or
-disabled after the backup become usable again. Policies always revert to those in
-the backup. No key is destroyed in the first seven days after a restore. If a node
-still has its data, "meridian recover" loses fewer writes.
+BACKUP is a file, or a directory whose newest backup is taken. Keys, users and
+access keys that were revoked after the backup stay revoked if the list of
+destroyed keys is beside the backup, in backups.to, or named by --destroyed.
+Policies always revert to those in the backup. No key is destroyed in the first
+seven days after a restore. If a node still has its data, "meridian recover" loses
+fewer writes.
 
 --root-key takes any key that opens the backup, or - for stdin. It is stored on this
 host only if it is the root key or a shared key that stays. The region keeps the
@@ -60,8 +59,9 @@ shared and recovery keys that the list of destroyed keys still names; if that
 leaves none, pass --recovery-key.
 
 ` + startHelp,
-		Example: "  meridian backup restore hz.backup --destroyed hz.destroyed --root-key root.key --address 10.0.2.11",
-		Args:    cobra.ExactArgs(1),
+		Example: "  meridian backup restore kms-backups --root-key root.key --address 10.0.2.11\n" +
+			"  meridian backup restore /var/lib/meridian/backups --replace hz-1",
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r.path = args[0]
 			if r.address == "" && r.replace == "" {
@@ -77,11 +77,12 @@ leaves none, pass --recovery-key.
 	r.api.addFlags(c)
 	cli.AddDryRun(c, &r.dryRun)
 	c.Flags().StringVar(&r.destroyed, "destroyed", "",
-		"`FILE` with the list of destroyed keys (REGION.destroyed in the directory of scheduled backups), or none")
+		"`FILE` with the list of destroyed keys (default: REGION.destroyed beside the backup or in backups.to), or none")
 	c.Flags().Lookup("root-key").Usage = "`FILE` with a key that opens the backup, or - for stdin (default: the keys " +
 		"of this host's node, or --recovery-key)"
 	r.addRecoveryKeyFlag(c)
-	c.Flags().StringVar(&r.replace, "replace", "", "existing `NODE` on this host to replace; its data is moved aside")
+	c.Flags().StringVar(&r.replace, "replace", "",
+		"existing `NODE` on this host to replace; its data is moved aside, and its root secret is kept")
 	return c
 }
 
@@ -113,7 +114,7 @@ func (r *restorer) write(ctx context.Context) error {
 		defer key.Close()
 		source.Recovery = key
 	}
-	file, err := backupfile.OpenBackup(ctx, r.path, source)
+	file, err := backupfile.OpenBackup(ctx, r.Printer, r.path, source)
 	if err != nil {
 		return err
 	}
@@ -121,14 +122,11 @@ func (r *restorer) write(ctx context.Context) error {
 	if err := file.Rewind(); err != nil {
 		return err
 	}
-	checked, err := file.Check(ctx, r.destroyedListPath())
+	checked, err := file.Check(ctx, r.destroyed, r.backupDirs)
 	if err != nil {
 		return err
 	}
 	defer checked.Close()
-	if err := r.confirmWithoutList(checked.Region); err != nil {
-		return err
-	}
 	return r.restore(ctx, file, checked, source.Recovery)
 }
 
@@ -138,36 +136,6 @@ func (r *restorer) resume(built *cluster.RecoveryReport) error {
 		return err
 	}
 	return cluster.InstallStaged(r.node.Node.Data)
-}
-
-// destroyedListPath returns the file that --destroyed names, or "" if the flag is unset or "none".
-func (r *restorer) destroyedListPath() string {
-	if r.destroyed == "none" {
-		return ""
-	}
-	return r.destroyed
-}
-
-// confirmWithoutList warns if --destroyed is unset although a list of destroyed keys is stored next to the backup. On a
-// terminal it also asks for confirmation, except in a dry run.
-func (r *restorer) confirmWithoutList(region string) error {
-	if r.destroyed != "" {
-		return nil
-	}
-	candidates := []string{
-		backup.Dir(filepath.Dir(r.path)).ListPath(region),
-		strings.TrimSuffix(r.path, filepath.Ext(r.path)) + ".destroyed",
-	}
-	at := slices.IndexFunc(candidates, install.Exists)
-	if at < 0 {
-		return nil
-	}
-	r.WarnAlways("%s is in the same directory as the backup, but is not used. Without --destroyed %[1]s, keys, users "+
-		"and access keys that were disabled or destroyed after the backup become usable again.", candidates[at])
-	if r.dryRun || !cliout.IsTerminal(r.in) {
-		return nil
-	}
-	return cli.ConfirmInRegion(r.in, r.Err, region, region, "restore it without the list")
 }
 
 // report removes the staging directory and prints the result of the restore. It is the last step: until it completes,
@@ -187,9 +155,9 @@ func (r *restorer) checkExistingNode() error {
 	case r.node != nil && r.replace != r.node.Node.ID:
 		return fmt.Errorf("this host already has node %s of region %s, which you can start with `%s`; if its data is "+
 			"intact, `meridian recover` loses fewer writes. To move that data aside and restore the backup, add "+
-			"--replace %[1]s. With the Helm chart, save and delete all data volumes instead, or the other pods would "+
-			"serve the previous data: "+kubernetesPage+"#restore",
-			r.node.Node.ID, r.node.Region.ID, r.startCommand())
+			"--replace %[1]s%[4]s", r.node.Node.ID, r.node.Region.ID, r.startCommand(),
+			r.helmAdvice(". With the Helm chart, save and delete all data volumes instead, or the other pods would "+
+				"serve the previous data"))
 	}
 	return nil
 }
@@ -199,9 +167,15 @@ func (r *restorer) checkExistingNode() error {
 func (r *restorer) restore(
 	ctx context.Context, file *backupfile.Backup, b *backup.Checked, recoveryKey seal.Provider,
 ) error {
-	all, values := install.SharedSettings(r.dir, b.Settings)
+	all, values, err := r.regionSettings(b.Settings)
+	if err != nil {
+		return err
+	}
 	l, err := r.configure(b, values)
 	if err != nil {
+		return err
+	}
+	if err := r.compareRootSecret(&l.Config, b.Settings); err != nil {
 		return err
 	}
 	clusterConfig := nodeconfig.From(&l.Config)
@@ -215,7 +189,7 @@ func (r *restorer) restore(
 	if err != nil {
 		return err
 	}
-	r.warnIfOtherRootSecret(&l.Config, b.Settings)
+	plan.Warnings = append(plan.Warnings, r.warnings(&l.Config, b, file.HasList)...)
 	if r.dryRun {
 		r.node = &l.Config
 		return r.printDryRun(restoredNodeView{Succession: &plan.Report})
@@ -280,7 +254,7 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, e
 	return l, err
 }
 
-// plan adds the node's private keys to all, and returns the restore plan with the warnings for the operator.
+// plan adds the node's private keys to all, and returns the restore plan.
 func (r *restorer) plan(
 	ctx context.Context, cfg *config.Config, clusterConfig cluster.Config, b *backup.Checked, all install.Files,
 ) (*cluster.Restore, error) {
@@ -294,22 +268,6 @@ func (r *restorer) plan(
 		return nil, err
 	}
 	plan.SetHost(r.hostName())
-	plan.Warnings = append(plan.Warnings,
-		"Root's access key, the settings and the transport key come from the backup: if you changed any of them after "+
-			"the backup, repeat the change",
-		"If the addresses have changed, update the clients and the regions that trust this one (meridian region trust)")
-	formerDir := lastValue(b.Settings.Values, "backups.to")
-	switch {
-	case r.destroyed == "" && formerDir != "":
-		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept a list that you "+
-			"can pass to --destroyed: "+backup.Dir(formerDir).ListPath(b.Region))
-	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
-		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup and was not used")
-	}
-	if r.destroyedListPath() == "" {
-		plan.Warnings = append(plan.Warnings, "Without a list of destroyed keys, a root key or other key holder that "+
-			"was removed after the backup opens the region again: remove it again (meridian seal status)")
-	}
 	return plan, nil
 }
 

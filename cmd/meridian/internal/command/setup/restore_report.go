@@ -48,8 +48,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 			"another command finished this operation in the meantime: check `meridian status`"))
 	}
 	next := "Start the node with: " + h.startCommand() + "\nTo let other hosts join: meridian cluster token --uses 2" +
-		"\nWith the Helm chart, upgrade without maintenance.args instead, and set the join secret: " +
-		kubernetesPage + "#restore"
+		h.helmAdvice("\nWith the Helm chart, upgrade without maintenance.args instead, and set the join secret")
 	if s != nil {
 		view.Token, err = createJoinToken(ctx, s)
 		if err != nil {
@@ -83,6 +82,14 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 	return cluster.RemoveRecoveryReport(h.node.Node.Data)
 }
 
+// helmAdvice returns advice with the page to read, or "" if the node cannot be the chart's, which mounts its root secret.
+func (h *host) helmAdvice(advice string) string {
+	if h.systemd || !h.isRootSecretInPlace(h.node) {
+		return ""
+	}
+	return advice + ": " + kubernetesPage + "#restore"
+}
+
 // printRestoreSummary prints the state that the region is back at, the later revocations that were applied again, and
 // what the operator must check.
 func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
@@ -102,8 +109,11 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w,
 		"! Keys that will be destroyed unless you cancel the deletion (meridian key undelete KEY)", deletionLines(s))
 	printList(w, "! Later changes that were reverted; repeat these changes", differenceLines(s))
-	printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
-		trustLines(s))
+	hasLaterList := s.Known.After(s.Complete) // then the differences above are known to be complete
+	if !hasLaterList {
+		printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
+			trustLines(s))
+	}
 	printReplicationSteps(w, s)
 	printKeyHolders(w, s)
 	exception := ""
@@ -118,10 +128,12 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 		listed = " The revocations listed above still apply."
 	}
 	fmt.Fprintf(w, "! Deletions and revocations after %s are unknown: keys, users and access keys that were destroyed "+
-		"or disabled after that time are usable again, and so are trusts, issuers and grants. People who were locked out "+
-		"after that time can log in again.%s\n", cliout.FormatTime(s.Known), listed)
-	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
-		cliout.FormatTime(s.Complete))
+		"or disabled after that time are usable again, and so are removed permissions, trusts, issuers and grants. People "+
+		"who were locked out after that time can log in again.%s\n", cliout.FormatTime(s.Known), listed)
+	if !hasLaterList || len(s.Differences) > 0 {
+		fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
+			cliout.FormatTime(s.Complete))
+	}
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w,
 			"! These nodes are now excluded: %s. Keep them stopped until their data is deleted, because a quorum of "+
