@@ -31,6 +31,8 @@ type fsm struct {
 	watchdog *disk.Watchdog
 	fail     func(error) // stops the node after a fatal error
 
+	// restoreState replaces the store's file with a snapshot.
+	restoreState func(io.Reader) error
 	// bindCluster ties the data directory to a region's identity. It is called before InitRegion is applied and after a
 	// snapshot is restored.
 	bindCluster func(clusterID, dataEpoch []byte) error
@@ -293,7 +295,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	}
 	defer m.backups.suspend()()
 	// The disk watchdog is not used here, because copying a large state has no time limit.
-	if err := m.store.Restore(r); err != nil {
+	if err := m.restoreState(r); err != nil {
 		if v, errView := m.store.View(); errView == nil {
 			v.Close()
 			if errors.Is(err, store.ErrFeatureLevel) {

@@ -49,6 +49,7 @@ func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 		store:              s,
 		watchdog:           disk.NewWatchdog(time.Second, nil),
 		fail:               fail,
+		restoreState:       s.Restore,
 		bindCluster:        func([]byte, []byte) error { return nil },
 		invalidateKeys:     func(...crypto.KeyID) {},
 		refreshKeyring:     func() {},

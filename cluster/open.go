@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ import (
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/keys"
+	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/store"
 )
@@ -113,6 +116,11 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	if err := n.data.Repair(ctx, n.peers); err != nil {
 		return err
+	}
+	for _, name := range []string{raftlog.File, settings.StateFile} {
+		if err := n.disk.Databases.Track(filepath.Join(n.cfg.DataDir, name)); err != nil {
+			return err
+		}
 	}
 	if err := n.data.CheckRollback(ctx, n.endAtStart.Index); err != nil {
 		return err
@@ -304,14 +312,14 @@ func (n *Node) startRaft() error {
 		},
 		Voters:   func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
 		IsMember: n.members.Has,
-		Validate: n.clockGuard.CheckEntries,
+		Validate: n.checkEntries,
 		Accepted: func(peer raft.Server, request *raft.AppendEntriesRequest) {
 			n.raft.RecordAccepted(peer.ID, request)
 			if len(request.Entries) > 0 {
 				n.announcer.Appended(peer)
 			}
 		},
-		Snapshots: n.raftLog.Snapshots.List,
+		Snapshots: n.listSnapshots,
 	})
 	n.raft.Raft, err = raft.NewRaft(cfg, n.fsm, logs, n.raftLog, n.raftLog.Snapshots, n.raft.Net)
 	if err != nil {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"slices"
@@ -27,6 +28,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		Region:       n.cfg.Region,
 		Role:         "forming",
 		Started:      n.started,
+		Clock:        n.cfg.Now(),
 		Sealed:       n.Sealed(),
 		SealError:    n.keys.SealedReason(),
 		Healthy:      true,
@@ -180,7 +182,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID = string(id)
 	s.LeaderAddress = n.members.AddressOf(string(id))
-	s.CannotLead = n.raft.CannotLead()
+	s.CannotLead = cmp.Or(n.raft.CannotLead(), nodeerr.Message(n.disk.Databases.Lost()))
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
 	s.Applied = n.fsm.applied.Load()

@@ -135,6 +135,9 @@ func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*sto
 		}
 		switch a.outcome {
 		case outcomeDecided:
+			if n.disk.Databases.Lost() != nil { // noticed during the write
+				return nil, fmt.Errorf("%w: %s", ErrOutcomeUnknown, errDatabaseLost.Reason)
+			}
 			return a.result, nil
 		case outcomeUnknown:
 			errUnknown = a.reason
@@ -160,6 +163,9 @@ func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*sto
 // command and no node can serve a read from before it. data is the encoding of c.
 func (w *writer) proposeOnce(ctx context.Context, leader *raftnode.Leader, c *storepb.Command, data []byte) attempt {
 	n := w.node
+	if n.disk.Databases.Lost() != nil {
+		return attempt{outcome: outcomeRejected, reason: errDatabaseLost}
+	}
 	p := newProposal(data, deadline(ctx))
 	switch leader.ID {
 	case "":

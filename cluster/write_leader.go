@@ -66,6 +66,9 @@ func (w *writer) commit(batch []*proposal, needsTrial bool) {
 			return n.clockGuard.Limit(n.life.Ctx, wanted)
 		})
 	}
+	if n.disk.Databases.Check() != nil {
+		errStart = errDatabaseLost
+	}
 	futures := make([]raft.ApplyFuture, len(batch))
 	for i, p := range batch {
 		if p.claimed.Swap(true) { // the caller has given up

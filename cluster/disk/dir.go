@@ -52,6 +52,7 @@ func (l Limits) ReserveBytes() uint64 { return uint64(max(l.Reserve, 0)) }
 // Dir is a node's data directory.
 type Dir struct {
 	*Watchdog // watches the storage calls in the directory
+	Databases Databases
 
 	path    string
 	limits  Limits

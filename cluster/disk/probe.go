@@ -39,7 +39,9 @@ func (d *Dir) Problem() error {
 	if !h.started.IsZero() {
 		took = max(took, time.Since(h.started))
 	}
-	switch {
+	switch lost := d.Databases.Lost(); {
+	case lost != nil:
+		return lost
 	case took > maxProbeTime:
 		return fmt.Errorf("its disk is stalled: a write has waited for %v", took.Round(time.Second))
 	case h.err != nil:
@@ -111,6 +113,9 @@ func (d *Dir) ProbeSync(ctx context.Context, limit time.Duration) error {
 // error, because the log and the state have space of their own, but it makes probe release the reserve.
 func (d *Dir) probe() error {
 	defer d.Leave(d.Enter(probeName))
+	if err := d.Databases.Check(); err != nil {
+		return err
+	}
 	err := writePage(filepath.Join(d.path, probeName))
 	if IsFull(err) {
 		return d.releaseReserve()

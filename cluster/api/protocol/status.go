@@ -95,6 +95,7 @@ type NodeStatus struct {
 	Lease    time.Duration `json:"lease_ns"` // how long the node serves reads without a leader
 	Hold     time.Duration `json:"hold_ns"`  // how long the node holds a write while there is no leader
 	Started  time.Time     `json:"started"`
+	Clock    time.Time     `json:"clock,omitzero"`     // zero if the node, or one that relays this, runs 0.9.0 or older
 	Address  string        `json:"address"`            // the cluster address that the node advertises
 	Endpoint string        `json:"endpoint,omitempty"` // the URL of the node's API
 
@@ -220,7 +221,8 @@ type DiskStatus struct {
 	Full bool `json:"full,omitempty"`
 	// LacksInodes means that the volume can hold almost no further files.
 	LacksInodes bool `json:"lacks_inodes,omitempty"`
-	// Problem says why the disk can store neither a vote nor an entry now: it is stalled, or returns errors.
+	// Problem says why the disk can store neither a vote nor an entry now: it is stalled, returns errors, or has
+	// lost a database.
 	Problem string `json:"problem,omitempty"`
 	// Corruption describes damage to the state, from which the node serves until it can rebuild it.
 	Corruption string `json:"corruption,omitempty"`

@@ -213,6 +213,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	view.addDifferingSettings(members)
 	view.addFileProblems(members)
 	view.addOldBuilds(members)
+	view.addClocks(members, time.Now())
 	if view.Voters == 2 && view.hasLeader { // without a leader, no host can join
 		view.addProblem(runbookOneFaultAway, "the region has two voters, so it stops if either fails. To add a third, "+
 			"promote a non-voter, or run meridian cluster token, then on a new host: meridian join TOKEN "+

@@ -39,6 +39,7 @@ func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates
 			"%s can store neither writes nor votes, because %s. Repair the volume of %s",
 			m.ID, cliout.Printable(m.Status.Disk.Problem), m.Status.Disk.Dir,
 		))
+		r.degrade()
 	}
 	if m.Status != nil {
 		r.addCorruption(m.ID, m.Status.Disk)

@@ -24,6 +24,7 @@ const (
 	runbookAudit          Runbook = "audit-trail"
 	runbookBackups        Runbook = "backups-fail"
 	runbookCertificate    Runbook = "certificate-ends"
+	runbookClocks         Runbook = "clocks-disagree"
 	runbookDiskFailing    Runbook = "disk-failing"
 	runbookCorrupt        Runbook = "state-corrupt"
 	runbookDiskLow        Runbook = "disk-low"
