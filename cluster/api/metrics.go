@@ -2,12 +2,15 @@ package api
 
 import (
 	"errors"
+	"net"
+	"net/http"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/conns"
 	"meridian/cluster/api/protocol"
 	nodemetrics "meridian/cluster/internal/metrics"
 )
@@ -29,6 +32,8 @@ type metrics struct {
 	inFlight prometheus.Gauge
 	panics   prometheus.Counter
 	noLease  prometheus.Counter
+
+	failedHandshakes *prometheus.CounterVec
 
 	unknown *actionMetrics
 	actions sync.Map // *Action to *actionMetrics
@@ -68,10 +73,16 @@ func newMetrics(s *Server) (*metrics, error) {
 		noLease: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "meridian_lease_refused_reads_total", Help: "Callers' requests rejected because this node had no lease.",
 		}),
+		failedHandshakes: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "meridian_api_handshakes_failed_total", Help: "Failed TLS handshakes, by reason.",
+		}, []string{"reason"}),
 	}
 	m.unknown = m.newAction(actionUnknown)
 	// export the series at zero, for alerting
 	m.requests.WithLabelValues(actionUnknown, protocol.CodeRejectedThrottling)
+	for _, reason := range conns.FailureReasons {
+		m.failedHandshakes.WithLabelValues(string(reason))
+	}
 	registry := s.cfg.Metrics
 	if registry == nil {
 		return m, nil
@@ -84,7 +95,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	var problems []error
 	for _, c := range []prometheus.Collector{
 		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport}, pairCollector{s},
-		m.noLease, s.issuers.unknownKeys,
+		m.noLease, m.failedHandshakes, s.issuers.unknownKeys,
 		gauge("meridian_issuers_failing", "Issuers whose keys this node cannot update.", s.issuers.countFailing),
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
@@ -122,6 +133,16 @@ func newMetrics(s *Server) (*metrics, error) {
 func (m *metrics) newAction(name string) *actionMetrics {
 	return &actionMetrics{
 		name: name, ok: m.requests.WithLabelValues(name, codeOK), duration: m.duration.WithLabelValues(name),
+	}
+}
+
+// observeConn counts a connection that has closed after a failed TLS handshake.
+func (m *metrics) observeConn(c net.Conn, state http.ConnState) {
+	if state != http.StateClosed {
+		return
+	}
+	if reason := conns.HandshakeFailure(c); reason != "" {
+		m.failedHandshakes.WithLabelValues(string(reason)).Inc()
 	}
 }
 

@@ -306,6 +306,14 @@ groups:
         annotations:
           summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} has expired or expires within a day"
           runbook_url: docs/runbooks/certificate-ends.md
+      # Health checks have other reasons. A scan can look like a caller that hangs up, but does not last.
+      - alert: MeridianCertificateRejected
+        expr: sum by (job, instance) (rate(meridian_api_handshakes_failed_total{reason=~"certificate|hung_up"}[2m])) > 0.1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Callers keep rejecting the certificate of {{ $labels.instance }}"
+          runbook_url: docs/runbooks/certificate-rejected.md
       - alert: MeridianCallersThrottled
         expr: sum by (job, instance) (rate(meridian_api_requests_total{code="Rejected.Throttling"}[5m])) > 0 or sum by (job, instance) (rate(meridian_api_connections_refused_total[5m])) > 0
         for: 10m

@@ -1164,3 +1164,27 @@ tests:
               summary: "steady keeps rejecting changes that belong to its partner: point the name back, or hand over"
               runbook_url: docs/runbooks/changes-misdirected.md
       - { alertname: MeridianChangesMisdirected, eval_time: 35m, exp_alerts: [] }
+
+  - name: callers that reject the certificate alert, but health checks, a scan and a rare mistake do not
+    interval: 1m
+    input_series:
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="alerts", reason="certificate"}', values: "0+30x15 450x10" }
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="silent", reason="hung_up"}', values: "0+30x15 450x10" }
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="checked", reason="no_hello"}', values: "0+600x25" }
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="checked", reason="other"}', values: "0+600x25" }
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="scanned", reason="hung_up"}', values: "0x6 0+500x5 2500x13" }
+      - { series: 'meridian_api_handshakes_failed_total{job="meridian", instance="rare", reason="certificate"}', values: "0+1x25" }
+    alert_rule_test:
+      - { alertname: MeridianCertificateRejected, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianCertificateRejected
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian, instance: alerts }
+            exp_annotations:
+              summary: "Callers keep rejecting the certificate of alerts"
+              runbook_url: docs/runbooks/certificate-rejected.md
+          - exp_labels: { severity: ticket, job: meridian, instance: silent }
+            exp_annotations:
+              summary: "Callers keep rejecting the certificate of silent"
+              runbook_url: docs/runbooks/certificate-rejected.md
+      - { alertname: MeridianCertificateRejected, eval_time: 18m, exp_alerts: [] }

@@ -144,7 +144,7 @@ func (l *listener) Accept() (net.Conn, error) {
 type contextKey struct{}
 
 // Instrument installs the hooks through which s tells each Conn whether it is active or idle, and through which
-// FromRequest finds it. It wraps s.ConnContext, replaces s.ConnState, and returns s.
+// FromRequest finds it. It wraps s.ConnContext and s.ConnState, and returns s.
 func Instrument(s *http.Server) *http.Server {
 	connContext := s.ConnContext
 	s.ConnContext = func(ctx context.Context, outer net.Conn) context.Context {
@@ -157,7 +157,11 @@ func Instrument(s *http.Server) *http.Server {
 		}
 		return context.WithValue(ctx, contextKey{}, c)
 	}
+	connState := s.ConnState
 	s.ConnState = func(outer net.Conn, state http.ConnState) {
+		if connState != nil {
+			connState(outer, state)
+		}
 		if c := unwrapConn(outer); c != nil && (state == http.StateActive || state == http.StateIdle) {
 			c.setActive(state == http.StateActive)
 		}
