@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
@@ -139,7 +140,7 @@ func (l *AuditRecord) KeyText() string {
 }
 
 // DetailsText returns the DETAILS column: the workload, item and row counts, parameters, the created resource, the names
-// in the encryption context, the rejected parameter, and the reason.
+// in the encryption context, the rejected parameter, the node of an HTTP 503, the problem, and the reason.
 func (l *AuditRecord) DetailsText() string {
 	var parts []string
 	if l.Subject != "" {
@@ -170,6 +171,9 @@ func (l *AuditRecord) DetailsText() string {
 	}
 	if l.Parameter != "" {
 		parts = append(parts, "parameter="+l.Parameter)
+	}
+	if l.Outcome == protocol.CodeServiceUnavailableTemporary {
+		parts = append(parts, "node="+l.Node)
 	}
 	if l.Problem != "" {
 		parts = append(parts, `problem="`+l.Problem+`"`)

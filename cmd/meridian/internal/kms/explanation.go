@@ -26,7 +26,7 @@ type Explanation struct {
 	Action      string `json:"action"`
 
 	Parameter string `json:"parameter,omitempty"` // the parameter that was rejected, if the action knows it
-	Problem   string `json:"problem,omitempty"`   // why a parameter, a key or an access key was rejected
+	Problem   string `json:"problem,omitempty"`   // the cause of an HTTP 503, or of a rejected parameter or key
 
 	Permission *MissingPermission `json:"permission,omitempty"` // set if a permission was missing
 	// ExchangeDenial says why a workload's token was not exchanged for a session.
@@ -102,6 +102,10 @@ func (e Explanation) Fields() []string {
 	request := strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node)
 	if e.isFromPartner {
 		request += " in " + e.Region
+	}
+	if e.ErrorCode == protocol.CodeServiceUnavailableTemporary && e.ExchangeDenial == "" {
+		caller := cmp.Or(e.Principal, "not yet authenticated") + ", from " + e.Source
+		return []string{"request", request, "caller", caller, "failed", e.ErrorCode, "why", e.Problem}
 	}
 	if e.Action == protocol.ActionAssumeRoleWithOIDC { // such a request has no access key or timestamp
 		pairs := []string{

@@ -26,3 +26,24 @@ func TestSamplingIsNotedOnlyInSearchesThatItAffects(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedNodeIsNotedUnlessTheRequestWasFound(t *testing.T) {
+	for name, test := range map[string]struct {
+		isForRequest bool
+		count        int
+		why          string
+		wantWarning  bool
+	}{
+		"request found":     {true, 1, auditsearch.GapGone, false},
+		"request not found": {true, 0, auditsearch.GapGone, true},
+		"other search":      {false, 1, auditsearch.GapGone, true},
+		"corrupt records":   {true, 1, auditsearch.GapCorrupt, true},
+	} {
+		session, _, stderr, _ := scriptedSession(t)
+		search := &searchRun{Session: session, isForRequest: test.isForRequest, count: test.count}
+		search.warnAboutMissingRecords("", Coverage{Gaps: []kms.AuditGap{{Stream: "b/uses", From: 1, Why: test.why}}})
+		if warns := stderr.Len() > 0; warns != test.wantWarning {
+			t.Errorf("%s: printed %q, want a warning: %t", name, stderr, test.wantWarning)
+		}
+	}
+}

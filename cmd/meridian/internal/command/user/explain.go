@@ -23,12 +23,13 @@ func NewExplainCommand() *cobra.Command {
 closest to allowing it, and the caller's clock skew. For a workload's token that
 got no session, it shows the reason. For an invalid parameter, it shows the
 parameter's name and its problem, and for an unusable key or access key, its
-state. You need ram:GetPolicy on all policies.
+state. For an HTTP 503, it shows the node and the cause. You need ram:GetPolicy
+on all policies.
 
 Each node keeps its last 10,000 denied requests from known access keys, without
-the values of their parameters, and as many denied tokens, until it stops. The
-command queries all nodes of the region, and then those of its partner if your
-settings name it.`,
+the values of their parameters, and as many 503s and denied tokens, until it
+stops. The command queries all nodes of the region, and then those of its partner
+if your settings name it.`,
 		Example: `  meridian explain 9c01f3a2-5b7e-4d10-8a66-0e2f4c7b91d3`,
 	}
 	v.AddTo(c)
