@@ -46,11 +46,12 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now(), raisingToFloor: make(chan struct{}, 1)}
 	var err error
 	n.keys, err = keys.New(keys.Config{
-		Region:   cfg.Region,
-		Account:  cfg.Account,
-		HostKeys: cfg.hostKeys(),
-		Logger:   cfg.Logger,
-		State:    func() *store.Store { return n.store },
+		Region:     cfg.Region,
+		Account:    cfg.Account,
+		HostKeys:   cfg.hostKeys(),
+		Logger:     cfg.Logger,
+		State:      func() *store.Store { return n.store },
+		CatchingUp: n.isCatchingUp,
 	})
 	if err != nil {
 		return nil, err

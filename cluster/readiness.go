@@ -96,6 +96,12 @@ func (n *Node) isLeaving() bool {
 	return n.members.IsRemoved(id) || err == nil && (&roster.Region{Roster: desired}).Role(id) == roster.Leaving
 }
 
+// isCatchingUp reports whether the node lags behind its leader, or is new and waits for its first writes.
+func (n *Node) isCatchingUp() bool {
+	expectsWrites := n.FirstStart() || n.raft.CurrentLeader().ID != ""
+	return n.leases.isBehind() || !n.leases.layer.Live() && expectsWrites
+}
+
 // admissionBlocker returns why the other members do not admit this node, or nil if no reason is known.
 func (r statusReporter) admissionBlocker() *members.NotReady {
 	n := r.node

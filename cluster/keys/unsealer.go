@@ -24,6 +24,8 @@ type Config struct {
 	HostKeys        // without any, the node stays sealed
 	Logger          *slog.Logger
 	State           func() *store.Store // returns nil until the store is open
+	// CatchingUp reports whether the state may lack committed writes that are on their way. Only Run calls it.
+	CatchingUp func() bool
 }
 
 // retiredKEKGrace is how long a node keeps a retired KEK in memory, for the calls that began before its retirement.
@@ -140,6 +142,10 @@ func (u *Unsealer) Run(ctx context.Context) error {
 			return nil
 		}
 		for retry.Reset(); ; {
+			level := slog.LevelError
+			if u.cfg.CatchingUp() { // the host's keys need not open an earlier keyring
+				level = slog.LevelDebug
+			}
 			err := u.follow(ctx, u.cfg.Open)
 			if err == nil {
 				break
@@ -149,7 +155,7 @@ func (u *Unsealer) Run(ctx context.Context) error {
 			}
 			text := err.Error()
 			u.sealedReason.Store(&text)
-			u.cfg.Logger.Error("the node remains sealed", "error", err)
+			u.cfg.Logger.Log(ctx, level, "the node remains sealed", "error", err)
 			if !retry.WaitOr(ctx, u.retryNow) {
 				return nil
 			}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -48,11 +49,12 @@ func newRegionConfig(t *testing.T) Config {
 		FeatureLevel: store.FeatureLevel,
 	}}})
 	return Config{
-		Region:   "r1",
-		Account:  "1",
-		HostKeys: HostKeys{Seal: root},
-		Logger:   slog.New(slog.DiscardHandler),
-		State:    func() *store.Store { return state },
+		Region:     "r1",
+		Account:    "1",
+		HostKeys:   HostKeys{Seal: root},
+		Logger:     slog.New(slog.DiscardHandler),
+		State:      func() *store.Store { return state },
+		CatchingUp: func() bool { return false },
 	}
 }
 
@@ -276,4 +278,29 @@ func TestNodeUnsealsAsSoonAsItsRootKeyPassesATest(t *testing.T) {
 			t.Errorf("the node still reports %q", reason)
 		}
 	})
+}
+
+// A node that catches up passes through keyrings from before its key was added. Only a current one is worth an error.
+func TestSealedNodeLogsAnErrorOnlyOnceItHasCaughtUp(t *testing.T) {
+	for _, isCatchingUp := range []bool{true, false} {
+		cfg := newRegionConfig(t)
+		otherKey := noError(seal.GenerateKey())
+		defer otherKey.Close()
+		var log strings.Builder
+		cfg.HostKeys = HostKeys{Seal: otherKey}
+		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		cfg.CatchingUp = func() bool { return isCatchingUp }
+		synctest.Test(t, func(t *testing.T) {
+			u := newUnsealer(t, cfg)
+			u.CheckRegion()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := u.Run(ctx); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if got := strings.Contains(log.String(), "ERROR"); got == isCatchingUp {
+			t.Errorf("catching up: %v; an error is logged: %v, want %v", isCatchingUp, got, !got)
+		}
+	}
 }
