@@ -76,6 +76,9 @@ func (n *Node) Backups() *Backups { return n.backups }
 // Schedule replaces the schedule of automatic backups.
 func (b *Backups) Schedule(s backup.Schedule) { b.scheduler.SetSchedule(s) }
 
+// Request has this node take a backup soon, if backups are scheduled. It does not block.
+func (b *Backups) Request() { b.scheduler.Request() }
+
 // run makes the scheduled backups. It begins once the region has been formed, because a backup of an unfinished region
 // would keep its hosts from starting over.
 func (b *Backups) run(ctx context.Context) error {

@@ -41,3 +41,27 @@ func TestSealedNodeLeavesScheduledBackupsToOthers(t *testing.T) {
 		}
 	})
 }
+
+// The region has a recent backup, and each node has a schedule. A request must still lead to one backup by that node.
+func TestRequestedBackupIsTakenOutOfTurn(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		schedule := backup.Schedule{Every: time.Hour, To: memdir.New(t), Keep: 9}
+		r := clustertest.New(t, clustertest.Options{})
+		for i := range r.Len() {
+			r.Node(i).Backups().Schedule(schedule)
+		}
+		time.Sleep(10 * time.Second)
+		n := r.Node(2)
+		requested := time.Now()
+		n.Backups().Request()
+		waitFor(t, func() bool { return !n.Status().Backups.Newest.Time.Before(requested) })
+		taken := n.Status().Backups.Newest
+		if taken.Node != n.Status().NodeID {
+			t.Errorf("%s took the backup; want %s", taken.Node, n.Status().NodeID)
+		}
+		time.Sleep(70 * time.Second) // longer than the pause before a retry
+		if got := n.Status().Backups.Newest.File; got != taken.File {
+			t.Errorf("the newest backup is %s; want none after %s", got, taken.File)
+		}
+	})
+}

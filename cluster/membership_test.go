@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"sync"
 	"testing"
+	"time"
 
 	"meridian/cluster/clustertest"
 )
@@ -26,6 +27,40 @@ func TestConcurrentJoinTokensAreAllStored(t *testing.T) {
 		must(t, err)
 		if got := len(view.Tokens); got != 3 {
 			t.Errorf("the region has %d tokens; want 3", got)
+		}
+	})
+}
+
+// A node that is cut off cannot end the join tokens yet. It must do so when it returns, and keep its own later token.
+func TestEndTokensOutlastsAnOutageAndSparesLaterTokens(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		follower := r.Follower()
+		m := r.Node(follower).Membership()
+		countTokens := func() int {
+			view, err := m.View(t.Context())
+			must(t, err)
+			return len(view.Tokens)
+		}
+		invite := func() {
+			_, _, err := m.Invite(t.Context(), 1, false)
+			must(t, err)
+		}
+		invite()
+		r.Cut(follower)
+		m.EndTokens()
+		time.Sleep(time.Minute)
+		r.Reconnect(follower)
+		waitFor(t, func() bool { return countTokens() == 0 })
+
+		r.WaitReady()
+		invite()
+		invite()
+		m.EndTokens()
+		invite()
+		time.Sleep(time.Second)
+		if got := countTokens(); got != 1 {
+			t.Errorf("the region has %d tokens; want only the one from after EndTokens", got)
 		}
 	})
 }

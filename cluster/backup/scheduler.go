@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -63,6 +64,7 @@ type Scheduler struct {
 	rescheduled, listChanged chan struct{}
 	writerID                 string // identifies the lists that this process writes
 	startTime                time.Time
+	requests                 atomic.Int64    // the calls of Request
 	laterList                *RevocationFile // has revealed a rollback, and is not preserved yet; only listLoop uses it
 
 	mu                 sync.Mutex
@@ -123,6 +125,13 @@ func (s *Scheduler) NotifyKeyringChanged() {
 	})
 	wait.Signal(s.rescheduled)
 	s.NotifyRevocation()
+}
+
+// Request makes a backup by this node due, for a change of its settings that the other members' backups may lack.
+func (s *Scheduler) Request() {
+	s.requests.Add(1)
+	s.withLock(func() { s.status.Tried = time.Time{} })
+	wait.Signal(s.rescheduled)
 }
 
 // Status returns this node's backup status, including the current error, if any.
@@ -218,6 +227,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 // backupLoop polls the members' statuses, and takes a backup whenever it is this node's turn.
 func (s *Scheduler) backupLoop(ctx context.Context) {
 	var loadedDir string // the directory whose existing backups have been read
+	var served int64     // the requests that a backup has followed
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, s.rescheduled) == nil; {
 		schedule := s.currentSchedule()
 		pause = time.Hour
@@ -235,8 +245,12 @@ func (s *Scheduler) backupLoop(ctx context.Context) {
 			s.loadNewest(ctx, Dir(loadedDir), origin)
 		}
 		s.countUnbacked()
-		if s.claimBackup(ctx) {
-			s.setResult(ctx, &s.errBackup, "a scheduled backup failed", s.createBackup(ctx, schedule, origin.Region))
+		if requests := s.requests.Load(); s.claimBackup(ctx, requests > served) {
+			err := s.createBackup(ctx, schedule, origin.Region)
+			s.setResult(ctx, &s.errBackup, "a scheduled backup failed", err)
+			if err == nil {
+				served = requests
+			}
 		}
 		s.countUnbacked()
 		s.withLock(func() { s.status.Busy = time.Time{} })
@@ -283,7 +297,7 @@ func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 // claimBackup reports whether this node should take a backup now. It checks whose turn it is, marks itself busy, and
 // checks again. If two nodes do that concurrently, at least one of them sees that the other is busy. The caller must
 // clear status.Busy afterwards, whatever the result. claimBackup also updates status.Newest from the other members.
-func (s *Scheduler) claimBackup(ctx context.Context) bool {
+func (s *Scheduler) claimBackup(ctx context.Context, isRequested bool) bool {
 	local := s.Status()
 	local.Busy = time.Time{}
 	for range 2 {
@@ -291,7 +305,11 @@ func (s *Scheduler) claimBackup(ctx context.Context) bool {
 		now := s.cfg.Now()
 		nodes[s.cfg.Node] = local
 		s.setNewest(Newest(nodes, now))
-		if nextBackupNode(nodes, s.cfg.Reconfigured(), now) != s.cfg.Node {
+		next := nextBackupNode(nodes, s.cfg.Reconfigured(), now)
+		if isRequested && !isWithin(retryInterval, local.Tried, now) {
+			next = s.cfg.Node
+		}
+		if next != s.cfg.Node {
 			return false
 		}
 		s.markProgress()

@@ -286,7 +286,7 @@ func TestNodeSkipsABackupThatAnotherNodeHasClaimed(t *testing.T) {
 	s.cfg.PeerStatuses = func(context.Context) map[string]protocol.BackupStatus {
 		return map[string]protocol.BackupStatus{"b": {Busy: s.Status().Busy}} // b becomes busy when a does
 	}
-	if s.claimBackup(t.Context()) {
+	if s.claimBackup(t.Context(), false) {
 		t.Error("both nodes take the backup")
 	}
 	if got := s.Status().Tried; !got.IsZero() {

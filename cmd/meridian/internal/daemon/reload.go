@@ -46,7 +46,6 @@ func (s *server) reload() {
 	}
 	s.cfgMu.Lock()
 	defer s.cfgMu.Unlock()
-	accessReloaded := s.reloadRootAccessKeys(&l.Config)
 	var needRestart []string
 	for _, path := range config.Changed(s.cfg, &l.Config) {
 		if !slices.Contains(reloadableSettings, path) {
@@ -59,6 +58,7 @@ func (s *server) reload() {
 	s.cfg.Export = l.Config.Export
 	s.cfg.Backups = l.Config.Backups
 	s.node.Backups().Schedule(backup.Schedule(s.cfg.Backups))
+	accessReloaded := s.reloadRootAccessKeys(&l.Config) // may request a backup, so it follows the new schedule
 	s.api.SetPeers(peerRegions(s.cfg))
 	s.publishSettings()
 	if len(needRestart) > 0 {
@@ -100,6 +100,13 @@ func (s *server) reloadRootAccessKeys(cfg *config.Config) bool {
 			"event", "access_reload_failed", "error", joinLines(err))
 		return false
 	}
+	if dropsSecret(s.rootKeys, keys) {
+		// The dropped secret may have leaked. A join token that it created would fetch the new secret, and a restore of
+		// the newest backup would bring the old one back.
+		s.node.Membership().EndTokens()
+		s.node.Backups().Request()
+	}
+	s.rootKeys = keys
 	s.cfg.Access = cfg.Access
 	s.storeRootKeysDigest(keys)
 	ids := make([]string, len(keys))

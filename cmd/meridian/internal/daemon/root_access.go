@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -44,9 +45,17 @@ func (s *server) loadRootAccessKeys() error {
 	if err != nil {
 		return err
 	}
+	s.rootKeys = keys
 	s.storeRootKeysDigest(keys)
 	s.identities, err = access.NewRoot(s.cfg.Region.Account, keys...)
 	return err
+}
+
+// dropsSecret reports whether an access key of before has a secret that no access key of after has.
+func dropsSecret(before, after []access.RootKey) bool {
+	return slices.ContainsFunc(before, func(old access.RootKey) bool {
+		return !slices.ContainsFunc(after, func(k access.RootKey) bool { return bytes.Equal(k.Secret, old.Secret) })
+	})
 }
 
 // storeRootKeysDigest stores a digest of the root user's access keys. The digest does not depend on which key is the

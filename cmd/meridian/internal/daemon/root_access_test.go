@@ -39,3 +39,26 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		t.Errorf("when no node responds: got %+v, want nil", got)
 	}
 }
+
+func TestOnlyTheLossOfASecretCountsAsDropped(t *testing.T) {
+	type keys = []access.RootKey
+	old := access.RootKey{ID: "root", Secret: []byte("old")}
+	renamed := access.RootKey{ID: "admin", Secret: []byte("old")}
+	fresh := access.RootKey{ID: "root", Secret: []byte("new")}
+	for _, tc := range []struct {
+		name          string
+		before, after keys
+		want          bool
+	}{
+		{"unchanged", keys{old}, keys{old}, false},
+		{"renamed", keys{old}, keys{renamed}, false},
+		{"replaced", keys{old}, keys{fresh}, true},
+		{"rotation begins", keys{old}, keys{fresh, old}, false},
+		{"rotation ends", keys{fresh, old}, keys{fresh}, true},
+		{"rotation is undone", keys{fresh, old}, keys{old}, true},
+	} {
+		if got := dropsSecret(tc.before, tc.after); got != tc.want {
+			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}
