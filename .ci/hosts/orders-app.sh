@@ -84,9 +84,11 @@ supply_certificates() {
 
 # replace_root_secret HOST... follows "Root access key" in compromise.md, and checks these hosts' nodes.
 replace_root_secret() {
-  local name old=$folder/old.secret
+  local name leaked_token old=$folder/old.secret
   on "$1" "cat /etc/meridian/root.secret" >"$old"
   chmod 600 "$old"
+  leaked_token=$(meridian cluster token --endpoint "https://${address[$1]}:9410" --ca ca.crt \
+    --access-key-id root --access-key-secret-file "$old" --quiet)
   run_block docs/operations/compromise.md root-secret
   for name; do
     eventually fails_with '*secret is wrong*' meridian alias list --endpoint "https://${address[$name]}:9410" \
@@ -95,5 +97,8 @@ replace_root_secret() {
   done
   run_block docs/operations/compromise.md root-secret-test
   prints "$#" grep -c '^10.* rejects the old secret$' "$folder/root-secret-test.log"
+  step "a join token that was made with the leaked secret admits no host"
+  scp meridian "root@${address[lb-1]}:/usr/local/bin/"
+  prints '*unknown token*' on lb-1 "! meridian join $leaked_token --address ${address[lb-1]} 2>&1"
   check_application
 }
