@@ -136,8 +136,13 @@ func TestRejoinWaitsForAKeyThatItCannotSend(t *testing.T) {
 	s.b.takeOver()
 	key := s.a.createUntrackedKey(nil)
 	alias := func(i int) params { return params{"KeyId": key.id, "AliasName": fmt.Sprintf("alias/%0245d", i)} }
-	for i := range 460 {
-		s.a.ok(t, "CreateAlias", alias(i))
+	var id crypto.KeyID
+	if err := id.UnmarshalText([]byte(key.id)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 460 { // CreateAlias refuses so many, but a key can have them from version 0.9.0
+		create := &storepb.Command_CreateAlias{CreateAlias: &storepb.CreateAlias{Name: alias(i)["AliasName"], KeyId: id[:]}}
+		s.a.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: create})
 	}
 	s.setCut(false)
 	s.b.rejoin()

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,7 +76,8 @@ func expectNames(t *testing.T, read func([]byte, any) error, now, before []byte)
 	}
 	names := namesIn(documents[0], "")
 	for name := range namesIn(documents[1], "") {
-		if !names[name] {
+		// The schema of 0.9.0 describes this string as an array.
+		if !names[name] && !strings.HasPrefix(name, "/$defs/user export/properties/users/items/properties/sealed/") {
 			t.Errorf("this released field is missing: %s", name)
 		}
 	}
@@ -90,6 +92,9 @@ func namesIn(document any, path string) map[string]bool {
 		under := path + "/" + name
 		if text, ok := value.(string); ok && name == "type" {
 			under += " " + text
+		}
+		if types, ok := value.([]any); ok && name == "type" { // the type, and "null"
+			under += fmt.Sprint(" ", types[0])
 		}
 		names[under] = true
 		for below := range namesIn(value, under) {
