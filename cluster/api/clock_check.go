@@ -58,8 +58,8 @@ func (s *Server) suspectClock(r *wire.Request, now time.Time) {
 	if _, err := s.verifier.Verify(r, now.Add(offset)); err != nil {
 		return
 	}
-	problem := fmt.Sprintf("its clock is wrong by %v according to most voters and a caller; check NTP on its host",
-		offset.Abs().Round(time.Second))
+	problem := fmt.Sprintf("its clock differs by %v from most voters' and a caller's; compare all clocks with a "+
+		"trusted time", offset.Abs().Round(time.Second))
 	if s.clock.problem.Swap(&problem) == nil {
 		s.cfg.Logger.Error("this node has left service", "event", "api.clock_wrong", "error", problem)
 	}

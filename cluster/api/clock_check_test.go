@@ -56,7 +56,7 @@ func TestNodeWithAWrongClockLeavesServiceUntilItIsCorrected(t *testing.T) {
 			n := newSkewedNode(t, newHarness(t, Limits{}), ahead)
 			n.wantInService(t, true)
 			r := n.fails(t, protocol.CodeServiceUnavailableTemporary, "ListKeys", params{})
-			r.messageContains(t, "its clock is wrong by "+ahead.Abs().String())
+			r.messageContains(t, "its clock differs by "+ahead.Abs().String())
 			n.wantInService(t, false)
 
 			// The loss of another voter does not bring the node back.
