@@ -8,7 +8,7 @@ COPY . .
 RUN bash deploy/packaging/compile /image/usr/bin/meridian && \
     install -D -m 0644 LICENSE /image/usr/share/doc/meridian/LICENSE && \
     bash deploy/packaging/licenses >/image/usr/share/doc/meridian/THIRD_PARTY_LICENSES && \
-    install -d -m 0700 -o 65532 -g 65532 /image/data && \
+    install -d -m 0700 -o 65532 -g 65532 /image/data /image/data/backups && \
     install -d -m 1777 /image/tmp && \
     install -d /image/etc && \
     echo meridian:x:65532: >/image/etc/group && \

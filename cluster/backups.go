@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/custody"
+	"meridian/cluster/disk"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/join"
@@ -339,8 +340,8 @@ func (b *Backups) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 }
 
 // spaceCheck returns the check for a backup to dir that begins now. The check fails if dir has less than twice the free
-// space at which the node rejects writes, or less than the reserve. Backups may share the node's disk and must not fill
-// it.
+// space at which the node rejects writes, or less than the reserve. On the node's own disk, backups must also leave room
+// to receive a snapshot and build a state from it, without the node rejecting writes.
 func (b *Backups) spaceCheck(dir string) func() error {
 	limits := &b.node.cfg.Disk
 	freeAtStart, err := limits.Free(dir)
@@ -348,14 +349,21 @@ func (b *Backups) spaceCheck(dir string) func() error {
 		return func() error { return err }
 	}
 	needed := max(2*limits.MinFree, limits.ReserveToLeave(b.node.cfg.DataDir, freeAtStart))
+	if disk.OnSameVolume(dir, b.node.cfg.DataDir) {
+		size, err := b.node.store.Size()
+		if err != nil {
+			return func() error { return err }
+		}
+		needed = max(needed, limits.MinFree+2*uint64(size))
+	}
 	return func() error {
 		free, err := limits.Free(dir)
 		if err != nil || free >= needed {
 			return err
 		}
 		return fmt.Errorf(
-			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free, or disk.reserve if that is "+
-				"more): free up space there",
+			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free, or more for disk.reserve "+
+				"or the node's snapshots): free up space there, or delete old backups",
 			dir, free>>20, needed>>20,
 		)
 	}

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/wait"
 	"meridian/store/storetest/tier"
 )
 
@@ -182,4 +184,34 @@ func TestRoutineSnapshotLeavesTheReserveFree(t *testing.T) {
 		free.Store(testReserve / 2)
 		must(t, r.Node(0).TakeSnapshot())
 	})
+}
+
+// A node with a large state needs more than twice disk.min_free to receive a snapshot. Scheduled backups on its disk
+// must leave that room.
+func TestScheduledBackupsLeaveRoomForASnapshot(t *testing.T) {
+	const minFree = 1 << 10 // far less than even an empty state
+	var free atomic.Uint64
+	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+		free.Store(1 << 30)
+		c.Disk.MinFree = minFree
+		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
+	}})
+	schedule := backup.Schedule{To: t.TempDir(), Every: time.Second, Keep: 1}
+	awaitAttempt := func() protocol.BackupStatus {
+		r.Node(0).Backups().Schedule(schedule)
+		for ctx := within(t, time.Minute); ; must(t, wait.Sleep(ctx, 10*time.Millisecond, nil)) {
+			if status := r.Node(0).Status().Backups; status.Error != "" || status.Newest.File != "" {
+				return status
+			}
+		}
+	}
+
+	free.Store(4 * minFree)
+	if status := awaitAttempt(); !strings.Contains(status.Error, "backups must leave") {
+		t.Fatalf("without room for a snapshot, the status is %+v; want an error about the free space", status)
+	}
+	free.Store(1 << 30)
+	if status := awaitAttempt(); status.Error != "" {
+		t.Errorf("with enough room, the backup failed: %s", status.Error)
+	}
 }

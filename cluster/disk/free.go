@@ -22,6 +22,12 @@ func FreeBytes(dir string) (uint64, error) {
 	return availableBytes(&s), nil
 }
 
+// OnSameVolume reports whether two directories are known to be on one file system.
+func OnSameVolume(a, b string) bool {
+	var statA, statB unix.Stat_t
+	return unix.Stat(a, &statA) == nil && unix.Stat(b, &statB) == nil && statA.Dev == statB.Dev
+}
+
 // minFreeInodes is the number of files that a start, a snapshot and some hours of the audit log may need.
 const minFreeInodes = 100
 

@@ -46,7 +46,7 @@ services:
       <<: *settings
       MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9410
     ports: ["${KMS_ADDRESS:-127.0.0.1}:9410:9410"]
-    volumes: [data-1:/data, join-secret:/secrets:ro]
+    volumes: [data-1:/data, backups:/data/backups, join-secret:/secrets:ro]
 
   meridian-2:
     <<: *node
@@ -56,7 +56,7 @@ services:
       <<: *settings
       MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9420
     ports: ["${KMS_ADDRESS:-127.0.0.1}:9420:9410"]
-    volumes: [data-2:/data, join-secret:/secrets:ro]
+    volumes: [data-2:/data, backups:/data/backups, join-secret:/secrets:ro]
 
   meridian-3:
     <<: *node
@@ -66,10 +66,11 @@ services:
       <<: *settings
       MERIDIAN_LISTEN__API__ADVERTISE: ${KMS_ADDRESS:-127.0.0.1}:9430
     ports: ["${KMS_ADDRESS:-127.0.0.1}:9430:9410"]
-    volumes: [data-3:/data, join-secret:/secrets:ro]
+    volumes: [data-3:/data, backups:/data/backups, join-secret:/secrets:ro]
 
 volumes:
   join-secret:
+  backups: # shared by the nodes, so that it outlives the data volume of each
   data-1:
   data-2:
   data-3:

@@ -36,6 +36,7 @@ var imageConfig = v1.Config{
 func imageFiles(b *build) []file {
 	return []file{
 		{path: "data/", mode: 0o700, owner: 65532},
+		{path: "data/backups/", mode: 0o700, owner: 65532}, // a volume that is mounted there takes this owner
 		{path: "etc/", mode: 0o755},
 		{path: "etc/group", mode: 0o644, content: []byte("meridian:x:65532:\n")},
 		{path: "etc/passwd", mode: 0o644, content: []byte("meridian:x:65532:65532::/data:/sbin/nologin\n")},

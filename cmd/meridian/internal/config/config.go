@@ -288,7 +288,7 @@ func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
 type Backups struct {
 	Every time.Duration `key:"every" help:"interval between backups of the region, which its nodes take in rotation; with 0s, only the list of destroyed keys is written"`
 	Keep  int           `key:"keep" help:"number of backups to keep in the directory"`
-	To    string        `key:"to" kind:"path" help:"directory for backups and the list of destroyed keys, ideally on another machine; empty disables both"`
+	To    string        `key:"to" kind:"path" help:"directory for backups and the list of destroyed keys, ideally on another machine; init and start set it; empty disables both"`
 
 	MaxDelay time.Duration `key:"max_delay" help:"how long new key material that no partner has confirmed may wait for a backup; at least 1m"`
 }

@@ -8,6 +8,13 @@ import (
 	"strings"
 )
 
+// BackupDirName is the name of a node's standard backup directory. As a shared setting, it stands for the standard
+// directory of the node that receives it.
+const BackupDirName = "backups"
+
+// PrivateBackupDir returns the standard backup directory within the configuration's own directory.
+func (l *Loaded) PrivateBackupDir() string { return filepath.Join(l.dir, BackupDirName) }
+
 var urlScheme = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]+:/+`)
 
 // CheckPath rejects a URL, and a path that begins with a ~ that no shell has expanded. Both are valid relative paths,

@@ -142,6 +142,9 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 	if len(keys) > 1 {
 		settings.PreviousSecret = keys[1].Secret
 	}
+	if cfg.Backups.To == s.privateBackupDir {
+		cfg.Backups.To = config.BackupDirName
+	}
 	settings.Values, err = cfg.SharedSettings()
 	if err == nil && withRootKey {
 		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.MaxConfigBytes)

@@ -96,7 +96,8 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, er
 	}
 	regionSettings = config.Inherited(regionSettings, ownProvider)
 	listen := h.withHealthPort(h.listenSettings(), lastValue(regionSettings, opsAddress))
-	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, listen)
+	backups := h.ownBackupDir(id, regionSettings)
+	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, backups, hostSettings, listen)
 	l, err := h.loadConfig(config.Options{Dir: h.dir, Base: base})
 	if err != nil && !ownProvider && lacksPrograms(slices.Concat(base, h.set)) {
 		return nil, clierr.UsageError("the region has seal.type command, and a host does not inherit its programs: %s",

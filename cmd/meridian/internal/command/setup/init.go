@@ -55,7 +55,8 @@ func (r *regionFlags) regionSettings() ([]string, error) {
 		return nil, clierr.UsageError("--region %q: use 1 to %d lower-case letters, digits or hyphens",
 			region, crypto.MaxRegionBytes)
 	}
-	return []string{"region.id=" + region, "region.account=" + cmp.Or(r.account, defaultAccount), "access.root.id=root"}, nil
+	account := cmp.Or(r.account, defaultAccount)
+	return []string{"region.id=" + region, "region.account=" + account, "access.root.id=root", defaultBackups}, nil
 }
 
 // allowsRegion reports whether a node's region is one that the flags could have created.
@@ -72,6 +73,9 @@ func NewInitCommand(server ServerFunc) *cobra.Command {
 		Long: `Creates the region's CAs, root key and access key, and this node's certificates and
 configuration. It then starts the node, waits until the node can decrypt, creates a
 first key (` + protocol.FirstAlias + `), and prints the command that joins two more hosts.
+
+Backups go to "backups" in the node's directory or, if that is /etc/meridian, in
+/var/lib/meridian. --set backups.to=DIR moves them, and an empty DIR turns them off.
 
 Run again, the command starts the same node. While the region has one member, it
 also applies a corrected --address, --port or --set.
@@ -156,7 +160,7 @@ func (b *bootstrapper) checkNoBackups(cfg *config.Config) error {
 			"directory", evidence, b.configFile)
 	}
 	return fmt.Errorf("%s. If it still runs, use `meridian join`. If it is lost, use `meridian backup restore`. "+
-		"To create a new region, choose another directory for backups.to", evidence)
+		"To create a new region, choose another directory with --set backups.to=DIR", evidence)
 }
 
 // resolveRecoveryKey follows the symbolic links to a recovery key that init has yet to write. A file that exists,

@@ -239,6 +239,9 @@ func (s *starter) createNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if _, isSet := os.LookupEnv(config.EnvPrefix + "BACKUPS__TO"); isSet { // even if empty, as with the Helm chart
+		settings = slices.DeleteFunc(settings, func(setting string) bool { return setting == defaultBackups })
+	}
 	draft, err := s.buildConfig(s.hostName(), settings...)
 	if err != nil {
 		return err
