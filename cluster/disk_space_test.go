@@ -191,12 +191,13 @@ func TestRoutineSnapshotLeavesTheReserveFree(t *testing.T) {
 func TestScheduledBackupsLeaveRoomForASnapshot(t *testing.T) {
 	const minFree = 1 << 10 // far less than even an empty state
 	var free atomic.Uint64
+	free.Store(1 << 30)
+	schedule := backup.Schedule{Every: time.Second, Keep: 1}
 	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
-		free.Store(1 << 30)
+		schedule.To = filepath.Join(c.DataDir, "backups")
 		c.Disk.MinFree = minFree
 		c.Disk.Free = func(string) (uint64, error) { return free.Load(), nil }
 	}})
-	schedule := backup.Schedule{To: t.TempDir(), Every: time.Second, Keep: 1}
 	awaitAttempt := func() protocol.BackupStatus {
 		r.Node(0).Backups().Schedule(schedule)
 		for ctx := within(t, time.Minute); ; must(t, wait.Sleep(ctx, 10*time.Millisecond, nil)) {
