@@ -123,6 +123,9 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
+	// The operator may have restarted the node after correcting its PIN. A start gets one login, which the check for a
+	// rollback may be the first to need.
+	n.custody.AllowLogin()
 	if err := n.data.CheckRollback(ctx, n.endAtStart.Index); err != nil {
 		return err
 	}
@@ -157,7 +160,6 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.life.Go(func() { n.scrubber.Run(n.life.Ctx, crashed) })
-	n.custody.AllowLogin() // the operator may have restarted the node after correcting its PIN
 	n.goOrFail(n.keys.Run)
 	n.goOrFail(n.gate.Load().Maintain)
 	n.life.Go(func() { n.custody.KeepNodeKey(n.life.Ctx) })
