@@ -99,6 +99,6 @@ replace_root_secret() {
   prints "$#" grep -c '^10.* rejects the old secret$' "$folder/root-secret-test.log"
   step "a join token that was made with the leaked secret admits no host"
   scp meridian "root@${address[lb-1]}:/usr/local/bin/"
-  prints '*unknown token*' on lb-1 "! meridian join $leaked_token --address ${address[lb-1]} 2>&1"
+  prints '*unknown token*' on lb-1 "! meridian join $leaked_token --address ${address[lb-1]} --port 9510 2>&1"
   check_application
 }
