@@ -273,6 +273,9 @@ func rootUseText(use *cli.RootKeyUsage) string {
 	if use.LastUsed.IsZero() {
 		text = "not used since " + cliout.FormatTime(use.KnownSince)
 	}
+	if time.Until(use.LastUsed) > time.Minute {
+		text += ", by a clock that was ahead"
+	}
 	if len(use.UnreachableNodes) > 0 {
 		text += " (no response from " + strings.Join(use.UnreachableNodes, ", ") + ")"
 	}

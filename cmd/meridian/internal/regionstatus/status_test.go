@@ -451,3 +451,13 @@ func problemLines(view Status) string {
 	}
 	return strings.Join(texts, "\n")
 }
+
+// A node records a use by its own clock, so the time can still be in the future after that clock's repair.
+func TestRootUseInTheFutureIsExplained(t *testing.T) {
+	for offset, want := range map[time.Duration]bool{8 * time.Hour: true, -time.Hour: false} {
+		text := rootUseText(&cli.RootKeyUsage{LastUsed: time.Now().Add(offset)})
+		if got := strings.Contains(text, "clock that was ahead"); got != want {
+			t.Errorf("a use %v from now is shown as %q; want the remark on the clock: %v", offset, text, want)
+		}
+	}
+}
