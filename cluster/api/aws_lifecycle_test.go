@@ -1,13 +1,11 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"meridian/cluster/api/actions"
 	"meridian/store/storepb"
 )
 
@@ -56,21 +54,6 @@ func TestAWSCancelsADeletionWithoutEnablingTheKey(t *testing.T) {
 	enabled := fields{"KeyId": h.newKey(t)}
 	h.failsAWS(t, awsInvalidState, "CancelKeyDeletion", enabled)
 	h.okAWS(t, "DescribeKey", enabled).has(t, params{"KeyMetadata.KeyState": "Enabled"})
-}
-
-// beforeDisableBackend calls a function before it proposes DisableKey, and fails with the function's error.
-type beforeDisableBackend struct {
-	actions.Backend
-	before func(context.Context) error
-}
-
-func (b beforeDisableBackend) Propose(ctx context.Context, command *storepb.Command) (*storepb.Result, error) {
-	if command.GetDisableKey() != nil {
-		if err := b.before(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return b.Backend.Propose(ctx, command)
 }
 
 func TestAWSRotationAcceptsAnAlias(t *testing.T) {

@@ -95,11 +95,12 @@ func (l *linter) checkDeny(first int) {
 	working.actions = working.actions.without("Action", l.findings[first:])
 	working.resources = working.resources.without("Resource", l.findings[first:])
 	reachable := working.reachableTargets(l.targets)
-	operations := filterTargets(l.targets, func(t target) bool {
+	isOperation := func(t target) bool {
 		return t.isOnKey() && cryptographicAction.MatchString(t.Action) && l.statement.actions.match(t.Action)
-	})
+	}
+	operations := filterTargets(l.targets, isOperation)
 	onAliases := filterTargets(reachable, func(t target) bool { return strings.Contains(t.Resource, ":alias") })
-	if len(operations) > 0 && len(onAliases) > 0 && len(onAliases) == len(reachable) && !working.resources.not {
+	if len(operations) > 0 && len(onAliases) > 0 && !slices.ContainsFunc(reachable, isOperation) && !working.resources.not {
 		alias := working.resources.entries[0].String()
 		l.report("Resource", alias, "denies no cryptographic action",
 			l.resourceCorrection(alias, operations)+". To protect only the alias, write the Action kms:*Alias")

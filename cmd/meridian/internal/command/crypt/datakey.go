@@ -1,9 +1,12 @@
 package crypt
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"os"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -70,7 +73,11 @@ that the holder of the private key can decrypt it.`,
 		case f.dryRun:
 			return printCryptoDryRun(s, "make a data key")
 		}
-		return f.write(s, result)
+		release, err := claimOutput(f.data.Out)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.write(s, result), release())
 	})
 	v.AddTo(c)
 	cli.FailOverToPartner(c)
@@ -148,13 +155,34 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	return nil
 }
 
+// claimOutput locks the file for a wrapped key, and checks again that it is empty. Of several runs with the same file,
+// only one can then write it.
+func claimOutput(path string) (release func() error, _ error) {
+	info, err := os.Stat(path)
+	if path == "" || path == "-" || dataio.IsStream(path) || err == nil && !info.Mode().IsRegular() {
+		return func() error { return nil }, nil
+	}
+	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // a file system without locks must still work
+	if errors.Is(err, syscall.EWOULDBLOCK) || replacesData(path) {
+		return nil, errors.Join(overwriteError("--out", path), file.Close())
+	}
+	return file.Close, nil
+}
+
 // replacesCiphertext reports whether an output would replace a file that holds a ciphertext of Meridian.
 func replacesCiphertext(path string) bool {
 	if !replacesData(path) {
 		return false
 	}
 	data, readErr := dataio.ReadSmallFile("", path)
-	defer clear(data) // it may be a plaintext data key
+	defer clear(data)                                                                                 // it may be a plaintext data key
+	if bytes.Contains(data, []byte("ciphertext")) { // a result in JSON or YAML
+		return true
+	}
 	blob, decodeErr := dataio.DecodeBlob(data)
 	_, parseErr := crypto.ParseBlob(blob)
 	return cmp.Or(readErr, decodeErr, parseErr) == nil

@@ -76,7 +76,7 @@ func (f *settingsFile) checkEmpty() error {
 }
 
 // assignment matches a line that sets a variable. One of the last three groups has the value.
-var assignment = regexp.MustCompile(`(?m)^(?:export[ \t]+)?(\w+)[ \t]*=[ \t]*(?:"(.*?)"|'(.*?)'|([^\s#;]*))`)
+var assignment = regexp.MustCompile(`(?m)^(?:(?:export|declare -x)[ \t]+)?(\w+)[ \t]*=[ \t]*(?:"(.*?)"|'(.*?)'|([^\s#;]*))`)
 
 // variables returns the last value that the file gives to each variable.
 func (f *settingsFile) variables() (map[string]string, error) {
@@ -98,10 +98,13 @@ var secretVariables = map[string]string{
 	"AWS_ACCESS_KEY_ID":           "AWS_SECRET_ACCESS_KEY",
 }
 
+// secretLength is the length of a user's secret. Anything shorter is a placeholder, or has been cut.
+const secretLength = 40
+
 // hasAccessKey reports whether the variables name an access key, and have a secret wherever they name it.
 func hasAccessKey(variables map[string]string, id string) (found bool) {
 	for name, secret := range secretVariables {
-		if variables[name] == id && variables[secret] == "" {
+		if variables[name] == id && len(variables[secret]) < secretLength {
 			return false
 		}
 		found = found || variables[name] == id

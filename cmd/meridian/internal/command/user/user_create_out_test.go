@@ -7,7 +7,8 @@ import (
 
 func TestSettingsFileNeedsTheAccessKeyAndItsSecret(t *testing.T) {
 	const id, secret = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
-	const plain = id + "=AK\n" + secret + "=s\n"
+	value := strings.Repeat("s", secretLength)
+	plain := id + "=AK\n" + secret + "=" + value + "\n"
 	for name, c := range map[string]struct {
 		content string
 		want    bool
@@ -16,8 +17,9 @@ func TestSettingsFileNeedsTheAccessKeyAndItsSecret(t *testing.T) {
 		"no final newline":  {strings.TrimSpace(plain), true},
 		"BOM and CRLF":      {"\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"), true},
 		"UTF-16":            {"\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00", true},
-		"export and quotes": {"set -a\n  export " + id + `="AK" # ours` + "\n" + secret + "='s'\n", true},
-		"commented out":     {"# " + id + "=AK\n# " + secret + "=s\n", false},
+		"export and quotes": {"set -a\n  export " + id + `="AK" # ours` + "\n" + secret + "='" + value + "'\n", true},
+		"commented out":     {"# " + id + "=AK\n# " + secret + "=" + value + "\n", false},
+		"cut secret":        {id + "=AK\n" + secret + "=" + value[1:], false},
 		"no secret":         {id + "=AK\n", false},
 		"empty secret":      {id + "=AK\n" + secret + `="" # fill in`, false},
 		"replaced later":    {plain + id + "=other\n", false},

@@ -1,23 +1,12 @@
 package user
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
-
-func writeFile(t *testing.T, text string) (path string) {
-	t.Helper()
-	path = filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // `user end-sessions --all` is denied for every user. The error must name each user who may still have sessions. One is
 // "pod", because a workload can log in as that user. The other is "hidden", because the caller may not see whether a
