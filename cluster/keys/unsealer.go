@@ -142,10 +142,7 @@ func (u *Unsealer) Run(ctx context.Context) error {
 			return nil
 		}
 		for retry.Reset(); ; {
-			level := slog.LevelError
-			if u.cfg.CatchingUp() { // the host's keys need not open an earlier keyring
-				level = slog.LevelDebug
-			}
+			isCatchingUp := u.cfg.CatchingUp()
 			err := u.follow(ctx, u.cfg.Open)
 			if err == nil {
 				break
@@ -155,7 +152,11 @@ func (u *Unsealer) Run(ctx context.Context) error {
 			}
 			text := err.Error()
 			u.sealedReason.Store(&text)
-			u.cfg.Logger.Log(ctx, level, "the node remains sealed", "error", err)
+			if isCatchingUp { // the host's keys need not open an earlier keyring
+				u.cfg.Logger.Debug("the node remains sealed", "error", err)
+			} else {
+				u.cfg.Logger.Error("the node remains sealed", "error", err)
+			}
 			if !retry.WaitOr(ctx, u.retryNow) {
 				return nil
 			}
