@@ -179,7 +179,7 @@ func replacesCiphertext(path string) bool {
 		return false
 	}
 	data, readErr := dataio.ReadSmallFile("", path)
-	defer clear(data)                                                                                 // it may be a plaintext data key
+	defer clear(data)                               // it may be a plaintext data key
 	if bytes.Contains(data, []byte("ciphertext")) { // a result in JSON or YAML
 		return true
 	}
