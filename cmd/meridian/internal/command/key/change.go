@@ -1,17 +1,16 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -91,50 +90,74 @@ func printChange(s *cli.Session, c changeResult, message string) error {
 }
 
 func newKeyEnableCommand(v *cli.APICommand) *cobra.Command {
-	var dryRun bool
+	var f cli.ConfirmFlags
 	var scope scopeFlags
 	c := &cobra.Command{
-		Use:   "enable KEY",
+		Use:   "enable KEY...",
 		Short: "Enable a disabled key",
 		Long: `Enables a disabled key. --everywhere undoes "meridian key disable --everywhere",
-but a replica that was disabled with --here stays so.
+but a replica that was disabled with --here stays so. For several keys, the
+command asks once in a terminal, goes on past a failure, and reports each key.
 
 ` + scopeHelp,
 		Example: `  meridian key enable alias/payments
   meridian key enable alias/payments --everywhere`,
+		Args:              cobra.MinimumNArgs(1),
+		ValidArgsFunction: v.CompleteKeyFlag,
 	}
-	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		id, err := scope.findKey(ctx, s, key, "enable")
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, keys []string) error {
+		if err := f.CheckOptional(s); err != nil {
+			return err
+		}
+		if len(keys) > 1 {
+			return setChange{operation: "enable", scope: scope, apply: (*kms.Client).EnableKey}.run(ctx, s, &f, keys, nil)
+		}
+		id, err := scope.findKey(ctx, s, keys[0], "enable")
 		if err != nil {
 			return err
 		}
-		change, err := s.CheckOnlyIf(dryRun).EnableKey(ctx, id, scope.value())
+		change, err := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).EnableKey(ctx, id, scope.value())
 		if err != nil {
 			return err
 		}
-		if dryRun && !s.Explain {
+		if f.DryRun && !s.Explain {
 			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
 		}
 		return scope.print(s, change, changeResult{Done: "enabled", Key: id, State: "Enabled"}, "key "+id+" is enabled")
 	})
+	f.AddTo(c)
 	scope.addTo(c)
-	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
 func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	var scope scopeFlags
+	var tags []string
 	c := &cobra.Command{
-		Use:   "disable KEY",
+		Use:   "disable KEY...",
 		Short: "Disable a key until it is enabled again",
-		Long:  "Disables a key until it is enabled again.\n\n" + scopeHelp,
+		Long: `Disables a key until it is enabled again.
+
+For several keys or --tag, the command shows the set, asks once, goes on past a
+failure, and reports each key. --tag needs kms:ListKeys, and kms:ListResourceTags
+on all keys. It fails if the set is empty or may be incomplete.
+
+` + scopeHelp,
 		Example: `  meridian key disable alias/payments
   meridian key disable alias/payments --yes --reason "leak drill"
-  meridian key disable alias/payments --everywhere`,
+  meridian key disable alias/payments --everywhere
+  meridian key disable --tag app=invoices`,
+		ValidArgsFunction: v.CompleteKeyFlag,
 	}
-	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, keys []string) error {
+		if len(keys) != 1 || len(tags) > 0 {
+			if err := f.Check(s); err != nil {
+				return err
+			}
+			return setChange{operation: "disable", scope: scope, apply: (*kms.Client).DisableKey}.run(ctx, s, &f, keys, tags)
+		}
+		return confirmAndApply(ctx, s, &f, keys[0], destructiveChange{
 			scope:     &scope,
 			operation: "disable",
 			outcome:   "disabled",
@@ -149,6 +172,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 			invalidStates: []string{"PendingDeletion", "PendingImport"},
 		})
 	})
+	cli.AddKeySetFlag(c, &tags)
 	f.AddTo(c)
 	scope.addTo(c)
 	return c
@@ -167,8 +191,8 @@ func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 deleted with its aliases after the waiting period (--days).
 
 During the waiting period, "meridian key undelete" cancels the deletion. Root can
-still restore the key for three more days. After that, all data encrypted under
-it is permanently lost.
+still restore the key for three more days. Then the region purges it, and all data
+encrypted under it is lost. Older backups still hold the key.
 
 ` + scopeHelp,
 		Example: `  meridian key delete alias/payments --dry-run
@@ -179,20 +203,18 @@ it is permanently lost.
 			return clierr.UsageError(
 				"--days is %d, but must be between %d and %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
-		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			scope:     &scope,
 			operation: "delete",
 			outcome:   "waiting to be deleted",
 			newState:  "PendingDeletion",
 			prompt:    "delete it",
-			deleteAt:  deleteAt,
+			deleteAt:  cli.DeletionTime(days),
 			apply: func(c *kms.Client, id string) (kms.StateChange, error) {
 				return c.ScheduleKeyDeletion(ctx, id, days, scope.value())
 			},
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
-				"  destroyed", cliout.FormatDate(deleteAt) + ", after which data encrypted under it is lost",
 				"  to cancel", "meridian key undelete" + scope.flag() + ", and then meridian key enable" + scope.flag(),
 			},
 			invalidStates: []string{"PendingDeletion"},
@@ -213,7 +235,7 @@ type destructiveChange struct {
 	outcome       string              // completes "key ID is ..."
 	newState      string              // the key's state afterwards
 	prompt        string              // names the change in the confirmation prompt, such as "disable it"
-	deleteAt      string              // when the key will be destroyed, if ever
+	deleteAt      string              // when the key will be deleted, if ever
 	previewLines  []string            // label and value pairs that the preview adds
 	invalidStates []string            // key states that rule the change out
 	check         func(kms.Key) error // an additional precondition; may be nil
@@ -262,6 +284,10 @@ func confirmAndApply(
 	}
 	if change.deleteAt != "" && k.Region != describedIn { // in the key's home, the partner is the region first called
 		s.WarnOfPartnerDefault(ctx, k)
+	}
+	if change.deleteAt != "" {
+		change.deleteAt = cmp.Or(k.DeleteAt, change.deleteAt) // a repeated deletion keeps its date
+		change.previewLines = append(change.previewLines, cli.DeletionFields(change.deleteAt)...)
 	}
 	prompt := change.prompt
 	if scope.everywhere {

@@ -1,6 +1,9 @@
 package key
 
-import "meridian/cmd/meridian/internal/kms"
+import (
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/kms"
+)
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
@@ -18,6 +21,7 @@ func Results() map[string]any {
 		"key import --parameters-only": importParametersView{},
 		"key enable, disable, delete, undelete, rotate, protect, update, tag, policy put, import, delete-material; " +
 			"alias create, retarget, delete; every --dry-run": changeResult{},
+		"key enable, disable, retire with several keys or --tag": cli.KeySet{},
 		"alias list": aliasList{},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
 
@@ -246,8 +247,12 @@ func (f scopeFlags) print(s *cli.Session, change kms.StateChange, result changeR
 	}
 	result.ResponseInfo = change.ResponseInfo
 	result.Regions = change.Regions
+	var dates strings.Builder
+	if result.DeleteAt != "" {
+		cliout.Fields(&dates, cli.DeletionFields(result.DeleteAt)...)
+	}
 	if len(result.Regions) == 0 {
-		return printChange(s, result, message)
+		return printChange(s, result, strings.TrimSpace(message+"\n"+dates.String()))
 	}
 	result.State = result.Regions[0].State
 	incomplete := cli.CheckAllDone(result.Regions, "remove the cause, then repeat the command")
@@ -261,6 +266,7 @@ func (f scopeFlags) print(s *cli.Session, change kms.StateChange, result changeR
 		}
 		fmt.Fprintln(w, message)
 		cli.WriteRegionResults(w, result.Regions)
+		fmt.Fprint(w, dates.String())
 	})
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,19 +70,21 @@ type retireFlags struct {
 	table      tableFlags
 	version    string
 	census     []string
+	tags       []string
 	unreadable bool
 	allowInUse bool
 	days       int
 
 	command *cli.APICommand
-	unasked []string // the regions that fetchUse has warned about
+	mu      sync.Mutex // guards unasked, and the opening of another region, which may refresh a login
+	unasked []string   // the regions that fetchUse has warned about
 }
 
 // NewRetireCommand is `meridian key retire`.
 func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays, command: v}
 	c := &cobra.Command{
-		Use:   "retire KEY [--version VERSION] --census FILE...",
+		Use:   "retire KEY... [--version VERSION] --census FILE...",
 		Short: "Delete a key that no ciphertext needs, or check one version",
 		Long: `Counts, offline, the ciphertexts in the given files that are encrypted under
 any version of KEY, and exits with code 6 if there are any. Otherwise it asks for
@@ -92,6 +95,10 @@ that during the waiting period.
 is the only version, the key is deleted in the same way. Otherwise the command
 prints a statement and changes nothing, because a region cannot destroy one version
 and keep the others. The version that encrypts new data keys is refused.
+
+Several keys, or --tag, share one census and one confirmation. If any key is
+needed or in use, none is deleted. The command reports each key, and can be
+repeated. --tag needs kms:ListKeys, and kms:ListResourceTags on all keys.
 
 A paired key is deleted in both regions. The command needs the permissions of
 "meridian key delete", and for --version also kms:ListKeyVersions. A key with other
@@ -110,14 +117,21 @@ Like "meridian key census", the command finds ciphertexts inside other formats,
 and no flag overrides one that it has found. It takes one directory and one table,
 so check any others with --dry-run first.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
-  meridian key retire alias/old --census keys.jsonl --pending-days 30`,
-		Args:              cobra.MinimumNArgs(1),
+  meridian key retire alias/old --census keys.jsonl --pending-days 30
+  meridian key retire --tag app=invoices --census keys.jsonl`,
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		f.census = append(f.census, args[1:]...) // the shell expands --census *.jsonl into further arguments
-		return retire(ctx, s, c, f, args[0])
+		refs := f.takeKeys(args)
+		if err := f.checkFlags(c); err != nil {
+			return err
+		}
+		if len(refs) != 1 || len(f.tags) > 0 {
+			return retireSet(ctx, s, c, f, refs)
+		}
+		return retire(ctx, s, c, f, refs[0])
 	})
+	cli.AddKeySetFlag(c, &f.tags)
 	f.ConfirmFlags.AddTo(c)
 	addCensusFlags(c, &f.rows, &f.dir, &f.table)
 	cli.AdviseOnRepetition(c, "with --dry-run, and without it only after all have passed")
@@ -133,14 +147,13 @@ so check any others with --dry-run first.`,
 	fl.BoolVar(&f.allowInUse, "allow-in-use", false, "delete the key even if it was used since the census began")
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
-		"days until the key is destroyed; 7 to 366",
+		"days until the key is deleted; 7 to 366",
 	)
 	return c
 }
 
-// retire checks by a census that nothing needs a key or a version. It then prints the statement, after scheduling the
-// key's deletion if no version remains. With s.Explain it skips the census.
-func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
+// checkFlags validates the flags that do not depend on the keys.
+func (f *retireFlags) checkFlags(c *cobra.Command) error {
 	switch {
 	case f.version == "" && c.Flags().Changed("version"): // an unset variable must not delete the key
 		return clierr.UsageError(
@@ -158,29 +171,22 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	case f.Yes && f.Reason == "":
 		return clierr.UsageError("--yes needs --reason TEXT")
 	}
-	if err := errors.Join(f.rows.check(), f.checkDir(c), f.table.check(c)); err != nil {
-		return err
-	}
+	return errors.Join(f.rows.check(), f.checkDir(c), f.table.check(c))
+}
+
+// retire checks by a census that nothing needs a key or a version. It then prints the statement, after scheduling the
+// key's deletion if no version remains. With s.Explain it skips the census.
+func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	ref, k, err := s.Find(ctx, ref)
 	if err != nil {
 		return err
 	}
-	versions, err := f.listVersions(ctx, s, k)
+	r, err := f.begin(ctx, s, k)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
-		return deleteRetired(ctx, s, f, ref, k, &retirement{})
-	}
-	r, err := f.findVersion(k, versions)
-	if err != nil {
-		return err
-	}
-	if r.deletesKey {
-		r.Use, err = f.fetchUse(ctx, s, k)
-		if err != nil {
-			return err
-		}
+		return deleteRetired(ctx, s, f, ref, k, r)
 	}
 	if err := f.count(c, s.Printer, r); err != nil {
 		return err
@@ -198,6 +204,19 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 		return s.Value(r, r.statement)
 	}
 	return deleteRetired(ctx, s, f, ref, k, r)
+}
+
+// begin records a key's versions and use before the census.
+func (f *retireFlags) begin(ctx context.Context, s *cli.Session, k kms.Key) (*retirement, error) {
+	versions, err := f.listVersions(ctx, s, k)
+	if err != nil || s.Explain {
+		return &retirement{}, err
+	}
+	r, err := f.findVersion(k, versions)
+	if err == nil && r.deletesKey {
+		r.Use, err = f.fetchUse(ctx, s, k)
+	}
+	return r, err
 }
 
 // listVersions returns the versions of a key. Without --version, a caller that may not list them gets none, because
@@ -264,13 +283,9 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	prompt := "delete it"
 	if k.IsShared() || k.Pairing.IsPaired() {
 		prompt += " in all its regions"
-		if err := s.RequirePrimary(ctx, &k, "retiring the key"); err != nil {
-			return err
-		}
-		if !s.Explain {
-			s.WarnOfPartnerDefault(ctx, k)
-		}
-		r.everywhere = !k.Pairing.IsPaired() || s.HasThirdRegion(ctx, k)
+	}
+	if err := r.findScope(ctx, s, &k); err != nil {
+		return err
 	}
 	if !s.Explain {
 		if err := errors.Join(
@@ -279,8 +294,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 			return err
 		}
 	}
-	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.confirm(ctx, s, k, r, ref, prompt, r.previewLines(at)...); err != nil {
+	if err := f.confirm(ctx, s, k, r, ref, prompt, r.previewLines(cli.DeletionTime(f.days))...); err != nil {
 		return err
 	}
 	if err := checkNotRotated(ctx, s, r); err != nil {
@@ -289,16 +303,37 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := f.checkIdle(ctx, s, k, r); err != nil {
 		return cmp.Or(s.Value(r, func(io.Writer) {}), err)
 	}
+	if err := f.schedule(ctx, s, k, r); err != nil || s.Explain {
+		return err
+	}
+	return cmp.Or(s.Value(r, r.statement), r.incomplete)
+}
+
+// findScope sets r.everywhere. It turns to the home of a paired key, and updates k.
+func (r *retirement) findScope(ctx context.Context, s *cli.Session, k *kms.Key) error {
+	if !k.IsShared() && !k.Pairing.IsPaired() {
+		return nil
+	}
+	if err := s.RequirePrimary(ctx, k, "retiring the key"); err != nil {
+		return err
+	}
+	if !s.Explain {
+		s.WarnOfPartnerDefault(ctx, *k)
+	}
+	r.everywhere = !k.Pairing.IsPaired() || s.HasThirdRegion(ctx, *k)
+	return nil
+}
+
+// schedule schedules the key's deletion and records the result in r. A dry run only checks the permissions.
+func (f *retireFlags) schedule(ctx context.Context, s *cli.Session, k kms.Key, r *retirement) error {
+	at := cli.DeletionTime(f.days)
 	scope := kms.ScopeDefault
 	if r.everywhere {
 		scope = kms.ScopeAll
 	}
 	change, err := s.CheckOnlyIf(f.DryRun).WithReason(f.Reason).ScheduleKeyDeletion(ctx, k.ID, f.days, scope)
-	if err != nil || s.Explain {
+	if err != nil || s.Explain || f.DryRun {
 		return err
-	}
-	if f.DryRun {
-		return s.Value(r, r.statement)
 	}
 	r.ResponseInfo = change.ResponseInfo
 	r.Regions = change.Regions
@@ -311,7 +346,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason
-	return cmp.Or(s.Value(r, r.statement), r.incomplete)
+	return nil
 }
 
 // pairResults returns the result of a paired key's deletion in each region, the called one first. The response names

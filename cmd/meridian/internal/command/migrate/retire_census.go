@@ -14,8 +14,14 @@ import (
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
-// count runs the census over all sources and adds the totals to r. It prints the unknown rows, even with --quiet.
-func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) error {
+// count runs the census over all sources and adds the totals to r and the others. It prints the unknown rows, even
+// with --quiet.
+func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement, others ...*retirement) error {
+	add := func(census *censusView, source string) {
+		for _, each := range append(others, r) {
+			each.add(census, source)
+		}
+	}
 	for _, path := range f.census {
 		var census censusView
 		census.SearchesWholeRows = true
@@ -25,7 +31,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		case err != nil:
 			return err
 		}
-		r.add(&census, path)
+		add(&census, path)
 	}
 	if f.dir.given() {
 		var census censusView
@@ -36,7 +42,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		source := fmt.Sprintf("%s (%s)", f.dir.dir, f.dir.glob)
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
-		r.add(&census, source)
+		add(&census, source)
 	}
 	if f.table.given() {
 		var census censusView
@@ -50,7 +56,7 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 		source += " (only column " + f.table.spec.Blob + ")"
 		r.Census = append(r.Census, source)
 		r.hasNonFiles = true
-		r.add(&census, source)
+		add(&census, source)
 	}
 	if len(r.Unknown) > 0 && f.unreadable {
 		fmt.Fprintln(p.Err, "--allow-unreadable passes over these, which may need the key:")
@@ -66,16 +72,11 @@ func (f *retireFlags) count(c *cobra.Command, p *cliout.Printer, r *retirement) 
 // checkUnneeded fails if the census has found a ciphertext, a source is empty, or a row or a place is unknown
 // without --allow-unreadable.
 func (f *retireFlags) checkUnneeded(r *retirement) error {
-	subject := "key " + r.Key
-	if r.Version != "" {
-		subject = fmt.Sprintf("version %d of %s", r.Number, subject)
+	if err := r.checkNoCiphertext(); err != nil {
+		return err
 	}
+	subject := r.subject()
 	switch {
-	case r.Ciphertexts > 0:
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s is still needed by %s (%s). meridian key census --list names all. Re-encrypt them first: %s",
-			subject, r.describeFound(), r.describePlaces(), howToMove,
-		))
 	case len(r.empty) > 0: // for example, a pattern that matches no file
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%s: no rows found, so there is no evidence whether %s is needed; if that source should "+
@@ -90,6 +91,28 @@ func (f *retireFlags) checkUnneeded(r *retirement) error {
 		))
 	}
 	return nil
+}
+
+// checkNoCiphertext fails if the census has found a ciphertext that needs the key or the version.
+func (r *retirement) checkNoCiphertext() error {
+	if r.Ciphertexts == 0 {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+		"%s is still needed by %s (%s). meridian key census --list names all. Re-encrypt them first: %s",
+		r.subject(), r.describeFound(), r.describePlaces(), howToMove,
+	))
+}
+
+// subject names the key or the version in an error. The totals of a set have no key.
+func (r *retirement) subject() string {
+	switch {
+	case r.Key == "":
+		return "one of the keys"
+	case r.Version != "":
+		return fmt.Sprintf("version %d of key %s", r.Number, r.Key)
+	}
+	return "key " + r.Key
 }
 
 // covers reports whether a version is being retired. Imported material also decrypts under ids that the key does not
@@ -180,15 +203,19 @@ func (r *retirement) censusSummary() string {
 	if r.Version == "" {
 		unit = "key"
 	}
-	finding := "none is encrypted under this " + unit
+	subject := "this " + unit
+	if r.Key == "" {
+		subject = "these keys"
+	}
+	finding := "none is encrypted under " + subject
 	switch {
 	case r.knownRows == 0:
-		finding = r.describeUnknown() + " may need this " + unit
+		finding = r.describeUnknown() + " may need " + subject
 	case r.Unreadable > 0:
-		finding = fmt.Sprintf("%s under other %ss; %s may need this %[2]s",
-			cliout.FormatNumber(uint64(r.knownRows)), unit, r.describeUnknown())
+		finding = fmt.Sprintf("%s under other %ss; %s may need %s",
+			cliout.FormatNumber(uint64(r.knownRows)), unit, r.describeUnknown(), subject)
 	case r.hasEnvelopes:
-		finding = "a search, which cannot see into compressed parts, found none under this " + unit
+		finding = "a search, which cannot see into compressed parts, found none under " + subject
 	}
 	if r.Unmatched > 0 {
 		finding += "; the pattern left out " + formatFiles(r.Unmatched)

@@ -18,8 +18,8 @@ func (r *retirement) previewLines(deleteAt string) (lines []string) {
 	if !r.DryRun { // the statement of a dry run follows immediately, and has these
 		lines = append(lines, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "))
 	}
-	return append(lines,
-		"  destroyed", cliout.FormatDate(deleteAt)+"; to cancel before then: meridian key undelete"+r.scopeFlag())
+	lines = append(lines, "  to cancel", "meridian key undelete"+r.scopeFlag())
+	return append(lines, cli.DeletionFields(deleteAt)...)
 }
 
 // scopeFlag returns the flag that cancelling the deletion needs, after a space, or "" if it needs none.
@@ -68,18 +68,15 @@ func (r *retirement) statement(w io.Writer) {
 	case r.incomplete != nil:
 		fmt.Fprintf(w, "\nTo cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
 	case r.Destroyed:
-		fmt.Fprintf(
-			w,
-			"\nThe key is now unusable and will be destroyed on %s. To cancel before then: "+
-				"meridian key undelete %s%s\n",
-			cliout.FormatDate(r.DeleteAt), r.Key, scope,
-		)
+		fmt.Fprintf(w, "\nThe key is now unusable. To cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")
 	default:
 		fmt.Fprintln(w, "\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.")
 	}
 	switch {
+	case r.Destroyed:
+		cliout.Fields(w, cli.DeletionFields(r.DeleteAt)...)
 	case r.deletesKey:
 	case len(r.Needed) > 0:
 		fmt.Fprintf(w, "The key stays, for the ciphertexts of its other versions (%s). Its newest version is %d.\n",

@@ -25,10 +25,13 @@ func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (
 		if use.Unknown == "" && k.Pairing.IsPaired() && s.ReachesPartner() && slices.Contains(s.PartnerIDs(ctx), region) {
 			continue // it has just failed to respond
 		}
-		if err := f.addUseIn(ctx, s, k, region, use); err != nil && !slices.Contains(f.unasked, region) {
+		err := f.addUseIn(ctx, s, k, region, use)
+		f.mu.Lock()
+		if err != nil && !slices.Contains(f.unasked, region) {
 			f.unasked = append(f.unasked, region)
 			s.WarnAlways("could not ask region %s for the key's uses: %v", region, err)
 		}
+		f.mu.Unlock()
 	}
 	return use, ctx.Err()
 }
@@ -36,7 +39,9 @@ func (f *retireFlags) fetchUse(ctx context.Context, s *cli.Session, k kms.Key) (
 func (f *retireFlags) addUseIn(ctx context.Context, s *cli.Session, k kms.Key, region string, use *kms.KeyUsage) error {
 	ctx, cancel := context.WithTimeout(ctx, cli.PreviewTimeout)
 	defer cancel()
+	f.mu.Lock()
 	other, err := f.command.OtherRegion(ctx, s, region)
+	f.mu.Unlock()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
+)
+
+// maxConcurrentKeys is how many keys of a set a command works on at a time, so that a distant region is not slow.
+const maxConcurrentKeys = 32
+
+// KeySet is the keys of a command that changes several, and its result.
+type KeySet struct {
+	Keys []*SetKey `json:"keys"`
+
+	session    *Session
+	incomplete error // set if further keys may have the tags
+}
+
+// SetKey is one key of a KeySet.
+type SetKey struct {
+	ID       string             `json:"key_id"` // the argument, if the key was not found
+	Aliases  []string           `json:"aliases,omitempty"`
+	Done     string             `json:"done,omitempty"` // "disabled", "would be disabled", ...
+	Error    string             `json:"error,omitempty"`
+	DeleteAt string             `json:"delete_at,omitempty"`
+	Regions  []kms.RegionResult `json:"regions,omitempty"`
+
+	Key     kms.Key  `json:"-"`
+	Session *Session `json:"-"` // turns to this key's home, whatever the homes of the others
+	err     error
+}
+
+// AddKeySetFlag declares --tag.
+func AddKeySetFlag(c *cobra.Command, tags *[]string) {
+	c.Flags().StringArrayVar(tags, "tag", nil,
+		"in place of KEY, all keys with this tag, as `NAME=VALUE` (repeatable; all must match)")
+}
+
+// FindKeys describes the keys that refs name, or that have all the tags. A key that cannot be described has failed.
+func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, error) {
+	if (len(refs) == 0) == (len(tags) == 0) {
+		return nil, clierr.UsageError("name one or more keys, or pass --tag NAME=VALUE, but not both")
+	}
+	set := &KeySet{session: s}
+	for _, ref := range refs {
+		k := &SetKey{ID: ref}
+		if kms.IsAliasRef(ref) {
+			k.Aliases = []string{ref}
+		}
+		set.Keys = append(set.Keys, k)
+	}
+	if len(tags) > 0 {
+		if err := set.addTagged(ctx, tags); err != nil {
+			return nil, err
+		}
+	}
+	printer := *s.Printer
+	printer.Err = &distinctWriter{to: s.Err, seen: map[string]bool{}}
+	set.Each(ctx, func(_ int, k *SetKey) (err error) {
+		own := *s
+		own.Printer = &printer
+		own.Pair = &kms.Pair{Own: s.Pair.Own, Partner: s.Pair.Partner, FollowsHome: s.Pair.FollowsHome, Warn: own.WarnAlways}
+		k.Session = &own
+		_, k.Key, err = own.Find(ctx, k.ID)
+		k.ID = cmp.Or(k.Key.ID, k.ID)
+		return err
+	})
+	seen := map[string]bool{}
+	set.Keys = slices.DeleteFunc(set.Keys, func(k *SetKey) bool {
+		isRepeated := seen[k.ID]
+		seen[k.ID] = true
+		return isRepeated
+	})
+	return set, ctx.Err()
+}
+
+// addTagged adds the keys that have all the tags, and fails if it finds none.
+func (set *KeySet) addTagged(ctx context.Context, tags []string) error {
+	const permission = "kms:ListResourceTags"
+	scan := kms.KeyScan{OnWithheld: func(withheld string) {
+		if withheld == permission {
+			set.incomplete = clierr.Fail(clierr.ExitDenied, errors.New("further keys may have the tags, because you "+
+				"lack "+permission+" on some keys: get that permission on all keys, or name the keys"))
+		}
+	}}
+	for _, tag := range tags {
+		name, value, _ := strings.Cut(tag, "=")
+		if name == "" || value == "" { // an unset variable, as in tenant=$TENANT, must not select all tenants
+			return clierr.UsageError("--tag %q: expected NAME=VALUE", tag)
+		}
+		scan.Tags = append(scan.Tags, kms.Tag{Name: name, Value: value})
+	}
+	for k, err := range set.session.ScanKeys(ctx, scan) {
+		if err != nil {
+			return err
+		}
+		set.Keys = append(set.Keys, &SetKey{ID: k.ID, Aliases: k.Aliases})
+	}
+	switch {
+	case set.session.Explain:
+		set.Keys = []*SetKey{{ID: "alias/{each key of ScanKeys}"}}
+	case len(set.Keys) == 0:
+		return cmp.Or(set.incomplete, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+			"no key has the tags %s; to see a key's tags: meridian key tag KEY", strings.Join(tags, ", "))))
+	}
+	return nil
+}
+
+// Each calls do for each key that has not failed, several at a time. An error makes that key fail.
+func (set *KeySet) Each(ctx context.Context, do func(i int, k *SetKey) error) {
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentKeys)
+	if set.session.Explain {
+		group.SetLimit(1)
+	}
+	for i, k := range set.Keys {
+		group.Go(func() error {
+			k.err = cmp.Or(k.err, ctx.Err())
+			if k.err == nil {
+				k.err = do(i, k)
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // each key holds its own error
+}
+
+// Err returns nil if the set is complete and no key has failed. Its exit code is that of the first failure.
+func (set *KeySet) Err() error {
+	failed := slices.DeleteFunc(slices.Clone(set.Keys), func(k *SetKey) bool { return k.err == nil })
+	if len(failed) == 0 {
+		return set.incomplete
+	}
+	return errors.Join(clierr.Fail(clierr.ExitCode(failed[0].err), fmt.Errorf(
+		"%d of %d keys failed; remove the cause, then repeat the command", len(failed), len(set.Keys))), set.incomplete)
+}
+
+// Confirm shows the keys that have not failed, and asks once. lines are label and value pairs.
+func (set *KeySet) Confirm(f *ConfirmFlags, action string, lines ...string) error {
+	keys := slices.DeleteFunc(slices.Clone(set.Keys), func(k *SetKey) bool { return k.err != nil })
+	if len(keys) == 0 {
+		return nil
+	}
+	s := *keys[0].Session // the prompt names the region that makes the change
+	s.Printer = set.session.Printer
+	count := cliout.FormatCount(uint64(len(keys)), "key", "keys")
+	return f.Prompt(&s, strconv.Itoa(len(keys)), action+" "+count, func(w io.Writer) {
+		var pairs []string
+		for _, k := range keys {
+			pairs = append(pairs, k.ID, strings.TrimSpace(k.Key.State+"  "+strings.Join(k.Aliases, ", ")))
+		}
+		cliout.Fields(w, pairs...)
+		fmt.Fprintln(w)
+		cliout.Fields(w, lines...)
+	})
+}
+
+// Report prints the result of each key in order, and its error to stderr. It returns Err.
+func (set *KeySet) Report() error {
+	s := set.session
+	for _, k := range set.Keys {
+		if k.err != nil {
+			k.Error = k.err.Error()
+			name := strings.Join(append([]string{k.ID}, k.Aliases...), ", ")
+			fmt.Fprintln(s.Err, cliout.Printable("meridian: "+name+": "+k.Error))
+		}
+	}
+	if s.Explain {
+		return cmp.Or(set.Err(), kms.ErrExplained)
+	}
+	err := cliout.Rows(s.Printer, set, set.Keys, []string{"KEY", "ALIASES", "RESULT"}, func(k *SetKey) []string {
+		result := cmp.Or(k.Done, "unchanged")
+		if k.err != nil {
+			result = "failed"
+		}
+		return []string{cliout.Printable(k.ID), cliout.Printable(strings.Join(k.Aliases, ", ")), result}
+	})
+	return cmp.Or(err, set.Err())
+}
+
+// distinctWriter writes each warning once, however many keys cause it. It is safe for concurrent use.
+type distinctWriter struct {
+	to   io.Writer
+	mu   sync.Mutex
+	seen map[string]bool
+}
+
+func (w *distinctWriter) Write(line []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.seen[string(line)] {
+		return len(line), nil
+	}
+	w.seen[string(line)] = true
+	return w.to.Write(line)
+}

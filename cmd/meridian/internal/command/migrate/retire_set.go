@@ -1,0 +1,109 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// takeKeys returns the arguments that name keys, and adds the others to the census, because the shell expands
+// --census *.jsonl into further arguments.
+func (f *retireFlags) takeKeys(args []string) (refs []string) {
+	for i, arg := range args {
+		_, err := os.Lstat(arg)
+		if i == 0 && len(f.tags) == 0 || cli.IsFullKeyRef(arg) && errors.Is(err, fs.ErrNotExist) {
+			refs = append(refs, arg)
+		} else {
+			f.census = append(f.census, arg)
+		}
+	}
+	return refs
+}
+
+// retireSet retires several keys after one census. It deletes none unless all have passed every check.
+func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, refs []string) error {
+	if f.version != "" {
+		return clierr.UsageError("--version needs a single KEY, and no --tag")
+	}
+	if err := f.Check(s); err != nil {
+		return err
+	}
+	set, err := s.FindKeys(ctx, refs, f.tags)
+	if err != nil {
+		return err
+	}
+	refuse := func() error { return clierr.Wrap(set.Report(), "no key was retired: ") }
+	each := make([]*retirement, len(set.Keys))
+	set.Each(ctx, func(i int, k *cli.SetKey) (err error) {
+		each[i], err = f.begin(ctx, k.Session, k.Key)
+		if err != nil {
+			return err
+		}
+		if err := each[i].findScope(ctx, k.Session, &k.Key); err != nil || cli.IsDeletedEverywhere(k.Key) {
+			return err
+		}
+		return cmp.Or(cli.RejectStates(k.Key, "retiring it", "PendingDeletion"), cli.CheckUnprotected(k.Key))
+	})
+	if set.Err() != nil {
+		return refuse()
+	}
+	all := &retirement{Census: f.census}
+	if !s.Explain {
+		if err := f.count(c, s.Printer, all, each...); err != nil {
+			return err
+		}
+	}
+	set.Each(ctx, func(i int, _ *cli.SetKey) error { return each[i].checkNoCiphertext() })
+	if set.Err() != nil {
+		return refuse()
+	}
+	if err := f.checkUnneeded(all); err != nil {
+		return err
+	}
+	preview := append([]string{"  census", all.censusSummary()}, cli.DeletionFields(cli.DeletionTime(f.days))...)
+	if err := set.Confirm(&f.ConfirmFlags, "delete, in all regions,", preview...); err != nil {
+		return err
+	}
+	set.Each(ctx, func(i int, k *cli.SetKey) error {
+		if err := checkNotRotated(ctx, k.Session, each[i]); err != nil {
+			return err
+		}
+		return f.checkIdle(ctx, k.Session, k.Key, each[i])
+	})
+	if set.Err() != nil {
+		return refuse()
+	}
+	set.Each(ctx, func(i int, k *cli.SetKey) error { return f.deleteFromSet(ctx, k, each[i]) })
+	err = set.Report()
+	if !s.Explain && !f.DryRun {
+		s.Warn("Census: %s. To cancel a deletion: meridian key undelete KEY", all.censusSummary())
+		s.Warn(cli.BackupsOutlastDeletion)
+	}
+	return err
+}
+
+// deleteFromSet schedules a key's deletion and records the result. An earlier deletion keeps its date. If it was a
+// global change, it is sent again, because it may not have reached every region.
+func (f *retireFlags) deleteFromSet(ctx context.Context, k *cli.SetKey, r *retirement) error {
+	if k.Key.DeleteAt == "" || r.everywhere {
+		if err := f.schedule(ctx, k.Session, k.Key, r); err != nil {
+			return err
+		}
+	}
+	k.DeleteAt = cmp.Or(k.Key.DeleteAt, r.DeleteAt)
+	k.Regions = r.Regions
+	k.Done = "would be retired"
+	if k.DeleteAt != "" {
+		k.Done = "retired: deleted on " + cliout.FormatDate(k.DeleteAt) + ", purged on " + cli.PurgeDate(k.DeleteAt) +
+			" at the earliest"
+	}
+	return r.incomplete
+}
