@@ -95,7 +95,8 @@ func checkNamedKind(c *actions.Call, named *store.Key, param string) error {
 }
 
 // checkBlobRegion rejects a blob of another region and names that region, unless this region has the blob's key and the
-// key has ever been replicated.
+// key has ever been replicated. It also passes the partner's blob if its key was deleted here, so that the caller reports
+// the missing key as it does for this region's blobs.
 func checkBlobRegion(c *actions.Call, v *store.View, blob *crypto.Blob) error {
 	local := c.Config().RegionID
 	if blob.Region == local {
@@ -104,7 +105,11 @@ func checkBlobRegion(c *actions.Call, v *store.View, blob *crypto.Blob) error {
 	switch k, err := v.Key(blob.KeyID); {
 	case err == nil && k.Replication != nil:
 		return nil
-	case err != nil && !errors.Is(err, store.ErrKeyNotFound):
+	case errors.Is(err, store.ErrKeyNotFound):
+		if isDeleted, err := isDeletedKeyOfPair(v, blob); err != nil || isDeleted {
+			return err
+		}
+	case err != nil:
 		return err
 	}
 	e := c.ErrWrongRegion(paramBlob, blob.Region)
@@ -113,6 +118,15 @@ func checkBlobRegion(c *actions.Call, v *store.View, blob *crypto.Blob) error {
 		". This region, " + local + ", can't open it. Ask that region, or move the ciphertext: " +
 		"meridian reencrypt KEY --to-region " + local
 	return e
+}
+
+// isDeletedKeyOfPair reports whether the current partner made the blob, under a key that was deleted in this region.
+func isDeletedKeyOfPair(v *store.View, blob *crypto.Blob) (bool, error) {
+	pair, err := v.Pair()
+	if err != nil || !pair.Exists() || pair.Partner != blob.Region {
+		return false, err
+	}
+	return v.IsKeyDeleted(blob.KeyID)
 }
 
 // findDecryptionKey finds the key that cc.Blob names, checks the permission and the key's state, and returns the cipher
