@@ -84,3 +84,14 @@ func (v *View) matchesScan(k *Key, q *KeyScan) (bool, error) {
 	}
 	return true, nil
 }
+
+// TagsAndPolicy returns the tags of a key that [View.ScanKeys] visits, and its policy or "". It adds nothing to the
+// caches.
+func (v *View) TagsAndPolicy(k *Key) (tags []Tag, policy string, err error) {
+	tags, err = readGuarded(func() ([]Tag, error) { return v.readTags(k) })
+	if err != nil {
+		return nil, "", err
+	}
+	stored, err := v.readPolicy(k)
+	return tags, stored.GetPolicy(), err
+}

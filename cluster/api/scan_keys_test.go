@@ -146,3 +146,23 @@ func TestScanKeysShowsOnlyDetailsThatTheCallerMayRead(t *testing.T) {
 	u.may(t, allow("kms:ListKeys", "*"), allow("kms:ListAliases", "acs:kms:*:*:alias"))
 	wantTexts(t, u.ok(t, "ScanKeys", nil), "Keys.Key[].Aliases.AliasName[]", "alias/open", "alias/hidden")
 }
+
+// With Details, ScanKeys omits the tags and the policy that the caller may not read, but still lists the key. A stored
+// copy of the default policy is not a custom policy.
+func TestScanKeysDetails(t *testing.T) {
+	h := newHarness(t, Limits{})
+	open := h.namedKey(t, "blue")
+	hidden := h.namedKey(t, "red")
+	standard := h.ok(t, "GetKeyPolicy", params{"KeyId": open}).text("Policy")
+	h.ok(t, "SetKeyPolicy", params{"KeyId": open, "Policy": strings.ReplaceAll(standard, ",", ",\n ")})
+	h.ok(t, "SetKeyPolicy", params{"KeyId": hidden, "Policy": strings.Replace(standard, "kms:*", "kms:Encrypt", 1)})
+	r := h.ok(t, "ScanKeys", params{"Details": "true"})
+	wantTexts(t, r, "Keys.Key[].Tags.Tag[].TagValue", "blue", "red")
+	wantTexts(t, r, "Keys.Key[].CustomPolicy", "false", "true")
+
+	onlyBlue := allow("kms:GetKeyPolicy kms:ListResourceTags", "*", when("StringEquals", "kms:tag/team", "blue"))
+	r = h.newUser(t, allow("kms:ListKeys", "*"), onlyBlue).ok(t, "ScanKeys", params{"Details": "true"})
+	wantTexts(t, r, foundKeys, open, hidden)
+	wantTexts(t, r, "Keys.Key[].Tags.Tag[].TagValue", "blue")
+	wantTexts(t, r, "Keys.Key[].CustomPolicy", "false")
+}

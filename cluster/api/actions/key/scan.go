@@ -18,6 +18,10 @@ const (
 	maxScanAliases = 1000
 	// permissionAllAliases reveals the aliases of all keys.
 	permissionAllAliases = "kms:ListAliases"
+	// permissionPolicy reveals whether a key has a custom policy.
+	permissionPolicy = "kms:GetKeyPolicy"
+
+	paramDetails = "Details"
 )
 
 var scanKeysAction = actions.Action{
@@ -32,6 +36,7 @@ var scanKeysAction = actions.Action{
 			Name: "Tag", Type: actions.TypeStructList, Max: maxTags,
 			Note: "Tag.N.Key and Tag.N.Value; without a value, any value matches; requires " + permissionTags + " on a key",
 		},
+		{Name: paramDetails, Type: actions.TypeBoolean, Default: "false", Note: "also return Tags and CustomPolicy"},
 		{Name: "Marker", Note: "from the previous response"},
 	},
 	ResponseFields: []actions.ResponseField{
@@ -41,6 +46,12 @@ var scanKeysAction = actions.Action{
 			Note: "at most " + actions.Decimal(maxScanAliases) + "; requires " + permissionAllAliases,
 		},
 		{Path: "Keys.Key[].AliasCount", Type: "integer", Note: "0 without that permission"},
+		{Path: "Keys.Key[].Tags.Tag[].TagKey", Type: "string", Note: "Tags is absent without " + permissionTags},
+		{Path: "Keys.Key[].Tags.Tag[].TagValue", Type: "string"},
+		{
+			Path: "Keys.Key[].CustomPolicy", Type: "boolean",
+			Note: "whether the key's policy differs from the default; absent without " + permissionPolicy,
+		},
 		{Path: "Marker", Type: "string", Note: "empty after the last key"},
 		actions.WithheldField,
 	},
@@ -81,6 +92,10 @@ func (s *searchStep) writeScan(query store.KeyScan) error {
 		withheld.Add(permissionAllAliases)
 	}
 	permissions := []string{permissionMetadata}
+	hasDetails := actions.IsTrue(s.Param(paramDetails))
+	if hasDetails {
+		permissions = append(permissions, permissionTags, permissionPolicy)
+	}
 	if len(query.Tags) > 0 {
 		permissions = append(permissions, permissionTags)
 		// As in SearchKeys, a hidden match must not reveal itself through Withheld.
@@ -96,8 +111,11 @@ func (s *searchStep) writeScan(query store.KeyScan) error {
 		if err == nil && showsAliases {
 			row.aliases, row.aliasCount, err = s.aliasNames(k.ID, maxScanAliases)
 		}
-		if err == nil && row.shows(permissionTags) {
-			s.writeScanRow(row)
+		if err == nil && hasDetails {
+			row.tags, row.policy, err = s.view.TagsAndPolicy(k)
+		}
+		if err == nil && (len(query.Tags) == 0 || row.shows(permissionTags)) {
+			s.writeScanRow(row, hasDetails)
 			rows++
 			aliases += len(row.aliases)
 		}
@@ -116,7 +134,7 @@ func (s *searchStep) writeScan(query store.KeyScan) error {
 	return err
 }
 
-func (s *searchStep) writeScanRow(row searchRow) {
+func (s *searchStep) writeScanRow(row searchRow, hasDetails bool) {
 	s.Response.Item()
 	if row.shows(permissionMetadata) {
 		writeKeyMetadata(s.Call, row.key)
@@ -125,5 +143,11 @@ func (s *searchStep) writeScanRow(row searchRow) {
 	}
 	s.WriteStrings("Aliases", "AliasName", row.aliases)
 	s.Response.Number("AliasCount", int64(row.aliasCount))
+	if hasDetails && row.shows(permissionTags) {
+		s.writeTags(row.tags)
+	}
+	if hasDetails && row.shows(permissionPolicy) {
+		s.Response.Bool("CustomPolicy", isCustomPolicy(s.Call, row.policy))
+	}
 	s.Response.EndItem()
 }

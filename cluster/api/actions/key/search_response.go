@@ -42,6 +42,7 @@ type searchRow struct {
 	aliases    []string
 	aliasCount int
 	tags       []store.Tag
+	policy     string // read only by ScanKeys
 }
 
 func (r searchRow) shows(permission string) bool {
@@ -142,11 +143,15 @@ func (s *keySearch) writeRow(row searchRow, report *usage.Report) {
 	}
 	s.WriteStrings("Aliases", "AliasName", row.aliases)
 	s.Response.Number("AliasCount", int64(row.aliasCount))
-	actions.WriteList(s.Call, "Tags", "Tag", row.tags, func(tag store.Tag) {
+	s.writeTags(row.tags)
+	s.Response.EndItem()
+}
+
+func (s *keySearch) writeTags(tags []store.Tag) {
+	actions.WriteList(s.Call, "Tags", "Tag", tags, func(tag store.Tag) {
 		s.Response.Text("TagKey", tag.Key)
 		s.Response.Text("TagValue", tag.Value)
 	})
-	s.Response.EndItem()
 }
 
 // shownAliases returns up to maxShownAliases aliases of a key, those that match the query first, and the number of all

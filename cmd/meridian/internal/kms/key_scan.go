@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 
 	"meridian/cluster/api/protocol"
 )
@@ -13,12 +14,17 @@ import (
 type KeyScan struct {
 	States []string
 	Tags   []Tag // an empty value matches any
+	// Details also fetches each key's Tags and CustomPolicy.
+	Details bool
 	// OnWithheld is told of each permission that the caller lacks, in each response that it makes incomplete.
 	OnWithheld func(permission string)
 }
 
 func (q KeyScan) params() params {
 	p := params{}
+	if q.Details {
+		p["Details"] = "true"
+	}
 	if len(q.States) > 0 {
 		p["Filters"] = `[{"Key":"KeyState","Values":` + jsonParam(q.States) + `}]`
 	}
@@ -35,6 +41,8 @@ func (c *Client) ScanKeys(ctx context.Context, q KeyScan) iter.Seq2[Key, error] 
 			Key          `api:"KeyMetadata"`
 			FirstAliases []string `api:"Aliases,always"`
 			AliasCount   int
+			Tags         []Tag
+			CustomPolicy *bool
 		}
 		Marker   string
 		Withheld []string
@@ -47,6 +55,9 @@ func (c *Client) ScanKeys(ctx context.Context, q KeyScan) iter.Seq2[Key, error] 
 		}
 		for _, row := range body.Keys {
 			row.Aliases = row.FirstAliases
+			row.AliasesUnknown = slices.Contains(body.Withheld, "kms:ListAliases")
+			row.Key.Tags = row.Tags
+			row.Key.CustomPolicy = row.CustomPolicy
 			if err == nil && row.AliasCount > len(row.Aliases) {
 				row.Aliases, err = c.findAliases(ctx, row.ID)
 			}

@@ -34,6 +34,7 @@ var textInputs = map[string]string{
 	"policy check --in":        "policy check --key alias/default --in <key-policy.json>",
 	"key policy put --in":      "key policy put alias/default --dry-run --in <key-policy.json>",
 	"key create --policy":      "key create --dry-run --policy <key-policy.json>",
+	"key create --like":        "key create --dry-run --like <keys.json>",
 	"key import --in":          "key import alias/external --dry-run --format hex --in <material.hex>",
 	"--jwks":                   "issuer update absent --jwks <jwks.json>",
 	"--jwks-ca":                "issuer update absent --discover --jwks-ca <node/ca.crt>",

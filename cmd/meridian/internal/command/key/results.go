@@ -9,6 +9,7 @@ import (
 func Results() map[string]any {
 	return map[string]any{
 		"key create, key describe":     kms.Key{},
+		"key create --like":            likeResults{},
 		"key list":                     keyList{},
 		"key versions":                 versionList{},
 		"key deleted":                  deletedKeyList{},
