@@ -27,6 +27,7 @@ type KeySet struct {
 	Keys []*SetKey `json:"keys"`
 
 	session    *Session
+	isTagged   bool
 	incomplete error // set if further keys may have the tags
 }
 
@@ -55,7 +56,7 @@ func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, e
 	if (len(refs) == 0) == (len(tags) == 0) {
 		return nil, clierr.UsageError("name one or more keys, or pass --tag NAME=VALUE, but not both")
 	}
-	set := &KeySet{session: s}
+	set := &KeySet{session: s, isTagged: len(tags) > 0}
 	for _, ref := range refs {
 		k := &SetKey{ID: ref}
 		if kms.IsAliasRef(ref) {
@@ -63,7 +64,7 @@ func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, e
 		}
 		set.Keys = append(set.Keys, k)
 	}
-	if len(tags) > 0 {
+	if set.isTagged {
 		if err := set.addTagged(ctx, tags); err != nil {
 			return nil, err
 		}
@@ -90,13 +91,7 @@ func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, e
 
 // addTagged adds the keys that have all the tags, and fails if it finds none.
 func (set *KeySet) addTagged(ctx context.Context, tags []string) error {
-	const permission = "kms:ListResourceTags"
-	scan := kms.KeyScan{OnWithheld: func(withheld string) {
-		if withheld == permission {
-			set.incomplete = clierr.Fail(clierr.ExitDenied, errors.New("further keys may have the tags, because you "+
-				"lack "+permission+" on some keys: get that permission on all keys, or name the keys"))
-		}
-	}}
+	scan := kms.KeyScan{OnWithheld: func(string) {}} // see CheckComplete
 	for _, tag := range tags {
 		name, value, _ := strings.Cut(tag, "=")
 		if name == "" || value == "" { // an unset variable, as in tenant=$TENANT, must not select all tenants
@@ -114,10 +109,33 @@ func (set *KeySet) addTagged(ctx context.Context, tags []string) error {
 	case set.session.Explain:
 		set.Keys = []*SetKey{{ID: "alias/{each key of ScanKeys}"}}
 	case len(set.Keys) == 0:
+		set.CheckComplete(ctx)
 		return cmp.Or(set.incomplete, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"no key has the tags %s; to see a key's tags: meridian key tag KEY", strings.Join(tags, ", "))))
 	}
 	return nil
+}
+
+// CheckComplete makes a set of tagged keys fail if the caller may not read the tags of some key. The region hides such
+// a match without a sign, so this lists all keys, which takes a while in a large region.
+func (set *KeySet) CheckComplete(ctx context.Context) {
+	s := set.session
+	if !set.isTagged || s.Explain {
+		return
+	}
+	if caller, _, err := s.CallerIdentity(ctx); err == nil && caller.IdentityType == "Account" {
+		return // root sees every key
+	}
+	for k, err := range s.ScanKeys(ctx, kms.KeyScan{Details: true, OnWithheld: func(string) {}}) {
+		if err == nil && k.Tags == nil {
+			err = clierr.Fail(clierr.ExitDenied, fmt.Errorf(
+				"you lack kms:ListResourceTags on key %s; get that permission on all keys, or name the keys", k.ID))
+		}
+		if err != nil {
+			set.incomplete = clierr.Wrap(err, "further keys may have the tags: ")
+			return
+		}
+	}
 }
 
 // Each calls do for each key that has not failed, several at a time. An error makes that key fail.

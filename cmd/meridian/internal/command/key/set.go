@@ -48,5 +48,6 @@ func (c setChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 		k.Regions = change.Regions
 		return cli.CheckAllDone(k.Regions, "remove the cause, then repeat the command")
 	})
+	set.CheckComplete(ctx) // last, so that it does not delay a revocation
 	return set.Report()
 }

@@ -40,6 +40,7 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 	if err != nil {
 		return err
 	}
+	set.CheckComplete(ctx)
 	refuse := func() error { return clierr.Wrap(set.Report(), "no key was retired: ") }
 	each := make([]*retirement, len(set.Keys))
 	set.Each(ctx, func(i int, k *cli.SetKey) (err error) {
