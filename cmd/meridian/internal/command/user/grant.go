@@ -107,14 +107,16 @@ func allowFlagHelp() string {
 
 // grantFlags are the flags of `user create` and `user allow` from which a policy is built.
 type grantFlags struct {
-	keys, allow, context []string
-	contextFlag          *pflag.Flag
+	keys, tags, allow, context []string
+	contextFlag                *pflag.Flag
 
 	resolved map[string]kms.Key // by reference; set by buildDocument
+	set      tagSet             // set by parseTags
 }
 
 func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	c.Flags().StringArrayVar(&g.keys, "key", nil, "`KEY` that the user may use (repeatable)")
+	c.Flags().StringArrayVar(&g.tags, "tag", nil, "`NAME=VALUE` that the keys must have, in place of --key (repeatable)")
 	c.Flags().StringSliceVar(&g.allow, "allow", nil, "`WORDS` that select the operations allowed on the keys, such as "+
 		"encrypt,decrypt")
 	c.Flags().StringArrayVar(&g.context, "context", nil,
@@ -122,6 +124,15 @@ func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	g.contextFlag = c.Flag("context")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 	cli.CompleteFlag(c, "allow", actionGroupNames())
+}
+
+// parseTags checks --tag and sets g.set.
+func (g *grantFlags) parseTags() (err error) {
+	if len(g.keys) > 0 && len(g.tags) > 0 {
+		return clierr.UsageError("pass either --key or --tag; another meridian user allow can add the other")
+	}
+	g.set, err = parseTagSet(g.tags)
+	return err
 }
 
 // addedActions returns the permissions that --allow names only through the field added of its groups.
@@ -214,16 +225,20 @@ func parseAllowValue(text string) (actionGroup, error) {
 // buildDocument validates the flags, looks up the keys, and returns the policy document that grants what the flags ask
 // for. It returns "" if none of the flags is set, and otherwise a placeholder under --explain-api.
 func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string, error) {
+	if err := g.parseTags(); err != nil {
+		return "", err
+	}
 	switch {
-	case len(g.keys)+len(g.allow)+len(g.context) == 0:
+	case len(g.keys)+len(g.tags)+len(g.allow)+len(g.context) == 0:
 		return "", nil
-	case len(g.keys) == 0:
+	case len(g.keys)+len(g.tags) == 0:
 		return "", clierr.UsageError(
-			"--allow and --context need --key KEY; to allow all keys, use --policy AliyunKMSCryptoUserAccess",
+			"--allow and --context need --key KEY or --tag NAME=VALUE; to allow all keys, use --policy " +
+				"AliyunKMSCryptoUserAccess",
 		)
 	case len(g.allow) == 0:
 		return "", clierr.UsageError(
-			"--key needs --allow with one or more of %s", strings.Join(actionGroupNames(), ", "))
+			"--key and --tag need --allow with one or more of %s", strings.Join(actionGroupNames(), ", "))
 	}
 	if _, err := cli.ContextJSON(g.context); err != nil {
 		return "", err
@@ -234,9 +249,16 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		if err != nil {
 			return "", err
 		}
+		if len(g.set) > 0 && !group.isForSymmetricKeys() {
+			return "", clierr.UsageError(
+				"--allow %s: a tag grants only the actions of symmetric keys; name other keys with --key", text)
+		}
 		allowed = append(allowed, group)
 	}
 	var keys []kms.Key
+	if len(g.set) > 0 {
+		keys = append(keys, g.set.asKey())
+	}
 	g.resolved = map[string]kms.Key{}
 	for _, text := range g.keys {
 		ref, k, err := s.Find(ctx, text)
@@ -249,7 +271,7 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 	if s.Explain {
 		return kms.Placeholder("PolicyDocument", "the keys' ARNs"), nil
 	}
-	document, err := composePolicy(allowed, keys, g.context)
+	document, err := composePolicy(allowed, keys, g.set, g.context)
 	if err == nil {
 		warnOfWrongUsages(s, allowed, keys)
 	}
@@ -271,6 +293,17 @@ func warnOfWrongUsages(s *cli.Session, allowed []actionGroup, keys []kms.Key) {
 	}
 }
 
+// isForSymmetricKeys reports whether symmetric keys have the group. That holds for a single permission unless only the
+// keywords for other kinds of keys include it.
+func (group actionGroup) isForSymmetricKeys() bool {
+	var symmetric, others []string
+	for _, keyword := range actionGroups {
+		symmetric = append(symmetric, permissionNames(keyword.symmetric)...)
+		others = append(others, permissionNames(keyword.asymmetric+" "+keyword.mac)...)
+	}
+	return group.symmetric != "" && !slices.Contains(difference(others, symmetric), group.name)
+}
+
 // worksWith reports whether the group applies to k's kind of key and to its usage.
 func (group actionGroup) worksWith(k kms.Key) bool {
 	return group.actionsFor(k) != nil && (!isAsymmetric(k) || group.pairUsage == "" || group.pairUsage == k.Usage)
@@ -287,7 +320,7 @@ type allowStatement struct {
 // context would have no effect, if a key cannot bind the context, or if the document is too long. Permissions
 // that are not tied to a key are allowed on every resource. Only actions that take an encryption context get the
 // context condition, because no other request could satisfy it.
-func composePolicy(allowed []actionGroup, keys []kms.Key, context []string) (string, error) {
+func composePolicy(allowed []actionGroup, keys []kms.Key, tags tagSet, context []string) (string, error) {
 	withContext := allowStatement{Condition: contextCondition(context)}
 	var symmetric, asymmetric, region allowStatement
 	for _, k := range keys {
@@ -320,6 +353,8 @@ func composePolicy(allowed []actionGroup, keys []kms.Key, context []string) (str
 		return "", clierr.UsageError(
 			"--context would have no effect: none of the operations in --allow uses an encryption context")
 	}
+	tags.restrict(&withContext)
+	tags.restrict(&symmetric)
 	statements := []allowStatement{withContext, symmetric, asymmetric, region}
 	statements = slices.DeleteFunc(statements, func(s allowStatement) bool { return s.Action == nil })
 	return encodeWithinLimit(statements)
@@ -338,8 +373,8 @@ func encodeWithinLimit(statements []allowStatement) (string, error) {
 	text := encodeStatements(statements)
 	if len(text) > protocol.MaxPolicyBytes {
 		return "", clierr.UsageError(
-			"the policy would be %d bytes, but the limit is %d; tag the keys and refer to the tag in a custom policy "+
-				"(meridian policy put)",
+			"the policy would be %d bytes, but the limit is %d; tag the keys (meridian key tag), and pass "+
+				"--tag NAME=VALUE in place of --key",
 			len(text), protocol.MaxPolicyBytes,
 		)
 	}

@@ -31,7 +31,7 @@ func (a *accessChange) checkKeepsConditions(
 		}
 		for _, statement := range stored.Statements {
 			for _, p := range added {
-				if c := a.liftedCondition(statement, p); c != nil {
+				if c := a.liftedCondition(statement); c != nil && a.overlaps(ctx, s, statement, p) {
 					return fmt.Errorf("policy %s allows %s on %s only under a condition on %s, which this would lift, "+
 						"so nothing was changed. To keep a context, pass it with --context. To lift the condition, first "+
 						"--remove the key, or edit that policy", ref.Name, p.action, p.resource, c.Key)
@@ -49,17 +49,22 @@ func (a *accessChange) checkKeepsConditions(
 	return nil
 }
 
-// liftedCondition returns a condition of the statement that p would bypass, or nil.
-func (a *accessChange) liftedCondition(s policy.Statement, p permission) *policy.Condition {
-	if s.Deny || !s.Covers(&policy.Request{Action: p.action, Resource: p.resource}) {
-		return nil
+// overlaps reports whether a statement allows p's action on one of p's keys, under any condition on the request.
+func (a *accessChange) overlaps(ctx context.Context, s *cli.Session, statement policy.Statement, p permission) bool {
+	i := slices.IndexFunc(a.keys, func(k kms.Key) bool { return k.ID == p.keyID() })
+	if i < 0 { // p is not tied to a key
+		return !statement.Deny && statement.Covers(&policy.Request{Action: p.action, Resource: p.resource})
 	}
+	return a.reaches(ctx, s, statement, []string{p.action}, a.keys[i])
+}
+
+// liftedCondition returns a condition of the statement that the flags lack, or nil.
+func (a *accessChange) liftedCondition(s policy.Statement) *policy.Condition {
 	for _, c := range s.Conditions {
-		selectsKeys := strings.HasPrefix(c.Key, policy.KeyTag) && !strings.Contains(s.Text, p.keyID())
 		isNamed := slices.ContainsFunc(a.grant.context, func(pair string) bool {
 			return strings.HasPrefix(policy.KeyContext+pair, c.Key+"=")
 		})
-		if !selectsKeys && !(isNamed && c.Operator == "StringEquals") {
+		if !selectsKeys(s, c) && !(isNamed && c.Operator == "StringEquals") {
 			return &c
 		}
 	}
@@ -73,7 +78,7 @@ func conditionOnOtherKey(s policy.Statement, p permission, held permissions) *po
 		return s.Covers(&policy.Request{Action: p.action, Resource: other.resource})
 	})
 	for _, c := range s.Conditions {
-		if isCovered && !strings.HasPrefix(c.Key, policy.KeyContext) {
+		if isCovered && !strings.HasPrefix(c.Key, policy.KeyContext) && !selectsKeys(s, c) {
 			return &c
 		}
 	}

@@ -26,16 +26,17 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 	if s.Explain {
 		return a.store(ctx, s, current.added, "")
 	}
+	a.missed = nil
 	if err := a.checkOtherPolicies(ctx, s, current); err != nil {
 		return err
 	}
 	held := current.active()
 	removed := a.selectRemoved(held)
-	a.missed = nil
+	a.missed = cmp.Or(a.missed, a.checkRemaining(ctx, s, held.without(removed)))
 	for _, k := range a.keys {
 		if len(removed.onKey(k.ID)) == 0 {
-			s.WarnAlways("there is nothing to take back on key %s. User %s has %s",
-				k.ID, a.user.Name, cmp.Or(held.String(), "no generated permissions"))
+			s.WarnAlways("there is nothing to take back on %s. User %s has %s",
+				describeTarget(k), a.user.Name, cmp.Or(held.String(), "no generated permissions"))
 			a.missed = cmp.Or(a.missed, a.checkMovedAlias(k, held.without(removed)))
 		}
 	}
@@ -55,7 +56,7 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 		}
 	}
 	if err := checkHome(ctx, &s.Client, "user "+a.user.Name, a.user.Pairing); err != nil {
-		return err
+		return a.withOutageAdvice(err)
 	}
 	err := a.confirm.Prompt(s, a.user.Name, "take the permissions back", func(w io.Writer) {
 		cliout.Fields(w, "user", a.user.Name, "loses", removed.String(), "takes effect", takesEffect)
@@ -72,15 +73,54 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 	return nil
 }
 
+// describeTarget names a key, or the tagSet that k stands for.
+func describeTarget(k kms.Key) string {
+	if k.ARN == allKeys {
+		return "the keys with the tags " + k.ID
+	}
+	return "key " + k.ID
+}
+
+// operations returns the permissions that the flags ask to remove, without the lookups that only come with them.
+func (a *accessChange) operations() []string {
+	if a.named == nil {
+		return keyPermissions()
+	}
+	if own := difference(a.named.actions(), slices.Concat(sharedLookups, a.grant.addedActions())); len(own) > 0 {
+		return own
+	}
+	return a.named.actions()
+}
+
+// checkRemaining fails if the kept permissions still allow something that the flags ask to remove.
+func (a *accessChange) checkRemaining(ctx context.Context, s *cli.Session, kept permissions) error {
+	operations := a.operations()
+	for _, generated := range kept.filter(func(p permission) bool {
+		isNamed := slices.ContainsFunc(a.keys, func(k kms.Key) bool { return k.ID == p.keyID() })
+		isKeptLookup := isNamed && isLookup(p.action) // another keyword needs it
+		return p.keyID() != "" && !isKeptLookup && slices.Contains(operations, p.action)
+	}).statements() {
+		text := encodeStatements([]allowStatement{generated})
+		compiled, err := policy.Parse(a.user.Name, text)
+		if err != nil {
+			return err
+		}
+		if a.isAllowedBy(ctx, s, compiled.Statements[0]) {
+			remaining, _ := parsePermissions(text) // it has just been generated
+			return fmt.Errorf("access remains, because user %s still has %s. To end it, --remove that too, with its own "+
+				"--key or --tag and --context, or change the key's tags with meridian key tag", a.user.Name, remaining)
+		}
+	}
+	return nil
+}
+
 // checkMovedAlias is for a key on which nothing is removed. It fails if an alias named that key, and the user keeps the
 // operations on another key, to which the alias may have pointed before.
 func (a *accessChange) checkMovedAlias(k kms.Key, kept permissions) error {
-	operations := difference(a.named.actions(), slices.Concat(sharedLookups, a.grant.addedActions()))
-	if len(operations) == 0 {
-		operations = a.named.actions()
-	}
+	operations := a.operations()
 	kept = kept.filter(func(p permission) bool {
-		return p.keyID() != "" && p.keyID() != k.ID && (a.named == nil || slices.Contains(operations, p.action))
+		return p.tags == "" && p.keyID() != "" && p.keyID() != k.ID &&
+			(a.named == nil || slices.Contains(operations, p.action))
 	})
 	if a.aliases[k.ID] == "" || len(kept) == 0 {
 		return nil
@@ -108,8 +148,7 @@ func (a *accessChange) selectRemoved(held permissions) permissions {
 		isWholeKey := slices.ContainsFunc(a.keys, func(k kms.Key) bool {
 			return k.ID == p.keyID() && (a.named == nil || k.ARN == "")
 		})
-		return isWholeKey || slices.Contains(a.named, p) ||
-			slices.Contains(a.named, permission{p.action, p.resource, noCondition})
+		return isWholeKey || slices.Contains(a.named, p) || slices.Contains(a.named, p.withoutCondition())
 	})
 	rest := held.without(removed)
 	hasKeys := len(rest.onKey("")) < len(rest)
@@ -149,7 +188,7 @@ func needsLookup(k kms.Key, lookup string, before, after []string) bool {
 }
 
 // checkOtherPolicies looks for attached policies that keep allowing the operations. It fails for a generated policy
-// that was edited, and warns of any other.
+// that was edited, sets a.missed for one that grants by a tag, and warns of any other.
 func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, current userPolicies) error {
 	generated := map[string]generatedPolicy{current.own.name: current.own, current.added.name: current.added}
 	for _, ref := range current.attached {
@@ -158,14 +197,19 @@ func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, c
 			continue
 		}
 		p, err := fetchPolicy(ctx, s.Probe(), ref, a.adopter)
+		allows := func(statement policy.Statement) bool { return a.isAllowedBy(ctx, s, statement) }
+		allowsByTag := func(statement policy.Statement) bool { return needsTag(statement) && allows(statement) }
 		switch {
 		case cli.IsPermissionDenied(err):
 			s.WarnAlways("policy %s was not checked, because you may not read it", ref.Name)
 		case err != nil:
 			return err
-		case !slices.ContainsFunc(p.Statements, a.isAllowedBy):
+		case !slices.ContainsFunc(p.Statements, allows):
 		case isGenerated:
 			return g.checkWritable()
+		case slices.ContainsFunc(p.Statements, allowsByTag):
+			a.missed = fmt.Errorf("access remains, because policy %s grants it to user %s by a tag. To end it, edit or "+
+				"detach that policy, or change the key's tags with meridian key tag", ref.Name, a.user.Name)
 		default:
 			s.WarnAlways("policy %s can still give user %s access to the key", ref.Name, a.user.Name)
 		}
@@ -173,15 +217,21 @@ func (a *accessChange) checkOtherPolicies(ctx context.Context, s *cli.Session, c
 	return nil
 }
 
-// isAllowedBy reports whether a statement allows one of the operations to remove, under any condition.
-func (a *accessChange) isAllowedBy(s policy.Statement) bool {
-	actions := a.named.actions()
-	if a.named == nil {
-		actions = keyPermissions()
-	}
-	return !s.Deny && slices.ContainsFunc(a.keys, func(k kms.Key) bool {
-		return slices.ContainsFunc(actions, func(action string) bool {
-			return s.Covers(&policy.Request{Action: action, Resource: a.adopter.KeyARN(k)})
-		})
+// isAllowedBy reports whether a statement allows one of the operations to remove, in a request that has --context.
+func (a *accessChange) isAllowedBy(ctx context.Context, s *cli.Session, statement policy.Statement) bool {
+	named := contextCondition(a.grant.context)["StringEquals"]
+	needsOtherContext := slices.ContainsFunc(statement.Conditions, func(c policy.Condition) bool {
+		value, isNamed := named[c.Key]
+		return isNamed && c.Operator == "StringEquals" && !slices.Contains(c.Values, value)
+	})
+	return !statement.Deny && !needsOtherContext && slices.ContainsFunc(a.keys, func(k kms.Key) bool {
+		return a.reaches(ctx, s, statement, a.operations(), k)
+	})
+}
+
+// needsTag reports whether a statement applies only to keys with some tag.
+func needsTag(s policy.Statement) bool {
+	return slices.ContainsFunc(s.Conditions, func(c policy.Condition) bool {
+		return selectsKeys(s, c) && !c.Holds(&policy.Request{})
 	})
 }
