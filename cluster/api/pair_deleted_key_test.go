@@ -13,23 +13,23 @@ import (
 // never had, or after the pair has ended, the error still sends the caller to the other region.
 func TestPartnersCiphertextUnderDeletedKey(t *testing.T) {
 	f := newFailoverFixture(t)
-	home := f.lost
+	here := f.partner
+	there := f.lost
 	encryptInPartner := func(id string) params {
-		r := f.partner.ok(t, "Encrypt", params{"KeyId": id, "Plaintext": "aGVsbG8="})
+		r := there.ok(t, "Encrypt", params{"KeyId": id, "Plaintext": "aGVsbG8="})
 		return params{"CiphertextBlob": r.text("CiphertextBlob")}
 	}
 	paired := encryptInPartner(f.paired)
-	local := encryptInPartner(f.local)
-	home.ok(t, "ScheduleKeyDeletion", params{"KeyId": f.paired, "PendingWindowInDays": "7"})
-	f.settle(t)
+	local := encryptInPartner(there.newKeyWithAlias(t, "alias/own", params{"Local": "true"}))
+	here.ok(t, "ScheduleKeyDeletion", params{"KeyId": f.paired, "PendingWindowInDays": "7", "Scope": "region"})
 	f.advance(8 * 24 * time.Hour)
 	id, _ := crypto.ParseKeyID(f.paired)
 	destroy := &storepb.DestroyKeys{KeyIds: [][]byte{id[:]}}
-	home.applyAll(t, []*storepb.Command{{Body: &storepb.Command_DestroyKeys{DestroyKeys: destroy}}})
+	here.applyAll(t, []*storepb.Command{{Body: &storepb.Command_DestroyKeys{DestroyKeys: destroy}}})
 
-	home.fails(t, protocol.CodeForbiddenKeyNotFound, "Decrypt", paired)
-	home.fails(t, protocol.CodeForbiddenKeyNotFound, "ReEncrypt", with(paired, "DestinationKeyId", f.lostDefault))
-	home.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", local)
-	f.unpair(t, home)
-	home.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", paired)
+	here.fails(t, protocol.CodeForbiddenKeyNotFound, "Decrypt", paired)
+	here.fails(t, protocol.CodeForbiddenKeyNotFound, "ReEncrypt", with(paired, "DestinationKeyId", f.local))
+	here.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", local)
+	f.unpair(t, here)
+	here.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", paired)
 }
