@@ -24,7 +24,6 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 
@@ -80,8 +79,8 @@ func TestBatchReadsFilesAsPeopleSaveThem(t *testing.T) {
 		"concatenated, each its BOM": "\ufeff" + strings.ReplaceAll(rows, "\n", "\n\ufeff"),
 	} {
 		var out strings.Builder
-		in := rowfile.Decompress(strings.NewReader(text), "")
-		err := newTestRun(echoRows, io.Discard).stream(t.Context(), in, &out)
+		in := strings.NewReader(text)
+		err := newTestRun(echoRows, io.Discard).Stream(t.Context(), in, "", &out)
 		if err != nil || out.String() != numberedRows(2, fieldCiphertext) {
 			t.Errorf("%s: got %q, %v; want both rows encrypted", name, &out, err)
 		}
@@ -95,7 +94,7 @@ func TestSlowProducerGetsEachRowBack(t *testing.T) {
 		in, producer := io.Pipe()
 		results, out := io.Pipe()
 		done := make(chan error)
-		go func() { done <- newTestRun(echoRows, io.Discard).stream(t.Context(), rowfile.Decompress(in, ""), out) }()
+		go func() { done <- newTestRun(echoRows, io.Discard).Stream(t.Context(), in, "", out) }()
 		lines := bufio.NewScanner(results)
 		for _, piece := range []string{
 			`{"plaintext":"AAAA"}` + "\n\n \r\n", "bad\n" + `{"plain`, `text":"AAAA"}` + "\n",
@@ -138,7 +137,7 @@ func TestThrottledRowsAreSentAgainInOrder(t *testing.T) {
 		var out strings.Builder
 		start := time.Now()
 		in := strings.NewReader(numberedRows(rows, fieldPlaintext))
-		err := newTestRun(call, io.Discard).stream(t.Context(), in, &out)
+		err := newTestRun(call, io.Discard).Stream(t.Context(), in, "", &out)
 		if err != nil || out.String() != numberedRows(rows, fieldCiphertext) {
 			t.Fatalf("got %v and the output %.200s", err, &out)
 		}
@@ -178,7 +177,7 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 			const item = `{"CiphertextBlob":"AAAA"}`
 			fmt.Fprintf(w, `{"Items":{"Item":[%s%s]}}`, strings.Repeat(item+",", items-1), item)
 		})
-		err := b.stream(t.Context(), strings.NewReader(test.rows), io.Discard)
+		err := b.Stream(t.Context(), strings.NewReader(test.rows), "", io.Discard)
 		if err != nil || b.rows != uint64(test.count) || b.failed > 0 {
 			t.Errorf("%s: got %v after %d rows, of which %d failed; want %d rows and no failures",
 				name, err, b.rows, b.failed, uint64(test.count))
@@ -191,7 +190,7 @@ func TestRequestsStayWithinTheLimits(t *testing.T) {
 func TestOnlyTheFirstFailuresAreListed(t *testing.T) {
 	var out, stderr strings.Builder
 	b := newTestRun(echoRows, &stderr)
-	if err := b.stream(t.Context(), strings.NewReader(numberedRows(maxShownFailures+1, "other")), &out); err != nil {
+	if err := b.Stream(t.Context(), strings.NewReader(numberedRows(maxShownFailures+1, "other")), "", &out); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Count(stderr.String(), "\n") != maxShownFailures ||
@@ -213,7 +212,7 @@ func TestLastLineIsTheLastCompleteRowOnAFullDisk(t *testing.T) {
 	const rowBytes = len(`{"id":0,"ciphertext":"AAAA"}` + "\n")
 	for capacity, want := range map[int]int64{rowBytes - 1: 0, 2 * rowBytes: 2, 3*rowBytes - 1: 2} {
 		b := newTestRun(echoRows, io.Discard)
-		err := b.stream(t.Context(), strings.NewReader(numberedRows(4, fieldPlaintext)), smallDisk(capacity))
+		err := b.Stream(t.Context(), strings.NewReader(numberedRows(4, fieldPlaintext)), "", smallDisk(capacity))
 		if !errors.Is(err, syscall.ENOSPC) || b.LastLine() != want {
 			t.Errorf("with %d bytes free: last line %d (%v), want %d", capacity, b.LastLine(), err, want)
 		}

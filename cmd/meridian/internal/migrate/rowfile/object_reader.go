@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"unsafe"
 )
 
 // blank holds the characters that may surround an object. Concatenated files have a byte order mark on any line.
@@ -24,6 +25,9 @@ type Object struct {
 
 	text []byte
 }
+
+// Size returns the approximate number of bytes that the object holds in memory.
+func (o *Object) Size() int { return len(o.text) + len(o.Fields)*int(unsafe.Sizeof(Field{})) }
 
 // Wipe overwrites the line, and thereby the text and value of all its fields.
 func (o *Object) Wipe() { clear(o.text) }
