@@ -1,12 +1,14 @@
 package crypt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -23,28 +25,50 @@ import (
 // minBarBytes is the size of the smallest file that gets a progress bar of its own.
 const minBarBytes = 32 << 20
 
+// maxStartedFiles is the number of files whose requests are in flight.
+const maxStartedFiles = 8
+
 // fileMove is one run of `meridian file reencrypt`.
 type fileMove struct {
 	fileRewrapper
 	dryRun      bool
 	keepModTime bool
+	replaced    map[inode]bool // the originals that this run has replaced
+}
+
+// startedFile is a file whose new header is being made.
+type startedFile struct {
+	original *replaceableFile // nil if it could not be opened
+	file     *agefile.File
+	oldKeys  []string
+	steps    []*rewrapStep
+	calls    sync.WaitGroup
+	err      error // of the start
+}
+
+// close waits for the file's requests, and closes it.
+func (f *startedFile) close() {
+	f.calls.Wait()
+	if f.original != nil {
+		f.original.Close()
+	}
 }
 
 func newFileReencryptCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	m := &fileMove{fileRewrapper: fileRewrapper{command: v, routes: map[string]*rewrapRoute{}}}
 	m.compared = map[crypto.KeyID]bool{}
+	m.replaced = map[inode]bool{}
 	var contexts []string
 	var fromKey string
-	var acceptsLoss bool
 	c := &cobra.Command{
 		Use:   "reencrypt KEY FILE...",
 		Short: "Move encrypted files to another key or region",
 		Long: `Wraps each file's own data key under the primary version of KEY, checks the new
 header, and replaces the file atomically and durably. The encrypted data, other
 recipients and the context stay the same. It needs the permissions to decrypt
-with the old key, and to encrypt and decrypt with KEY. Without --to-region, a file
-fails if KEY excludes a replica or partner of its old key, unless you pass
+with the old key, and to encrypt and decrypt with KEY. A file that stays in its
+region fails if KEY excludes a replica or partner of its old key, unless you pass
 --accept-lost-regions.
 
 The file's data key passes through this process, and is not changed. If it may
@@ -81,9 +105,6 @@ same calls, but writes no file.`,
 			}
 			m.fromKey = &id
 		}
-		if !acceptsLoss && m.toRegion == "" {
-			m.guard = kms.NewRegionGuard(&s.Client)
-		}
 		defer m.close()
 		return m.run(ctx, args[1:])
 	})
@@ -92,7 +113,7 @@ same calls, but writes no file.`,
 	addContextFlag(c, &contexts)
 	cli.AddDryRun(c, &m.dryRun)
 	cli.AddKeepModTime(c, &m.keepModTime)
-	c.Flags().BoolVar(&acceptsLoss, "accept-lost-regions", false,
+	c.Flags().BoolVar(&m.acceptsLoss, "accept-lost-regions", false,
 		"move files to a key that excludes a replica or partner of their old key")
 	c.Flags().StringVar(&m.toRegion, "to-region", "", "`ID` of another region to encrypt in")
 	c.Flags().StringVar(&fromKey, "from-key", "",
@@ -127,13 +148,28 @@ type movedFile struct {
 	Error        string     `json:"error,omitempty"`
 }
 
-// run moves the files in order. SIGHUP interrupts it like SIGTERM, so that a closed terminal leaves no temporary file.
+// run moves the files in order, while the requests of the next files are in flight. SIGHUP interrupts it like SIGTERM,
+// so that a closed terminal leaves no temporary file.
 func (m *fileMove) run(ctx context.Context, paths []string) error {
 	ctx, stop := process.CancelOnHangup(ctx)
-	defer stop()
+	var started []*startedFile
+	defer func() {
+		stop()
+		for _, f := range started {
+			f.close()
+		}
+	}()
+	limit := maxStartedFiles
+	if m.session.Explain { // it prints the requests of one file
+		limit = 1
+	}
 	var files []movedFile
-	for _, path := range paths {
-		file, err := m.move(ctx, path)
+	for i, path := range paths {
+		for len(started) < min(limit, len(paths)-i) {
+			started = append(started, m.start(ctx, paths[i+len(started)]))
+		}
+		file, err := m.complete(ctx, path, started[0])
+		started = started[1:]
 		switch {
 		case err == nil:
 		case ctx.Err() != nil:
@@ -150,35 +186,69 @@ func (m *fileMove) run(ctx context.Context, paths []string) error {
 	return m.finish(files, nil)
 }
 
-// move moves one file. The result is valid only without an error.
-func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
-	original, err := openReplaceable(path)
-	if err != nil {
-		return movedFile{}, err
+// start opens a file, and starts the requests for its new header. It writes nothing.
+func (m *fileMove) start(ctx context.Context, path string) *startedFile {
+	f := &startedFile{}
+	f.err = f.open(path)
+	if f.err == nil {
+		f.steps, f.err = m.plan(ctx, f.file)
 	}
-	defer original.Close()
-	original.keepsModTime = m.keepModTime
-	file, err := agefile.Open(original, original.opened.Size)
+	f.calls.Go(func() {
+		for _, step := range f.steps {
+			step.err = step.call(ctx, f.file)
+			if step.err != nil {
+				return
+			}
+		}
+	})
+	return f
+}
+
+// open opens the file, and reads its header.
+func (f *startedFile) open(path string) (err error) {
+	f.original, err = openReplaceable(path)
+	if err != nil {
+		return err
+	}
+	f.file, err = agefile.Open(f.original, f.original.opened.Size)
 	switch {
 	case errors.Is(err, agefile.ErrNotAge):
-		return movedFile{}, fmt.Errorf("%w; docs/guides/migrate.md says how to move SOPS files and other formats", err)
+		return fmt.Errorf("%w; docs/guides/migrate.md says how to move SOPS files and other formats", err)
 	case errors.Is(err, agefile.ErrNoStanza):
-		return movedFile{}, errors.New("it is not encrypted under a Meridian key")
+		return errors.New("it is not encrypted under a Meridian key")
 	case err != nil:
+		return err
+	}
+	f.oldKeys = fileKeyIDs(f.file)
+	return nil
+}
+
+// complete waits for a file's new header, writes the file, and closes it. The result is valid only without an error.
+func (m *fileMove) complete(ctx context.Context, path string, f *startedFile) (movedFile, error) {
+	if f.original != nil && m.replaced[f.original.inode()] { // the file was named twice, and f is its old content
+		f.close()
+		f = m.start(ctx, path)
+	}
+	defer f.close()
+	f.calls.Wait()
+	if err := cmp.Or(ctx.Err(), f.err); err != nil {
 		return movedFile{}, err
 	}
-	oldKeys := fileKeyIDs(file)
-	key, isChanged, err := m.rewrap(ctx, file)
+	file := f.file
+	original := f.original
+	original.keepsModTime = m.keepModTime
+	isChanged, err := m.conclude(ctx, f.steps)
 	if err == nil && isChanged {
 		err = original.checkReplaceable()
 	}
 	if err != nil {
 		return movedFile{}, err
 	}
+	key := f.steps[0].key
 	result := movedFile{Path: path, Region: key.Region, KeyID: key.KeyID.String(), Version: key.VersionID.String()}
 	result.OtherKeys = slices.DeleteFunc(fileKeyIDs(file), func(id string) bool { return id == result.KeyID })
 	newKeys := fileKeyIDs(file)
-	result.ReplacedKeys = slices.DeleteFunc(oldKeys, func(id string) bool { return slices.Contains(newKeys, id) })
+	result.ReplacedKeys = slices.DeleteFunc(f.oldKeys, func(id string) bool { return slices.Contains(newKeys, id) })
 	switch {
 	case !isChanged:
 		result.Status = fileSkipped
@@ -193,6 +263,7 @@ func (m *fileMove) move(ctx context.Context, path string) (movedFile, error) {
 	default:
 		result.Status = fileMoved
 		err = original.replace(func(out io.Writer) error { return m.write(ctx, out, file, original.opened.Size) })
+		m.replaced[original.inode()] = true
 	}
 	return result, err
 }

@@ -16,13 +16,13 @@ import (
 
 // fileRewrapper wraps the keys of age files under a destination key.
 type fileRewrapper struct {
-	command  *cli.APICommand
-	session  *cli.Session
-	key      string           // the destination, as the user wrote it
-	toRegion string           // empty for the session's region
-	fromKey  *crypto.KeyID    // nil without --from-key
-	context  string           // in JSON
-	guard    *kms.RegionGuard // nil if files may leave their regions
+	command     *cli.APICommand
+	session     *cli.Session
+	key         string        // the destination, as the user wrote it
+	toRegion    string        // empty for the session's region
+	fromKey     *crypto.KeyID // nil without --from-key
+	context     string        // in JSON
+	acceptsLoss bool          // files may move to a key that excludes a region of their old key
 
 	routes   map[string]*rewrapRoute // by source region
 	compared map[crypto.KeyID]bool   // the old keys that warnOfLostRegions has seen
@@ -31,9 +31,10 @@ type fileRewrapper struct {
 // rewrapRoute leads from one source region to the destination key.
 type rewrapRoute struct {
 	from, to    *fileKeyCalls
-	key         string        // the reference to the destination key
-	destination crypto.Header // of the ciphertexts of that key's primary version
-	err         error         // fails the remaining files, so that each does not wait for an unreachable region
+	key         string           // the reference to the destination key
+	destination crypto.Header    // of the ciphertexts of that key's primary version
+	guard       *kms.RegionGuard // nil if files may leave their regions
+	err         error            // fails the remaining files, so that each does not wait for an unreachable region
 }
 
 // destinationError means that no file can move, because the destination key is unusable.
@@ -41,42 +42,63 @@ type destinationError struct{ error }
 
 func (e destinationError) Unwrap() error { return e.error }
 
-// rewrap moves a file's header to the destination key, and returns that key's stanza. If the header has already moved,
-// rewrap only checks it, which does not need the old key.
-func (w *fileRewrapper) rewrap(ctx context.Context, file *agefile.File) (_ crypto.Header, isChanged bool, _ error) {
+// rewrapStep moves one stanza to the destination key, or only checks a stanza that has already moved.
+type rewrapStep struct {
+	key      *agefile.WrappedKey
+	old      crypto.KeyID
+	route    *rewrapRoute
+	hasMoved bool
+	err      error // the result of call
+}
+
+// plan returns the steps that move a file's header to the destination key.
+func (w *fileRewrapper) plan(ctx context.Context, file *agefile.File) (steps []*rewrapStep, _ error) {
 	if w.session.Explain {
-		return crypto.Header{}, false, w.explain(ctx, file.Keys[0])
+		return nil, w.explain(ctx, file.Keys[0])
 	}
 	keys, err := w.selectKeys(ctx, file)
 	if err != nil {
-		return crypto.Header{}, false, err
+		return nil, err
 	}
 	for _, key := range keys {
 		r := w.route(ctx, key.Region)
-		switch {
-		case r.err != nil:
-			err = r.err
-		case w.hasMoved(key, r):
-			err = file.Check(key, r.to.identity(ctx))
-		default:
-			old := key.KeyID
-			if err := w.guard.Check(ctx, old, r.destination.KeyID); err != nil {
-				return crypto.Header{}, false, err
-			}
-			err = file.Rewrap(key, r.from.identity(ctx), r.to.recipient(ctx, r.key), r.to.identity(ctx))
+		if r.err != nil {
+			return nil, r.err
+		}
+		if err := r.guard.Check(ctx, key.KeyID, r.destination.KeyID); err != nil {
+			return nil, err
+		}
+		steps = append(steps, &rewrapStep{key: key, old: key.KeyID, route: r, hasMoved: w.hasMoved(key, r)})
+	}
+	return steps, nil
+}
+
+// call makes the step's requests. It changes only the file's header, so several files can call at the same time.
+// A check does not need the old key.
+func (s *rewrapStep) call(ctx context.Context, file *agefile.File) error {
+	from := *s.route.from // copies, because they record each call
+	to := *s.route.to
+	if s.hasMoved {
+		return file.Check(s.key, to.identity(ctx))
+	}
+	return file.Rewrap(s.key, from.identity(ctx), to.recipient(ctx, s.route.key), to.identity(ctx))
+}
+
+// conclude evaluates the steps of a file after their calls.
+func (w *fileRewrapper) conclude(ctx context.Context, steps []*rewrapStep) (isChanged bool, _ error) {
+	for _, step := range steps {
+		if clierr.ExitCode(step.err) == clierr.ExitUnavailable {
+			step.route.err = step.err
+		}
+		if step.err != nil {
+			return false, step.err
+		}
+		if !step.hasMoved {
 			isChanged = true
-			if err == nil {
-				w.warnOfLostRegions(ctx, old, r)
-			}
-		}
-		if clierr.ExitCode(err) == clierr.ExitUnavailable {
-			r.err = err
-		}
-		if err != nil {
-			return crypto.Header{}, false, err
+			w.warnOfLostRegions(ctx, step.old, step.route)
 		}
 	}
-	return keys[0].Header, isChanged, nil
+	return isChanged, nil
 }
 
 // warnOfLostRegions names the further regions of an old key that cannot decrypt under the destination key.
@@ -152,6 +174,9 @@ func (w *fileRewrapper) route(ctx context.Context, region string) *rewrapRoute {
 	w.routes[region] = r
 	if w.toRegion != "" {
 		r.from.session, r.to.session, r.err = w.command.OpenTransfer(ctx, w.session, region, w.toRegion)
+	}
+	if r.err == nil && !w.acceptsLoss && (w.toRegion == "" || w.toRegion == region) {
+		r.guard = kms.NewRegionGuard(&r.from.session.Client)
 	}
 	if r.err == nil && !w.session.Explain {
 		if err := r.findDestination(ctx, w.key); err != nil {
