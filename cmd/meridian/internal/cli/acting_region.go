@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/kms"
 )
 
 // reportRegions ends the result of a change or a dry run with the regions that acted. It writes to stderr, because
@@ -39,7 +38,7 @@ func (s *Session) NoteRegion(ctx context.Context) {
 	if !s.alwaysNamesRegion {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
 	defer cancel()
 	if _, err := s.ActingRegion(ctx); err != nil {
 		s.WarnAlways("cannot tell which region has responded: %v", err)

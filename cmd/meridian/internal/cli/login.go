@@ -79,7 +79,7 @@ func (s *Session) CheckLogin(ctx context.Context) error {
 	if !s.Target.UsesSessions() || s.Explain {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
 	defer cancel()
 	if _, _, err := s.CallerIdentity(ctx); clierr.ExitCode(err) == clierr.ExitDenied {
 		return err

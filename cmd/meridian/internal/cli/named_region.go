@@ -5,11 +5,15 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/kms"
 )
+
+// optionalCheckTimeout limits a check without which a command can go on, so that an outage delays it only briefly.
+const optionalCheckTimeout = 2 * time.Second
 
 // namedRegion returns the check of the target's region, or nil if the user has named none. This host's node and the dev
 // instance need no check, because their ids and endpoints come from the servers' own files.
@@ -48,7 +52,7 @@ func checksResponsesOnly(c *cobra.Command, t *Target) bool {
 // checkNamedRegion fails if another region responds. It lets an outage pass, so that the command can report it or fail
 // over. The client then repeats the check before its first write.
 func (s *Session) checkNamedRegion(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
 	defer cancel()
 	responder, err := s.CheckRegion(ctx)
 	if errors.Is(err, kms.ErrWrongRegion) {

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/kms"
 )
 
 // resolver turns flags, variables and files into the target for each region that a command calls. locate decides
@@ -151,7 +150,7 @@ func (r resolver) preferNamedKey(ctx context.Context, t, own *Target) {
 	named := *t
 	named.copyCredentials(own)
 	if !r.isOffline {
-		ctx, cancel := context.WithTimeout(ctx, kms.PartnerTimeout)
+		ctx, cancel := context.WithTimeout(ctx, optionalCheckTimeout)
 		defer cancel()
 		if err := named.checkAccessKeyKnown(ctx); err != nil {
 			warnOnStderr(fmt.Errorf("calling %s with the credentials from %s: %w", t.ID(), t.KeySource, err))

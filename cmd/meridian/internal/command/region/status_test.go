@@ -27,7 +27,7 @@ func TestStatusNamesTheRegionOfAPairThatItDoesNotReach(t *testing.T) {
 		return node.URL
 	}
 	for _, test := range []struct{ first, second, want string }{
-		{"east", "", "did not respond within 2s"},
+		{"east", "", "did not respond within 4s"},
 		{"west", "west", "region east is missing"},
 	} {
 		clitest.Isolate(t)
