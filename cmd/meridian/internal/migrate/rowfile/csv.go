@@ -41,6 +41,9 @@ type CSV struct {
 // tab separates the values of TSV.
 const tab = '\t'
 
+// maxColumns keeps the positions of a row's values from taking more memory than the longest row.
+const maxColumns = maxLineBytes / fieldBytes
+
 // ErrHeader means that a file lacks a header with the required columns.
 var ErrHeader = errors.New("cannot find the columns")
 
@@ -63,6 +66,8 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 		return nil, err
 	case head.err != nil:
 		return nil, fmt.Errorf("%w: %s", ErrHeader, head.err.Reason)
+	case len(head.fields) > maxColumns:
+		return nil, fmt.Errorf("%w: the header has more than %d; export fewer columns", ErrHeader, maxColumns)
 	}
 	c.line = int64(bytes.Count(c.above, []byte{c.input.lineEnd})) + head.lines
 	c.end = head.ending
@@ -95,8 +100,9 @@ func (c *CSV) Next() (*Row, error) {
 		row.Skip = row.Err == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0
 		values := len(rec.fields)
 		if !rec.complete {
-			rec.fields = nil // the row is copied as text, and its size does not count them
+			rec.fields = nil // the row is copied as text
 		}
+		row.size += len(rec.fields) * fieldBytes
 		if row.Skip { // all values are blank
 			return row, nil
 		}

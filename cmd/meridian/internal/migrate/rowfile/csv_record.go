@@ -20,6 +20,9 @@ type record struct {
 // field is the position of a value in a record, including its quotes.
 type field struct{ from, to int }
 
+// fieldBytes is the size of a field in memory.
+const fieldBytes = 16
+
 // bytes returns the unquoted value of a field.
 func (r *record) bytes(f field) []byte {
 	text := r.text[f.from:f.to]

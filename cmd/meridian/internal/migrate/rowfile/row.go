@@ -32,7 +32,7 @@ type Row struct {
 	Absent bool   // Empty, and the JSON field does not even exist
 	form   Form   // the blob's encoding, which the new blob reuses
 	mapped bool   // Context has entries that the file holds in Vault's fields
-	size   int    // approximate size of the row's text
+	size   int    // approximate size of the row's source in memory
 	value  []byte // the content of the ciphertext's field or column
 	Source any    // private data that the format needs to write the row
 }
