@@ -96,6 +96,18 @@ lose_host() {
   unset "address[$1]"
 }
 
+# put_far_away RTT NAME... moves hosts to a second bridge, which is a round trip of RTT away from all other machines.
+put_far_away() {
+  local name
+  wire near-end far-end "$1" &
+  eventually ip link show far-end
+  ip link add far-switch up type bridge
+  ip link set near-end master switch txqueuelen 10000 up
+  for name in far-end "${@:2}"; do
+    ip link set "$name" master far-switch txqueuelen 10000 up
+  done
+}
+
 # move_host NAME ADDRESS changes the IP address of a running host.
 move_host() {
   ip -n "$1" address delete "${address[$1]}/16" dev eth0

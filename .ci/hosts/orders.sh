@@ -1,8 +1,9 @@
 # shellcheck shell=bash
 # These functions serve the stories about a move between regions. They create two unpaired regions, and run the
-# application apps/orders.py on a table of 10,000 rows. The section sets APPLICATION_DB to a running PostgreSQL.
+# application apps/orders.py on a table. The section sets APPLICATION_DB to a running PostgreSQL.
 declare -g ci root folder
 deployments=0
+export FIRST_ROWS=10000 ALIASES=alias/orders # The rows take turns among the keys of these aliases.
 
 # create_unpaired_regions follows docs/operations/production.md in both regions, and creates the application's key and
 # user in the first. The second region gets its own addresses, id, account and DNS name.
@@ -34,19 +35,36 @@ with_settings() (
   "${@:2}"
 )
 
-# create_table fills a new database with 10,000 data keys. The column "expected" has their plaintexts, for the checks.
+# create_table fills a new database with data keys. The column "expected" has their plaintexts, for the checks.
 create_table() {
+  local aliases index
+  read -ra aliases <<<"$ALIASES"
   sql -c "CREATE DATABASE \"$1\""
   export APPLICATION_DB=${APPLICATION_DB/\/postgres\?//$1?}
   sql -c 'CREATE TABLE data_keys (id int PRIMARY KEY, wrapped_key text, expected text)' \
-    -c 'CREATE SEQUENCE added_rows START 10001'
-  sql -c "SELECT json_build_object('id', id::text, 'plaintext', key, 'expected', key,
-      'context', json_build_object('app', 'orders', 'row', id::text))
-    FROM generate_series(1, 10000) id, encode(sha256(id::text::bytea), 'base64') key" |
-    with_settings app.env meridian encrypt alias/orders --batch |
+    -c "CREATE SEQUENCE added_rows START $((FIRST_ROWS + 1))"
+  for index in "${!aliases[@]}"; do
+    sql -c "SELECT json_build_object('id', id::text, 'plaintext', key, 'expected', key,
+        'context', json_build_object('app', 'orders', 'row', id::text))
+      FROM generate_series($index, $FIRST_ROWS, ${#aliases[@]}) id, encode(sha256(id::text::bytea), 'base64') key
+      WHERE id > 0" |
+      with_settings app.env meridian encrypt "${aliases[index]}" --batch --quiet
+  done |
     jq -r '[.id, .ciphertext, .expected] | @tsv' |
     sql -c 'COPY data_keys FROM STDIN'
-  prints 10000 sql -c 'SELECT count(*) FROM data_keys'
+  prints "$FIRST_ROWS" sql -c 'SELECT count(*) FROM data_keys'
+}
+
+# create_database_user NAME creates a user with only the permissions of the page, and exports its URL as DB.
+create_database_user() {
+  sql -c "CREATE ROLE $1 LOGIN" -c "GRANT SELECT, UPDATE (wrapped_key) ON data_keys TO $1"
+  export DB=${APPLICATION_DB/meridian@/$1@}
+}
+
+# regions_in_census prints the regions that the census of docs/guides/move-region.md finds.
+regions_in_census() {
+  run_block docs/guides/move-region.md census >&2
+  grep -v '^+' "$folder/census.log" | grep -oE 'cn-[a-z]+-self' | sort -u | paste -sd' '
 }
 
 # deploy OLD NEW [LINE] starts another instance of the application, and then stops the previous one. OLD and NEW are

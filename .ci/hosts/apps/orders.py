@@ -20,7 +20,8 @@ from botocore.config import Config
 sys.path.insert(0, os.getcwd())
 import keys  # noqa: E402
 
-FIRST_ROWS = 10_000
+FIRST_ROWS = int(os.environ["FIRST_ROWS"])
+ALIASES = os.environ["ALIASES"].split()
 ROWS_PER_READ = 5
 
 
@@ -62,7 +63,7 @@ def decrypt_with_aws(ciphertext, encryption_context):
 
 
 def write(row):
-    plaintext, ciphertext = keys.generate_data_key(context(row))
+    plaintext, ciphertext = keys.generate_data_key(ALIASES[int(row) % len(ALIASES)], context(row))
     query(f"""INSERT INTO data_keys VALUES ({row}, '{ciphertext}', '{plaintext}') ON CONFLICT (id) DO UPDATE
         SET wrapped_key = excluded.wrapped_key, expected = excluded.expected""")
 
