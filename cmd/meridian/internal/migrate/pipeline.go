@@ -42,7 +42,7 @@ func (r *runner) move(ctx context.Context) error {
 	reading, endReading := context.WithCancel(ctx)
 	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // batches in flight outlive ctx
 	// The queue is in input order. Its capacity also bounds the batches in flight.
-	queue := make(chan *batch, 2*r.cfg.Parallel)
+	queue := make(chan *batch, r.queueSize())
 	o := newSequencer(queue, r.cfg.Unordered)
 	finished := make(chan struct{})
 	go func() {
@@ -61,6 +61,15 @@ func (r *runner) move(ctx context.Context) error {
 	o.drain()
 	<-finished
 	return err
+}
+
+// queueSize returns how many batches may wait to be written. They must be able to fill the store's next write.
+func (r *runner) queueSize() int {
+	size := 2 * r.cfg.Parallel
+	if m, ok := r.cfg.Store.(writeBatcher); ok {
+		size = max(size, m.WriteBatchSize()/max(r.cfg.Method.BatchSize(), 1))
+	}
+	return size
 }
 
 // fill reads batches, starts a goroutine to transfer each within the memory and concurrency limits, and sends them to

@@ -37,6 +37,16 @@ func (m *tableMigration) measure(c *exec.Cmd) cost {
 	return result
 }
 
+// analyze brings a new table into the state of one that has been in use, with statistics and nothing left to flush.
+func (s *databaseServer) analyze() {
+	if s.kind == "postgres" {
+		s.exec("VACUUM ANALYZE TABLE_NAME")
+	} else {
+		s.exec("ANALYZE TABLE TABLE_NAME")
+	}
+	syscall.Sync()
+}
+
 // BenchmarkTables migrates a new table with an earlier release (the first binary in -tables.releases) and with this
 // build, in turn. Run it with -benchtime 5x.
 //
@@ -55,8 +65,7 @@ func BenchmarkTables(b *testing.B) {
 			s := startDatabase(b, kind)
 			prepare := func(binary string, rows int) *tableMigration {
 				newApplication(b, s, keys, rows, false)
-				s.exec(map[bool]string{true: "VACUUM ANALYZE TABLE_NAME", false: "ANALYZE TABLE TABLE_NAME"}[kind == "postgres"])
-				syscall.Sync()
+				s.analyze()
 				m := newTableMigration(b, d, s, "--key", "id", "--context-column", "ctx")
 				m.binary = binary
 				return m

@@ -103,6 +103,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer end()
+	planned, isTable := rows.(plannedRows)
 	rows = f.unique(rows, migrate.Shard{})
 	if u, ok := rows.(*migrate.Unique); ok {
 		defer u.Close()
@@ -129,6 +130,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	transfer.warnOfUnusedRules(p)
 	if f.method.rate > 0 {
 		plan.LimitRate(f.method.rate)
+	}
+	if isTable && plan.RowsToMove() > 0 {
+		plan.TakeAtLeast(planned.table.EstimateRun(ctx, plan.RowsToMove()))
 	}
 	v := planView{
 		Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan,

@@ -33,9 +33,13 @@ func (f *rollbackFlags) oldRows(
 			return err
 		}
 		defer pairs.Close()
+		screen := to
+		if journal.IsTableRun(h) { // a table has no unreadable rows, and a second read would cost round trips
+			screen = nil
+		}
 		checked := 0
 		next := time.Now().Add(progressInterval)
-		return tableError(pairs.EachRestorable(ctx, to, func(rows []*rowfile.Row) error {
+		return tableError(pairs.EachRestorable(ctx, screen, func(rows []*rowfile.Row) error {
 			if !p.NoProgress && time.Now().After(next) {
 				next = time.Now().Add(progressInterval)
 				p.Warn("checked %d, %s 0", checked, f.words().done)

@@ -47,14 +47,19 @@ func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
 	return e
 }
 
-// LimitRate lengthens the estimate for a run that is limited to a number of rows per second.
-func (p *Plan) LimitRate(rows int) {
-	p.Estimate.Seconds = max(p.Estimate.Seconds, float64(p.rowsToMove())/float64(rows))
-	p.Estimate.Duration = time.Duration(p.Estimate.Seconds * float64(time.Second))
+// TakeAtLeast lengthens the estimate for a run that something else than the regions slows down.
+func (p *Plan) TakeAtLeast(d time.Duration) {
+	p.Estimate.Duration = max(p.Estimate.Duration, d)
+	p.Estimate.Seconds = p.Estimate.Duration.Seconds()
 }
 
-// rowsToMove includes the rows in Others, because a run attempts them too.
-func (p *Plan) rowsToMove() int64 { return p.Rows - p.Kept - p.Skipped - p.Failing }
+// LimitRate lengthens the estimate for a run that is limited to a number of rows per second.
+func (p *Plan) LimitRate(rows int) {
+	p.TakeAtLeast(time.Duration(float64(p.RowsToMove()) / float64(rows) * float64(time.Second)))
+}
+
+// RowsToMove includes the rows in Others, because a run attempts them too.
+func (p *Plan) RowsToMove() int64 { return p.Rows - p.Kept - p.Skipped - p.Failing }
 
 func (s *Standard) estimate(rows int64, trip time.Duration) Estimate {
 	return estimate(rows, 1, trip, rsaTime, len(s.to.clients), 0)

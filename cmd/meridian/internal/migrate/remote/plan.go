@@ -116,7 +116,7 @@ func planRows(
 		p.trip = max(p.trip, g.trip)
 		p.Groups = append(p.Groups, *g)
 	}
-	p.Estimate = method.estimate(p.rowsToMove(), p.trip).withLookups(router.lookupCount(), p.trip)
+	p.Estimate = method.estimate(p.RowsToMove(), p.trip).withLookups(router.lookupCount(), p.trip)
 	return p, nil
 }
 

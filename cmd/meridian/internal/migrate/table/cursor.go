@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
@@ -19,8 +20,17 @@ type cursor struct {
 	ended    bool
 }
 
-// windowPages is the size of the largest window, in pages.
-const windowPages = 16
+const (
+	// firstPageRows is the size of the first page. Later pages grow if the rows are small.
+	firstPageRows = 1000
+	// windowPages is the size of the largest window, in first pages.
+	windowPages = 16
+	// tripsPerPage is about the number of round trips that a page takes.
+	tripsPerPage = 8
+	// slowPage is the time beyond those round trips at which pages stop growing. Twice that is within idleTimeout, which
+	// runs while a narrow link delivers the page.
+	slowPage = 1500 * time.Millisecond
+)
 
 // Next returns the next row that meets the condition, in key order, or [io.EOF] after the last.
 func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
@@ -49,10 +59,12 @@ func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 // that can take longer than a statement may. So after a timeout each page examines only a window of keys, which shrinks
 // with every further timeout.
 func (t *Table) readPage(ctx context.Context) error {
+	first := min(firstPageRows, t.spec.Page)
 	if t.pageRows == 0 {
-		t.pageRows = t.spec.Page
+		t.pageRows = first
 	}
-	maxWindow := windowPages * t.spec.Page
+	maxWindow := windowPages * first
+	started := time.Now()
 	p, err := retry(ctx, t.db, t.policyWithTries(readTries), func(ctx context.Context) (page, error) {
 		p, err := t.db.page(ctx, pageRequest{after: t.after, rows: t.pageRows, window: t.window})
 		switch timedOut := err != nil && (ctx.Err() != nil || t.db.classify(err) == classCanceled); {
@@ -65,6 +77,8 @@ func (t *Table) readPage(ctx context.Context) error {
 		}
 		return p, err
 	})
+	took := time.Since(started)
+	t.readTime += took
 	if err != nil {
 		return wrapError(t.db, "reading the table", err)
 	}
@@ -74,13 +88,13 @@ func (t *Table) readPage(ctx context.Context) error {
 	t.page = p.records
 	t.after = p.last
 	t.ended = p.last == nil
-	t.pageRows = t.nextPageRows(p)
+	t.pageRows = t.nextPageRows(p, took-tripsPerPage*t.lanes.trip)
 	return nil
 }
 
 // nextPageRows returns how many rows to request next. It aims at a page that fits maxPageBytes, because the server
 // sends every requested row.
-func (t *Table) nextPageRows(p page) int {
+func (t *Table) nextPageRows(p page, transfer time.Duration) int {
 	if p.cut {
 		return len(p.records)
 	}
@@ -88,7 +102,7 @@ func (t *Table) nextPageRows(p page) int {
 	for i := range p.records {
 		size += p.records[i].bytes()
 	}
-	if size > maxPageBytes/2 {
+	if size > maxPageBytes/2 || transfer > slowPage {
 		return t.pageRows
 	}
 	return min(2*t.pageRows, t.spec.Page)

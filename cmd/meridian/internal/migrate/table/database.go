@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"time"
@@ -25,6 +26,8 @@ type database interface {
 	checkWritable(ctx context.Context) error
 	// classify returns the class of an error.
 	classify(err error) errorClass
+	// connect opens so many connections, and keeps them if the server grants them all.
+	connect(ctx context.Context, connections int) error
 	// dropConnections closes the idle connections, which may lead to a server that has been replaced.
 	dropConnections()
 	close()
@@ -163,6 +166,14 @@ func (l *layout) columnValue(c undo.Change, blob []byte) string {
 		return encode(blob)
 	}
 	return string(blob)
+}
+
+// holds reports whether a record's column equals columnValue. It allocates nothing for a blob of the usual size.
+func (l *layout) holds(r *record, c undo.Change, blob []byte) bool {
+	if l.blobKind == kindText && !c.Text {
+		blob = base64.StdEncoding.AppendEncode(make([]byte, 0, 512), blob)
+	}
+	return bytes.Equal(r.blob, blob)
 }
 
 // encode returns a blob in standard Base64, as a text column stores it.

@@ -20,16 +20,13 @@ func (s *server) createWithTextKeys(t *testing.T, name string, rows int) {
 	s.exec(t, fmt.Sprintf("INSERT INTO %s SELECT concat('k', lpad(seq, 6, '0')), 'YWJj' FROM %s", name, s.series(rows)))
 }
 
-// Each page has the requested number of rows, or all that remain. The default page size is 1,000.
+// Each page has the requested number of rows, or all that remain. The first page has 1,000, and the next twice as many.
 func TestPageSize(t *testing.T) {
-	const rows = 2001 // two full pages, and one more row
+	const rows = 3001 // two full pages, and one more row
 	for name, s := range servers(t) {
 		t.Run(name, func(t *testing.T) {
 			s.createWithTextKeys(t, "paged", rows)
 			table := s.open(t, Spec{Table: "paged", Key: "id", Blob: "b"})
-			if table.spec.Page != 1000 {
-				t.Errorf("pages have %d rows; want 1000", table.spec.Page)
-			}
 			// Request single pages of several sizes, from the start of the table and from after its first row.
 			firstKey := "k000001"
 			for _, after := range []*string{nil, &firstKey} {
@@ -63,7 +60,7 @@ func TestPageSize(t *testing.T) {
 					sizes = append(sizes, len(table.page)+1)
 				}
 			}
-			if want := []int{1000, 1000, 1}; !slices.Equal(sizes, want) {
+			if want := []int{1000, 2000, 1}; !slices.Equal(sizes, want) {
 				t.Errorf("pages of %d rows, want %d", sizes, want)
 			}
 		})

@@ -112,7 +112,7 @@ func (m *mySQL) keyEqualsParameters() string {
 
 const (
 	// maxStatementRows limits the keys of a statement, because the server compares each row with each key.
-	maxStatementRows = 125
+	maxStatementRows = 250
 	// maxStatementBytes limits the values of a statement. They appear twice and may double by escaping, and the result
 	// must be below the smallest max_allowed_packet in common use.
 	maxStatementBytes = 256 << 10

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,9 +44,17 @@ SELECT set_config('lock_timeout', '%d', true), set_config('idle_in_transaction_s
 	return err
 }
 
-// beforeCommit checks that no row was hidden. The transaction's lock on the table has kept row security from changing.
-// The setting row_security = off would do the same, but would also fail triggers that use other tables.
-func (p *postgres) beforeCommit(ctx context.Context, tx *sql.Tx, _ txMode) error {
+// beforeCommit checks that no row was hidden from a scan. findRows checks for itself, and only if it misses a row.
+func (p *postgres) beforeCommit(ctx context.Context, tx *sql.Tx, mode txMode) error {
+	if mode == modeFind || mode == modeWrite {
+		return nil
+	}
+	return p.checkNoneHidden(ctx, tx)
+}
+
+// checkNoneHidden must follow a statement on the table, whose lock has kept row security from changing. The setting
+// row_security = off would do the same, but would also fail triggers that use other tables.
+func (p *postgres) checkNoneHidden(ctx context.Context, tx *sql.Tx) error {
 	var hidden bool
 	if err := tx.QueryRowContext(ctx, "SELECT row_security_active($1::text)", p.name).Scan(&hidden); err != nil {
 		return err
@@ -119,7 +128,11 @@ func (p *postgres) findRows(ctx context.Context, tx *sql.Tx, keys []string, lock
 		return nil, err
 	}
 	found := make([]*record, len(keys))
-	return found, p.eachRecord(ctx, tx, storeByKeyIndex(found), query, args...)
+	err = p.eachRecord(ctx, tx, storeByKeyIndex(found), query, args...)
+	if err == nil && slices.Contains(found, nil) {
+		err = p.checkNoneHidden(ctx, tx)
+	}
+	return found, err
 }
 
 func (p *postgres) findQuery(keys []string, lock bool) (query string, args []any, err error) {

@@ -37,8 +37,8 @@ type lockedChange struct {
 // updateAndReadBack writes the new blobs. It returns an [*alteredError] if a row's key, context or ciphertext is then
 // anything else than expected. The statement's own result would not show the effect of an AFTER trigger.
 func (d *sqlDatabase) updateAndReadBack(ctx context.Context, tx *sql.Tx, locked []lockedChange) error {
-	var keys []string
-	var changes []change
+	keys := make([]string, 0, len(locked))
+	changes := make([]change, 0, len(locked))
 	for _, l := range locked {
 		keys = append(keys, l.Key)
 		if !l.withheld {

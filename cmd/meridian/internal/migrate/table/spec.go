@@ -30,7 +30,7 @@ type Spec struct {
 	// ForCensus also selects the old versions of the rows of a system-versioned table and the rows of the tables that
 	// inherit from this one, and accepts a JSON column. None of these can be written.
 	ForCensus bool
-	// Page is the number of rows read at a time. The default is 1000.
+	// Page is the most rows that are read at a time. The default is 16,000.
 	Page int
 }
 
@@ -42,7 +42,7 @@ type ContextEntry struct {
 	Base64 bool
 }
 
-const defaultPage = 1000
+const defaultPage = 16_000
 
 // Check reports missing or invalid names of the table and its columns, a column or a context entry that is given twice,
 // and a blank condition. It needs no database. The syntax of Table is checked only by [Open].

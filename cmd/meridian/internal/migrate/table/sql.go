@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"meridian/cmd/meridian/internal/migrate/undo"
 )
@@ -38,6 +39,7 @@ type txMode int
 const (
 	modeRead     txMode = iota // each statement sees the latest commits
 	modeSnapshot               // all statements see the same rows
+	modeFind                   // like modeRead, but only with findRows
 	modeWrite
 )
 
@@ -45,8 +47,9 @@ const (
 type sqlDatabase struct {
 	dialect
 	*selection
-	pool      *sql.DB
-	isolation map[txMode]sql.IsolationLevel
+	pool        *sql.DB
+	connections atomic.Int64 // how many the pool keeps open
+	isolation   map[txMode]sql.IsolationLevel
 }
 
 // newSQLDatabase returns a database that connects lazily. The caller must call inspect first.
@@ -56,8 +59,12 @@ func newSQLDatabase(source *Source, spec Spec) (*sqlDatabase, error) {
 		return nil, err
 	}
 	d := &sqlDatabase{selection: &selection{spec: spec}, pool: pool, isolation: map[txMode]sql.IsolationLevel{
-		modeRead: sql.LevelReadCommitted, modeSnapshot: sql.LevelRepeatableRead, modeWrite: sql.LevelReadCommitted,
+		modeRead:     sql.LevelReadCommitted,
+		modeSnapshot: sql.LevelRepeatableRead,
+		modeFind:     sql.LevelReadCommitted,
+		modeWrite:    sql.LevelReadCommitted,
 	}}
+	d.keepConnections(minConnections)
 	if source.postgres != nil {
 		d.dialect = &postgres{selection: d.selection, pool: pool}
 		return d, nil
@@ -117,6 +124,7 @@ func (d *sqlDatabase) readPage(ctx context.Context, tx *sql.Tx, r pageRequest) (
 		return p, err
 	}
 	size := 0
+	p.records = make([]record, 0, r.rows)
 	err = d.eachRecord(ctx, tx, func(next record) error {
 		size += next.bytes()
 		p.cut = size > maxPageBytes && len(p.records) > 0
@@ -203,7 +211,7 @@ func (d *sqlDatabase) keyRange(after, last *string) (condition string, args []an
 }
 
 func (d *sqlDatabase) find(ctx context.Context, keys []string) (found []*record, err error) {
-	err = d.transact(ctx, modeRead, func(tx *sql.Tx) (err error) {
+	err = d.transact(ctx, modeFind, func(tx *sql.Tx) (err error) {
 		found, err = d.findRows(ctx, tx, keys, false)
 		return err
 	})
@@ -219,7 +227,7 @@ func (d *sqlDatabase) swap(ctx context.Context, changes []change, guarded bool) 
 		if err != nil {
 			return err
 		}
-		var matching []lockedChange
+		matching := make([]lockedChange, 0, len(locked))
 		for i, r := range locked {
 			if r == nil {
 				continue
@@ -260,14 +268,6 @@ func (d *sqlDatabase) checkWritable(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-// idleConnections is the number of connections that a run uses: one reads and one writes.
-const idleConnections = 2
-
-func (d *sqlDatabase) dropConnections() {
-	d.pool.SetMaxIdleConns(0)
-	d.pool.SetMaxIdleConns(idleConnections)
 }
 
 // close closes the connections. All transactions have ended, so an error only means that a connection was dead.

@@ -17,7 +17,7 @@ type Store struct {
 	rules     migrate.Rules
 	input     string
 	path      string // of the undo log
-	batchRows int    // rows per transaction
+	batchRows int    // rows per Write
 	undo      *undo.Log
 	// isChecking is true once the run's final check has begun. The rows that are then written were already counted as
 	// moved, so they need not meet the condition any more.
@@ -28,7 +28,7 @@ type Store struct {
 // again after another writer has changed it. The rules must not change contexts. input is the table's name in the
 // journal's header.
 func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undoPath string) *Store {
-	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: defaultWriteBatch}
+	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: maxLanes * partRows}
 }
 
 // Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key. It
@@ -51,6 +51,7 @@ func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 			return err
 		}
 	}
+	s.laneCount(ctx) // connects while no page occupies a connection
 	if !h.Begun {
 		s.undo, err = undo.Create(s.path, s.input)
 		return err
@@ -95,10 +96,6 @@ func (s *Store) Rewind() (complete bool) {
 	s.cursor = cursor{window: s.window}
 	return s.spec.Where == ""
 }
-
-// defaultWriteBatch is the number of rows per transaction: enough to amortize the commit, and few enough that no row
-// stays locked for long.
-const defaultWriteBatch = 500
 
 // WriteBatchSize returns the preferred number of rows for one Write.
 func (s *Store) WriteBatchSize() int { return s.batchRows }

@@ -19,23 +19,35 @@ type swapResult struct {
 	rowErr  *rowfile.RowError // the database rejected the change; found is then meaningless
 }
 
-// swapAll applies the changes in one transaction if it can. Otherwise it halves them until it has isolated the rows
-// that the database rejects, so that these do not stop the others. If the whole table is unwritable, swapAll waits or
-// returns an error. After an error it is unknown which changes were applied.
+// swapAll applies the changes, in one transaction for each part if it can. If the whole table is unwritable, swapAll
+// waits or returns an error. After an error it is unknown which changes were applied.
 func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
-	return t.swapPart(ctx, changes, guarded, &conflicts{since: time.Now()})
+	defer func() { t.lastWrite = time.Now() }()
+	quickly := func(ctx context.Context, part []change) ([]swapResult, error) {
+		statuses, err := t.db.swap(ctx, part, guarded)
+		if err != nil {
+			return nil, err
+		}
+		return t.explainSwap(ctx, part, statuses)
+	}
+	patiently := func(ctx context.Context, part []change) ([]swapResult, error) {
+		return t.swapPart(ctx, part, guarded, &conflicts{since: time.Now()})
+	}
+	return inParts(ctx, t, changes, quickly, patiently)
 }
 
-// conflicts counts the transactions of one batch that have ended while waiting for a lock, as in a trigger.
+// conflicts counts the transactions of one part that have ended while waiting for a lock, as in a trigger.
 type conflicts struct {
 	count int
 	since time.Time
 }
 
 // isTooMany reports whether so many rows need a lock that isolating them one by one takes too long. The count suffices
-// to isolate one row of a batch.
+// to isolate one row of a part.
 func (c *conflicts) isTooMany() bool { return c.count > 12 && time.Since(c.since) > 2*time.Second }
 
+// swapPart applies the changes in one transaction if it can. Otherwise it halves them until it has isolated the rows
+// that the database rejects, so that these do not stop the others.
 func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, seen *conflicts) ([]swapResult, error) {
 	if seen.isTooMany() {
 		return slices.Repeat([]swapResult{{locked: true}}, len(changes)), nil
@@ -47,7 +59,6 @@ func (t *Table) swapPart(ctx context.Context, changes []change, guarded bool, se
 	statuses, err := retry(ctx, t.db, t.policyWithTries(tries), func(ctx context.Context) ([]swapStatus, error) {
 		return t.db.swap(ctx, changes, guarded)
 	})
-	t.lastWrite = time.Now()
 	if err == nil {
 		return t.explainSwap(ctx, changes, statuses)
 	}
@@ -149,12 +160,12 @@ func (t *Table) explainSwap(ctx context.Context, changes []change, statuses []sw
 
 // lookUp returns the row for each key, or nil if there is none. It retries transient errors.
 func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
-	if len(keys) == 0 {
-		return nil, nil
+	patiently := func(ctx context.Context, part []string) ([]*record, error) {
+		return retry(ctx, t.db, t.policyWithTries(readTries), func(ctx context.Context) ([]*record, error) {
+			return t.db.find(ctx, part)
+		})
 	}
-	records, err := retry(ctx, t.db, t.policyWithTries(readTries), func(ctx context.Context) ([]*record, error) {
-		return t.db.find(ctx, keys)
-	})
+	records, err := inParts(ctx, t, keys, t.db.find, patiently)
 	return records, wrapError(t.db, "reading rows of the table", err)
 }
 
@@ -165,9 +176,9 @@ func (l *layout) compare(c undo.Change, r *record) undo.RowState {
 		return undo.StateMissing
 	case len(r.blob) == 0:
 		return undo.StateOther
-	case string(r.blob) == l.columnValue(c, c.After):
+	case l.holds(r, c, c.After):
 		return undo.StateAfter
-	case string(r.blob) == l.columnValue(c, c.Before):
+	case l.holds(r, c, c.Before):
 		return undo.StateBefore
 	}
 	return undo.StateOther

@@ -23,6 +23,8 @@ type Table struct {
 	run    context.Context // the run's context, which ends retries; nil outside a run
 
 	cursor
+	lanes     lanes
+	readTime  time.Duration // spent on pages
 	outages   atomic.Int64
 	lastWrite time.Time
 	rejected  map[string]string // by key: why the database has rejected the restore of a row
@@ -42,12 +44,17 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := retry(ctx, db, retryPolicy{timeout: openTimeout}, db.inspect)
+	t := &Table{source: source, db: db}
+	t.layout, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.inspect)
+	if err == nil {
+		t.lanes.trip, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.roundTrip)
+	}
 	if err != nil {
 		db.close()
 		return nil, wrapError(db, "opening table "+spec.Table, err)
 	}
-	return &Table{source: source, spec: db.spec, db: db, layout: l}, nil
+	t.spec = db.spec
+	return t, nil
 }
 
 // Name returns the database's URL, without user, password and parameters, followed by the table's name.

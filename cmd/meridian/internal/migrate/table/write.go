@@ -82,9 +82,9 @@ func skipped(o rowfile.Outcome) rowfile.Outcome {
 func (s *Store) replace(
 	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome,
 ) (unwritten []int, err error) {
-	var changes []change
-	var undoChanges []undo.Change
-	var indexes []int
+	changes := make([]change, 0, len(rows))
+	undoChanges := make([]undo.Change, 0, len(rows))
+	indexes := make([]int, 0, len(rows))
 	for i, row := range rows {
 		o := &outcomes[i]
 		if o.Status != rowfile.Moved && o.Status != rowfile.Locked {

@@ -174,7 +174,8 @@ func (p *Pairs) pairDiffering(c Change, r CurrentRow) (before, after *rowfile.Ro
 // fill takes the next batch of changes and looks up their rows. It stores an error, including [io.EOF], in p.err.
 func (p *Pairs) fill(ctx context.Context) {
 	p.read = nil
-	for p.err == nil && len(p.read) < batchSize {
+	end := p.changes.offset + batchBytes
+	for p.err == nil && len(p.read) < batchSize && p.changes.offset < end {
 		var c Change
 		c, p.err = p.nextChange()
 		if p.err == nil {
@@ -200,17 +201,21 @@ func (p *Pairs) nextChange() (Change, error) {
 }
 
 // EachRestorable passes the rows that a rollback would restore to do, in batches, with their old blobs. Like a rollback
-// and unlike [Pairs.Next], it passes over corrupt lines and the rows that the store rejects.
-func (p *Pairs) EachRestorable(ctx context.Context, store Restorer, do func([]*rowfile.Row) error) error {
+// and unlike [Pairs.Next], it passes over corrupt lines. If screen is not nil, it also passes over the rows that screen
+// rejects, and does not look them up.
+func (p *Pairs) EachRestorable(ctx context.Context, screen Restorer, do func([]*rowfile.Row) error) error {
 	return EachBatch(p.file, func(batch []Change) error {
-		states, err := store.Restore(ctx, batch, true)
-		if err != nil {
-			return err
-		}
-		var restorable []Change
-		for i, c := range batch {
-			if states[i] == StateAfter {
-				restorable = append(restorable, c)
+		restorable := batch
+		if screen != nil {
+			states, err := screen.Restore(ctx, batch, true)
+			if err != nil {
+				return err
+			}
+			restorable = nil
+			for i, c := range batch {
+				if states[i] == StateAfter {
+					restorable = append(restorable, c)
+				}
 			}
 		}
 		found, err := p.lookup(ctx, restorable)

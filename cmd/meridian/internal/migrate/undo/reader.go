@@ -108,8 +108,13 @@ func (r *Reader) Next() (Change, error) {
 	}
 }
 
-// batchSize is the number of changes that are compared or restored together.
-const batchSize = 500
+const (
+	// batchSize is the most changes that are compared or restored together. It keeps all connections to a distant
+	// database busy.
+	batchSize = 3500
+	// batchBytes ends a batch early, by the length of its lines in the log.
+	batchBytes = 8 << 20
+)
 
 // EachBatch passes the changes of a log to do, in batches with distinct keys. It passes over corrupt lines, and calls
 // corrupt for each if that is not nil. An error from do stops the reading.
@@ -141,6 +146,7 @@ func EachUncoveredBatch(f File, do func([]Change) error) error {
 func (r *Reader) eachBatch(do func([]Change) error, corrupt func(error)) error {
 	var batch []Change
 	keys := map[string]bool{}
+	start := r.offset
 	for {
 		c, err := r.Next()
 		switch {
@@ -158,12 +164,13 @@ func (r *Reader) eachBatch(do func([]Change) error, corrupt func(error)) error {
 		case c.Withdrawn:
 			continue
 		}
-		if keys[c.Key] || len(batch) == batchSize {
+		if keys[c.Key] || len(batch) == batchSize || len(batch) > 0 && r.offset-start > batchBytes {
 			if err := do(batch); err != nil {
 				return err
 			}
 			batch = nil
 			clear(keys)
+			start = r.offset
 		}
 		batch = append(batch, c)
 		keys[c.Key] = true
