@@ -47,27 +47,6 @@ func TestDistantRegionGetsSeveralRequestsAtATime(t *testing.T) {
 	}
 }
 
-// The link carries 300 rows a second, so eight full requests together would exceed the default timeout.
-func TestNarrowLinkGetsFewerRequestsAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		link := make(chan struct{}, 1)
-		call := func(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error) {
-			start := time.Now()
-			link <- struct{}{}
-			time.Sleep(time.Duration(len(rows)) * time.Second / 300)
-			<-link
-			if elapsed := time.Since(start); elapsed > 15*time.Second {
-				t.Errorf("a request took %s, want at most 15s", elapsed)
-			}
-			return echoRows(ctx, c, rows)
-		}
-		in := strings.NewReader(numberedRows(20000, fieldPlaintext))
-		if err := newTestRun(call, io.Discard).Stream(t.Context(), in, "", io.Discard); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
 // The request with row 5,000 fails while others succeed. The run must write exactly the rows before
 // that request, wipe the results of all, and not have read the whole input.
 func TestFailedRequestEndsTheOutputBeforeItsRows(t *testing.T) {

@@ -12,15 +12,11 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
-
-// maxConcurrentKeys is how many keys of a set a command works on at a time, so that a distant region is not slow.
-const maxConcurrentKeys = 32
 
 // KeySet is the keys of a command that changes several, and its result.
 type KeySet struct {
@@ -49,6 +45,23 @@ type SetKey struct {
 func AddKeySetFlag(c *cobra.Command, tags *[]string) {
 	c.Flags().StringArrayVar(tags, "tag", nil,
 		"in place of KEY, all keys with this tag, as `NAME=VALUE` (repeatable; all must match)")
+}
+
+// ParseTagFilter parses the values of a --tag that selects keys. A NAME alone, if allowed, matches any value.
+func ParseTagFilter(pairs []string, allowsAnyValue bool) (tags []kms.Tag, _ error) {
+	expected := "NAME=VALUE"
+	if allowsAnyValue {
+		expected += ", or NAME for any value"
+	}
+	for _, pair := range pairs {
+		name, value, hasValue := strings.Cut(pair, "=")
+		// An unset variable, as in tenant=$TENANT, must not select the keys of all tenants.
+		if name == "" || value == "" && (hasValue || !allowsAnyValue) {
+			return nil, clierr.UsageError("--tag %q: expected %s", pair, expected)
+		}
+		tags = append(tags, kms.Tag{Name: name, Value: value})
+	}
+	return tags, nil
 }
 
 // FindKeys describes the keys that refs name, or that have all the tags. A key that cannot be described has failed.
@@ -91,15 +104,11 @@ func (s *Session) FindKeys(ctx context.Context, refs, tags []string) (*KeySet, e
 
 // addTagged adds the keys that have all the tags, and fails if it finds none.
 func (set *KeySet) addTagged(ctx context.Context, tags []string) error {
-	scan := kms.KeyScan{OnWithheld: func(string) {}} // see CheckComplete
-	for _, tag := range tags {
-		name, value, _ := strings.Cut(tag, "=")
-		if name == "" || value == "" { // an unset variable, as in tenant=$TENANT, must not select all tenants
-			return clierr.UsageError("--tag %q: expected NAME=VALUE", tag)
-		}
-		scan.Tags = append(scan.Tags, kms.Tag{Name: name, Value: value})
+	filter, err := ParseTagFilter(tags, false)
+	if err != nil {
+		return err
 	}
-	for k, err := range set.session.ScanKeys(ctx, scan) {
+	for k, err := range set.session.ScanKeys(ctx, kms.KeyScan{Tags: filter}) {
 		if err != nil {
 			return err
 		}
@@ -126,7 +135,7 @@ func (set *KeySet) CheckComplete(ctx context.Context) {
 	if caller, _, err := s.CallerIdentity(ctx); err == nil && caller.IdentityType == "Account" {
 		return // root sees every key
 	}
-	for k, err := range s.ScanKeys(ctx, kms.KeyScan{Details: true, OnWithheld: func(string) {}}) {
+	for k, err := range s.ScanKeys(ctx, kms.KeyScan{Details: true}) {
 		if err == nil && k.Tags == nil {
 			err = clierr.Fail(clierr.ExitDenied, fmt.Errorf(
 				"you lack kms:ListResourceTags on key %s; get that permission on all keys, or name the keys", k.ID))
@@ -140,21 +149,15 @@ func (set *KeySet) CheckComplete(ctx context.Context) {
 
 // Each calls do for each key that has not failed, several at a time. An error makes that key fail.
 func (set *KeySet) Each(ctx context.Context, do func(i int, k *SetKey) error) {
-	var group errgroup.Group
-	group.SetLimit(maxConcurrentKeys)
-	if set.session.Explain {
-		group.SetLimit(1)
-	}
+	errs := Concurrently(ctx, set.session, set.Keys, func(i int, k *SetKey) error {
+		if k.err != nil {
+			return k.err
+		}
+		return do(i, k)
+	})
 	for i, k := range set.Keys {
-		group.Go(func() error {
-			k.err = cmp.Or(k.err, ctx.Err())
-			if k.err == nil {
-				k.err = do(i, k)
-			}
-			return nil
-		})
+		k.err = errs[i]
 	}
-	_ = group.Wait() // each key holds its own error
 }
 
 // Err returns nil if the set is complete and no key has failed. Its exit code is that of the first failure.

@@ -16,7 +16,7 @@ type KeyScan struct {
 	Tags   []Tag // an empty value matches any
 	// Details also fetches each key's Tags and CustomPolicy.
 	Details bool
-	// OnWithheld is told of each permission that the caller lacks, in each response that it makes incomplete.
+	// OnWithheld, if set, is told of each permission that the caller lacks, in each response that it makes incomplete.
 	OnWithheld func(permission string)
 }
 
@@ -51,7 +51,9 @@ func (c *Client) ScanKeys(ctx context.Context, q KeyScan) iter.Seq2[Key, error] 
 	return pages("", func(marker string) (keys []Key, next string, err error) {
 		body, err := get[page](ctx, c, protocol.ActionScanKeys, maps.Clone(p).with("Marker", marker))
 		for _, permission := range body.Withheld {
-			q.OnWithheld(permission)
+			if q.OnWithheld != nil {
+				q.OnWithheld(permission)
+			}
 		}
 		for _, row := range body.Keys {
 			row.Aliases = row.FirstAliases

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -25,40 +24,29 @@ import (
 // minBarBytes is the size of the smallest file that gets a progress bar of its own.
 const minBarBytes = 32 << 20
 
-// maxStartedFiles is the number of files whose requests are in flight.
-const maxStartedFiles = 8
+// filesAtATime is the number of files whose requests are in flight together.
+const filesAtATime = 8
 
 // fileMove is one run of `meridian file reencrypt`.
 type fileMove struct {
 	fileRewrapper
 	dryRun      bool
 	keepModTime bool
-	replaced    map[inode]bool // the originals that this run has replaced
 }
 
-// startedFile is a file whose new header is being made.
-type startedFile struct {
-	original *replaceableFile // nil if it could not be opened
-	file     *agefile.File
-	oldKeys  []string
-	steps    []*rewrapStep
-	calls    sync.WaitGroup
-	err      error // of the start
-}
-
-// close waits for the file's requests, and closes it.
-func (f *startedFile) close() {
-	f.calls.Wait()
-	if f.original != nil {
-		f.original.Close()
-	}
+// pendingFile is an open file whose new header is not written yet.
+type pendingFile struct {
+	original  *replaceableFile
+	file      *agefile.File
+	oldKeys   []string
+	key       crypto.Header // of the destination key's stanza
+	isChanged bool
 }
 
 func newFileReencryptCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	m := &fileMove{fileRewrapper: fileRewrapper{command: v, routes: map[string]*rewrapRoute{}}}
 	m.compared = map[crypto.KeyID]bool{}
-	m.replaced = map[inode]bool{}
 	var contexts []string
 	var fromKey string
 	c := &cobra.Command{
@@ -148,68 +136,52 @@ type movedFile struct {
 	Error        string     `json:"error,omitempty"`
 }
 
-// run moves the files in order, while the requests of the next files are in flight. SIGHUP interrupts it like SIGTERM,
-// so that a closed terminal leaves no temporary file.
+// run moves the files in order, and makes the headers of several at a time. SIGHUP interrupts it like SIGTERM, so that
+// a closed terminal leaves no temporary file.
 func (m *fileMove) run(ctx context.Context, paths []string) error {
 	ctx, stop := process.CancelOnHangup(ctx)
-	var started []*startedFile
-	defer func() {
-		stop()
-		for _, f := range started {
-			f.close()
-		}
-	}()
-	limit := maxStartedFiles
+	defer stop()
+	size := filesAtATime
 	if m.session.Explain { // it prints the requests of one file
-		limit = 1
+		size = 1
 	}
 	var files []movedFile
-	for i, path := range paths {
-		for len(started) < min(limit, len(paths)-i) {
-			started = append(started, m.start(ctx, paths[i+len(started)]))
+	for group := range slices.Chunk(paths, size) {
+		pending := make([]pendingFile, len(group))
+		errs := cli.Concurrently(ctx, m.session, group, func(i int, path string) error {
+			return m.prepare(ctx, path, &pending[i])
+		})
+		for i, path := range group { // a return ends the process, which closes the group's other files
+			var file movedFile
+			err := cmp.Or(ctx.Err(), errs[i])
+			if err == nil {
+				file, err = m.complete(ctx, path, &pending[i])
+			}
+			pending[i].close()
+			switch {
+			case err == nil:
+			case ctx.Err() != nil:
+				return m.finish(files, clierr.Fail(clierr.ExitInterrupted,
+					errors.New("interrupted; run the same command again to resume")))
+			case errors.Is(err, kms.ErrExplained), errors.As(err, new(destinationError)):
+				return m.finish(files, err)
+			default:
+				file = movedFile{Path: path, Status: fileFailed, Error: err.Error()}
+			}
+			files = append(files, file)
+			m.printProgress(file, len(files), len(paths))
 		}
-		file, err := m.complete(ctx, path, started[0])
-		started = started[1:]
-		switch {
-		case err == nil:
-		case ctx.Err() != nil:
-			return m.finish(files, clierr.Fail(clierr.ExitInterrupted,
-				errors.New("interrupted; run the same command again to resume")))
-		case errors.Is(err, kms.ErrExplained), errors.As(err, new(destinationError)):
-			return m.finish(files, err)
-		default:
-			file = movedFile{Path: path, Status: fileFailed, Error: err.Error()}
-		}
-		files = append(files, file)
-		m.printProgress(file, len(files), len(paths))
 	}
 	return m.finish(files, nil)
 }
 
-// start opens a file, and starts the requests for its new header. It writes nothing.
-func (m *fileMove) start(ctx context.Context, path string) *startedFile {
-	f := &startedFile{}
-	f.err = f.open(path)
-	if f.err == nil {
-		f.steps, f.err = m.plan(ctx, f.file)
-	}
-	f.calls.Go(func() {
-		for _, step := range f.steps {
-			step.err = step.call(ctx, f.file)
-			if step.err != nil {
-				return
-			}
-		}
-	})
-	return f
-}
-
-// open opens the file, and reads its header.
-func (f *startedFile) open(path string) (err error) {
+// prepare opens a file into f, and makes its new header. It writes nothing. The caller closes f, also after an error.
+func (m *fileMove) prepare(ctx context.Context, path string, f *pendingFile) (err error) {
 	f.original, err = openReplaceable(path)
 	if err != nil {
 		return err
 	}
+	f.original.keepsModTime = m.keepModTime
 	f.file, err = agefile.Open(f.original, f.original.opened.Size)
 	switch {
 	case errors.Is(err, agefile.ErrNotAge):
@@ -220,37 +192,36 @@ func (f *startedFile) open(path string) (err error) {
 		return err
 	}
 	f.oldKeys = fileKeyIDs(f.file)
-	return nil
+	f.key, f.isChanged, err = m.rewrap(ctx, f.file)
+	if err == nil && f.isChanged {
+		err = f.original.checkReplaceable()
+	}
+	return err
 }
 
-// complete waits for a file's new header, writes the file, and closes it. The result is valid only without an error.
-func (m *fileMove) complete(ctx context.Context, path string, f *startedFile) (movedFile, error) {
-	if f.original != nil && m.replaced[f.original.inode()] { // the file was named twice, and f is its old content
-		f.close()
-		f = m.start(ctx, path)
+func (f *pendingFile) close() {
+	if f.original != nil {
+		f.original.Close()
 	}
-	defer f.close()
-	f.calls.Wait()
-	if err := cmp.Or(ctx.Err(), f.err); err != nil {
-		return movedFile{}, err
+}
+
+// complete writes a prepared file. The result is valid only without an error.
+func (m *fileMove) complete(ctx context.Context, path string, f *pendingFile) (_ movedFile, err error) {
+	if f.original.checkUnchanged() != nil { // for example, it was named twice, and has just moved
+		f.close()
+		if err := m.prepare(ctx, path, f); err != nil {
+			return movedFile{}, err
+		}
 	}
 	file := f.file
 	original := f.original
-	original.keepsModTime = m.keepModTime
-	isChanged, err := m.conclude(ctx, f.steps)
-	if err == nil && isChanged {
-		err = original.checkReplaceable()
-	}
-	if err != nil {
-		return movedFile{}, err
-	}
-	key := f.steps[0].key
+	key := f.key
 	result := movedFile{Path: path, Region: key.Region, KeyID: key.KeyID.String(), Version: key.VersionID.String()}
 	result.OtherKeys = slices.DeleteFunc(fileKeyIDs(file), func(id string) bool { return id == result.KeyID })
 	newKeys := fileKeyIDs(file)
 	result.ReplacedKeys = slices.DeleteFunc(f.oldKeys, func(id string) bool { return slices.Contains(newKeys, id) })
 	switch {
-	case !isChanged:
+	case !f.isChanged:
 		result.Status = fileSkipped
 		if file.IsArmored { // only its end shows whether it is complete, and whether another file follows
 			err = file.Copy(&progressWriter{ctx: ctx, writer: io.Discard})
@@ -263,7 +234,6 @@ func (m *fileMove) complete(ctx context.Context, path string, f *startedFile) (m
 	default:
 		result.Status = fileMoved
 		err = original.replace(func(out io.Writer) error { return m.write(ctx, out, file, original.opened.Size) })
-		m.replaced[original.inode()] = true
 	}
 	return result, err
 }

@@ -63,11 +63,6 @@ func openReplaceable(path string) (*replaceableFile, error) {
 	return f, nil
 }
 
-// inode identifies a file under any of its names.
-type inode struct{ device, number uint64 }
-
-func (f *replaceableFile) inode() inode { return inode{uint64(f.opened.Dev), f.opened.Ino} }
-
 // checkReplaceable makes the checks that need no write.
 func (f *replaceableFile) checkReplaceable() error {
 	if f.opened.Nlink > 1 {

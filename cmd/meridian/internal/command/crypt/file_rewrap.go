@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
@@ -14,7 +15,7 @@ import (
 	"meridian/crypto"
 )
 
-// fileRewrapper wraps the keys of age files under a destination key.
+// fileRewrapper wraps the keys of age files under a destination key. It is safe for concurrent use.
 type fileRewrapper struct {
 	command     *cli.APICommand
 	session     *cli.Session
@@ -24,6 +25,7 @@ type fileRewrapper struct {
 	context     string        // in JSON
 	acceptsLoss bool          // files may move to a key that excludes a region of their old key
 
+	mu       sync.Mutex              // guards the following, and the routes themselves
 	routes   map[string]*rewrapRoute // by source region
 	compared map[crypto.KeyID]bool   // the old keys that warnOfLostRegions has seen
 }
@@ -42,63 +44,55 @@ type destinationError struct{ error }
 
 func (e destinationError) Unwrap() error { return e.error }
 
-// rewrapStep moves one stanza to the destination key, or only checks a stanza that has already moved.
-type rewrapStep struct {
-	key      *agefile.WrappedKey
-	old      crypto.KeyID
-	route    *rewrapRoute
-	hasMoved bool
-	err      error // the result of call
-}
-
-// plan returns the steps that move a file's header to the destination key.
-func (w *fileRewrapper) plan(ctx context.Context, file *agefile.File) (steps []*rewrapStep, _ error) {
+// rewrap moves a file's header to the destination key, and returns that key's stanza. If the header has already moved,
+// rewrap only checks it, which does not need the old key.
+func (w *fileRewrapper) rewrap(ctx context.Context, file *agefile.File) (_ crypto.Header, isChanged bool, _ error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.session.Explain {
-		return nil, w.explain(ctx, file.Keys[0])
+		return crypto.Header{}, false, w.explain(ctx, file.Keys[0])
 	}
 	keys, err := w.selectKeys(ctx, file)
 	if err != nil {
-		return nil, err
+		return crypto.Header{}, false, err
 	}
 	for _, key := range keys {
 		r := w.route(ctx, key.Region)
-		if r.err != nil {
-			return nil, r.err
+		isChanged = isChanged || !w.hasMoved(key, r)
+		if err := w.rewrapStanza(ctx, file, key, r); err != nil {
+			return crypto.Header{}, false, err
 		}
-		if err := r.guard.Check(ctx, key.KeyID, r.destination.KeyID); err != nil {
-			return nil, err
-		}
-		steps = append(steps, &rewrapStep{key: key, old: key.KeyID, route: r, hasMoved: w.hasMoved(key, r)})
 	}
-	return steps, nil
+	return keys[0].Header, isChanged, nil
 }
 
-// call makes the step's requests. It changes only the file's header, so several files can call at the same time.
-// A check does not need the old key.
-func (s *rewrapStep) call(ctx context.Context, file *agefile.File) error {
-	from := *s.route.from // copies, because they record each call
-	to := *s.route.to
-	if s.hasMoved {
-		return file.Check(s.key, to.identity(ctx))
+// rewrapStanza moves or checks one stanza. The caller holds w.mu, which is released during the stanza's own requests.
+func (w *fileRewrapper) rewrapStanza(
+	ctx context.Context, file *agefile.File, key *agefile.WrappedKey, r *rewrapRoute,
+) (err error) {
+	if r.err != nil {
+		return r.err
 	}
-	return file.Rewrap(s.key, from.identity(ctx), to.recipient(ctx, s.route.key), to.identity(ctx))
-}
-
-// conclude evaluates the steps of a file after their calls.
-func (w *fileRewrapper) conclude(ctx context.Context, steps []*rewrapStep) (isChanged bool, _ error) {
-	for _, step := range steps {
-		if clierr.ExitCode(step.err) == clierr.ExitUnavailable {
-			step.route.err = step.err
-		}
-		if step.err != nil {
-			return false, step.err
-		}
-		if !step.hasMoved {
-			isChanged = true
-			w.warnOfLostRegions(ctx, step.old, step.route)
-		}
+	old := key.KeyID
+	if err := r.guard.Check(ctx, old, r.destination.KeyID); err != nil {
+		return err
 	}
-	return isChanged, nil
+	from := *r.from // copies, because they record each call
+	to := *r.to
+	w.mu.Unlock()
+	if w.hasMoved(key, r) {
+		err = file.Check(key, to.identity(ctx))
+	} else {
+		err = file.Rewrap(key, from.identity(ctx), to.recipient(ctx, r.key), to.identity(ctx))
+	}
+	w.mu.Lock()
+	if clierr.ExitCode(err) == clierr.ExitUnavailable {
+		r.err = err
+	}
+	if err == nil {
+		w.warnOfLostRegions(ctx, old, r)
+	}
+	return err
 }
 
 // warnOfLostRegions names the further regions of an old key that cannot decrypt under the destination key.

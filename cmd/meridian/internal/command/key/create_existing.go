@@ -29,37 +29,19 @@ func (f *keyCreateFlags) printExisting(ctx context.Context, s *cli.Session, k km
 	return printKey(s, k)
 }
 
-// compare describes how a key differs from the request. A property that another command can change counts only if a
-// flag sets it.
+// compare describes how a key differs from the request and the flags.
 func (f *keyCreateFlags) compare(
 	ctx context.Context, s *cli.Session, k kms.Key, r kms.CreateKeyRequest,
-) (differences []string, _ error) {
-	require := func(holds bool, format string, args ...any) {
-		if !holds {
-			differences = append(differences, fmt.Sprintf(format, args...))
-		}
-	}
-	algorithm := crypto.AlgorithmOf(r.KeySpec)
-	require(k.State == "Enabled" || k.State == "PendingImport", "its state is %s", k.State)
-	require(crypto.AlgorithmOf(k.Spec) == algorithm, "its spec is %s", k.Spec)
-	require(k.Usage == cmp.Or(r.KeyUsage, algorithm.Usages()[0]), "its usage is %s", k.Usage)
-	require((k.Origin == cli.OriginExternal) == (r.Origin == cli.OriginExternal), "its origin is %s", k.Origin)
-	require(k.Pairing.IsLocal() == r.Local, "it has --local=%t", !r.Local)
-	require(r.Description == "" || k.Description == r.Description, "its description is %q", k.Description)
-	require(!f.protect || k.DeletionProtection == "Enabled", "it is not protected (see meridian key protect)")
-	if f.rotation != "" {
-		isSame := parseRotationInterval(k.RotationInterval) == parseRotationInterval(f.rotation)
-		require(isSame && k.Rotation != "Disabled", "it does not rotate every %s (see meridian key rotate)", f.rotation)
-	}
+) (d keyDifferences, err error) {
 	if len(r.Tags) > 0 {
-		tags, err := s.ListTags(ctx, k.ID)
+		k.Tags, err = s.ListTags(ctx, k.ID)
 		if err != nil {
 			return nil, err
 		}
-		for _, tag := range r.Tags {
-			require(slices.Contains(tags, tag), "it lacks the tag %s=%s", tag.Name, tag.Value)
-		}
 	}
+	r.KeyUsage = cmp.Or(r.KeyUsage, crypto.AlgorithmOf(r.KeySpec).Usages()[0])
+	d.require(k.State == "Enabled" || k.State == "PendingImport", "its state is %s", k.State)
+	d.compare(k, r, f.protect)
 	if r.Policy != "" {
 		stored, _, errPolicy := s.KeyPolicy(ctx, k.ID)
 		adopter, errAdopter := s.ARNAdopter(ctx)
@@ -67,7 +49,33 @@ func (f *keyCreateFlags) compare(
 			return nil, err
 		}
 		isSame := cli.CanonicalJSON(adopter.Policy(stored.Text)) == cli.CanonicalJSON(adopter.Policy(r.Policy))
-		require(isSame, "it has another key policy")
+		d.require(isSame, "it has another key policy")
 	}
-	return differences, nil
+	return d, nil
+}
+
+// keyDifferences describes how an existing key differs from the wanted one.
+type keyDifferences []string
+
+func (d *keyDifferences) require(holds bool, format string, args ...any) {
+	if !holds {
+		*d = append(*d, fmt.Sprintf(format, args...))
+	}
+}
+
+// compare covers all of a request but its policy. A property that another command can change counts only if r sets it.
+func (d *keyDifferences) compare(k kms.Key, r kms.CreateKeyRequest, protect bool) {
+	d.require(crypto.AlgorithmOf(k.Spec) == crypto.AlgorithmOf(r.KeySpec), "its spec is %s, not %s", k.Spec, r.KeySpec)
+	d.require(k.Usage == r.KeyUsage, "its usage is %s", k.Usage)
+	d.require((k.Origin == cli.OriginExternal) == (r.Origin == cli.OriginExternal), "its origin is %s", k.Origin)
+	d.require(k.Pairing.IsLocal() == r.Local, "it has --local=%t", !r.Local)
+	d.require(r.Description == "" || k.Description == r.Description, "its description is %q", k.Description)
+	d.require(!protect || k.DeletionProtection == "Enabled", "it is not protected (see meridian key protect)")
+	if every := r.RotationInterval; every != "" {
+		isSame := parseRotationInterval(k.RotationInterval) == parseRotationInterval(every)
+		d.require(isSame && k.Rotation != "Disabled", "it does not rotate every %s (see meridian key rotate)", every)
+	}
+	for _, tag := range r.Tags {
+		d.require(slices.Contains(k.Tags, tag), "it lacks the tag %s=%s", tag.Name, tag.Value)
+	}
 }

@@ -7,16 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/kms"
 )
-
-// maxConcurrentCreates is how many keys --like works on at a time.
-const maxConcurrentCreates = 16
 
 // likeResults is the result of `meridian key create --like`, in the order of the file.
 type likeResults struct {
@@ -31,18 +26,11 @@ type likeResult struct {
 	Note    string   `json:"note,omitempty"`
 }
 
-// unfinishedDescription is the description of a new key until its last step. A repeat finds an interrupted key by it,
-// even before the key has an alias.
-func unfinishedDescription(model kms.Key) string {
-	return "unfinished: repeat meridian key create --like for key " + model.ID
-}
-
 // likeCreator creates keys like those of a list, which are called models.
 type likeCreator struct {
 	*cli.Session
-	dryRun bool
-	// The keys that the region had at the start.
-	byAlias, byDescription map[string]*kms.Key
+	dryRun  bool
+	byAlias map[string]*kms.Key // the keys that the region had at the start
 }
 
 // createLike runs `meridian key create --like`. It goes on past a key that fails.
@@ -51,30 +39,23 @@ func createLike(ctx context.Context, s *cli.Session, path string, dryRun bool) e
 	if err != nil {
 		return err
 	}
-	c := &likeCreator{Session: s, dryRun: dryRun, byAlias: map[string]*kms.Key{}, byDescription: map[string]*kms.Key{}}
+	c := &likeCreator{Session: s, dryRun: dryRun, byAlias: map[string]*kms.Key{}}
 	if err := c.scan(ctx); err != nil {
 		return err
 	}
 	results := make([]likeResult, len(models))
-	var group errgroup.Group
-	group.SetLimit(maxConcurrentCreates)
-	if s.Explain {
-		group.SetLimit(1)
-	}
-	for i, model := range models {
-		group.Go(func() (err error) {
-			results[i], err = c.ensure(ctx, model)
-			if err != nil {
-				results[i].Done = "failed"
-				results[i].Note = err.Error()
-			}
-			return err
-		})
-	}
-	err = group.Wait()
+	err = cmp.Or(cli.Concurrently(ctx, s, models, func(i int, model kms.Key) (err error) {
+		// An interrupt lets a key finish, because a repeat recognizes it only by its alias.
+		results[i], err = c.ensure(context.WithoutCancel(ctx), model)
+		if err != nil {
+			results[i].Done = "failed"
+			results[i].Note = err.Error()
+		}
+		return err
+	})...)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("some keys may be unfinished, so repeat the command: %w", ctx.Err())
+		return fmt.Errorf("some keys may be missing, so repeat the command: %w", ctx.Err())
 	case s.Explain:
 		return cmp.Or(err, kms.ErrExplained)
 	}
@@ -82,7 +63,7 @@ func createLike(ctx context.Context, s *cli.Session, path string, dryRun bool) e
 }
 
 func (c *likeCreator) scan(ctx context.Context) error {
-	for k, err := range c.ScanKeys(ctx, kms.KeyScan{Details: true, OnWithheld: func(string) {}}) {
+	for k, err := range c.ScanKeys(ctx, kms.KeyScan{Details: true}) {
 		if err != nil {
 			return err
 		}
@@ -92,9 +73,6 @@ func (c *likeCreator) scan(ctx context.Context) error {
 		}
 		for _, alias := range k.Aliases {
 			c.byAlias[alias] = &k
-		}
-		if k.State != "PendingDeletion" {
-			c.byDescription[k.Description] = &k
 		}
 	}
 	return nil
@@ -136,32 +114,26 @@ func (c *likeCreator) ensure(ctx context.Context, model kms.Key) (likeResult, er
 	if err != nil {
 		return r, err
 	}
-	writer := c.Client.CheckOnlyIf(c.dryRun)
-	r.Done = "exists"
-	if k == nil || k.Description == unfinishedDescription(model) {
-		r.Done = "created"
-		if c.dryRun {
-			r.Done = "would create"
-		}
-	}
-	if *model.CustomPolicy && (r.Done != "exists" || k.State != "Enabled") {
+	if *model.CustomPolicy && (k == nil || k.State != "Enabled") {
 		r.Note = "the new key starts disabled, because the old one has a custom policy. " +
 			"Run meridian key policy put, and then meridian key enable"
 	}
-	if k == nil {
-		k, err = c.create(ctx, model)
-		if k == nil {
-			return r, err
-		}
+	if k != nil {
+		r.ID = k.ID
+		r.Done = "exists"
+		return r, completeLike(ctx, c.Client.CheckOnlyIf(c.dryRun), *k, model)
 	}
-	r.ID = k.ID
-	return r, completeLike(ctx, writer, *k, model)
+	r.Done = "created"
+	if c.dryRun {
+		r.Done = "would create"
+	}
+	r.ID, err = c.create(ctx, model)
+	return r, err
 }
 
-// create creates an unfinished key. A dry run checks the permissions for all steps, and returns nil.
-func (c *likeCreator) create(ctx context.Context, model kms.Key) (*kms.Key, error) {
+func requestLike(model kms.Key) kms.CreateKeyRequest {
 	request := kms.CreateKeyRequest{
-		Description:             unfinishedDescription(model),
+		Description:             model.Description,
 		KeySpec:                 model.Spec,
 		KeyUsage:                model.Usage,
 		EnableAutomaticRotation: model.RotationInterval != "",
@@ -171,29 +143,35 @@ func (c *likeCreator) create(ctx context.Context, model kms.Key) (*kms.Key, erro
 	if len(model.Tags) > 0 {
 		request.Tags = model.Tags
 	}
-	// A caller who may not disable the key must not create it.
-	if (c.dryRun || *model.CustomPolicy) && !c.Explain {
+	return request
+}
+
+// create creates a key like the model, if the caller may make all its writes. A dry run checks only that.
+func (c *likeCreator) create(ctx context.Context, model kms.Key) (id string, _ error) {
+	request := requestLike(model)
+	if !c.Explain {
 		check, id := c.CheckOnNewKey(request)
 		_, err := c.CheckOnlyIf(true).CreateKey(ctx, request)
 		if err == nil {
-			err = completeLike(ctx, check, kms.Key{ID: id, Description: request.Description}, model)
+			err = completeLike(ctx, check, kms.Key{ID: id}, model)
 		}
 		if err != nil || c.dryRun {
-			return nil, err
+			return "", err
 		}
 	}
 	k, err := c.CreateKey(ctx, request)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	k.Description = request.Description // --explain-api gets no response
-	return &k, nil
+	if err := completeLike(ctx, &c.Client, k, model); err != nil {
+		return k.ID, clierr.Wrap(err, "key %s is incomplete; delete it if it has no alias: ", k.ID)
+	}
+	return k.ID, nil
 }
 
-// completeLike makes the writes that k still lacks. It disables the key before an alias leads applications to it.
+// completeLike makes the writes that k still lacks. It disables a new key before an alias leads applications to it.
 func completeLike(ctx context.Context, c *kms.Client, k, model kms.Key) (err error) {
-	isUnfinished := k.Description == unfinishedDescription(model)
-	if isUnfinished && *model.CustomPolicy && k.State != "Disabled" && !hasCustomPolicy(k) {
+	if len(k.Aliases) == 0 && *model.CustomPolicy {
 		_, err = c.DisableKey(ctx, k.ID, kms.ScopeDefault)
 	}
 	for _, alias := range model.Aliases {
@@ -204,16 +182,10 @@ func completeLike(ctx context.Context, c *kms.Client, k, model kms.Key) (err err
 	if err == nil && model.DeletionProtection == "Enabled" && k.DeletionProtection != "Enabled" {
 		_, err = c.SetDeletionProtection(ctx, k.ID, true, model.ProtectionReason)
 	}
-	if err == nil && isUnfinished {
-		_, err = c.UpdateKeyDescription(ctx, k.ID, model.Description)
-	}
 	return err
 }
 
-func hasCustomPolicy(k kms.Key) bool { return k.CustomPolicy != nil && *k.CustomPolicy }
-
-// findExisting returns the key that a model's aliases name, or else its unfinished key, or nil. It fails if that key
-// cannot stand for the model.
+// findExisting returns the key that a model's aliases name, or nil. It fails if that key cannot stand for the model.
 func (c *likeCreator) findExisting(model kms.Key) (*kms.Key, error) {
 	var k *kms.Key
 	for _, alias := range model.Aliases {
@@ -223,7 +195,6 @@ func (c *likeCreator) findExisting(model kms.Key) (*kms.Key, error) {
 		}
 		k = cmp.Or(k, named)
 	}
-	k = cmp.Or(k, c.byDescription[unfinishedDescription(model)])
 	if k == nil {
 		return nil, nil
 	}
@@ -233,31 +204,13 @@ func (c *likeCreator) findExisting(model kms.Key) (*kms.Key, error) {
 	if property, permission := unknownProperty(*k); property != "" {
 		return nil, fmt.Errorf("key %s exists, but you need %s to compare its %s", k.ID, permission, property)
 	}
-	if differences := compareWithModel(*k, model); len(differences) > 0 {
+	var d keyDifferences
+	d.require(k.State == "Enabled" || k.State == "Disabled" && *model.CustomPolicy, "its state is %s", k.State)
+	d.compare(*k, requestLike(model), false) // completeLike adds the protection
+	d.require(!*model.CustomPolicy || k.State != "Enabled" || *k.CustomPolicy, "it is enabled without a custom policy")
+	if len(d) > 0 {
 		return nil, fmt.Errorf("key %s exists, but differs: %s. Change that key, or delete its alias",
-			k.ID, strings.Join(differences, "; "))
+			k.ID, strings.Join(d, "; "))
 	}
 	return k, nil
-}
-
-// compareWithModel describes the differences that completeLike leaves alone, because the key may be in use.
-func compareWithModel(k, model kms.Key) (differences []string) {
-	require := func(holds bool, format string, args ...any) {
-		if !holds {
-			differences = append(differences, fmt.Sprintf(format, args...))
-		}
-	}
-	isUnfinished := k.Description == unfinishedDescription(model)
-	require(k.State == "Enabled" || k.State == "Disabled" && *model.CustomPolicy, "its state is %s", k.State)
-	require(k.Spec == model.Spec, "its spec is %s, not %s", k.Spec, model.Spec)
-	require(k.Usage == model.Usage, "its usage is %s, not %s", k.Usage, model.Usage)
-	require(k.Origin == model.Origin, "its origin is %s", k.Origin)
-	require(k.RotationInterval == model.RotationInterval, "it has another rotation schedule")
-	require(isUnfinished || k.Description == model.Description, "its description is not %q", model.Description)
-	require(isUnfinished || !*model.CustomPolicy || k.State != "Enabled" || hasCustomPolicy(k),
-		"it is enabled without a custom policy")
-	for _, tag := range model.Tags {
-		require(slices.Contains(k.Tags, tag), "it lacks the tag %s=%s", tag.Name, tag.Value)
-	}
-	return differences
 }

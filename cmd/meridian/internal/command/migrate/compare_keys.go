@@ -48,7 +48,7 @@ type keyComparison struct {
 	moved       []journal.GroupCount // by earlier starts of the run
 
 	mu      sync.Mutex
-	results map[remote.KeyMove]error
+	results map[remote.KeyMove]func() error // each compares its pair once
 }
 
 func (k *keyComparison) addTo(c *cobra.Command, users UserCheck) {
@@ -69,26 +69,29 @@ func (k *keyComparison) attach(ctx context.Context, p *cliout.Printer, sides *re
 	}
 	if method, ok := w.plannableMethod.(*remote.ReEncrypt); ok {
 		k.regions = w.check
-		k.results = map[remote.KeyMove]error{}
+		k.results = map[remote.KeyMove]func() error{}
 		method.CompareKeys = k.compareOnce
 	}
 	return nil
 }
 
+// compareOnce compares a pair of keys on its first call. Other pairs do not wait for that.
 func (k *keyComparison) compareOnce(ctx context.Context, from, to string) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
 	pair := remote.KeyMove{From: from, To: to}
-	err, isKnown := k.results[pair]
+	k.mu.Lock()
+	result, isKnown := k.results[pair]
 	if !isKnown {
-		err = k.compare(ctx, from, to)
-		k.results[pair] = err
+		earlier := len(k.results)
+		result = sync.OnceValue(func() error { return k.compare(ctx, from, to, earlier) })
+		k.results[pair] = result
 	}
-	return err
+	k.mu.Unlock()
+	return result()
 }
 
-// compare prints the differences between two keys, and returns an error if no row may move between them.
-func (k *keyComparison) compare(ctx context.Context, from, to string) error {
+// compare prints the differences between two keys, and returns an error if no row may move between them. earlier is the
+// number of pairs before this one.
+func (k *keyComparison) compare(ctx context.Context, from, to string, earlier int) error {
 	s := k.session
 	onlyWarns := k.acceptsLoss || k.movedEarlier(from, to)
 	var lost, pending []string
@@ -105,13 +108,13 @@ func (k *keyComparison) compare(ctx context.Context, from, to string) error {
 		}
 		s.WarnAlways("not checked: whether key %s is in all regions of key %s (%v)", to, from, err)
 	}
-	switch compared := len(k.results); {
-	case compared < maxAccessComparisons:
+	switch {
+	case earlier < maxAccessComparisons:
 		k.warnOfAccess(ctx, from, to)
 		k.warnOfReplicas(ctx, old)
-	case compared == maxAccessComparisons:
+	case earlier == maxAccessComparisons:
 		s.WarnAlways("not checked: the key policies and users after the first %d pairs of keys. To compare the "+
-			"others, run meridian migrate plan on parts of the rows", compared)
+			"others, run meridian migrate plan on parts of the rows", earlier)
 	}
 	if len(lost) > 0 && !onlyWarns {
 		return rowfile.RowErrorf(kms.CodeLostRegion, "%s; or pass --accept-lost-regions", strings.Join(lost, "; "))
@@ -130,14 +133,37 @@ func (k *keyComparison) movedEarlier(from, to string) bool {
 	return slices.ContainsFunc(k.moved, hasMoved)
 }
 
-// compareAll returns the first error of comparing the keys.
+// compareAll compares several pairs of keys at a time, and returns the first error. It starts no more after an error.
 func (k *keyComparison) compareAll(ctx context.Context, moves []remote.KeyMove) error {
-	for _, move := range moves {
-		if err := k.compareOnce(ctx, move.From, move.To); err != nil {
-			return err
+	starting, stop := context.WithCancel(ctx)
+	defer stop()
+	return cmp.Or(cli.Concurrently(starting, k.session, moves, func(_ int, move remote.KeyMove) error {
+		err := k.compareOnce(ctx, move.From, move.To)
+		if err != nil {
+			stop()
 		}
+		return err
+	})...)
+}
+
+// compareRows compares the keys of all rows. It collects them first, because CheckKeys waits for each comparison.
+func (k *keyComparison) compareRows(ctx context.Context, method *remote.ReEncrypt, rows rowfile.Format) error {
+	var moves []remote.KeyMove
+	seen := map[remote.KeyMove]bool{}
+	method.CompareKeys = func(_ context.Context, from, to string) error {
+		move := remote.KeyMove{From: from, To: to}
+		if !seen[move] {
+			seen[move] = true
+			moves = append(moves, move)
+		}
+		return nil
 	}
-	return nil
+	err := method.CheckKeys(ctx, rows)
+	method.CompareKeys = k.compareOnce
+	if err != nil {
+		return err
+	}
+	return k.compareAll(ctx, moves)
 }
 
 // warnOfAccess compares the key policies and the users of two keys.
@@ -215,7 +241,7 @@ func (f *runFlags) compareKeys(ctx context.Context, c *cobra.Command, path strin
 	if err != nil {
 		return err
 	}
-	err = errors.Join(method.CheckKeys(ctx, migrate.RuledFormat{Format: rows, Rules: w.rules}), end())
+	err = errors.Join(f.keys.compareRows(ctx, method, migrate.RuledFormat{Format: rows, Rules: w.rules}), end())
 	switch {
 	case err == nil:
 		return nil

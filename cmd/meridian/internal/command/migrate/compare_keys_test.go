@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,7 +48,7 @@ func TestCorruptKeyDoesNotStopTheComparison(t *testing.T) {
 		session: failingSession(t, &stderr, http.StatusServiceUnavailable, body),
 		users:   func(context.Context, *cli.Session, string, string) []string { return nil },
 	}
-	if err := k.compare(t.Context(), "old", "new"); err != nil {
+	if err := k.compare(t.Context(), "old", "new", 0); err != nil {
 		t.Fatal(err)
 	}
 	if want := "not checked: whether key new is in all regions of key old"; !strings.Contains(stderr.String(), want) {
@@ -57,12 +58,12 @@ func TestCorruptKeyDoesNotStopTheComparison(t *testing.T) {
 
 // For each pair of source and target key, a migration compares who may use the two keys, and which regions have them.
 // It compares the users of at most 1000 pairs, but the regions of all. The test starts with 999 pairs done, and adds
-// three. Only the first of these has its users compared, and the limit is reported once.
+// three. Only one of these has its users compared, and the limit is reported once.
 func TestOnlyRegionsAreComparedPastTheLimit(t *testing.T) {
-	var stderr strings.Builder
+	var stderr sharedLog
 	k := keyComparison{
 		session: deniedSession(t, &stderr),
-		results: map[remote.KeyMove]error{},
+		results: map[remote.KeyMove]func() error{},
 		users: func(_ context.Context, _ *cli.Session, from, _ string) []string {
 			return []string{"compared the users of " + from}
 		},
@@ -83,4 +84,38 @@ func TestOnlyRegionsAreComparedPastTheLimit(t *testing.T) {
 			t.Errorf("%q was printed %d times, want %d:\n%s", text, got, want, &stderr)
 		}
 	}
+}
+
+// Each comparison waits until the other has begun, and a repeated pair is compared once.
+func TestPairsOfKeysAreComparedConcurrently(t *testing.T) {
+	meeting := make(chan struct{})
+	k := keyComparison{
+		session: deniedSession(t, io.Discard),
+		results: map[remote.KeyMove]func() error{},
+		users: func(_ context.Context, _ *cli.Session, from, _ string) []string {
+			select {
+			case meeting <- struct{}{}:
+			case <-meeting:
+			case <-time.After(10 * time.Second):
+				t.Errorf("key %s was compared alone, want both pairs at the same time", from)
+			}
+			return nil
+		},
+	}
+	moves := []remote.KeyMove{{From: "a", To: "new"}, {From: "a", To: "new"}, {From: "b", To: "new"}}
+	if err := k.compareAll(t.Context(), moves); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// sharedLog collects the warnings of concurrent comparisons.
+type sharedLog struct {
+	mu sync.Mutex
+	strings.Builder
+}
+
+func (l *sharedLog) Write(text []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.Builder.Write(text)
 }

@@ -28,22 +28,20 @@ type tagSet map[string]string
 
 // parseTagSet parses the values of --tag. It rejects characters that no tag can have, such as a wildcard.
 func parseTagSet(pairs []string) (tagSet, error) {
+	tags, err := cli.ParseTagFilter(pairs, false)
 	set := tagSet{}
-	for _, pair := range pairs {
-		name, value, _ := strings.Cut(pair, "=")
+	for i, tag := range tags {
 		switch {
-		case name == "" || value == "":
-			return nil, clierr.UsageError("--tag %q: expected NAME=VALUE, with a value", pair)
-		case strings.ContainsFunc(pair, func(r rune) bool { return !policy.IsTagCharacter(r) }):
+		case strings.ContainsFunc(pairs[i], func(r rune) bool { return !policy.IsTagCharacter(r) }):
 			return nil, clierr.UsageError(
-				`--tag %q: a tag has only letters, digits, spaces and /\_-.+=:@; repeat --tag for a second tag`, pair)
-		case set[name] != "" && set[name] != value:
+				`--tag %q: a tag has only letters, digits, spaces and /\_-.+=:@; repeat --tag for a second tag`, pairs[i])
+		case set[tag.Name] != "" && set[tag.Name] != tag.Value:
 			return nil, clierr.UsageError("--tag %s has two values, but a key must match all tags; allow the second "+
-				"value with another meridian user allow", name)
+				"value with another meridian user allow", tag.Name)
 		}
-		set[name] = value
+		set[tag.Name] = tag.Value
 	}
-	return set, nil
+	return set, err
 }
 
 // id identifies the set as an id does a key. It is empty if there are no tags.
