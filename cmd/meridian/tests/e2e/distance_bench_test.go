@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ func timeTableRun(
 	m.binary = binary
 	c := m.command("run", "j")
 	if rtt > 0 {
-		c.Args = append(c.Args, "--db", s.distantURL(b, rtt))
+		c.Args[slices.Index(c.Args, s.url())] = s.distantURL(b, rtt)
 	}
 	started := time.Now()
 	if moved := m.finish(c, clierr.ExitOK).Moved; moved != rows {
@@ -103,7 +104,7 @@ func timeFileRun(b *testing.B, d *devProcess, keys *dataKeys, binary string, row
 	}
 	from, to := d.ready().Regions[0], d.ready().Regions[1]
 	if rtt > 0 {
-		address := strings.TrimPrefix(to.Endpoints[0], "http://")
+		address := strings.TrimPrefix(to.Endpoints[0], "https://")
 		regions = bytes.ReplaceAll(regions, []byte(address), []byte(link.Proxy(b, "tcp", address, rtt)))
 	}
 	dir := b.TempDir()
