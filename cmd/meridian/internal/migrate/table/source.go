@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
@@ -111,6 +112,7 @@ func parsePostgres(text string) (*Source, error) {
 		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, dialTimeout)
+	cfg.DialFunc = lingering(cfg.DialFunc)
 	if cfg.RuntimeParams["application_name"] == "" {
 		cfg.RuntimeParams["application_name"] = applicationName
 	}
@@ -118,6 +120,18 @@ func parsePostgres(text string) (*Source, error) {
 		return nil, err
 	}
 	return &Source{postgres: cfg}, nil
+}
+
+// lingering makes closing a connection wait up to a second for the server's acknowledgment. A container loses its
+// network when the command exits, and PostgreSQL keeps a session for hours if it has missed its end.
+func lingering(dial pgconn.DialFunc) pgconn.DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if tcp, ok := conn.(*net.TCPConn); ok {
+			err = tcp.SetLinger(1)
+		}
+		return conn, err
+	}
 }
 
 // mayFallBackToPlaintext reports whether the configuration tries TLS but would fall back to an unencrypted connection
