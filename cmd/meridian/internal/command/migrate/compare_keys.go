@@ -146,20 +146,9 @@ func (k *keyComparison) compareAll(ctx context.Context, moves []remote.KeyMove) 
 	})...)
 }
 
-// compareRows compares the keys of all rows. It collects them first, because CheckKeys waits for each comparison.
+// compareRows compares the keys of all rows.
 func (k *keyComparison) compareRows(ctx context.Context, method *remote.ReEncrypt, rows rowfile.Format) error {
-	var moves []remote.KeyMove
-	seen := map[remote.KeyMove]bool{}
-	method.CompareKeys = func(_ context.Context, from, to string) error {
-		move := remote.KeyMove{From: from, To: to}
-		if !seen[move] {
-			seen[move] = true
-			moves = append(moves, move)
-		}
-		return nil
-	}
-	err := method.CheckKeys(ctx, rows)
-	method.CompareKeys = k.compareOnce
+	moves, err := method.KeyMoves(ctx, rows)
 	if err != nil {
 		return err
 	}

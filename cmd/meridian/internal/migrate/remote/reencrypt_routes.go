@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"meridian/cluster/api/protocol"
@@ -39,24 +40,29 @@ func (m *ReEncrypt) checkKeys(ctx context.Context, rt *route) error {
 	return m.CompareKeys(ctx, rt.oldKey, rt.target)
 }
 
-// CheckKeys applies CompareKeys to all rows, and moves none. It returns the first error.
-func (m *ReEncrypt) CheckKeys(ctx context.Context, rows rowfile.Format) error {
+// KeyMoves returns each pair of different keys between which rows would move. It moves none.
+func (m *ReEncrypt) KeyMoves(ctx context.Context, rows rowfile.Format) ([]KeyMove, error) {
+	var moves []KeyMove
+	seen := map[KeyMove]bool{}
 	for {
-		row, err := rows.Next()
-		switch {
-		case err == io.EOF:
-			return nil
-		case err != nil:
-			return err
-		case row.Err != nil || row.Skip:
-			continue
+		batch, readErr := readPlanBatch(rows)
+		if readErr != nil && readErr != io.EOF {
+			return nil, readErr
 		}
-		rt, rowErr, err := m.router.Load().route(ctx, row)
-		if err == nil && rowErr == nil { // the run reports a row without a route
-			err = m.checkKeys(ctx, &rt)
-		}
+		batch = slices.DeleteFunc(batch, func(row *rowfile.Row) bool { return row.Err != nil || row.Skip })
+		routes, err := m.router.Load().routeAll(ctx, batch)
 		if err != nil {
-			return err
+			return nil, err
+		}
+		for _, rt := range routes {
+			move := KeyMove{From: rt.value.oldKey, To: rt.value.target}
+			if rt.rowErr == nil && move.From != move.To && !seen[move] { // the run reports a row without a route
+				seen[move] = true
+				moves = append(moves, move)
+			}
+		}
+		if readErr == io.EOF {
+			return moves, nil
 		}
 	}
 }
