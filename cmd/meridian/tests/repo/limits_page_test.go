@@ -91,6 +91,7 @@ var limitFigures = []limitFigure{
 	{"one smaller, and # queued", "cluster/api/actions/queue.go", "MaxQueuedPairs"},
 	{"| writes | #", "cluster/api/actions/queue.go", "MaxConcurrentWrites"},
 	{"# queued; on the leader", "cluster/api/actions/queue.go", "MaxQueuedWrites"},
+	{"One row may have #", "cmd/meridian/internal/migrate/rowfile/jsonl.go", "maxLineBytes"},
 	{"# pending", "cluster/write.go", "maxPendingWrites"},
 	{"half the processors, and # queued", "cluster/api/actions/queue.go", "MaxQueuedExchanges"},
 	{"| audit searches | #", "cluster/api/actions/queue.go", "MaxConcurrentSearches"},
@@ -113,7 +114,7 @@ var limitFigures = []limitFigure{
 // constant: names, status codes and estimates.
 var otherNumbers = []string{
 	"**429**", "gets a 429", "HTTP 431", "a body 413", "HTTP/2", "prefer_http2", "its /64", "version 1 or 2", "port 9412",
-	"UTF-8", "UTF-16", "4,096 bits",
+	"UTF-8", "UTF-16", "4,096 bits", "65,536 columns",
 	"about 10,000", "about 3,000 versions or 400 long aliases", "about 3.3 s", "about 2,000 small calls",
 	"less than 2 GB", "500 lines in a build with Go 1.27",
 	"HTTP/1.1", "a 503", "their 503", "`0s`", "3 s into the outage ends at 9 s, and the next at 27 s",
