@@ -184,8 +184,7 @@ func (f *fake) part(_ context.Context, key string, index int64) ([]byte, error) 
 	return rest[:min(len(rest), partLength)], nil
 }
 
-// connect refuses, because the fake is not safe for concurrent use.
-func (f *fake) connect(context.Context, int) error { return errLost }
+func (f *fake) connect(context.Context, int) error { return nil }
 
 func (f *fake) dropConnections() {}
 func (f *fake) close()           {}

@@ -11,8 +11,8 @@ import (
 )
 
 // A transaction waits for the database about seven times, so a single connection to a distant database is mostly idle.
-// Larger transactions would keep their rows locked for longer. So a batch is divided into parts, and several parts are
-// in progress at once, each on a connection of its own: a lane.
+// So a batch is divided into parts, and several parts are in progress at once, each on a connection of its own: a lane.
+// Where that is not safe, the parts grow instead, which gains less and keeps their rows locked for longer.
 
 const (
 	// partRows is the number of rows per transaction: enough to amortize the commit, and few enough that no row stays
@@ -20,12 +20,17 @@ const (
 	partRows = 500
 	// nearPartRows replaces partRows beside the database, where transactions slow each other down.
 	nearPartRows = 350
+	// batchRows is the number of rows that fill all lanes.
+	batchRows = maxLanes * partRows
 	// minLanes lets the database work while the client does. maxLanes leaves the eighth connection to the reading of
 	// pages.
 	minLanes = 2
 	maxLanes = 7
 	// tripPerLane is the round-trip time that earns another lane. Lanes that do not wait only compete for the CPU.
 	tripPerLane = 4 * time.Millisecond
+	// tripPerRow is the round-trip time that earns a single lane another row per part. It keeps the work on the rows
+	// short beside the waiting.
+	tripPerRow = 25 * time.Microsecond
 	// serialPause is how long only one lane is used after a part has failed.
 	serialPause = time.Minute
 )
@@ -33,6 +38,7 @@ const (
 // lanes decides how many parts are in progress at once.
 type lanes struct {
 	trip        time.Duration // to the database and back
+	limit       int           // the most that are safe
 	connected   sync.Once
 	count       int
 	serialUntil atomic.Int64 // in Unix nanoseconds
@@ -42,13 +48,13 @@ type lanes struct {
 // If the server or a pooler does not grant them all, there is one lane, which leaves the rest to the application.
 func (t *Table) laneCount(ctx context.Context) int {
 	t.lanes.connected.Do(func() {
-		count := min(minLanes+int(t.lanes.trip/tripPerLane), maxLanes)
+		count := min(minLanes+int(t.lanes.trip/tripPerLane), maxLanes, t.lanes.limit)
 		connections := count
 		if t.run != nil {
 			connections++ // a run reads pages meanwhile
 		}
 		t.lanes.count = 1
-		if t.db.connect(ctx, connections) == nil {
+		if count > 1 && t.db.connect(ctx, connections) == nil {
 			t.lanes.count = count
 		}
 	})
@@ -58,17 +64,30 @@ func (t *Table) laneCount(ctx context.Context) int {
 	return t.lanes.count
 }
 
+// partSize returns the number of rows for one transaction.
+func (t *Table) partSize(ctx context.Context, mode txMode) int {
+	switch isSerial := t.laneCount(ctx) == 1; {
+	case isSerial && mode == modeWrite:
+		return min(max(partRows, int(t.lanes.trip/tripPerRow)), batchRows/2)
+	case isSerial: // a read locks nothing
+		return min(max(partRows, 2*int(t.lanes.trip/tripPerRow)), batchRows)
+	case t.lanes.trip < tripPerLane:
+		return nearPartRows
+	}
+	return partRows
+}
+
 // inParts divides items into parts, and returns the joined results.
 //
-// With several lanes, each part gets one attempt with quickly. Parts can get in each other's way, as through a trigger
-// that updates a counter. So the parts that fail are passed to patiently, one at a time, which retries and isolates
-// rows. With one lane, all parts go there.
+// With several lanes, each part gets one attempt with quickly. The parts that fail are passed to patiently, one at a
+// time, which retries and isolates rows. With one lane, all parts go there.
 func inParts[Item, Result any](
-	ctx context.Context, t *Table, items []Item, quickly, patiently func(context.Context, []Item) ([]Result, error),
+	ctx context.Context, t *Table, mode txMode, items []Item,
+	quickly, patiently func(context.Context, []Item) ([]Result, error),
 ) ([]Result, error) {
-	size := partRows
-	if t.lanes.trip < tripPerLane {
-		size = nearPartRows
+	size := nearPartRows
+	if len(items) > size {
+		size = t.partSize(ctx, mode)
 	}
 	parts := slices.Collect(slices.Chunk(items, size))
 	results := make([][]Result, len(parts))
@@ -189,10 +208,7 @@ const (
 // EstimateRun returns the time that the database needs for a run that writes so many rows. Call it after reading the
 // whole table, which a run does twice: before it writes, and in its final check.
 func (t *Table) EstimateRun(ctx context.Context, rows int64) time.Duration {
-	perRound := int64(partRows)
-	if rows > partRows {
-		perRound *= int64(t.laneCount(ctx))
-	}
+	perRound := int64(t.partSize(ctx, modeWrite) * t.laneCount(ctx))
 	rounds := (rows + perRound - 1) / perRound
 	return 2*t.readTime + time.Duration(rounds)*tripsPerPart*t.lanes.trip + time.Duration(rows)*rowWriteTime
 }

@@ -111,8 +111,9 @@ func (m *mySQL) keyEqualsParameters() string {
 }
 
 const (
-	// maxStatementRows limits the keys of a statement, because the server compares each row with each key.
-	maxStatementRows = 250
+	// maxStatementRows limits the keys of a statement, because the server compares each row with each key. From 1,000
+	// keys on, MariaDB would also turn the list into a join, which may scan and lock other rows.
+	maxStatementRows = 875
 	// maxStatementBytes limits the values of a statement. They appear twice and may double by escaping, and the result
 	// must be below the smallest max_allowed_packet in common use.
 	maxStatementBytes = 256 << 10
@@ -219,6 +220,9 @@ func (m *mySQL) update(ctx context.Context, tx *sql.Tx, changes []change, dry bo
 		}
 	}
 }
+
+// laneLimit allows one lane, because the catalog hides a table's triggers from most users. See [postgres.laneLimit].
+func (m *mySQL) laneLimit(context.Context) (int, error) { return 1, nil }
 
 // classify classifies an error by its MySQL error number.
 func (m *mySQL) classify(err error) errorClass {

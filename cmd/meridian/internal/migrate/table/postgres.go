@@ -209,6 +209,24 @@ func (p *postgres) checkNotReadOnly(ctx context.Context, tx *sql.Tx) error {
 	return nil
 }
 
+// laneLimit allows one lane if the table has a trigger or rule for updates. One that reads and then writes, as for a
+// chain of audit records, would race with itself. Otherwise lanes may take a quarter of the free connections.
+func (p *postgres) laneLimit(ctx context.Context) (limit int, err error) {
+	const updateBit = 1 << 4 // of pg_trigger.tgtype
+	err = p.pool.QueryRowContext(ctx, "WITH RECURSIVE "+postgresFamily+`
+SELECT CASE
+	WHEN EXISTS (SELECT FROM family JOIN pg_trigger ON tgrelid = family.oid WHERE NOT tgisinternal AND tgtype & $2::int <> 0)
+		OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = $1::oid) THEN 1
+	ELSE LEAST(
+		current_setting('max_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
+		(SELECT NULLIF(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usesysid = r.oid)
+			FROM pg_roles AS r WHERE rolname = session_user),
+		(SELECT NULLIF(datconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid)
+			FROM pg_database AS d WHERE datname = current_database())) / 4
+	END`, p.table, updateBit).Scan(&limit)
+	return limit, err
+}
+
 // classify classifies an error by its SQLSTATE.
 func (p *postgres) classify(err error) errorClass {
 	var pgErr *pgconn.PgError

@@ -28,7 +28,7 @@ type Store struct {
 // again after another writer has changed it. The rules must not change contexts. input is the table's name in the
 // journal's header.
 func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undoPath string) *Store {
-	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: maxLanes * partRows}
+	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: batchRows}
 }
 
 // Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key. It

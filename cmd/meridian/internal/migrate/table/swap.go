@@ -33,7 +33,7 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	patiently := func(ctx context.Context, part []change) ([]swapResult, error) {
 		return t.swapPart(ctx, part, guarded, &conflicts{since: time.Now()})
 	}
-	return inParts(ctx, t, changes, quickly, patiently)
+	return inParts(ctx, t, modeWrite, changes, quickly, patiently)
 }
 
 // conflicts counts the transactions of one part that have ended while waiting for a lock, as in a trigger.
@@ -165,7 +165,7 @@ func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
 			return t.db.find(ctx, part)
 		})
 	}
-	records, err := inParts(ctx, t, keys, t.db.find, patiently)
+	records, err := inParts(ctx, t, modeFind, keys, t.db.find, patiently)
 	return records, wrapError(t.db, "reading rows of the table", err)
 }
 

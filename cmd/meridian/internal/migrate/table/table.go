@@ -49,6 +49,9 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 	if err == nil {
 		t.lanes.trip, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.roundTrip)
 	}
+	if err == nil {
+		t.lanes.limit, err = retry(ctx, db, retryPolicy{timeout: openTimeout}, db.laneLimit)
+	}
 	if err != nil {
 		db.close()
 		return nil, wrapError(db, "opening table "+spec.Table, err)
