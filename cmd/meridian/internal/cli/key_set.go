@@ -44,7 +44,7 @@ type SetKey struct {
 // AddKeySetFlag declares --tag.
 func AddKeySetFlag(c *cobra.Command, tags *[]string) {
 	c.Flags().StringArrayVar(tags, "tag", nil,
-		"in place of KEY, all keys with this tag, as `NAME=VALUE` (repeatable; all must match)")
+		"in place of KEY, this region's keys with the tag `NAME=VALUE` (repeatable; all must match)")
 }
 
 // ParseTagFilter parses the values of a --tag that selects keys. A NAME alone, if allowed, matches any value.
@@ -59,7 +59,13 @@ func ParseTagFilter(pairs []string, allowsAnyValue bool) (tags []kms.Tag, _ erro
 		if name == "" || value == "" && (hasValue || !allowsAnyValue) {
 			return nil, clierr.UsageError("--tag %q: expected %s", pair, expected)
 		}
-		tags = append(tags, kms.Tag{Name: name, Value: value})
+		switch i := slices.IndexFunc(tags, func(tag kms.Tag) bool { return tag.Name == name }); {
+		case i < 0:
+			tags = append(tags, kms.Tag{Name: name, Value: value})
+		case tags[i].Value != value:
+			return nil, clierr.UsageError("--tag %s has two values, but a key must match all tags; pass the second "+
+				"value to another command (for a user, to meridian user allow)", name)
+		}
 	}
 	return tags, nil
 }
@@ -190,13 +196,20 @@ func (set *KeySet) Confirm(f *ConfirmFlags, action string, lines ...string) erro
 	})
 }
 
-// Report prints the result of each key in order, and its error to stderr. It returns Err.
-func (set *KeySet) Report() error {
+// Report prints the result of each key in order, and its error to stderr. It returns Err. A deletion from an earlier
+// run that the partner still lacks makes the command end as that run did.
+func (set *KeySet) Report(ctx context.Context) error {
 	s := set.session
+	var deleted []string
+	var pairing *kms.Pairing
 	for _, k := range set.Keys {
+		if k.Key.DeleteAt != "" && k.Key.Pairing.IsPaired() {
+			deleted = append(deleted, k.ID)
+			pairing = k.Key.Pairing
+		}
 		if k.err != nil {
 			k.Error = k.err.Error()
-			name := strings.Join(append([]string{k.ID}, k.Aliases...), ", ")
+			name := strings.Join(slices.Compact(append([]string{k.ID}, k.Aliases...)), ", ")
 			fmt.Fprintln(s.Err, cliout.Printable("meridian: "+name+": "+k.Error))
 		}
 	}
@@ -205,12 +218,12 @@ func (set *KeySet) Report() error {
 	}
 	err := cliout.Rows(s.Printer, set, set.Keys, []string{"KEY", "ALIASES", "RESULT"}, func(k *SetKey) []string {
 		result := cmp.Or(k.Done, "unchanged")
-		if k.err != nil {
+		if k.err != nil && k.Done == "" {
 			result = "failed"
 		}
 		return []string{cliout.Printable(k.ID), cliout.Printable(strings.Join(k.Aliases, ", ")), result}
 	})
-	return cmp.Or(err, set.Err())
+	return cmp.Or(err, set.Err(), s.ReportUndelivered(ctx, pairing, deleted...))
 }
 
 // distinctWriter writes each warning once, however many keys cause it. It is safe for concurrent use.

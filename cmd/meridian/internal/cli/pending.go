@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/kms"
 )
 
 // pendingWrites collects the writes of one command that have not reached a paired region. They are reported when the
@@ -46,4 +49,25 @@ func (w *pendingWrites) report(p *cliout.Printer, commandErr error) error {
 	}
 	p.WarnAlways("%s", text)
 	return commandErr
+}
+
+// ReportUndelivered makes a command that has found nothing to change end like its first run, while the partner lacks a
+// revocation of one of the named keys, policies or users.
+func (s *Session) ReportUndelivered(ctx context.Context, pairing *kms.Pairing, names ...string) error {
+	if !pairing.IsPaired() {
+		return nil
+	}
+	status, _, err := s.Probe().DescribePair(ctx)
+	if IsPermissionDenied(err) {
+		s.WarnAlways("it is unknown whether the partner has received an earlier revocation. Checking that needs the " +
+			"permission meridian:DescribeStatus.")
+		return nil
+	}
+	lacking := status.MissingThere
+	isNamed := func(o protocol.PairObject) bool { return slices.Contains(names, o.Name) }
+	mayLack := slices.ContainsFunc(lacking.Revoked, isNamed) || lacking.PendingRevocations > len(lacking.Revoked)
+	if status.State == protocol.PairActive && mayLack {
+		s.OnPending(client.Pending{Region: status.Partner, Revocation: true})
+	}
+	return err
 }

@@ -141,7 +141,8 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 
 For several keys or --tag, the command shows the set, asks once, goes on past a
 failure, and reports each key. --tag needs kms:ListKeys, and kms:ListResourceTags
-on all keys. It fails if the set is empty or may be incomplete.
+on all keys. It fails if the set is empty or may be incomplete. The set is this
+region's keys, so repeat the command in the partner for its --local keys.
 
 ` + scopeHelp,
 		Example: `  meridian key disable alias/payments

@@ -3,6 +3,7 @@ package key
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -100,6 +101,9 @@ func (c *likeCreator) report(results []likeResult, failure error) error {
 	if failure != nil {
 		return clierr.Fail(clierr.ExitCode(failure),
 			fmt.Errorf("%d of %d keys failed; correct the causes above, and repeat the command", failed, len(results)))
+	}
+	if !slices.ContainsFunc(results, func(r likeResult) bool { return r.Done != "skipped" }) {
+		return errors.New("every key was skipped, so nothing was created; correct the causes above, and list the keys again")
 	}
 	return err
 }

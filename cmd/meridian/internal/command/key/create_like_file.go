@@ -1,6 +1,7 @@
 package key
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 
@@ -22,6 +23,9 @@ func readKeyList(s *cli.Session, path string) ([]kms.Key, error) {
 		return nil, err
 	}
 	var list keyList
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) { // only the keys, as jq selects them
+		text = slices.Concat([]byte(`{"keys":`), text, []byte("}"))
+	}
 	if err := json.Unmarshal(text, &list); err != nil {
 		return nil, clierr.UsageError("--like: expected the whole output of meridian key list --output json: %v", err)
 	}

@@ -49,5 +49,5 @@ func (c setChange) run(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags,
 		return cli.CheckAllDone(k.Regions, "remove the cause, then repeat the command")
 	})
 	set.CheckComplete(ctx) // last, so that it does not delay a revocation
-	return set.Report()
+	return set.Report(ctx)
 }

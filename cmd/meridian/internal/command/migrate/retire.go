@@ -57,6 +57,7 @@ type retirement struct {
 	wasPreviewed bool             // a preview has shown the key's creation and last use
 	deletesKey   bool             // all versions are retired
 	everywhere   bool             // the key has replicas besides a partner, so its deletion needs kms.ScopeAll
+	elsewhere    error            // set if only a region that the caller does not reach can delete the key
 	incomplete   error            // set if a region has not confirmed the deletion
 	hasNonFiles  bool             // Census includes a directory or a table
 	empty        []string         // entries of Census that had no rows
@@ -98,7 +99,12 @@ and keep the others. The version that encrypts new data keys is refused.
 
 Several keys, or --tag, share one census and one confirmation. If any key is
 needed or in use, none is deleted. The command reports each key, and can be
-repeated. --tag needs kms:ListKeys, and kms:ListResourceTags on all keys.
+repeated. An earlier deletion keeps its date, which is a failure if that is later
+than --pending-days. If your credentials do not reach the home region of some keys,
+those fail and the others are deleted: repeat the command in that region.
+
+--tag needs kms:ListKeys, and kms:ListResourceTags on all keys. It selects this
+region's keys, so it misses the partner's --local keys.
 
 A paired key is deleted in both regions. The command needs the permissions of
 "meridian key delete", and for --version also kms:ListKeyVersions. A key with other
@@ -284,8 +290,8 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if k.IsShared() || k.Pairing.IsPaired() {
 		prompt += " in all its regions"
 	}
-	if err := r.findScope(ctx, s, &k); err != nil {
-		return err
+	if err := r.findScope(ctx, s, &k); err != nil || r.elsewhere != nil {
+		return cmp.Or(err, r.elsewhere)
 	}
 	if !s.Explain {
 		if err := errors.Join(
@@ -309,13 +315,17 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	return cmp.Or(s.Value(r, r.statement), r.incomplete)
 }
 
-// findScope sets r.everywhere. It turns to the home of a paired key, and updates k.
+// findScope sets r.everywhere or r.elsewhere. It turns to the home of a paired key, and updates k.
 func (r *retirement) findScope(ctx context.Context, s *cli.Session, k *kms.Key) error {
 	if !k.IsShared() && !k.Pairing.IsPaired() {
 		return nil
 	}
-	if err := s.RequirePrimary(ctx, k, "retiring the key"); err != nil {
+	if err := s.TurnToHome(ctx, k); err != nil {
 		return err
+	}
+	r.elsewhere = k.CheckPrimary("retiring the key")
+	if r.elsewhere != nil {
+		return nil
 	}
 	if !s.Explain {
 		s.WarnOfPartnerDefault(ctx, *k)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
@@ -41,7 +42,7 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		return err
 	}
 	set.CheckComplete(ctx)
-	refuse := func() error { return clierr.Wrap(set.Report(), "no key was retired: ") }
+	refuse := func() error { return clierr.Wrap(set.Report(ctx), "no key was retired: ") }
 	each := make([]*retirement, len(set.Keys))
 	set.Each(ctx, func(i int, k *cli.SetKey) (err error) {
 		each[i], err = f.begin(ctx, k.Session, k.Key)
@@ -83,7 +84,7 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 		return refuse()
 	}
 	set.Each(ctx, func(i int, k *cli.SetKey) error { return f.deleteFromSet(ctx, k, each[i]) })
-	err = set.Report()
+	err = set.Report(ctx)
 	if !s.Explain && !f.DryRun {
 		s.Warn("Census: %s. To cancel a deletion: meridian key undelete KEY", all.censusSummary())
 		s.Warn(cli.BackupsOutlastDeletion)
@@ -92,8 +93,12 @@ func retireSet(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireF
 }
 
 // deleteFromSet schedules a key's deletion and records the result. An earlier deletion keeps its date. If it was a
-// global change, it is sent again, because it may not have reached every region.
+// global change, it is sent again, because it may not have reached every region. A key whose home is out of reach fails
+// only here, so that one run in each region retires a set with several homes.
 func (f *retireFlags) deleteFromSet(ctx context.Context, k *cli.SetKey, r *retirement) error {
+	if k.Key.DeleteAt == "" && r.elsewhere != nil {
+		return r.elsewhere
+	}
 	if k.Key.DeleteAt == "" || r.everywhere {
 		if err := f.schedule(ctx, k.Session, k.Key, r); err != nil {
 			return err
@@ -105,6 +110,13 @@ func (f *retireFlags) deleteFromSet(ctx context.Context, k *cli.SetKey, r *retir
 	if k.DeleteAt != "" {
 		k.Done = "retired: deleted on " + cliout.FormatDate(k.DeleteAt) + ", purged on " + cli.PurgeDate(k.DeleteAt) +
 			" at the earliest"
+	}
+	if k.Key.DeleteAt != "" {
+		k.Done = "already " + k.Done
+	}
+	if asked := cliout.FormatDate(cli.DeletionTime(f.days)); cliout.FormatDate(k.Key.DeleteAt) > asked {
+		return fmt.Errorf("its deletion is already scheduled, for a later day than %s; to change the day, first run "+
+			"meridian key undelete %s", asked, k.ID)
 	}
 	return r.incomplete
 }

@@ -17,8 +17,9 @@ import (
 )
 
 const tagHelp = `--tag NAME=VALUE, in place of --key, names every key that has all the given tags,
-now or later. So whoever may tag a key can add it to the set. A tag grants only the
-actions of symmetric keys.`
+now or later. So whoever may tag a key can add it to the set. A tag grants only
+actions that symmetric keys have, so not sign or mac. If other keys have the action
+too, as with describe or kms:ScheduleKeyDeletion, it covers tagged keys of any spec.`
 
 // allKeys is the resource of a statement that selects keys by their tags.
 const allKeys = "acs:kms:*:*:key/*"
@@ -30,14 +31,11 @@ type tagSet map[string]string
 func parseTagSet(pairs []string) (tagSet, error) {
 	tags, err := cli.ParseTagFilter(pairs, false)
 	set := tagSet{}
-	for i, tag := range tags {
-		switch {
-		case strings.ContainsFunc(pairs[i], func(r rune) bool { return !policy.IsTagCharacter(r) }):
+	for _, tag := range tags {
+		pair := tag.Name + "=" + tag.Value
+		if strings.ContainsFunc(pair, func(r rune) bool { return !policy.IsTagCharacter(r) }) {
 			return nil, clierr.UsageError(
-				`--tag %q: a tag has only letters, digits, spaces and /\_-.+=:@; repeat --tag for a second tag`, pairs[i])
-		case set[tag.Name] != "" && set[tag.Name] != tag.Value:
-			return nil, clierr.UsageError("--tag %s has two values, but a key must match all tags; allow the second "+
-				"value with another meridian user allow", tag.Name)
+				`--tag %q: a tag has only letters, digits, spaces and /\_-.+=:@; repeat --tag for a second tag`, pair)
 		}
 		set[tag.Name] = tag.Value
 	}
@@ -51,6 +49,11 @@ func (t tagSet) id() string {
 	}
 	text, _ := json.Marshal(t) // cannot fail for strings
 	return string(text)
+}
+
+// foldTags returns the tags in the id of a tagSet, in lower case and sorted. No tag contains a comma.
+func foldTags(id string) []string {
+	return slices.Sorted(strings.SplitSeq(strings.ToLower(strings.Trim(id, "{}")), ","))
 }
 
 // asKey returns a symmetric key that stands for the whole set.

@@ -37,11 +37,11 @@ func (a *accessChange) takeBack(ctx context.Context, s *cli.Session, current use
 		if len(removed.onKey(k.ID)) == 0 {
 			s.WarnAlways("there is nothing to take back on %s. User %s has %s",
 				describeTarget(k), a.user.Name, cmp.Or(held.String(), "no generated permissions"))
-			a.missed = cmp.Or(a.missed, a.checkMovedAlias(k, held.without(removed)))
+			a.missed = cmp.Or(a.missed, a.checkMovedAlias(k, held.without(removed)), a.checkMistypedTag(ctx, s, k, held))
 		}
 	}
 	if len(removed) == 0 {
-		return reportUndelivered(ctx, s, a.user.Pairing, current.own.name, current.added.name, a.user.Name)
+		return s.ReportUndelivered(ctx, a.user.Pairing, current.own.name, current.added.name, a.user.Name)
 	}
 	var changed []generatedPolicy
 	var documents []string
@@ -139,6 +139,28 @@ func (a *accessChange) checkMovedAlias(k kms.Key, kept permissions) error {
 	return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("nothing was taken back for %s, but user %s has such permissions "+
 		"on other keys. If the alias has moved, name its former key: %s",
 		a.aliases[k.ID], a.user.Name, strings.Join(commands, ", or ")))
+}
+
+// checkMistypedTag is for a --tag on which nothing is removed. It fails if the user has the tags in another case, or if
+// they match neither a grant nor a key.
+func (a *accessChange) checkMistypedTag(ctx context.Context, s *cli.Session, k kms.Key, held permissions) error {
+	for _, p := range held {
+		if p.tags != k.ID && slices.Equal(foldTags(p.tags), foldTags(k.ID)) {
+			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("nothing was taken back, because tags are case-sensitive: "+
+				"user %s has %s, not %s", a.user.Name, p.tags, k.ID))
+		}
+	}
+	if k.ARN != allKeys || len(held.onKey(k.ID)) > 0 {
+		return nil
+	}
+	hasKey, err := a.reachesSet(ctx, s.Probe(), nil, func(arn string) bool { return arn != allKeys })
+	if err != nil {
+		s.WarnAlways("could not check whether any key has these tags: %s", err)
+	} else if !hasKey {
+		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("nothing was taken back, because no key and no grant of "+
+			"user %s has the tags %s; check their spelling", a.user.Name, k.ID))
+	}
+	return nil
 }
 
 // selectRemoved returns the held permissions that the flags name, apart from the lookups that remaining operations
