@@ -84,3 +84,27 @@ func (p *program) isUsedBeforeFilling(declaration ast.Node, fill *ast.CallExpr) 
 	})
 	return firstUse != fill.Pos()
 }
+
+// shorten turns "(*meridian/store.Store).Apply" into "store.Store.Apply".
+var shorten = strings.NewReplacer("meridian/cmd/meridian/", "cmd/", "meridian/", "", "(*", "", "(", "", ")", "").Replace
+
+// calleeName returns the full name of the called function, or the source text of a function value.
+func (p *program) calleeName(call *ast.CallExpr) string {
+	callee := call.Fun
+	if instance, isGeneric := callee.(*ast.IndexExpr); isGeneric {
+		callee = instance.X
+	}
+	var name *ast.Ident
+	switch callee := callee.(type) {
+	case *ast.FuncLit:
+		return "func"
+	case *ast.Ident:
+		name = callee
+	case *ast.SelectorExpr:
+		name = callee.Sel
+	}
+	if function, isFunction := p.info.Uses[name].(*types.Func); isFunction {
+		return fullName(function)
+	}
+	return types.ExprString(callee)
+}
