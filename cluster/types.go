@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/membership"
+	"meridian/cluster/internal/peers"
 )
 
 // Membership offers the operations that inspect and change the region's members: View, Invite, Assign, TransferLeader,
@@ -26,3 +28,6 @@ type Event = events.Event
 
 // EventRecorder is implemented by a [Recorder] that also writes audit records for events.
 type EventRecorder = events.EventRecorder
+
+// IsHealthy reports whether a member counts as healthy. The status is nil for a member that did not respond.
+func IsHealthy(s *protocol.NodeStatus) bool { return peers.UnhealthyReason(s) == "" }

@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol/errorkind"
 )
 
 // documents is the reference description of the API in testdata, which the action table must match.
@@ -210,7 +210,7 @@ func compareErrors(t *testing.T, a *actions.Action, doc documentedAction) {
 	have := map[string]bool{}
 	for _, code := range a.Errors {
 		have[code] = true
-		if _, ok := wire.Messages()[code]; !ok {
+		if _, ok := errorkind.ByCode[code]; !ok {
 			t.Errorf("the error code %s has no message", code)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/protocol/errorkind"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store/typo"
@@ -291,9 +292,9 @@ unless the client can fail over to an intact partner.
 
 func documentErrors(b *strings.Builder) {
 	b.WriteString("\n## Errors\n\n" + errorDetails + "\n| code | status | message |\n| --- | --- | --- |\n")
-	for _, code := range slices.Sorted(maps.Keys(wire.Messages())) {
+	for _, code := range slices.Sorted(maps.Keys(errorkind.ByCode)) {
 		status := wire.NewError(code).Status
-		fmt.Fprintf(b, "| `%s` | %d %s | %s |\n", code, status, http.StatusText(status), cell(wire.Messages()[code]))
+		fmt.Fprintf(b, "| `%s` | %d %s | %s |\n", code, status, http.StatusText(status), cell(errorkind.ByCode[code].Message))
 	}
 }
 

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/internal/nodeerr"
-	"meridian/cluster/internal/peers"
 )
 
 // intactNodeMaxAge is how long a node remembers whether the region has a node with an intact state.
@@ -34,7 +34,7 @@ func (s *Service) isCorruptEverywhere(err error) bool {
 	if !s.cfg.Now().Before(cache.expires) {
 		members, err := s.cfg.Backend.Members(context.Background()) // it has a timeout, and fails only in a shutdown
 		cache.exists = err != nil || slices.ContainsFunc(members, func(m protocol.MemberStatus) bool {
-			return peers.UnhealthyReason(m.Status) == "" && m.Status.Disk.Corruption == ""
+			return cluster.IsHealthy(m.Status) && m.Status.Disk.Corruption == ""
 		})
 		cache.expires = s.cfg.Now().Add(intactNodeMaxAge)
 	}

@@ -1,7 +1,7 @@
 package protocol
 
 // This file lists the values of an error response's Code field. They are Alibaba Cloud's codes, except where that
-// service has none for the case. Package wire maps each code to its HTTP status and message.
+// service has none for the case. Package errorkind maps each code to its HTTP status and message.
 
 // Error codes for a request that cannot be parsed or authenticated.
 const (
@@ -121,3 +121,8 @@ const (
 	CodeInvalidParameterPolicyDocumentLength    = "InvalidParameter.PolicyDocument.Length"
 	CodeInvalidParameterDescriptionLength       = "InvalidParameter.Description.Length"
 )
+
+// IsPermissionCode reports whether an error code is that for a missing permission in KMS, in a KMS dry run, or in RAM.
+func IsPermissionCode(code string) bool {
+	return code == CodeForbiddenNoPermission || code == CodeAccessDeniedError || code == CodeNoPermission
+}

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/protocol/errorkind"
 )
 
 // Error is an API error as the client receives it. It never contains a plaintext, a ciphertext or a secret, except that
 // SignatureDoesNotMatch echoes the request's own string to sign.
 type Error struct {
-	Code       string                // a key of errorKinds
+	Code       string                // a key of errorkind.ByCode
 	Status     int                   // HTTP status
 	Message    string                // for people; programs use Code and Details
 	Recommend  string                // advice for the caller, or empty
@@ -38,16 +39,16 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code
 }
 
-// NewError returns the error for a code in errorKinds. The arguments fill the message's {placeholders} in order. An
+// NewError returns the error for a code in errorkind.ByCode. The arguments fill the message's {placeholders} in order. An
 // unknown code becomes InternalFailure. An error with status 429 or 503 gets a RetryAfter of one second.
 func NewError(code string, args ...any) *Error {
-	kind, ok := errorKinds[code]
+	kind, ok := errorkind.ByCode[code]
 	if !ok {
 		code = protocol.CodeInternalFailure
-		kind = errorKinds[protocol.CodeInternalFailure]
+		kind = errorkind.ByCode[protocol.CodeInternalFailure]
 	}
-	e := &Error{Code: code, Status: kind.status, Message: fillTemplate(kind.message, args), Recommend: kind.recommend}
-	if kind.status == http.StatusTooManyRequests || kind.status == http.StatusServiceUnavailable {
+	e := &Error{Code: code, Status: kind.Status, Message: fillTemplate(kind.Message, args), Recommend: kind.Recommend}
+	if kind.Status == http.StatusTooManyRequests || kind.Status == http.StatusServiceUnavailable {
 		e.RetryAfter = time.Second
 	}
 	e.Cause = causeOfCode[code]
@@ -137,12 +138,3 @@ func Internal(requestID string) *Error { return NewError(protocol.CodeInternalFa
 
 // RetrySeconds converts d to a value of Retry-After: whole seconds, rounded up, and at least one.
 func RetrySeconds(d time.Duration) int { return max(1, int((d+time.Second-1)/time.Second)) }
-
-// Messages returns the message template of each code, for generating documentation.
-func Messages() map[string]string {
-	all := make(map[string]string, len(errorKinds))
-	for code, kind := range errorKinds {
-		all[code] = kind.message
-	}
-	return all
-}

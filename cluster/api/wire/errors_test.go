@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/protocol/errorkind"
 )
 
 func TestErrorCodesMatchThePublishedStatusesAndMessages(t *testing.T) {
@@ -28,18 +29,18 @@ func TestErrorCodesMatchThePublishedStatusesAndMessages(t *testing.T) {
 	}
 	known := 0
 	for _, want := range file.Errors {
-		kind, ok := errorKinds[want.Code]
+		kind, ok := errorkind.ByCode[want.Code]
 		if !ok {
 			t.Errorf("%s is missing", want.Code)
 			continue
 		}
 		known++
-		if kind.status != want.HTTP || kind.message != want.Message {
-			t.Errorf("%s has status %d and the message %q, want %d and %q", want.Code, kind.status, kind.message, want.HTTP, want.Message)
+		if kind.Status != want.HTTP || kind.Message != want.Message {
+			t.Errorf("%s has status %d and the message %q, want %d and %q", want.Code, kind.Status, kind.Message, want.HTTP, want.Message)
 		}
 	}
-	if known != len(errorKinds) {
-		t.Errorf("%d codes of the table are in the published one, %d are not", known, len(errorKinds)-known)
+	if known != len(errorkind.ByCode) {
+		t.Errorf("%d codes of the table are in the published one, %d are not", known, len(errorkind.ByCode)-known)
 	}
 }
 

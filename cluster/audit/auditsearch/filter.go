@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol/errorkind"
 	"meridian/store/typo"
 )
 
@@ -71,7 +71,7 @@ func ParseOutcome(text string) (string, error) {
 	case "denied", "rejected", "failed", "failure", "error":
 		return OutcomeRejected, nil
 	}
-	outcomes := slices.Concat(InternalOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
+	outcomes := slices.Concat(InternalOutcomes(), slices.Sorted(maps.Keys(errorkind.ByCode)))
 	if i := slices.IndexFunc(outcomes, func(o string) bool { return strings.EqualFold(o, text) }); i >= 0 {
 		return outcomes[i], nil
 	}

@@ -158,7 +158,7 @@ var authenticationCauses = map[string]string{
 // can explain such a call if it knows the call's access key.
 func IsDenial(code string) bool {
 	_, failedAuthentication := authenticationCauses[code]
-	return failedAuthentication || IsPermissionCode(code) || IsSessionRejected(code)
+	return failedAuthentication || protocol.IsPermissionCode(code) || IsSessionRejected(code)
 }
 
 // IsSessionRejected reports whether an error code means that a workload's token or its session was not accepted.
@@ -217,11 +217,4 @@ func mismatchText(mismatch string) string {
 		return "the key is local and the user is from the other region, so the statement must name the key's id"
 	}
 	return "its condition " + mismatch + " is not met"
-}
-
-// IsPermissionCode reports whether an error code is that for a missing permission in KMS, in a KMS dry run, or in RAM.
-func IsPermissionCode(code string) bool {
-	return code == protocol.CodeForbiddenNoPermission ||
-		code == protocol.CodeAccessDeniedError ||
-		code == protocol.CodeNoPermission
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/wire"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -94,7 +93,7 @@ func exerciseAWSAPI(t *testing.T, region *devregion.Region, key string, plant fu
 		{"UnsupportedOperationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","GrantTokens":["SECRET"]}`},
 		{"UnknownOperationException", "Encrpyt", encrypt},
 		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET` + tooLong + `"}`},
-		{"ValidationException", "Encrypt", encrypt + strings.Repeat(" ", wire.MaxBodyBytes)},
+		{"ValidationException", "Encrypt", encrypt + strings.Repeat(" ", 64<<10)},
 		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","Plaintxet":"SECRET"}`},
 		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","EncryptionContext":{"a":["SECRET"]}}`},
 		{"SerializationException", "Encrypt", `SECRET`},

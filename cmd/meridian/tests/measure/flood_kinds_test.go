@@ -24,7 +24,6 @@ import (
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/conns"
-	"meridian/cluster/api/wire"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
@@ -47,7 +46,7 @@ func attacks() []attack {
 	distinct := manyHeaders(9000, func(i int64) string { return strconv.FormatInt(i, 36) })
 	repeated := manyHeaders(18_000, func(int64) string { return "a" })
 	long := strings.Repeat("a", 56_000)
-	form := "Content-Type: " + wire.FormType + "\r\nContent-Length: 65000\r\n\r\n"
+	form := "Content-Type: " + formType + "\r\nContent-Length: 65000\r\n\r\n"
 	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + batch.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
 	aws := "X-Amz-Target: TrentService.Encrypt\r\nContent-Type: application/x-amz-json-1.1\r\n" +
 		"Content-Length: 65000\r\n\r\n"
@@ -56,7 +55,7 @@ func attacks() []attack {
 	// still quoted in full, so its response is large.
 	wrong := "/?Action=Encrypt&Version=2016-01-20&SignatureMethod=HMAC-SHA1&SignatureVersion=1.0" +
 		"&SignatureNonce=n&Signature=AAAA&AccessKeyId=" +
-		devregion.AccessKeyID + "&Timestamp=" + time.Now().UTC().Format(wire.TimeLayout) + "&Plaintext=" + strings.Repeat("*", 6000)
+		devregion.AccessKeyID + "&Timestamp=" + time.Now().UTC().Format(time.RFC3339) + "&Plaintext=" + strings.Repeat("*", 6000)
 	unread := bytes.Repeat([]byte("GET "+wrong+" HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"), 8)
 	slow := func(name, text string) attack {
 		return attack{name: name, protocol: "http/1.1", first: []byte(post + text), drip: []byte("a")}
@@ -286,3 +285,5 @@ func (q apiCall) sendWith(ctx context.Context, c *client.Client) (err error) {
 	}
 	return err
 }
+
+const formType = "application/x-www-form-urlencoded"

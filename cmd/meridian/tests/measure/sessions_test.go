@@ -20,7 +20,6 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/wire"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
 	"meridian/cmd/meridian/internal/cli/clitest"
@@ -95,7 +94,7 @@ func (p *pod) exchangeRequest(token string) []byte {
 		"OIDCToken":       {token},
 	}.Encode()
 	return fmt.Appendf(nil, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
-		p.region.Nodes[0].API, wire.FormType, len(body), body)
+		p.region.Nodes[0].API, formType, len(body), body)
 }
 
 // newSessions exchanges the pod's OIDC token for count sessions. It also returns the server's CPU time per exchange.

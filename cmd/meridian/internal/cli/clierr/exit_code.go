@@ -34,6 +34,9 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
+// IsDenied lets packages that know nothing of exit codes recognize missing or rejected credentials.
+func (e *exitError) IsDenied() bool { return e.code == ExitDenied }
+
 // Fail returns an error that makes the process exit with code. If err is nil, no message is printed.
 func Fail(code int, err error) error { return &exitError{code, err} }
 

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
@@ -182,5 +181,5 @@ func isForbidden(err error) bool {
 
 // isDenied reports whether a row has failed because the caller lacks a permission.
 func isDenied(rowErr *rowfile.RowError) bool {
-	return rowErr.Code == CodeDenied || kms.IsPermissionCode(rowErr.Code)
+	return rowErr.Code == CodeDenied || protocol.IsPermissionCode(rowErr.Code)
 }

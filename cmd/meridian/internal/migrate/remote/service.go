@@ -15,7 +15,6 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
@@ -224,9 +223,16 @@ func classifyStatus(status int) attemptResult {
 	return attemptRejected
 }
 
+// denial is an error of a source of credentials that may say that there are none.
+type denial interface {
+	error
+	IsDenied() bool
+}
+
 // lacksCredentials reports whether a request was not sent, because the login has ended or the token file is unreadable.
 func lacksCredentials(err error) bool {
-	return clierr.ExitCode(err) == clierr.ExitDenied || errors.As(err, new(*fs.PathError))
+	d, ok := errors.AsType[denial](err)
+	return ok && d.IsDenied() || errors.As(err, new(*fs.PathError))
 }
 
 // isMisconfigured reports whether a connection failed for a reason that retrying cannot fix: the wrong protocol or an

@@ -12,13 +12,17 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/migrate"
 )
 
+type sessionEnded struct{}
+
+func (sessionEnded) Error() string  { return "your session ended" }
+func (sessionEnded) IsDenied() bool { return true }
+
 // An expired session or a missing token file is returned as the call's error, instead of being retried like an outage.
 func TestLackOfCredentialsIsNoOutage(t *testing.T) {
-	ended := clierr.Fail(clierr.ExitDenied, errors.New("your session ended"))
+	ended := sessionEnded{}
 	workload := &client.Workload{RoleARN: protocol.RoleARN("1", "job"), TokenFile: filepath.Join(t.TempDir(), "token")}
 	for want, cfg := range map[error]client.Config{
 		ended:          {Session: func() (client.Session, error) { return client.Session{}, ended }},
