@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/wait"
 )
 
 // newGate creates the admission check, which decides whether this node may join Raft at start and serves the same

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/custody"
-	"meridian/cluster/disk"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

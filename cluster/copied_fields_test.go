@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storetest/fields"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // After a fatal error, the node exits even if it cannot record the error in its data directory.

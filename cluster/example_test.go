@@ -12,12 +12,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

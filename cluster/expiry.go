@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -8,13 +8,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/jobs"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/internal/membership"
 	"meridian/cluster/internal/quorum"
 	"meridian/cluster/internal/raftnode"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

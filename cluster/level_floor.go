@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/nodeerr"
-	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -3,9 +3,9 @@ package cluster
 import (
 	"cmp"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // addTotals adds the limits of the region that are nearly reached, by this node's state and settings, and the number of
@@ -29,7 +29,7 @@ func (r statusReporter) addTotals(s *protocol.NodeStatus) error {
 		{Resource: "custom policies", Setting: "limits.policies", Used: access.Policies, Max: uint64(n.cfg.Policies)},
 		{Resource: "bytes of state", Setting: "disk.max_state", Used: uint64(stateBytes), Max: uint64(n.cfg.Disk.MaxStateSize)},
 		{Resource: "import tokens", Used: totals.ImportTokens, Max: protocol.MaxImportTokens},
-		{Resource: "issuers", Used: access.Issuers, Max: trust.MaxIssuers},
+		{Resource: "issuers", Used: access.Issuers, Max: workload.MaxIssuers},
 		{Resource: "trusted regions", Used: uint64(len(trusted)), Max: protocol.MaxTrustedRegions},
 		{Resource: "members", Used: uint64(len(n.raft.Servers())), Max: roster.MaxMembers},
 	} {

@@ -9,12 +9,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/jobs"
 	"meridian/cluster/internal/metrics"
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/custody"
-	"meridian/cluster/disk"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/datadir"
@@ -26,9 +26,9 @@ import (
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/datadir"
 	"meridian/store"
 	"meridian/store/storetest/memdir"

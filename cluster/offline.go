@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/provision"
 	"meridian/cluster/internal/recovery"
 	"meridian/cluster/join"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

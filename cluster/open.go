@@ -11,8 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/datadir"
@@ -23,6 +22,7 @@ import (
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/metrics"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/store"
 )

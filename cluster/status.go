@@ -10,10 +10,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/fields"
 	"meridian/store/storetest/tier"
 )

@@ -10,8 +10,8 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/membership"
 	"meridian/cluster/internal/peers"
+	"meridian/cluster/protocol"
 )
 
 // Membership offers the operations that inspect and change the region's members: View, Invite, Assign, TransferLeader,

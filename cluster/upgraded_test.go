@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
-	"meridian/crypto/seal"
+	"meridian/cluster/protocol"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

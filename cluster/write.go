@@ -11,10 +11,10 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnode"
-	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

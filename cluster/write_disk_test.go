@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/disk"
 	"meridian/cluster/internal/nodeerr"
 )
 

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

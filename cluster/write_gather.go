@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 const (
@@ -127,6 +127,6 @@ func rejectLimit(what string, limit uint64) rejectedCommandError {
 // rejectInvalid rejects a malformed or inconsistent command. That indicates a bug in the node that built the command,
 // not a mistake of the API caller. The text is part of the state hash, so it must be the same in every build.
 func rejectInvalid(format string, args ...any) rejectedCommandError {
-	text := trust.EscapeNewerCharacters(fmt.Sprintf(format, args...))
+	text := workload.EscapeNewerCharacters(fmt.Sprintf(format, args...))
 	return rejectedCommandError{&storepb.Result{Code: storepb.Code_INVALID, What: text}}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // userWrite returns a command with a new nonce that sets the description of key 1. The argument gives the command's
@@ -138,7 +138,7 @@ func TestWriteConflictsWithTheRemovalOfItsIssuer(t *testing.T) {
 	authorization := &storepb.Grounds{User: "eve", AccessKeyId: "T1", Index: r.index}
 	r.applyExpecting(storepb.Code_OK, r.userWrite(authorization))
 
-	issuer.Issuer = trust.Removed(issuer.Issuer)
+	issuer.Issuer = workload.Removed(issuer.Issuer)
 	r.mustApply(issuer)
 	r.applyExpecting(codeConflict, r.userWrite(authorization))
 }

@@ -22,7 +22,7 @@ import (
 	"meridian/store/pair"
 	"meridian/store/storepb"
 	"meridian/store/storetest/fields"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // fieldsWithRule returns the fields that have one of the rules in mergeRules, each as "Message.field".
@@ -219,7 +219,7 @@ func (r *testRegion) setRevocationFields(do step) {
 	do(&storepb.SetLockOuts{IssuerId: fullIssuerID, People: []string{"eve"}, Limit: highLimit})
 	issuer, err := FromView(r.store, func(v *View) (*storepb.Issuer, error) { return v.Issuer(newIssuer("B", "").Issuer.Id) })
 	r.must(err)
-	do(&storepb.SetIssuer{Issuer: trust.Removed(issuer)})
+	do(&storepb.SetIssuer{Issuer: workload.Removed(issuer)})
 }
 
 // twoRegions returns ownRegion and peerRegion, linked to each other. They have the same account, so that the

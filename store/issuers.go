@@ -9,16 +9,16 @@ import (
 
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // setIssuer creates, replaces or removes an issuer. It relies on hasConflict to have checked the revision and the name.
 func (a *applier) setIssuer(c *storepb.SetIssuer) (*storepb.Result, error) {
 	old := a.findIssuer(c.Issuer.GetId())
 	claim := c.Issuer.GetNameClaim()
-	addsNewerCharacter := claim != old.GetNameClaim() && trust.HasNewerCharacter(claim)
+	addsNewerCharacter := claim != old.GetNameClaim() && workload.HasNewerCharacter(claim)
 	switch {
-	case trust.CheckIssuer(c.Issuer) != nil, addsNewerCharacter, old.GetRemoved():
+	case workload.CheckIssuer(c.Issuer) != nil, addsNewerCharacter, old.GetRemoved():
 		return nil, rejectInvalid("a malformed or removed issuer")
 	case old == nil && uint64(len(a.liveIssuers())) >= c.Limit:
 		return nil, rejectLimit("issuers", c.Limit)
@@ -41,7 +41,7 @@ func (a *applier) putIssuer(old, i *storepb.Issuer) {
 	}
 	a.storeIssuer(i)
 	if !a.pairing.isQuiet {
-		a.enqueue(issuerItem(i.Id), outboxChange{revocation: i.Removed || trust.LosesKeys(old, i)})
+		a.enqueue(issuerItem(i.Id), outboxChange{revocation: i.Removed || workload.LosesKeys(old, i)})
 	}
 }
 
@@ -102,7 +102,7 @@ func (v *View) UnsafeTrusts() (unsafe []UnsafeTrust, _ error) {
 	issuers, err := v.Issuers()
 	shared := map[string]string{}
 	for _, i := range issuers {
-		if trust.IsShared(i.Url) {
+		if workload.IsShared(i.Url) {
 			shared[i.Id] = i.Url
 		}
 	}
@@ -112,7 +112,7 @@ func (v *View) UnsafeTrusts() (unsafe []UnsafeTrust, _ error) {
 	users, errUsers := v.Users("", math.MaxInt)
 	for _, u := range users {
 		for _, k := range u.Trusts() {
-			if !k.Inactive && trust.IsUnsafe(shared[k.Trust.IssuerId], k.Trust) {
+			if !k.Inactive && workload.IsUnsafe(shared[k.Trust.IssuerId], k.Trust) {
 				unsafe = append(unsafe, UnsafeTrust{u.Name, k.Trust})
 			}
 		}

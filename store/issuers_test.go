@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // newIssuer returns the command that creates an issuer. The letter selects its id.
 func newIssuer(letter, name string) *storepb.SetIssuer {
 	return &storepb.SetIssuer{Limit: highLimit, Issuer: &storepb.Issuer{
-		Id:     trust.IssuerIDPrefix + strings.Repeat(letter, 20),
+		Id:     workload.IssuerIDPrefix + strings.Repeat(letter, 20),
 		Name:   name,
 		KeySet: &storepb.KeySet{Keys: []*storepb.IssuerKey{{Id: "first", Public: []byte(letter)}}},
 	}}
@@ -29,7 +29,7 @@ func TestIssuerChangesOnlyFromItsCurrentRevisionAndStaysRemoved(t *testing.T) {
 	// A removed issuer cannot come back under its id, but another issuer may take its name.
 	removal := newIssuer("A", "cluster")
 	removal.Issuer.Revision = created
-	removal.Issuer = trust.Removed(removal.Issuer)
+	removal.Issuer = workload.Removed(removal.Issuer)
 	r.mustApply(removal)
 	revival := newIssuer("A", "cluster")
 	revival.Issuer.Revision = r.index
@@ -69,7 +69,7 @@ func TestMalformedIssuerIsRejected(t *testing.T) {
 func TestMalformedLockOutsAreRejected(t *testing.T) {
 	issuer := newIssuer("A", "cluster")
 	lockOut := func(people int) *storepb.SetLockOuts {
-		c := &storepb.SetLockOuts{IssuerId: issuer.Issuer.Id, Limit: 2 * trust.MaxPeoplePerCall}
+		c := &storepb.SetLockOuts{IssuerId: issuer.Issuer.Id, Limit: 2 * workload.MaxPeoplePerCall}
 		for i := range people {
 			c.People = append(c.People, fmt.Sprint("person-", i))
 		}
@@ -83,8 +83,8 @@ func TestMalformedLockOutsAreRejected(t *testing.T) {
 	}, {
 		name:     "too many people",
 		setUp:    []any{issuer},
-		rejected: lockOut(trust.MaxPeoplePerCall + 1),
+		rejected: lockOut(workload.MaxPeoplePerCall + 1),
 		want:     invalidResult("malformed lock-outs"),
-		accepted: []any{lockOut(trust.MaxPeoplePerCall)},
+		accepted: []any{lockOut(workload.MaxPeoplePerCall)},
 	}})
 }

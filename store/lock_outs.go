@@ -9,22 +9,22 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // setLockOuts locks people out, or lifts their lock-outs. It skips the lift of a person who has none.
 func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
 	isInvalid := func(person string) bool {
-		stored := a.findLockOut(trust.LockOutID(c.IssuerId, person))
-		return trust.CheckPerson(person) != nil || !trust.CanLockOut(person, stored)
+		stored := a.findLockOut(workload.LockOutID(c.IssuerId, person))
+		return workload.CheckPerson(person) != nil || !workload.CanLockOut(person, stored)
 	}
-	if a.findIssuer(c.IssuerId) == nil || len(c.People) > trust.MaxPeoplePerCall ||
+	if a.findIssuer(c.IssuerId) == nil || len(c.People) > workload.MaxPeoplePerCall ||
 		slices.ContainsFunc(c.People, isInvalid) {
 		return nil, rejectInvalid("malformed lock-outs")
 	}
 	added := map[string]bool{}
 	for _, person := range c.People {
-		if id := trust.LockOutID(c.IssuerId, person); !c.Lift && a.findLockOut(id) == nil {
+		if id := workload.LockOutID(c.IssuerId, person); !c.Lift && a.findLockOut(id) == nil {
 			added[id] = true
 		}
 	}
@@ -32,7 +32,7 @@ func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
 		return nil, rejectLimit("lock-outs of an issuer", c.Limit)
 	}
 	for _, person := range c.People {
-		old := a.findLockOut(trust.LockOutID(c.IssuerId, person)).GetRevocations()
+		old := a.findLockOut(workload.LockOutID(c.IssuerId, person)).GetRevocations()
 		l := &storepb.LockOut{IssuerId: c.IssuerId, Person: person}
 		switch {
 		case !c.Lift:
@@ -48,7 +48,7 @@ func (a *applier) setLockOuts(c *storepb.SetLockOuts) (*storepb.Result, error) {
 // mergeLockOut merges revocations and l.LiftedMs into the stored lock-out for the issuer and person of l, and reports
 // whether that has revoked anything. The issuer may not have arrived from the partner yet.
 func (a *applier) mergeLockOut(l *storepb.LockOut, revocations pair.Revocations) (revokes bool) {
-	id := trust.LockOutID(l.IssuerId, l.Person)
+	id := workload.LockOutID(l.IssuerId, l.Person)
 	old := a.findLockOut(id)
 	merged := proto.CloneOf(old)
 	if old == nil {
@@ -79,15 +79,15 @@ func (a *applier) findLockOut(id string) *storepb.LockOut {
 	return nil
 }
 
-// LockOut returns the lock-out with an id of [trust.LockOutID], which may be lifted, or nil.
+// LockOut returns the lock-out with an id of [workload.LockOutID], which may be lifted, or nil.
 func (v *View) LockOut(id string) (*storepb.LockOut, error) {
 	return loadRegionRecord[storepb.LockOut](v, record.LockOutKey(id))
 }
 
 // IsLockedOut reports whether a lock-out rejects a person's token or session that was issued at a time.
 func (v *View) IsLockedOut(p *storepb.Person, issued time.Time) (bool, error) {
-	for _, id := range trust.LockOutIDs(p) {
-		if l, err := v.LockOut(id); err != nil || trust.Rejects(l, issued) {
+	for _, id := range workload.LockOutIDs(p) {
+		if l, err := v.LockOut(id); err != nil || workload.Rejects(l, issued) {
 			return true, err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // changeFromPartner returns a command that delivers one change from the partner region to a pairedRegion.
@@ -112,7 +112,7 @@ func TestRepeatedLockOutFromThePartnerKeepsTheAccessIndex(t *testing.T) {
 		Person:      "ann",
 		Revocations: []*storepb.Revocation{{Region: peerRegion, MadeMs: baseTimestamp}},
 	}
-	item := lockOutItem(trust.LockOutID(lockOut.IssuerId, lockOut.Person))
+	item := lockOutItem(workload.LockOutID(lockOut.IssuerId, lockOut.Person))
 	c := changeFromPartner(&storepb.PairChange{Item: item, LockOut: lockOut})
 	first := r.mustApply(c).CommandIndex
 	r.mustApply(c)

@@ -9,7 +9,7 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // This file applies the users and named policies in a request of the partner.
@@ -64,7 +64,7 @@ func (s *pairSync) mergeUserRevocations(c *storepb.PairChange) {
 		for _, theirs := range c.AccessKeys {
 			if k := u.Counterpart(theirs); k != nil {
 				k.Revocations = s.mergeFromPartner(u.Pairing.Home, k.Revocations, theirs.Revocations)
-				k.Trust = trust.Restrict(k.Trust, theirs.Trust)
+				k.Trust = workload.Restrict(k.Trust, theirs.Trust)
 			}
 		}
 		if s.mode == pair.ModeFollow && addsUserRevocation(c.Revocations, c.AccessKeys, u) && !c.Deleted {
@@ -200,7 +200,7 @@ func (s *pairSync) takeAccessKeys(c *storepb.PairChange, old, u *storepb.User) (
 				Revocations: replaced.GetRevocations(),
 			}
 		}
-		k.Trust = trust.Restrict(theirs.Trust, k.Trust)
+		k.Trust = workload.Restrict(theirs.Trust, k.Trust)
 		k.OnlyV3 = theirs.OnlyV3
 		k.CreatedMs = theirs.CreatedMs
 		k.ExpiresMs = theirs.ExpiresMs

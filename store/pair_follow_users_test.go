@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // A node makes a revocation final on all nodes before it responds to the partner. So the result must say which changes
@@ -29,7 +29,7 @@ func TestResultSaysWhichChangesOfThePartnerRevoke(t *testing.T) {
 	want(issuer)
 	want(&storepb.SetLockOuts{IssuerId: fullIssuerID, People: []string{"eve"}, Limit: highLimit}, "lock out")
 	issuer.Issuer.Revision = home.index
-	want(&storepb.SetIssuer{Issuer: trust.Removed(issuer.Issuer)}, "issuer")
+	want(&storepb.SetIssuer{Issuer: workload.Removed(issuer.Issuer)}, "issuer")
 }
 
 // The partner has revoked a user and a key, and a change of the home shows that the home lacks both revocations. The

@@ -6,7 +6,7 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // An issuer has no home region. Either region of a pair may change or remove it, and both send their whole record. The
@@ -54,13 +54,13 @@ func (s *pairSync) followLockOut(theirs *storepb.LockOut) {
 }
 
 func (s *pairSync) mergeIssuer(theirs *storepb.Issuer) {
-	merge := trust.MergeIssuers
+	merge := workload.MergeIssuers
 	if s.mode == pair.ModeMerge {
-		merge = trust.RestrictIssuer
+		merge = workload.RestrictIssuer
 	}
 	old := s.findIssuer(theirs.Id)
 	merged := merge(old, theirs)
-	s.result.Revoked = trust.LosesKeys(old, merged)
+	s.result.Revoked = workload.LosesKeys(old, merged)
 	s.result.Accepted = true
 	s.putIssuer(old, merged)
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // In these tests the partner of activePair takes over, and is called the survivor. The home is lost, keeps changing
@@ -122,7 +122,7 @@ func TestMergeGivesNoAccess(t *testing.T) {
 		i.KeySet.Keys[0].Id = "forged"
 		i.KeySet.SetMs = lost.timestamp
 	})})
-	lockOutID := trust.LockOutID(fullIssuerID, "eve")
+	lockOutID := workload.LockOutID(fullIssuerID, "eve")
 	lifted := from(lost, func(v *View) (*storepb.LockOut, error) { return v.LockOut(lockOutID) })
 	startRejoin(lost, survivor)
 	lost.deliver(survivor, func(c *storepb.SyncPair) {

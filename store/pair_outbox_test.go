@@ -7,7 +7,7 @@ import (
 
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // Each command changes objects of a paired region. The outbox must say whether the change affects permissions, which
@@ -74,7 +74,7 @@ func TestOutboxClassifiesEachChange(t *testing.T) {
 	want(&storepb.SetLockOuts{IssuerId: fullIssuerID, People: []string{"eve"}, Limit: highLimit}, "lock out, revocation")
 	issuer.Issuer.Revision = r.index
 	want(&storepb.SetLockOuts{IssuerId: fullIssuerID, People: []string{"eve"}, Lift: true}, "lock out")
-	want(&storepb.SetIssuer{Issuer: trust.Removed(issuer.Issuer)}, "issuer, revocation")
+	want(&storepb.SetIssuer{Issuer: workload.Removed(issuer.Issuer)}, "issuer, revocation")
 }
 
 // One transaction applies a revocation and then an ordinary change. The second result must not inherit anything from

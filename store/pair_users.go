@@ -10,7 +10,7 @@ import (
 	"meridian/store/internal/record"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // This file has what this region's own commands do differently for a paired user or policy.
@@ -80,7 +80,7 @@ func (a *applier) onlyRevokes(old, u *storepb.User) bool {
 
 // isAsRestricted reports whether an access key differs from old only by revocations.
 func isAsRestricted(old, k *storepb.AccessKey) bool {
-	return (k.Inactive || !old.Inactive) && proto.Equal(k.Trust, trust.Restrict(old.Trust, k.Trust))
+	return (k.Inactive || !old.Inactive) && proto.Equal(k.Trust, workload.Restrict(old.Trust, k.Trust))
 }
 
 func haveSamePolicies(a, b *storepb.User) bool {
@@ -186,7 +186,7 @@ func addsUserRevocation(ofUser pair.Revocations, accessKeys []*storepb.AccessKey
 	known := &storepb.User{AccessKeys: accessKeys}
 	return addsRevocation(ofUser, u.Pairing.Revocations) || slices.ContainsFunc(u.AccessKeys, func(k *storepb.AccessKey) bool {
 		old := known.Counterpart(k)
-		return old != nil && (addsRevocation(old.Revocations, k.Revocations) || trust.AddsRestriction(old.Trust, k.Trust))
+		return old != nil && (addsRevocation(old.Revocations, k.Revocations) || workload.AddsRestriction(old.Trust, k.Trust))
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // The same entries give the same results and state hash, whether they are applied in batches or one by one, and whether
@@ -182,7 +182,7 @@ func (h history) draw(rt *rapid.T, c *storepb.Command, index uint64) {
 		h[set.Issuer.Id] = index
 		setBody(c, set)
 		if deletes {
-			set.Issuer = trust.Removed(set.Issuer)
+			set.Issuer = workload.Removed(set.Issuer)
 		}
 	case 4:
 		age := rapid.Uint64Range(1, 3).Draw(rt, "age")

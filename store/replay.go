@@ -7,7 +7,7 @@ import (
 
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // CanBeReplayed reports whether applying the whole log again would recreate the stored lock-outs and issuers. Release
@@ -16,10 +16,10 @@ func (v *View) CanBeReplayed() (bool, error) {
 	issuers, errIssuers := v.allIssuers()
 	lockOuts, errLockOuts := listRegionRecords[storepb.LockOut](v, record.LockOutKey, "", math.MaxInt)
 	hasNewerClaim := slices.ContainsFunc(issuers, func(i *storepb.Issuer) bool {
-		return trust.HasNewerCharacter(i.NameClaim)
+		return workload.HasNewerCharacter(i.NameClaim)
 	})
 	hasNewerPerson := slices.ContainsFunc(lockOuts, func(l *storepb.LockOut) bool {
-		return trust.HasNewerCharacter(l.Person)
+		return workload.HasNewerCharacter(l.Person)
 	})
 	return !hasNewerClaim && !hasNewerPerson, errors.Join(errIssuers, errLockOuts)
 }

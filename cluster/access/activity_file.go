@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/durable"

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // ExchangeRequest asks for a session of a user in exchange for a workload's token.
@@ -125,7 +125,7 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	case t.issuer == nil || t.issuer.Removed:
 		return deny(otherIssuer, "the issuer of the trust in %s was removed", t.Describe())
 	case r.Issuer != "" && r.Issuer != t.issuer.Name && r.Issuer != t.issuer.Id:
-		if token.Issuer == t.issuer.Url && trust.Match(t.Subject, token.Subject) {
+		if token.Issuer == t.issuer.Url && workload.Match(t.Subject, token.Subject) {
 			return deny(otherIssuerName, "the request names the issuer %s, but the token fits the trust in %s: change or "+
 				"unset %s", r.Issuer, t.issuer.Name, protocol.EnvProviderARN)
 		}
@@ -133,7 +133,7 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 	case token.Issuer != t.issuer.Url:
 		return deny(otherIssuer, "the token's claim iss is %.200q, but that of the issuer %s is %q",
 			token.Issuer, t.issuer.Name, t.issuer.Url)
-	case !trust.Match(t.Subject, token.Subject):
+	case !workload.Match(t.Subject, token.Subject):
 		return deny(otherSubject, "the token's subject is %q, but the user trusts %q", token.Subject, t.Subject)
 	}
 	for _, claim := range t.Claims {
@@ -148,7 +148,7 @@ func checkExchange(parent *Identity, r *ExchangeRequest) *ExchangeDenial {
 		return deny(invalidToken, "issuer %s: %w", t.issuer.Name, err)
 	case !t.isActive:
 		return deny(revoked, "the trust in %q was removed", t.Describe())
-	case trust.Denies(t.Trust, token.Subject):
+	case workload.Denies(t.Trust, token.Subject):
 		return deny(revoked, "the subject %q was removed from the trust in %q", token.Subject, t.Describe())
 	case t.SessionsEndedMs != 0 && token.IssuedAt.UnixMilli() <= t.SessionsEndedMs:
 		return deny(revoked, "the user's sessions were ended at %s, and the token was not issued after that: the "+
@@ -186,13 +186,13 @@ func admit(v *store.View, parent *Identity, r *ExchangeRequest) (_ *Identity, er
 // checkCharacters denies a person whose subject or name no lock-out could have. A trust that has newer characters itself
 // still admits such people, and can have them as exceptions.
 func checkCharacters(v *store.View, t *storepb.Trust, p *storepb.Person) error {
-	if !trust.HasNewerCharacter(p.Subject+p.Name) || trust.HasNewerCharacter(t.Describe()) {
+	if !workload.HasNewerCharacter(p.Subject+p.Name) || workload.HasNewerCharacter(t.Describe()) {
 		return nil
 	}
 	for _, text := range []string{p.Subject, p.Name} {
-		stored, err := v.LockOut(trust.LockOutID(p.IssuerId, text))
-		if !trust.CanLockOut(text, stored) {
-			return cmp.Or[error](err, deny(invalidToken, "the token names %q: %w", text, trust.ErrNewerCharacter))
+		stored, err := v.LockOut(workload.LockOutID(p.IssuerId, text))
+		if !workload.CanLockOut(text, stored) {
+			return cmp.Or[error](err, deny(invalidToken, "the token names %q: %w", text, workload.ErrNewerCharacter))
 		}
 	}
 	return nil

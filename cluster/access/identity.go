@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/policy"
 	"meridian/store/storepb"

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

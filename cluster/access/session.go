@@ -12,10 +12,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // A session token is sessionTokenPrefix, which has the version of the format, and a storepb.Session in Base64.
@@ -117,7 +117,7 @@ func newSessionIdentity(parent *Identity, token string, s *storepb.Session) *Ide
 			grants:  t.grants,
 		},
 	}
-	id.Session.IsRevoked = !t.isActive || !trust.Admits(t.Trust, s.Subject) || s.SessionsEndedMs < t.SessionsEndedMs ||
+	id.Session.IsRevoked = !t.isActive || !workload.Admits(t.Trust, s.Subject) || s.SessionsEndedMs < t.SessionsEndedMs ||
 		time.UnixMilli(s.IssuedMs).Before(t.restored)
 	return id
 }

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // largestSession returns a session (a workload's temporary credentials) with every field at its maximum size.
@@ -20,7 +20,7 @@ func largestSession() *storepb.Session {
 	return &storepb.Session{
 		TrustId:         "MRDU" + strings.Repeat("A", 20),
 		AccessKeyId:     protocol.SessionKeyPrefix + strings.Repeat("A", 26),
-		Subject:         strings.Repeat("s", trust.MaxSubjectBytes),
+		Subject:         strings.Repeat("s", workload.MaxSubjectBytes),
 		Name:            strings.Repeat("n", 64),
 		IssuedMs:        math.MaxInt64,
 		ExpiresMs:       math.MaxInt64,

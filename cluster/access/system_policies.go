@@ -3,7 +3,7 @@ package access
 import (
 	"sync"
 
-	"meridian/cluster/api/policycatalog"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/store/policy"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 	"meridian/cluster/oidc"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"

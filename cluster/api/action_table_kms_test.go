@@ -11,8 +11,8 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/protocol/errorkind"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/errorkind"
 )
 
 // documents is the reference description of the API in testdata, which the action table must match.

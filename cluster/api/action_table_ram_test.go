@@ -9,8 +9,8 @@ import (
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/actions/ram"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // The server's tables of RAM and STS actions must agree with testdata/ram-actions.json, the reference description of

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // testdata/wire-samples has requests that were recorded from real clients. All must pass the validation of parameters,

@@ -6,7 +6,7 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 var (

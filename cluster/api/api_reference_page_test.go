@@ -16,10 +16,10 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/protocol/errorkind"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/errorkind"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -121,12 +121,12 @@ These actions administer a region, search its [audit log](guides/audit.md), and 
 		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, laterAnchor(a.Name), a.Kind, permissions(&a))
 	}
 	fmt.Fprintf(b, `
-A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and takes its parameters in the query string. The response contains rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` defines the row format. An error in one row is returned as that row's outcome, with a code and a message, and does not affect other rows. An error in the call as a whole is returned like any other API error. Permissions and key state are checked for each row.
+A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and takes its parameters in the query string. The response contains rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/protocol/rows`"+` defines the row format. An error in one row is returned as that row's outcome, with a code and a message, and does not affect other rows. An error in the call as a whole is returned like any other API error. Permissions and key state are checked for each row.
 
 The source region encrypts data keys to the destination's transport key with HPKE (RFC 9180, MLKEM768-P256, HKDF-SHA-256, AES-256-GCM), and binds the message to both regions. The migration client cannot decrypt this message. However, it chooses the destination key, so it can read the data keys if it has permission to decrypt or export with any key in the destination.
 
 Both regions return a tag for each data key: the first 16 bytes of an HMAC-SHA-256. The source generates a random HMAC key for each call, and encrypts it to the destination. The message does not prove its sender, so a permitted caller can also send the destination an HMAC key of its own choice. The destination decrypts the ciphertext that it has just created and computes its tag from the result. Equal tags therefore mean equal data keys.
-`, batch.ContentType, batch.MaxRows, batch.MaxBytes)
+`, rows.ContentType, rows.MaxRows, rows.MaxBytes)
 	for i := range meridianActions {
 		documentAction(b, &meridianActions[i])
 	}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	meridian "meridian/crypto"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

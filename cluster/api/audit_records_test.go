@@ -12,11 +12,11 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
@@ -232,9 +232,9 @@ func TestMigrationBatchHasOneRecordThatCountsRowsByKeyVersion(t *testing.T) {
 	h.ok(t, "DisableKey", params{"KeyId": disabledKey})
 
 	// The batch's body is a public key followed by rows. Keep the fixture's public key, and replace the rows.
-	publicKey := batch.NewReader([]byte(p[rowsParam])).Bytes()
-	rows := sealedBody(t, ofFirstVersion, ofDisabledKey, ofSecondVersion, ofFirstVersion, withWrongContext)
-	p[rowsParam] = string(append(batch.AppendBytes(nil, publicKey), rows...))
+	publicKey := rows.NewReader([]byte(p[rowsParam])).Bytes()
+	items := sealedBody(t, ofFirstVersion, ofDisabledKey, ofSecondVersion, ofFirstVersion, withWrongContext)
+	p[rowsParam] = string(append(rows.AppendBytes(nil, publicKey), items...))
 	// With this hook set, the server runs every read of the state twice. No row may be counted twice because of that.
 	h.again = func() {}
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // searches searches the audit log, and returns the request ids of the matching records.

@@ -16,8 +16,8 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/auth"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/crypto/fuzztest"
 )

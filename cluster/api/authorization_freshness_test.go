@@ -8,8 +8,8 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

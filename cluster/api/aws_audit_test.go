@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A dry run of Verify or VerifyMac must not be audited as a success. Its outcome is DryRunOperationError for a valid

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/aws"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

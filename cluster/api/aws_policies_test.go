@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/awspolicy"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 const (

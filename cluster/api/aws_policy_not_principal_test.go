@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // denyAllBut returns a statement of an AWS key policy that denies an action to everyone except the given users.

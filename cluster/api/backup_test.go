@@ -12,9 +12,9 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

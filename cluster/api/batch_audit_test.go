@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
+	"meridian/cluster/protocol"
 )
 
 // isFoundByKey reports whether an audit search for a key finds the request that got the given response.

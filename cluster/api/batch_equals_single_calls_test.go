@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storetest/tier"
 )

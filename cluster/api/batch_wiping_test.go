@@ -4,9 +4,9 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
 	"meridian/cluster/clustertest/leftover"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storetest/tier"
@@ -68,7 +68,7 @@ func TestBatchesAreWiped(t *testing.T) {
 	tagKey := leftover.New(crypto.TagKeyBytes)
 	dataKey := leftover.New(48)
 	last := leftover.New(48)
-	var rows []sealed
+	var items []sealed
 	wantTwoSuccesses := func(t *testing.T, all []outcome) {
 		t.Helper()
 		if len(all) != 2 || all[0].code != "" || all[1].code != "" {
@@ -95,24 +95,24 @@ func TestBatchesAreWiped(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			all := outcomes(t, batch.NewReader(response), true)
+			all := outcomes(t, rows.NewReader(response), true)
 			wantTwoSuccesses(t, all)
-			rows = []sealed{{all[0].blob, ``}, {all[1].blob, ``}}
+			items = []sealed{{all[0].blob, ``}, {all[1].blob, ``}}
 		})
 	})
 	t.Run("TagDataKeys", func(t *testing.T) {
 		wantWipedAfter(t, func() {
 			message := b.message(t, crypto.CarriesTagKey, tagKey)
-			response, err := b.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, rows...)...))
+			response, err := b.rows(t, "TagDataKeys", append(rows.AppendMessage(nil, message), sealedBody(t, items...)...))
 			if err != nil {
 				t.Fatal(err)
 			}
-			wantTwoSuccesses(t, outcomes(t, batch.NewReader(response), false))
+			wantTwoSuccesses(t, outcomes(t, rows.NewReader(response), false))
 		})
 	})
 	t.Run("ExportDataKeys", func(t *testing.T) {
 		wantWipedAfter(t, func() {
-			message, all := b.export(t, b.exportBody(t, rows...))
+			message, all := b.export(t, b.exportBody(t, items...))
 			wantTwoSuccesses(t, all)
 			// The export has generated a new HMAC key for the rows' checksums. Decrypt the exported message to get that
 			// key, so that the heap can be searched for it.

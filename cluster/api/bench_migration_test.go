@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/api/batch"
+	"meridian/cluster/protocol/rows"
 )
 
 // benchmarkRows reports the time per row of a migration action on 500 data keys of 32 bytes, including client and HTTP.
@@ -11,18 +11,18 @@ func benchmarkRows(b *testing.B, prepare func(h *batches, rows []sealed) (action
 	h := newBatches(b)
 	h.allowManyNonces()
 	row := sealed{h.encrypt(b, h.newKey(b), "0123456789abcdef0123456789abcdef", "EncryptionContext", `{"app":"pay"}`), `{"app":"pay"}`}
-	rows := make([]sealed, batch.MaxRows)
-	for i := range rows {
-		rows[i] = row
+	items := make([]sealed, rows.MaxRows)
+	for i := range items {
+		items[i] = row
 	}
-	action, body, changes := prepare(h, rows)
+	action, body, changes := prepare(h, items)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := h.rows(b, action, body, changes...); err != nil {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*batch.MaxRows), "ns/row")
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*rows.MaxRows), "ns/row")
 }
 
 func BenchmarkExportDataKeys(b *testing.B) {
@@ -44,8 +44,8 @@ func BenchmarkImportDataKeys(b *testing.B) {
 }
 
 func BenchmarkTagDataKeys(b *testing.B) {
-	benchmarkRows(b, func(h *batches, rows []sealed) (string, []byte, []string) {
-		message, _ := h.export(b, h.exportBody(b, rows...), "Carries", "tags")
-		return "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(b, rows...)...), nil
+	benchmarkRows(b, func(h *batches, items []sealed) (string, []byte, []string) {
+		message, _ := h.export(b, h.exportBody(b, items...), "Carries", "tags")
+		return "TagDataKeys", append(rows.AppendMessage(nil, message), sealedBody(b, items...)...), nil
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // CheckPermissions is the dry run of a write. For every write action, it must return the same denial as the write

@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 const clockCheckInterval = 2 * time.Second

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 )
 
 // skewedNode is a node whose clock is ahead of the harness's, by which callers date their requests.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Concurrent requests share pooled buffers and views of the state. Each caller must get its own plaintext back, while

@@ -12,8 +12,8 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 )

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

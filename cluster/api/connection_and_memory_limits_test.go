@@ -18,9 +18,9 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 )
 
 // loadedServer is a server on a real socket, for the tests of its limits on connections and memory. It accepts the

@@ -11,8 +11,8 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 )
 
 func TestConsistencyHeadersAreValidated(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
@@ -129,23 +129,23 @@ func TestCorruptRecordFailsOnlyItsRow(t *testing.T) {
 			t.Errorf("%s: the rows have the codes %q, want %q", action, got, want)
 		}
 	}
-	rows := []sealed{{blob: f.lost}, {blob: f.intact}}
-	message, exported := f.export(t, f.exportBody(t, rows...), "Carries", "tags")
+	items := []sealed{{blob: f.lost}, {blob: f.intact}}
+	message, exported := f.export(t, f.exportBody(t, items...), "Carries", "tags")
 	wantFirstFails("ExportDataKeys", exported)
 
-	response, err := f.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, rows...)...))
+	response, err := f.rows(t, "TagDataKeys", append(rows.AppendMessage(nil, message), sealedBody(t, items...)...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantFirstFails("TagDataKeys", outcomes(t, batch.NewReader(response), false))
+	wantFirstFails("TagDataKeys", outcomes(t, rows.NewReader(response), false))
 
-	message, _ = f.export(t, f.exportBody(t, rows[1], rows[1]))
+	message, _ = f.export(t, f.exportBody(t, items[1], items[1]))
 	body := importBody(t, message, sealedFor{key: f.region.key}, sealedFor{key: f.intactKey})
 	response, err = f.rows(t, "ImportDataKeys", body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantFirstFails("ImportDataKeys", outcomes(t, batch.NewReader(response), true))
+	wantFirstFails("ImportDataKeys", outcomes(t, rows.NewReader(response), true))
 }
 
 // A request needs a key that is corrupt on this node. Each case sets the status of the region's other node. If that

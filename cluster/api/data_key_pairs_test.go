@@ -11,7 +11,7 @@ import (
 	"crypto/x509"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 const describedKeys = "Users.User[].AccessKeys.AccessKey[]."

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A dry run always returns an error. Its code is DryRunOperationError if the real call would succeed, ValidationError

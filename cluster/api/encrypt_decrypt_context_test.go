@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Two encryption contexts are equal if they have the same entries. Order, white space and JSON escapes do not matter,

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // wantProblem checks that ExplainRefusal gives a problem with this text for a request, and that the audit record does

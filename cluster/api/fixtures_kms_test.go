@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // fixture prepares the state that an action needs, and returns valid parameters for the action, including all optional

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -59,9 +59,9 @@ func rowFixture(carries string, body func(tb testing.TB, message []byte, key str
 		public := unb64(tb, h.ok(tb, "GetTransportKey", nil).text("PublicKey"))
 		row := sealed{h.encrypt(tb, key, "x"), ``}
 		p := params{"KeyId": key, "From": testRegionID, "To": testRegionID, "TransportKeyVersion": "1", "Carries": carries}
-		p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(tb, row)...))
+		p[rowsParam] = string(append(rows.AppendBytes(nil, public), sealedBody(tb, row)...))
 		if body != nil {
-			p[rowsParam] = string(body(tb, batch.NewReader([]byte(h.ok(tb, "ExportDataKeys", p).raw)).Message(), key, row))
+			p[rowsParam] = string(body(tb, rows.NewReader([]byte(h.ok(tb, "ExportDataKeys", p).raw)).Message(), key, row))
 		}
 		return p
 	}
@@ -129,7 +129,7 @@ var moreFixtures = map[string]fixture{
 		return importBody(tb, message, sealedFor{key, ``})
 	}),
 	"TagDataKeys": rowFixture("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
-		return append(batch.AppendMessage(nil, message), sealedBody(tb, row)...)
+		return append(rows.AppendMessage(nil, message), sealedBody(tb, row)...)
 	}),
 	// These parameters have no KeyId, because the permission to search covers the whole audit log.
 	"SearchAuditTrail": func(testing.TB, *harness) params {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/batch"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -154,23 +154,23 @@ func awsFieldsOf(request params) fields {
 
 // sendRows calls a migration action, with this region as both source and destination. It returns the response and the
 // error code of each row.
-func (r *guardRegion) sendRows(t *testing.T, caller *harness, action string, rows []params) (reply, []string) {
+func (r *guardRegion) sendRows(t *testing.T, caller *harness, action string, items []params) (reply, []string) {
 	t.Helper()
 	var blobs []sealed
 	var destinations []sealedFor
-	for _, row := range rows {
+	for _, row := range items {
 		blobs = append(blobs, sealed{blob: row["CiphertextBlob"], context: row["EncryptionContext"]})
 		destinations = append(destinations, sealedFor{key: row["KeyId"], context: row["EncryptionContext"]})
 	}
-	shape := exportShape{carries: rows[0]["Carries"], rows: len(rows)}
+	shape := exportShape{carries: items[0]["Carries"], rows: len(items)}
 	var body []byte
 	switch action {
 	case "ExportDataKeys":
-		body = append(batch.AppendBytes(nil, r.transport), sealedBody(t, blobs...)...)
+		body = append(rows.AppendBytes(nil, r.transport), sealedBody(t, blobs...)...)
 	case "ImportDataKeys":
 		body = importBody(t, r.exportedMessage(t, shape), destinations...)
 	case "TagDataKeys":
-		body = append(batch.AppendMessage(nil, r.exportedMessage(t, shape)), sealedBody(t, blobs...)...)
+		body = append(rows.AppendMessage(nil, r.exportedMessage(t, shape)), sealedBody(t, blobs...)...)
 	}
 	response := caller.call(t, action, params{
 		"From":                testRegionID,
@@ -182,7 +182,7 @@ func (r *guardRegion) sendRows(t *testing.T, caller *harness, action string, row
 	if response.code != "" {
 		return response, nil
 	}
-	reader := batch.NewReader([]byte(response.raw))
+	reader := rows.NewReader([]byte(response.raw))
 	if action == "ExportDataKeys" {
 		reader.Message()
 	}
@@ -203,7 +203,7 @@ func (r *guardRegion) exportedMessage(t *testing.T, shape exportShape) []byte {
 			"Carries":           shape.carries,
 		}
 		response, _ := r.sendRows(t, r.root(), "ExportDataKeys", slices.Repeat([]params{row}, shape.rows))
-		r.messages[shape] = batch.NewReader([]byte(response.raw)).Message()
+		r.messages[shape] = rows.NewReader([]byte(response.raw)).Message()
 	}
 	return r.messages[shape]
 }

@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/aws"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // guardCase is one reason to reject the use of a key, with the error codes that it causes in both APIs.

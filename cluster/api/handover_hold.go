@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"meridian/cluster/fairshare"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/base/wait"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // These names, limits and messages duplicate the product's on purpose, so that the tests fail if the product's change.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 )
 
 // requestStyle selects a request's HTTP method, signature version and response format.
@@ -191,7 +191,7 @@ func (h *harness) send(tb testing.TB, s *Server, w requestStyle, request *http.R
 	r := reply{status: recorder.Code, raw: recorder.Body.String(), header: recorder.Header()}
 	var err error
 	switch {
-	case r.header.Get("Content-Type") == batch.ContentType, r.header.Get("Content-Type") == actions.BackupContentType:
+	case r.header.Get("Content-Type") == rows.ContentType, r.header.Get("Content-Type") == actions.BackupContentType:
 	case w.xml:
 		r.body, err = readXML(r.raw)
 	default:

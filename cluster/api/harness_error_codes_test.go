@@ -13,7 +13,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -77,18 +77,18 @@ func (b *batches) rows(tb testing.TB, action string, body []byte, changes ...str
 type sealed struct{ blob, context string }
 
 // exportBody builds the body of an export request.
-func (b *batches) exportBody(tb testing.TB, rows ...sealed) []byte {
-	return append(batch.AppendBytes(nil, b.public), sealedBody(tb, rows...)...)
+func (b *batches) exportBody(tb testing.TB, items ...sealed) []byte {
+	return append(rows.AppendBytes(nil, b.public), sealedBody(tb, items...)...)
 }
 
 // sealedBody encodes rows for a request body. A blob that is not Base64 is sent as it is.
-func sealedBody(tb testing.TB, rows ...sealed) (body []byte) {
-	for _, row := range rows {
+func sealedBody(tb testing.TB, items ...sealed) (body []byte) {
+	for _, row := range items {
 		blob, err := base64.StdEncoding.DecodeString(row.blob)
 		if err != nil {
 			blob = []byte(row.blob)
 		}
-		body = batch.AppendBytes(batch.AppendBytes(body, blob), canonicalOf(tb, row.context))
+		body = rows.AppendBytes(rows.AppendBytes(body, blob), canonicalOf(tb, row.context))
 	}
 	return body
 }
@@ -104,14 +104,14 @@ func canonicalOf(tb testing.TB, text string) []byte {
 
 // importBody builds the body of an ImportDataKeys request. The parameter message holds the exported data keys. Each row
 // gives the destination key and encryption context for one of them.
-func importBody(tb testing.TB, message []byte, rows ...sealedFor) []byte {
-	body := batch.AppendMessage(nil, message)
-	for _, row := range rows {
+func importBody(tb testing.TB, message []byte, items ...sealedFor) []byte {
+	body := rows.AppendMessage(nil, message)
+	for _, row := range items {
 		id, ok := crypto.ParseKeyID(row.key)
 		if !ok {
 			tb.Fatalf("%q is not a key id", row.key)
 		}
-		body = batch.AppendBytes(append(body, id[:]...), canonicalOf(tb, row.context))
+		body = rows.AppendBytes(append(body, id[:]...), canonicalOf(tb, row.context))
 	}
 	return body
 }
@@ -128,7 +128,7 @@ type outcome struct {
 
 // outcomes parses the rows of a response. Pass true as the last argument for ImportDataKeys, whose successful rows also
 // have a ciphertext.
-func outcomes(tb testing.TB, r *batch.Reader, blobs bool) (all []outcome) {
+func outcomes(tb testing.TB, r *rows.Reader, blobs bool) (all []outcome) {
 	tb.Helper()
 	for r.More() {
 		tag, rowErr := r.Outcome()
@@ -154,7 +154,7 @@ func (b *batches) export(tb testing.TB, body []byte, changes ...string) (message
 	if err != nil {
 		tb.Fatal(err)
 	}
-	r := batch.NewReader(response)
+	r := rows.NewReader(response)
 	message = r.Message()
 	return message, outcomes(tb, r, false)
 }

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

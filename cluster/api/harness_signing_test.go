@@ -18,8 +18,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol/rows"
 )
 
 func newNonce() string {
@@ -34,11 +34,11 @@ const rowsParam = "(rows)"
 
 // request returns a signed request.
 func (h *harness) request(w requestStyle, action string, p params) *http.Request {
-	if rows, ok := p[rowsParam]; ok {
+	if items, ok := p[rowsParam]; ok {
 		r := httptest.NewRequest(http.MethodPost, "http://"+testHost+"/?"+query(with(p, rowsParam, "-")),
-			strings.NewReader(rows))
-		r.Header.Set("Content-Type", batch.ContentType)
-		return h.signV3(r, action, rows)
+			strings.NewReader(items))
+		r.Header.Set("Content-Type", rows.ContentType)
+		return h.signV3(r, action, items)
 	}
 	if w.v3 {
 		return h.requestV3(w, action, p)

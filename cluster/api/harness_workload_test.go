@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

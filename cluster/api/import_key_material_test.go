@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/emmansun/gmsm/sm2"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // formFixture has a valid request for each action that takes an encryption context. The ciphertexts in those requests

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

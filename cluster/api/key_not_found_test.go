@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // In every action, an unknown key, an unknown alias and an unknown version each get their own error code. A parameter

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A key's scheduled deletion has taken place, but the key is not purged yet. The ordinary actions must no longer find

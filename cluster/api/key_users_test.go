@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // conditionsOf parses a response of ListKeyUsers. It maps "USER ACTION" to the condition under which that user may call

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // The region's limits are three keys and ten key versions. Rotation of the first key is rejected once it has eight

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/custody"
-	"meridian/crypto/seal"
+	"meridian/cluster/protocol"
+	"meridian/store/seal"
 )
 
 func describeKeyring(t *testing.T, h *harness) (k protocol.Keyring) {

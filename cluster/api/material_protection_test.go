@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 func TestDeletionProtectionCoversImportedMaterial(t *testing.T) {

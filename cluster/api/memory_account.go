@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol/rows"
 )
 
 const (
@@ -84,7 +84,7 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 	var err error
 	a.owner, err = a.conn.BeginRequest(r)
 	mayBeLarge := r.ContentLength > wire.MaxBodyBytes || r.ContentLength < 0
-	if mayBeLarge || wire.Header(r, "Content-Type") == batch.ContentType {
+	if mayBeLarge || wire.Header(r, "Content-Type") == rows.ContentType {
 		a.owner += " with batches" // so that large bodies do not evict other clients at the same address
 	}
 	a.overConnLimit = err != nil

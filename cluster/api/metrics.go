@@ -11,8 +11,8 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/conns"
-	"meridian/cluster/api/protocol"
 	nodemetrics "meridian/cluster/internal/metrics"
+	"meridian/cluster/protocol"
 )
 
 const (

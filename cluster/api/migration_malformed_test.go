@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -39,11 +39,11 @@ func TestMigrationSaysWhichPartOfABodyIsMalformed(t *testing.T) {
 		return importBody(t, b.messageOf(t, crypto.CarriesDataKeys, plaintext), sealedFor{key, ``})
 	}
 	tagging := func(plaintext []byte) []byte {
-		return append(batch.AppendMessage(nil, b.messageOf(t, crypto.CarriesTagKey, plaintext)), sealedBody(t, row)...)
+		return append(rows.AppendMessage(nil, b.messageOf(t, crypto.CarriesTagKey, plaintext)), sealedBody(t, row)...)
 	}
 	valid := map[string][]byte{
 		"ExportDataKeys": b.exportBody(t, row),
-		"ImportDataKeys": importing(batch.AppendBytes(slices.Clone(tagKey), "data key")),
+		"ImportDataKeys": importing(rows.AppendBytes(slices.Clone(tagKey), "data key")),
 		"TagDataKeys":    tagging(tagKey),
 	}
 	for action, body := range valid {
@@ -90,12 +90,12 @@ func TestImportRejectsAnEmptyOrOversizedDataKey(t *testing.T) {
 		protocol.MaxPlaintextBytes:     "",
 		protocol.MaxPlaintextBytes + 1: protocol.CodeInvalidParameter,
 	} {
-		plaintext := batch.AppendBytes(make([]byte, crypto.TagKeyBytes), make([]byte, size))
+		plaintext := rows.AppendBytes(make([]byte, crypto.TagKeyBytes), make([]byte, size))
 		response, err := b.rows(t, "ImportDataKeys", importBody(t, b.messageOf(t, crypto.CarriesDataKeys, plaintext), target))
 		if err != nil {
 			t.Fatalf("with a data key of %d bytes, the whole call failed: %v", size, err)
 		}
-		if got := outcomes(t, batch.NewReader(response), true)[0].code; got != want {
+		if got := outcomes(t, rows.NewReader(response), true)[0].code; got != want {
 			t.Errorf("a data key of %d bytes gets the code %q, want %q", size, got, want)
 		}
 	}

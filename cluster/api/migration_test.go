@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
@@ -33,7 +33,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 			ofDisabled := b.encrypt(t, disabled, "x")
 			b.ok(t, "DisableKey", params{"KeyId": disabled})
 			large := strings.Repeat("k", protocol.DefaultMaxPlaintextBytes)
-			rows := []sealed{
+			items := []sealed{
 				{b.encrypt(t, from, "first", "EncryptionContext", `{"a":"1","b":"2"}`), `{"b":"2","a":"1"}`},
 				{"no blob", ``},
 				{b.encrypt(t, sm4, "second"), ``},
@@ -41,7 +41,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 				{ofDisabled, ``},
 				{b.encrypt(t, from, large), `{}`},
 			}
-			message, exported := b.export(t, b.exportBody(t, rows...))
+			message, exported := b.export(t, b.exportBody(t, items...))
 			wantCodes := []string{"", protocol.CodeInvalidParameter, "", protocol.CodeInvalidParameter, protocol.CodeRejectedDisabled, ""}
 			for i, o := range exported {
 				if o.code != wantCodes[i] {
@@ -53,7 +53,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			imported := outcomes(t, batch.NewReader(response), true)
+			imported := outcomes(t, rows.NewReader(response), true)
 			if len(imported) != 3 {
 				t.Fatalf("%d outcomes; want 3", len(imported))
 			}
@@ -93,7 +93,7 @@ func TestImportDataKeysRejectsRowsIndividually(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if all := outcomes(t, batch.NewReader(response), true); len(all) != 2 || all[0].code != code || all[1].code != "" {
+		if all := outcomes(t, rows.NewReader(response), true); len(all) != 2 || all[0].code != code || all[1].code != "" {
 			t.Errorf("key %s: got the rows %+v; want %s for the first, and success for the second", key, all, code)
 		}
 		// A dry run fails as a whole, with the code of the rejected row.
@@ -102,14 +102,14 @@ func TestImportDataKeysRejectsRowsIndividually(t *testing.T) {
 		}
 	}
 	message, _ := b.export(t, b.exportBody(t, sealed{b.encrypt(t, from, "x"), ``}))
-	body := batch.AppendMessage(nil, message)
+	body := rows.AppendMessage(nil, message)
 	id, _ := crypto.ParseKeyID(to)
-	body = batch.AppendBytes(append(body, id[:]...), "not canonical")
+	body = rows.AppendBytes(append(body, id[:]...), "not canonical")
 	response, err := b.rows(t, "ImportDataKeys", body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all := outcomes(t, batch.NewReader(response), true); len(all) != 1 || all[0].code != protocol.CodeInvalidParameter {
+	if all := outcomes(t, rows.NewReader(response), true); len(all) != 1 || all[0].code != protocol.CodeInvalidParameter {
 		t.Errorf("with a malformed context: got the rows %+v; want one with InvalidParameter", all)
 	}
 }
@@ -127,12 +127,12 @@ func TestTagsAreEqualOnlyForTheSameDataKeyAndRow(t *testing.T) {
 		t.Errorf("the message has %d bytes; want %d, for only the tags' HMAC key",
 			len(message), crypto.TransportOverhead+crypto.TagKeyBytes)
 	}
-	rows := sealedBody(t, sealed{same, `{"a":"b"}`}, sealed{other, ``}, sealed{"no blob", ``})
-	response, err := b.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), rows...))
+	items := sealedBody(t, sealed{same, `{"a":"b"}`}, sealed{other, ``}, sealed{"no blob", ``})
+	response, err := b.rows(t, "TagDataKeys", append(rows.AppendMessage(nil, message), items...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	destination := outcomes(t, batch.NewReader(response), false)
+	destination := outcomes(t, rows.NewReader(response), false)
 	if destination[0].tag != source[0].tag {
 		t.Errorf("the same data key has the tags %x and %x; want them equal", source[0].tag, destination[0].tag)
 	}
@@ -171,7 +171,7 @@ func TestMigrationRejectsAlteredOrMisusedMessages(t *testing.T) {
 		"from another region":  {"ImportDataKeys", importBody(t, message, target), []string{"From", "cn-shanghai"}, malformed},
 		"of another version":   {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "2"}, invalid},
 		"tags as data keys":    {"ImportDataKeys", importBody(t, tagKey, target), nil, malformed},
-		"data keys as tags":    {"TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, row)...), nil, malformed},
+		"data keys as tags":    {"TagDataKeys", append(rows.AppendMessage(nil, message), sealedBody(t, row)...), nil, malformed},
 		"more rows than keys":  {"ImportDataKeys", importBody(t, message, target, target), nil, malformed},
 		"fewer rows than keys": {"ImportDataKeys", importBody(t, message), nil, malformed},
 		"no message":           {"ImportDataKeys", []byte{1}, nil, malformed},
@@ -200,19 +200,19 @@ func TestRowWithTheWrongAlgorithmDoesNotAffectOtherRows(t *testing.T) {
 	raw := unb64(t, right)
 	raw[1] = byte(crypto.AlgorithmXSM4GCM) // the header's second byte names the algorithm
 	wrong := base64.StdEncoding.EncodeToString(raw)
-	for _, rows := range [][]sealed{{{wrong, ``}, {right, ``}}, {{right, ``}, {wrong, ``}, {right, ``}}} {
-		message, exported := b.export(t, b.exportBody(t, rows...), "Carries", "tags")
-		response, err := b.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, rows...)...))
+	for _, items := range [][]sealed{{{wrong, ``}, {right, ``}}, {{right, ``}, {wrong, ``}, {right, ``}}} {
+		message, exported := b.export(t, b.exportBody(t, items...), "Carries", "tags")
+		response, err := b.rows(t, "TagDataKeys", append(rows.AppendMessage(nil, message), sealedBody(t, items...)...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for action, all := range map[string][]outcome{
 			"ExportDataKeys": exported,
-			"TagDataKeys":    outcomes(t, batch.NewReader(response), false),
+			"TagDataKeys":    outcomes(t, rows.NewReader(response), false),
 		} {
-			for i, row := range rows {
+			for i, row := range items {
 				if want := map[string]string{wrong: protocol.CodeInvalidParameter}[row.blob]; all[i].code != want {
-					t.Errorf("%s: row %d of %d: %q; want %q", action, i, len(rows), all[i].code, want)
+					t.Errorf("%s: row %d of %d: %q; want %q", action, i, len(items), all[i].code, want)
 				}
 			}
 		}
@@ -239,25 +239,25 @@ func TestMigrationBatchLimitsRowsAndBytes(t *testing.T) {
 	tier.Slow(t)
 	b := newBatches(t)
 	row := sealed{b.encrypt(t, b.newKey(t), "x"), ``}
-	many := make([]sealed, batch.MaxRows+1)
+	many := make([]sealed, rows.MaxRows+1)
 	for i := range many {
 		many[i] = row
 	}
-	if _, all := b.export(t, b.exportBody(t, many[:batch.MaxRows]...)); len(all) != batch.MaxRows {
-		t.Errorf("%d outcomes of %d rows", len(all), batch.MaxRows)
+	if _, all := b.export(t, b.exportBody(t, many[:rows.MaxRows]...)); len(all) != rows.MaxRows {
+		t.Errorf("%d outcomes of %d rows", len(all), rows.MaxRows)
 	}
 	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a row too many: %v; want code ParseRequestParameterException", err)
 	}
 
-	// Fill a body to exactly batch.MaxBytes with invalid ciphertexts. Each row also has two length prefixes of 2 bytes.
+	// Fill a body to exactly rows.MaxBytes with invalid ciphertexts. Each row also has two length prefixes of 2 bytes.
 	// The rows fail one by one, but the call as a whole succeeds.
 	body := b.exportBody(t)
-	for len(body)+2+65000+2 <= batch.MaxBytes {
-		body = batch.AppendBytes(batch.AppendBytes(body, make([]byte, 65000)), "")
+	for len(body)+2+65000+2 <= rows.MaxBytes {
+		body = rows.AppendBytes(rows.AppendBytes(body, make([]byte, 65000)), "")
 	}
-	body = batch.AppendBytes(batch.AppendBytes(body, make([]byte, batch.MaxBytes-len(body)-4)), "")
-	if len(body) != batch.MaxBytes {
+	body = rows.AppendBytes(rows.AppendBytes(body, make([]byte, rows.MaxBytes-len(body)-4)), "")
+	if len(body) != rows.MaxBytes {
 		t.Fatalf("a body of %d bytes; want batch.MaxBytes", len(body))
 	}
 	b.export(t, body)
@@ -273,7 +273,7 @@ func TestMigrationActionsNeedRowsAndMeridiansAPIVersion(t *testing.T) {
 	if errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("ExportDataKeys with a form instead of rows: got %v; want ParseRequestParameterException", err)
 	}
-	if want := "needs a body of type " + batch.ContentType; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "needs a body of type " + rows.ContentType; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("ExportDataKeys with a form instead of rows: got %v; want it to contain %q", err, want)
 	}
 	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); errorCode(err) != protocol.CodeParseRequestParameterException {
@@ -340,7 +340,7 @@ func TestMigrationIsAuthorizedRowByRow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, o := range append(all, outcomes(t, batch.NewReader(response), true)...) {
+	for i, o := range append(all, outcomes(t, rows.NewReader(response), true)...) {
 		if o.code != protocol.CodeForbiddenNoPermission {
 			t.Errorf("row %d has the code %q; want %s", i, o.code, protocol.CodeForbiddenNoPermission)
 		}

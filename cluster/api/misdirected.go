@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // encryptsUnder checks which key a single call, a batch and an AWS call use for a name, and which key their audit

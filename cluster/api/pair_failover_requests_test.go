@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // failoverFixture is a pair of regions for tests of a failover. Clients address region a, but their requests arrive in

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/pair"

@@ -3,8 +3,8 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 )
 
 // homeRegionIs checks the error's Details.HomeRegion, which is the region in which the caller should retry. If the

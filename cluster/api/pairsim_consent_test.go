@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // While region a is cut off, region b declares it lost, and deletes a key that is still enabled in region a. Merging

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/policy"

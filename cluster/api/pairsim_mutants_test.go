@@ -54,7 +54,7 @@ var pairMutants = []pairMutant{
 	},
 	{
 		"status ignores pending changes", "TestStatusIsNotReadyWhileChangesArePending", regionsDisagree,
-		mutant.Edit{Path: "cluster/api/protocol", Old: "b.Pending.Total() == 0 && b.Problems", New: "b.Problems"},
+		mutant.Edit{Path: "cluster/protocol", Old: "b.Pending.Total() == 0 && b.Problems", New: "b.Problems"},
 	},
 	{
 		"a rejoin never ends", "TestRegionRejoinsWithItsDataFromBackupOrEmpty", isStuck,

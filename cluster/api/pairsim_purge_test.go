@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/jobs"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

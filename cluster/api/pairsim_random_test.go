@@ -9,7 +9,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )

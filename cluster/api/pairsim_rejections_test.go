@@ -12,8 +12,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/storepb"

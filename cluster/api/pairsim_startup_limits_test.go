@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/storetest/memdir"

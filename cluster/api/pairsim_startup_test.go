@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/storepb"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // After two regions are unpaired, a background job marks each key as unpaired. A change of a key's state must have the

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/pair"
 	"meridian/store/storepb"

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

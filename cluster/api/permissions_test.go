@@ -8,9 +8,9 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store/storetest/tier"
 )
@@ -37,8 +37,8 @@ func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 func (h *harness) try(tb testing.TB, action string, p params) reply {
 	tb.Helper()
 	r := h.call(tb, action, p)
-	if r.header.Get("Content-Type") == batch.ContentType {
-		rows := batch.NewReader([]byte(r.raw))
+	if r.header.Get("Content-Type") == rows.ContentType {
+		rows := rows.NewReader([]byte(r.raw))
 		if action == "ExportDataKeys" {
 			rows.Message()
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Some clients send a Plaintext that is not Base64. Decrypt returns such text unchanged.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A key policy denies Encrypt to a user, who is then deleted. A new user of the same name must still be denied that

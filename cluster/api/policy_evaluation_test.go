@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 )
 
 // wantEncryptAllowed requires that Encrypt succeeds or is denied, as the parameter allowed says.
@@ -330,11 +330,11 @@ func TestEachRowOfABatchIsAuthorizedWithItsOwnContext(t *testing.T) {
 	root := newBatches(t)
 	key := root.newKey(t)
 	b := root.as(t, root.newUser(t, allow("kms:*", "*", forApp("pay"))))
-	var rows []sealed
+	var items []sealed
 	var targets []sealedFor
 	contexts := []string{shop, pay, shop, ``, pay}
 	for _, context := range contexts {
-		rows = append(rows, sealed{root.encrypt(t, key, "x", "EncryptionContext", context), context})
+		items = append(items, sealed{root.encrypt(t, key, "x", "EncryptionContext", context), context})
 		targets = append(targets, sealedFor{key, context})
 	}
 	outcomesOf := func(action string, body []byte) []outcome {
@@ -346,14 +346,14 @@ func TestEachRowOfABatchIsAuthorizedWithItsOwnContext(t *testing.T) {
 		if _, err := b.rows(t, action, body, "DryRun", "true"); errorCode(err) != protocol.CodeAccessDeniedError {
 			t.Fatalf("the dry run of %s returned %v, want AccessDeniedError", action, err)
 		}
-		return outcomes(t, batch.NewReader(response), action == "ImportDataKeys")
+		return outcomes(t, rows.NewReader(response), action == "ImportDataKeys")
 	}
-	message, _ := root.export(t, root.exportBody(t, rows...))
-	tagKey, exported := b.export(t, b.exportBody(t, rows...), "Carries", "tags")
+	message, _ := root.export(t, root.exportBody(t, items...))
+	tagKey, exported := b.export(t, b.exportBody(t, items...), "Carries", "tags")
 	for action, all := range map[string][]outcome{
 		"ExportDataKeys": exported,
 		"ImportDataKeys": outcomesOf("ImportDataKeys", importBody(t, message, targets...)),
-		"TagDataKeys":    outcomesOf("TagDataKeys", append(batch.AppendMessage(nil, tagKey), sealedBody(t, rows...)...)),
+		"TagDataKeys":    outcomesOf("TagDataKeys", append(rows.AppendMessage(nil, tagKey), sealedBody(t, items...)...)),
 	} {
 		for i, context := range contexts {
 			want := forbidden

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions/ram"
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 )
 
 func TestOnlyCustomPoliciesCountTowardAUsersLimit(t *testing.T) {

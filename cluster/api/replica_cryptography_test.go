@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -40,7 +40,7 @@ func exportParams(t *testing.T, blob string) params {
 func (p *peer) exportRow(t *testing.T, blob, carries string) (message []byte, result outcome) {
 	t.Helper()
 	public := unb64(t, p.trustParams(t)["PublicKey"])
-	body := append(batch.AppendBytes(nil, public), sealedBody(t, sealed{blob, ""})...)
+	body := append(rows.AppendBytes(nil, public), sealedBody(t, sealed{blob, ""})...)
 	rows := p.callRows(t, "ExportDataKeys", body, "Carries", carries)
 	message = rows.Message()
 	return message, outcomes(t, rows, false)[0]
@@ -49,14 +49,14 @@ func (p *peer) exportRow(t *testing.T, blob, carries string) (message []byte, re
 // tagRow calls TagDataKeys for one ciphertext. That action returns a MAC of the data key, not a resource tag.
 func (p *peer) tagRow(t *testing.T, message []byte, blob string) outcome {
 	t.Helper()
-	body := append(batch.AppendMessage(nil, message), sealedBody(t, sealed{blob, ""})...)
+	body := append(rows.AppendMessage(nil, message), sealedBody(t, sealed{blob, ""})...)
 	return outcomes(t, p.callRows(t, "TagDataKeys", body), false)[0]
 }
 
-func (p *peer) callRows(t *testing.T, action string, body []byte, more ...string) *batch.Reader {
+func (p *peer) callRows(t *testing.T, action string, body []byte, more ...string) *rows.Reader {
 	t.Helper()
 	request := params{"From": p.id, "To": p.id, "TransportKeyVersion": "1", rowsParam: string(body)}
-	return batch.NewReader([]byte(p.ok(t, action, with(request, more...)).raw))
+	return rows.NewReader([]byte(p.ok(t, action, with(request, more...)).raw))
 }
 
 // wantDecryptsInEveryAction requires that each action that takes a ciphertext recovers the plaintext.

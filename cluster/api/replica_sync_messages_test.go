@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/cluster/replicate"
 	"meridian/store/storepb"
 )
@@ -211,7 +211,7 @@ func TestMalformedOrOversizedMessageChangesNothing(t *testing.T) {
 	unchanged(t, []*peer{b}, func() {
 		sender.failsSaying(t, rejectedReplication, "malformed", "SyncKeys", params{rowsParam: "\xff"})
 		sender.failsSaying(t, protocol.CodeParseRequestParameterException, "body", "SyncKeys",
-			params{rowsParam: strings.Repeat("x", batch.MaxBytes+1)})
+			params{rowsParam: strings.Repeat("x", rows.MaxBytes+1)})
 	})
 	sender.ok(t, "SyncKeys", syncParams(t, valid))
 	wantKeyState(t, key, "Disabled", b)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store/storepb"
 )

@@ -11,8 +11,8 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/replicate"
-	"meridian/cluster/wait"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // However many regions have problems, the metrics get a bounded number of labels, and still count every key.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit/usage"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )

@@ -16,8 +16,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storetest/tier"

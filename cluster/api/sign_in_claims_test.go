@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 const (
@@ -191,7 +191,7 @@ func TestSessionTakesItsNameFromTheClaim(t *testing.T) {
 	h := newHarness(t, Limits{})
 	ada := h.newPerson(t)
 	says(t, ada.newSession(t, "RoleSessionName", "ceo@example.com").ok(t, "GetCallerIdentity", nil), `"Name":"`+adaEmail)
-	longest := ada.asPerson(strings.Repeat("s", trust.MaxSubjectBytes), strings.Repeat("n", trust.MaxNameBytes), "admins")
+	longest := ada.asPerson(strings.Repeat("s", workload.MaxSubjectBytes), strings.Repeat("n", workload.MaxNameBytes), "admins")
 	longest.newSession(t).wantSession(t, "")
 	ada.claims = `{"groups": "admins", "email": "ceo@example.com"}`
 	ada.exchange(t, exchangeDenied, ada.token(t))

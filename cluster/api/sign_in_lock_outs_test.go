@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // A lock-out bars a person from signing in through an OIDC issuer, and ends their sessions. Other tests cover lock-outs
@@ -127,7 +127,7 @@ func TestTenThousandLockOutsSurviveAnExportAPairingAndARestore(t *testing.T) {
 	for i := range total - 1 {
 		all = append(all, fmt.Sprintf("%036d", i))
 	}
-	for part := range slices.Chunk(append(all, adaSubject), trust.MaxPeoplePerCall) {
+	for part := range slices.Chunk(append(all, adaSubject), workload.MaxPeoplePerCall) {
 		p.a.ok(t, "LockOutPeople", ada.about(part...))
 	}
 	far := &userTransfer{here: p.a.harness, there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
@@ -156,8 +156,8 @@ func TestTenThousandLockOutsSurviveAnExportAPairingAndARestore(t *testing.T) {
 func TestLimitsOfLockOuts(t *testing.T) {
 	r := newPairWorld(t, 1, 0).a
 	ada := r.newPerson(t)
-	longest := strings.Repeat("s", trust.MaxSubjectBytes)
-	most := slices.Repeat([]string{longest}, trust.MaxPeoplePerCall)
+	longest := strings.Repeat("s", workload.MaxSubjectBytes)
+	most := slices.Repeat([]string{longest}, workload.MaxPeoplePerCall)
 	r.ok(t, "LockOutPeople", ada.about(most...))
 
 	// Rejected are: one name too many, too long a name, an empty name, a wildcard, a trailing space, and a line break.

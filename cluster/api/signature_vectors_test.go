@@ -15,8 +15,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

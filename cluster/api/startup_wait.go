@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
-	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

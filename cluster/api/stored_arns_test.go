@@ -6,7 +6,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 const storedScheme = "RSAES_OAEP_SHA_256"

@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/transport"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

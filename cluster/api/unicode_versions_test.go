@@ -8,15 +8,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/replica"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // These names have characters that are newer than Unicode 15, which the API rejects in new input. Release 0.7.0 accepts
@@ -48,7 +48,7 @@ func (w *pairWorld) plantLockOut(person string) {
 		Person:      person,
 		Revocations: pair.Revoke(nil, replica.Env{Region: w.a.id, Now: w.a.now().UnixMilli()}),
 	}
-	item := &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(trust.LockOutID(l.IssuerId, person))}
+	item := &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(workload.LockOutID(l.IssuerId, person))}
 	for _, r := range w.regions() {
 		r.plant(&storepb.PairChange{Item: item, LockOut: l})
 	}
@@ -59,7 +59,7 @@ func (w *pairWorld) plantLockOut(person string) {
 func (w *pairWorld) plantIssuer(name, nameClaim string) {
 	for _, r := range w.regions() {
 		issuer := proto.CloneOf(r.onlyIssuer())
-		issuer.Id = trust.IssuerIDPrefix + strings.Repeat("A", 20)
+		issuer.Id = workload.IssuerIDPrefix + strings.Repeat("A", 20)
 		issuer.Name = name
 		issuer.NameClaim = nameClaim
 		w.must(oidc.SetMACs(r.testRegion, issuer))

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/store/storetest/tier"
 )
 
@@ -38,7 +38,7 @@ func TestUserExportRejectsTooManyAliases(t *testing.T) {
 	j.export(t, u)
 
 	const nameBytes = 255
-	for i := range batch.MaxBytes / 2 / nameBytes {
+	for i := range rows.MaxBytes / 2 / nameBytes {
 		j.here.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": fmt.Sprintf("alias/%0*d", nameBytes, i)})
 	}
 	j.here.failsBeforeWriting(t, protocol.CodeUnsupportedOperation,

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -58,7 +58,7 @@ func (j *userTransfer) bundle(message []byte) params {
 		"From":                j.here.id,
 		"TransportKeyVersion": j.key["TransportKeyVersion"],
 		"Apply":               "true",
-		rowsParam:             string(batch.AppendMessage(nil, message)),
+		rowsParam:             string(rows.AppendMessage(nil, message)),
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // The node remembers at most two request nonces for each user. After one call with each of a user's two access keys,

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 )
 
 const viewerPolicy = "MeridianViewerAccess"

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // A workload exchanges its OIDC token for a session, which needs no Raft write. The session must work with every
@@ -260,7 +260,7 @@ func TestSessionLastsAsLongAsTheTrustAllows(t *testing.T) {
 		{"-", "-", time.Hour},
 		{"-", "43200", time.Hour},
 		{"-", "1", time.Second},
-		{"43200", "43200", trust.MaxSession},
+		{"43200", "43200", workload.MaxSession},
 		{"-", "7200", 2 * time.Hour}, // the maximum is omitted, so the previous case's maximum stays in force
 		{"900", "-", 15 * time.Minute},
 	} {

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -13,13 +13,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // keyServer publishes an OIDC issuer's signing keys and its discovery document over TLS.
@@ -94,10 +94,10 @@ func TestCreateIssuerRejectsBadInput(t *testing.T) {
 		{with(uploaded, "Keys", `{"keys":[]}`), "no signing key"},
 		{with(uploaded, "Keys", `{"keys":[`+unusableKey+`]}`), "has 17 bits"},
 		{with(uploaded, "Keys", withKey(uploaded["Keys"], `{"kty":"oct","k":"AA"}`)), "secret key"},
-		{with(uploaded, "IssuerName", trust.IssuerIDPrefix+strings.Repeat("A", 20)), "id"},
+		{with(uploaded, "IssuerName", workload.IssuerIDPrefix+strings.Repeat("A", 20)), "id"},
 		{with(uploaded, "IssuerUrl", oidctest.URL+"\n"), "white space"},
 		{with(uploaded, "Audiences", "a, b"), "white space"},
-		{with(uploaded, "Audiences", strings.Repeat("a,", trust.MaxAudiences)+"a"), "1 to 10"},
+		{with(uploaded, "Audiences", strings.Repeat("a,", workload.MaxAudiences)+"a"), "1 to 10"},
 		{with(uploaded, "Audiences", "a,https://kubernetes.default.svc.cluster.local"), "default audience"},
 		{with(uploaded, "Audiences", oidctest.URL), "default audience"},
 		{with(polled, "CA", "-"), "certificate"},
@@ -127,7 +127,7 @@ func TestIssuersCAIsLimitedInBytes(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := issuerParams("cluster", newKeyServer(t, oidctest.NewKey(t, "first")).source()...)
 	longest := p["CA"] + "é"
-	longest += strings.Repeat("x", trust.MaxCABytes-len(longest))
+	longest += strings.Repeat("x", workload.MaxCABytes-len(longest))
 	h.rejectsParam(t, "CA", "it must be PEM certificates for KeysUrl or Discover", "CreateIssuer", with(p, "CA", longest+"x"))
 	h.ok(t, "CreateIssuer", with(p, "CA", longest))
 }
@@ -136,7 +136,7 @@ func TestRemovedIssuersDoNotCountTowardsTheLimit(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := oidctest.NewKey(t, "first")
 	var last string
-	for range trust.MaxIssuers {
+	for range workload.MaxIssuers {
 		last = h.addIssuer(t, key)
 	}
 	another := issuerParams("another", "Keys", oidctest.KeySet(t, key))
@@ -368,7 +368,7 @@ func TestOnlyTheRegionThatSetTheURLPollsWhileItIsReachable(t *testing.T) {
 func TestIssuerNeedsAValidNameClaim(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := issuerParams("shop", "Keys", oidctest.KeySet(t, oidctest.NewKey(t, "first")))
-	reason := fmt.Sprintf("it must have 1 to %d bytes of printable text, without spaces and =", trust.MaxClaimNameBytes)
+	reason := fmt.Sprintf("it must have 1 to %d bytes of printable text, without spaces and =", workload.MaxClaimNameBytes)
 	for _, claim := range []string{"e mail", "email=a"} {
 		h.rejectsParam(t, "NameClaim", reason, "CreateIssuer", with(p, "NameClaim", claim))
 	}

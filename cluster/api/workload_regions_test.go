@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
-	"meridian/store/trust"
+	"meridian/cluster/protocol"
+	"meridian/store/workload"
 )
 
 // A workload is an application that signs in with OIDC tokens. Its user is created in region a of a pair, and its
@@ -284,7 +284,7 @@ func TestLimitOfRememberedTrusts(t *testing.T) {
 	w := j.here.newWorkload(t, podSubject)
 	user := j.here.root()
 	user.user = w.user
-	for i := 1; i < trust.MaxStoredPerUser; i++ {
+	for i := 1; i < workload.MaxStoredPerUser; i++ {
 		another := w.named("Subject", fmt.Sprint("job-", i))
 		j.here.ok(t, "AddUserTrust", another)
 		j.export(t, user)

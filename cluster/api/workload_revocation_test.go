@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // workloadRevocation is one way to revoke the access of a workload that signs in with an OIDC token.
@@ -210,7 +210,7 @@ func TestLimitsOfTrusts(t *testing.T) {
 	h := newHarness(t, Limits{})
 	w := h.newWorkload(t, anyPod)
 	const limitExceeded = protocol.CodeRejectedLimitExceeded
-	for i := 1; i < trust.MaxPerUser; i++ {
+	for i := 1; i < workload.MaxPerUser; i++ {
 		h.ok(t, "AddUserTrust", w.named("Subject", fmt.Sprint("job-", i)))
 	}
 	h.fails(t, limitExceeded, "AddUserTrust", w.named("Subject", "one-more"))
@@ -219,7 +219,7 @@ func TestLimitsOfTrusts(t *testing.T) {
 
 	// Removing a subject that only a wildcard admits records that subject as an exception to the wildcard. The number of
 	// exceptions is limited too. At the limit, it is still possible to repeat an exception or to remove the wildcard.
-	for i := range trust.MaxDeniedSubjects {
+	for i := range workload.MaxDeniedSubjects {
 		h.ok(t, "RemoveUserTrust", w.named("Subject", fmt.Sprint(otherSubject, i)))
 	}
 	h.ok(t, "RemoveUserTrust", w.named("Subject", otherSubject+"0"))
@@ -227,7 +227,7 @@ func TestLimitsOfTrusts(t *testing.T) {
 	h.ok(t, "RemoveUserTrust", w.named("Subject", anyPod))
 
 	// The longest subject and session name work. A longer subject, an unsafe wildcard and unknown names are rejected.
-	longest := w.as(strings.Repeat("s", trust.MaxSubjectBytes))
+	longest := w.as(strings.Repeat("s", workload.MaxSubjectBytes))
 	h.ok(t, "AddUserTrust", longest.named())
 	longest.newSession(t, "RoleSessionName", strings.Repeat("n", 64)).wantSession(t, "")
 	h.fails(t, protocol.CodeInvalidParameter, "AddUserTrust", w.named("Subject", longest.subject+"s"))

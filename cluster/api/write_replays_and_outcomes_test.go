@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/auth"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )

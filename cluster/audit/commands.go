@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )

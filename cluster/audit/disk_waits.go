@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // maxDiskWaits limits the goroutines that awaitDisk leaves behind while the disk is stalled.

@@ -15,7 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/crypto"
 	"meridian/store"
 )

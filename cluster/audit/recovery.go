@@ -13,7 +13,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

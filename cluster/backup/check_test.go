@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

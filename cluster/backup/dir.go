@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/durable"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Pruning to two backups must keep the two that were written last. It must also leave alone a backup that the operator

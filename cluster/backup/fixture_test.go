@@ -14,8 +14,8 @@ import (
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
 )

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // Origin identifies the state from which a backup or list was taken.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 const (

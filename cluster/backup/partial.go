@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/durable"
 )
 

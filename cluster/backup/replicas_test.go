@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

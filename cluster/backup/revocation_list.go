@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/textfile"

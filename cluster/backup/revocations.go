@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -5,9 +5,9 @@ import (
 	"context"
 	"io"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

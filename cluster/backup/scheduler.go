@@ -14,9 +14,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // Person is the subject or the name that a lock-out applies to.
@@ -92,11 +92,11 @@ type mergedLockOut struct {
 func (s *Revocations) mergeLockOuts(state []*storepb.LockOut) map[string]mergedLockOut {
 	all := map[string]mergedLockOut{}
 	for _, l := range state {
-		all[trust.LockOutID(l.IssuerId, l.Person)] = mergedLockOut{storepb.IsRevoked(l.Revocations), l, l.Revocations}
+		all[workload.LockOutID(l.IssuerId, l.Person)] = mergedLockOut{storepb.IsRevoked(l.Revocations), l, l.Revocations}
 	}
 	for _, note := range s.Trusts {
 		for _, l := range note.LockOuts {
-			id := trust.LockOutID(l.IssuerId, l.Person)
+			id := workload.LockOutID(l.IssuerId, l.Person)
 			merged := all[id]
 			merged.newest = l
 			merged.restored = pair.Merge(merged.restored, pair.Active(l.Revocations))

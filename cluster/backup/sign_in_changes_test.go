@@ -7,28 +7,28 @@ import (
 
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 func (r *region) setIssuer(issuer *storepb.Issuer) {
-	set := &storepb.SetIssuer{Issuer: issuer, Limit: trust.MaxIssuers}
+	set := &storepb.SetIssuer{Issuer: issuer, Limit: workload.MaxIssuers}
 	r.apply(&storepb.Command{Body: &storepb.Command_SetIssuer{SetIssuer: set}})
 }
 
 // issuer adds an OIDC issuer, and returns its id. The name must consist of letters.
 func (r *region) issuer(name string) string {
-	id := trust.IssuerIDPrefix + strings.Repeat(strings.ToUpper(name), 20)[:20]
+	id := workload.IssuerIDPrefix + strings.Repeat(strings.ToUpper(name), 20)[:20]
 	r.setIssuer(&storepb.Issuer{Id: id, Name: name, KeySet: new(storepb.KeySet)})
 	return id
 }
 
 func (r *region) removeIssuer(id string) {
 	issuer := must(store.FromView(r.state, func(v *store.View) (*storepb.Issuer, error) { return v.Issuer(id) }))
-	r.setIssuer(trust.Removed(issuer))
+	r.setIssuer(workload.Removed(issuer))
 }
 
 func (r *region) lockOut(issuerID string, people ...string) {
-	set := &storepb.SetLockOuts{IssuerId: issuerID, People: people, Limit: trust.MaxLockOuts}
+	set := &storepb.SetLockOuts{IssuerId: issuerID, People: people, Limit: workload.MaxLockOuts}
 	r.apply(&storepb.Command{Body: &storepb.Command_SetLockOuts{SetLockOuts: set}})
 }
 

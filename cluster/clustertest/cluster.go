@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storetest/memdir"
 )
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/store"

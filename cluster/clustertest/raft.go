@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"

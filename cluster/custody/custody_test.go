@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"meridian/cluster/keys"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 func TestKeyringOfAnUninitializedRegionCannotBeRead(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"meridian/cluster/keys"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

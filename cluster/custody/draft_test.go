@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
-	"meridian/crypto/seal"
+	"meridian/cluster/protocol"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -3,7 +3,7 @@ package custody
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // statusGauge is a metric that is computed from a node's status.

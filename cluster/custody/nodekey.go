@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
-	"meridian/crypto/seal"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

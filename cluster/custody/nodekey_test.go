@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

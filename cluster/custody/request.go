@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"regexp"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
-	"meridian/crypto/seal"
+	"meridian/cluster/protocol"
+	"meridian/store/seal"
 )
 
 // MaxRequestBytes limits Request.Sealed.

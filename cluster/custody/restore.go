@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
-	"meridian/crypto/seal"
+	"meridian/cluster/protocol"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

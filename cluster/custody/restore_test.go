@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

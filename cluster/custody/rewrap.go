@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

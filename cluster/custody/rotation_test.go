@@ -12,11 +12,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"meridian/cluster/authority"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // ResponseTimeout bounds the time that a member takes to respond.

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/joinsecret"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // Generate creates the keyring of a new region. It returns the keyring wrapped under the root key, and the canary

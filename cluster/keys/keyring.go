@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

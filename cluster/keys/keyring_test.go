@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

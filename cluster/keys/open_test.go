@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // wantError checks that err wraps target and contains text.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

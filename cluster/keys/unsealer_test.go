@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"

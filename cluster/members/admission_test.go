@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 )
 

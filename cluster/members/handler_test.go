@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 )
 
 // The member "b" starts at a new address, and sends its handshake to "a", which calls it back.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/store/storepb"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/store/storepb"
 	"meridian/store/storetest/fields"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // How long a rejected process stays listed. A duplicate handshakes once and exits, so it is kept for longer than a

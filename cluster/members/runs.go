@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 )
 
 // A node keeps a history of its latest starts ("runs"). If a peer remembers a run that this history lacks, the node's

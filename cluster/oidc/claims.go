@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // Require returns an error unless the token has a claim, which has the form NAME=VALUE. A list must hold the value. A
@@ -60,7 +60,7 @@ func (t *Token) Name(claim string) (name string, _ error) {
 	case claim == "email" && t.Require("email_verified=true") != nil:
 		return "", errors.New("the token's e-mail address is not verified: its claim email_verified must be true")
 	}
-	if err := trust.CheckName(name); err != nil {
+	if err := workload.CheckName(name); err != nil {
 		return "", fmt.Errorf("the token's claim %s is invalid: %w", claim, err)
 	}
 	return name, nil

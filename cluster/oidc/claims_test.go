@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/oidc/oidctest"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 func tokenWith(t *testing.T, claims string) *Token {
@@ -52,7 +52,7 @@ func TestRequireExplainsGroupsThatEntraHasOmitted(t *testing.T) {
 }
 
 func TestNameClaimMustBeAShortPrintableStringOrAVerifiedEmail(t *testing.T) {
-	longest := strings.Repeat("n", trust.MaxNameBytes)
+	longest := strings.Repeat("n", workload.MaxNameBytes)
 	// In each case, the field name says which claim holds the person's name. If the field want is empty, the method
 	// Name must fail.
 	for _, c := range []struct{ claims, name, want string }{

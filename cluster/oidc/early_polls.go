@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/fairshare"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/base/wait"
 )
 
 // An anonymous caller can send a token with an unknown key, so these limits protect the issuer and the node.

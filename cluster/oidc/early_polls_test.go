@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // startEarlyPolls starts the scheduler of early polls, which fetch an issuer's keys when a token names an unknown key.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // maxSkippedLines limits how many skipped keys are described, because a document can hold thousands.
@@ -90,8 +90,8 @@ func compareKeys(a, b *storepb.IssuerKey) int {
 func (s *KeySet) CheckCount() error {
 	const none = "the set has no signing key for RS256 or ES256"
 	switch {
-	case len(s.Keys) > trust.MaxKeys:
-		return fmt.Errorf("the set has more than %d keys", trust.MaxKeys)
+	case len(s.Keys) > workload.MaxKeys:
+		return fmt.Errorf("the set has more than %d keys", workload.MaxKeys)
 	case len(s.Keys) > 0:
 		return nil
 	case len(s.Skipped) > 0:
@@ -102,7 +102,7 @@ func (s *KeySet) CheckCount() error {
 
 // limit skips the keys that an issuer cannot store. It prefers the keys that are stored already, which may be in use.
 func (s *KeySet) limit(stored []*storepb.IssuerKey) {
-	excess := len(s.Keys) - trust.MaxKeys
+	excess := len(s.Keys) - workload.MaxKeys
 	if excess <= 0 {
 		return
 	}
@@ -114,7 +114,7 @@ func (s *KeySet) limit(stored []*storepb.IssuerKey) {
 			added = append(added, k)
 		}
 	}
-	s.Keys = slices.Concat(known, added)[:trust.MaxKeys]
+	s.Keys = slices.Concat(known, added)[:workload.MaxKeys]
 	slices.SortFunc(s.Keys, compareKeys)
-	s.Skipped = append(s.Skipped, fmt.Sprintf("the set exceeds the limit of %d keys by %d", trust.MaxKeys, excess))
+	s.Skipped = append(s.Skipped, fmt.Sprintf("the set exceeds the limit of %d keys by %d", workload.MaxKeys, excess))
 }

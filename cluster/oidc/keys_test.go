@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"meridian/cluster/oidc/oidctest"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // rsaKey returns a JSON Web Key whose modulus has the given size.
@@ -56,7 +56,7 @@ func mustParse(t *testing.T, document string) *KeySet {
 // contains a secret.
 func TestUnusableKeyIsSkippedAndReported(t *testing.T) {
 	const secret = "c2VjcmV0IHZhbHVl"
-	good := rsaKey(minRSABits, `,"kid":"`+strings.Repeat("k", trust.MaxKeyIDBytes)+`"`)
+	good := rsaKey(minRSABits, `,"kid":"`+strings.Repeat("k", workload.MaxKeyIDBytes)+`"`)
 	for key, want := range map[string]string{
 		rsaKey(minRSABits-1, `,"kid":"small"`):         `key 1 ("small") has 2047 bits`,
 		rsaKey(maxRSABits+1, ""):                       "key 1 has 4097 bits",
@@ -162,7 +162,7 @@ func TestEncodingsOfANumberGiveTheSameKey(t *testing.T) {
 // has, so that tokens signed with them keep working. New keys get only the room that is left.
 func TestOversizedSetKeepsTheStoredKeysThatItStillHas(t *testing.T) {
 	var keys []string
-	for i := range trust.MaxKeys + 2 {
+	for i := range workload.MaxKeys + 2 {
 		keys = append(keys, rsaKey(minRSABits, fmt.Sprintf(`,"kid":"%02d"`, i)))
 	}
 	// The limit is 32 keys, and the region has stored the keys with the ids 02 to 33.
@@ -201,8 +201,8 @@ func FuzzParseKeys(f *testing.F) {
 			return
 		}
 		set.limit(nil)
-		if len(set.Keys) > trust.MaxKeys {
-			t.Fatalf("got %d keys, want at most %d", len(set.Keys), trust.MaxKeys)
+		if len(set.Keys) > workload.MaxKeys {
+			t.Fatalf("got %d keys, want at most %d", len(set.Keys), workload.MaxKeys)
 		}
 		for _, k := range set.Keys {
 			if _, err := x509.ParsePKIXPublicKey(k.Public); err != nil {

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // PollInterval is the time between two polls of an issuer's keys.
@@ -97,7 +97,7 @@ func (p *Poller) RefreshForPartner(ctx context.Context, id string) bool {
 func (p *Poller) findPolled(ctx context.Context, id string) *storepb.Issuer {
 	issuers, pair, err := p.read(ctx, cluster.ReadOptions{})
 	i := slices.IndexFunc(issuers, func(issuer *storepb.Issuer) bool { return issuer.Id == id })
-	if err != nil || i < 0 || !trust.IsPolledIn(issuers[i], pair) {
+	if err != nil || i < 0 || !workload.IsPolledIn(issuers[i], pair) {
 		return nil
 	}
 	return issuers[i]
@@ -143,7 +143,7 @@ func (p *Poller) Poll(ctx context.Context, all bool) {
 	}
 	isPolled := map[string]bool{}
 	for _, issuer := range issuers {
-		isPolled[issuer.Id] = trust.IsPolledIn(issuer, pair)
+		isPolled[issuer.Id] = workload.IsPolledIn(issuer, pair)
 	}
 	var polls sync.WaitGroup
 	defer polls.Wait()

@@ -16,16 +16,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
-var polledID = trust.IssuerIDPrefix + strings.Repeat("A", 20)
+var polledID = workload.IssuerIDPrefix + strings.Repeat("A", 20)
 
 // scriptedRegion is a Region whose state never changes. The test chooses the results of its proposals.
 type scriptedRegion struct {
@@ -244,7 +244,7 @@ func TestShutdownReleasesCallersAndWaitsForThePoll(t *testing.T) {
 func TestPollStoresOnlyAsManyKeysAsFit(t *testing.T) {
 	tier.Slow(t)
 	var keys []string
-	for i := range trust.MaxKeys + 1 {
+	for i := range workload.MaxKeys + 1 {
 		keys = append(keys, rsaKey(minRSABits, fmt.Sprintf(`,"kid":"key %d"`, i)))
 	}
 	p := NewPoller(&scriptedRegion{results: []storepb.Code{storepb.Code_OK}}, time.Now, slog.New(slog.DiscardHandler))
@@ -252,8 +252,8 @@ func TestPollStoresOnlyAsManyKeysAsFit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(set.Keys) != trust.MaxKeys {
-		t.Errorf("the poll has kept %d keys, want %d", len(set.Keys), trust.MaxKeys)
+	if len(set.Keys) != workload.MaxKeys {
+		t.Errorf("the poll has kept %d keys, want %d", len(set.Keys), workload.MaxKeys)
 	}
 }
 

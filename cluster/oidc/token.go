@@ -13,7 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 const (
@@ -58,7 +58,7 @@ func ParseToken(text string) (*Token, error) {
 	if t.claims.Expiry == nil {
 		return nil, errors.New("it has no claim exp, so it would never expire")
 	}
-	if err := trust.CheckSubject(t.claims.Subject); err != nil {
+	if err := workload.CheckSubject(t.claims.Subject); err != nil {
 		return nil, fmt.Errorf("its claim sub is invalid: %w", err)
 	}
 	t.Issuer = t.claims.Issuer

@@ -15,7 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 const (
@@ -62,8 +62,8 @@ func parseWebKey(text []byte) (*storepb.IssuerKey, error) {
 		return key, errOtherPurpose
 	case syntaxErr != nil:
 		return key, errMalformedKey
-	case len(k.ID) > trust.MaxKeyIDBytes:
-		return key, fmt.Errorf("has an id of more than %d bytes", trust.MaxKeyIDBytes)
+	case len(k.ID) > workload.MaxKeyIDBytes:
+		return key, fmt.Errorf("has an id of more than %d bytes", workload.MaxKeyIDBytes)
 	}
 	var err error
 	key.Public, err = k.encodePublicKey()

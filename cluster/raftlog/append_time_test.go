@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // An append hangs for three seconds, and the log is then idle. AppendTime must grow only during the append.

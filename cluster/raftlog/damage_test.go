@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/storetest/damage"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"

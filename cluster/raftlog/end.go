@@ -3,7 +3,7 @@ package raftlog
 import (
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // End returns the position of the last entry in the log or in the newest snapshot, whichever has the higher index.

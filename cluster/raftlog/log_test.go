@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/durable/durabletest"
 
 	"github.com/hashicorp/raft"

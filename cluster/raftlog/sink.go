@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store"
 )
 

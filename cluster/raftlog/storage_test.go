@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // faultyLog is a Raft log that fails or blocks every call.

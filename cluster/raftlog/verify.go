@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/wait"
 	"meridian/store"
 	"meridian/store/boltfile"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )

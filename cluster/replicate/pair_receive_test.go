@@ -3,7 +3,7 @@ package replicate
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // This file predicts what pairing would do with another region's contents.
@@ -301,9 +301,9 @@ func (r *review) checkIssuer(c *storepb.PairChange, isRejoin bool) error {
 	theirs := c.Issuer
 	ours, errIssuer := r.view.Issuer(theirs.Id)
 	all, errAll := r.view.Issuers()
-	merge := trust.MergeIssuers
+	merge := workload.MergeIssuers
 	if isRejoin {
-		merge = trust.RestrictIssuer
+		merge = workload.RestrictIssuer
 	}
 	switch merged := merge(ours, theirs); {
 	case ours == nil:
@@ -316,7 +316,7 @@ func (r *review) checkIssuer(c *storepb.PairChange, isRejoin bool) error {
 		}
 	case ours.Removed != theirs.Removed:
 		r.addChange(c, "(%s) is removed in both regions, because one has removed it", ours.Name)
-	case trust.LosesKeys(ours, merged):
+	case workload.LosesKeys(ours, merged):
 		r.addChange(c, "(%s) loses the keys that %s has removed", ours.Name, r.other)
 	}
 	return cmp.Or(errIssuer, errAll)

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // This file predicts what a rejoin would do with the contents of the returning region. store/pair_merge.go does it.
@@ -112,7 +112,7 @@ func (r *review) checkReturningUser(c *storepb.PairChange, isInOutbox, isUnseen 
 	for _, theirs := range c.AccessKeys {
 		if k := ours.Counterpart(theirs); k != nil {
 			r.checkRevocations(c, "its "+k.Describe()+" ", theirs.Revocations, k.Revocations)
-			if trust.AddsRestriction(k.Trust, theirs.Trust) {
+			if workload.AddsRestriction(k.Trust, theirs.Trust) {
 				r.addKept(c, "its %s loses the sessions and subjects that %s has revoked", k.Describe(), r.other)
 			}
 		} else if !theirs.Expired(r.now) {

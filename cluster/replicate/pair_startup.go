@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/cluster/oidc"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"

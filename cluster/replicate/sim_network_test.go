@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )

@@ -16,8 +16,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

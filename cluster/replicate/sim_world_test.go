@@ -18,8 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"

@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"meridian/cluster/internal/mtu"
+	"meridian/cluster/base/mtu"
 )
 
 // Listen is net.Listen for a node's ports. Its connections work on paths with an MTU as small as 1280.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // Protocols of the listener, as ALPN values.

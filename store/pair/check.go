@@ -9,7 +9,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // Bounds on the values of a request. They are those of the API, or above them.
@@ -90,9 +90,9 @@ func CheckItem(item *storepb.PairItem) error {
 	case storepb.PairItem_ACCESS_KEY:
 		isValid = accessKeyID.Match(item.Name)
 	case storepb.PairItem_ISSUER:
-		isValid = trust.IsIssuerID(string(item.Name))
+		isValid = workload.IsIssuerID(string(item.Name))
 	case storepb.PairItem_LOCK_OUT:
-		isValid = trust.IsLockOutID(string(item.Name))
+		isValid = workload.IsLockOutID(string(item.Name))
 	}
 	if !isValid {
 		return errors.New("the name of an object is malformed")
@@ -118,7 +118,7 @@ func checkContent(c *storepb.PairChange) error {
 	case c.User != nil && !isValidUser(c.User):
 		return errors.New("a user is malformed")
 	case c.Issuer != nil:
-		return trust.CheckIssuer(c.Issuer)
+		return workload.CheckIssuer(c.Issuer)
 	case c.LockOut != nil:
 		return checkRevocations(c.LockOut.Revocations)
 	}
@@ -126,7 +126,7 @@ func checkContent(c *storepb.PairChange) error {
 }
 
 // HasNewerCharacter reports whether a well-formed change has text that release 0.7.0 accepts or rejects depending on its
-// compiler. See [trust.HasNewerCharacter].
+// compiler. See [workload.HasNewerCharacter].
 func HasNewerCharacter(c *storepb.PairChange) bool {
 	texts := []string{c.LockOut.GetPerson(), c.Issuer.GetNameClaim()}
 	for _, k := range c.AccessKeys {
@@ -134,11 +134,11 @@ func HasNewerCharacter(c *storepb.PairChange) bool {
 		texts = append(texts, k.Trust.GetClaims()...)
 		texts = append(texts, k.Trust.GetDeniedSubjects()...)
 	}
-	return slices.ContainsFunc(texts, trust.HasNewerCharacter)
+	return slices.ContainsFunc(texts, workload.HasNewerCharacter)
 }
 
 func isLockOutOf(l *storepb.LockOut, item *storepb.PairItem) bool {
-	return trust.CheckPerson(l.Person) == nil && trust.LockOutID(l.IssuerId, l.Person) == string(item.Name)
+	return workload.CheckPerson(l.Person) == nil && workload.LockOutID(l.IssuerId, l.Person) == string(item.Name)
 }
 
 func isValidPolicy(p *storepb.NamedPolicy, name string) bool {
@@ -163,10 +163,10 @@ func checkAccessKeys(keys []*storepb.AccessKey) error {
 		}
 		err := checkRevocations(k.Revocations)
 		if err == nil && k.Trust != nil {
-			err = trust.Check(k.Trust)
+			err = workload.Check(k.Trust)
 		}
 		if err == nil && k.CreatedBy != nil {
-			err = trust.CheckCreator(k.CreatedBy)
+			err = workload.CheckCreator(k.CreatedBy)
 		}
 		if err != nil {
 			return err

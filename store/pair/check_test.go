@@ -8,7 +8,7 @@ import (
 
 	"meridian/store/replica"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // A grant is a permission that only root can give to a user, such as "operate" or "administer". A partner region that
@@ -202,13 +202,13 @@ func TestDeletedObjectHasNoProperties(t *testing.T) {
 		Item: &storepb.PairItem{Kind: storepb.PairItem_KEY, Name: make([]byte, keyIDBytes)},
 		Key:  new(storepb.PairedKey),
 	}
-	issuerID := trust.IssuerIDPrefix + strings.Repeat("A", 20)
+	issuerID := workload.IssuerIDPrefix + strings.Repeat("A", 20)
 	issuer := &storepb.PairChange{
 		Item:   &storepb.PairItem{Kind: storepb.PairItem_ISSUER, Name: []byte(issuerID)},
 		Issuer: &storepb.Issuer{Id: issuerID, Name: "ci", KeySet: new(storepb.KeySet)},
 	}
 	lockOut := &storepb.PairChange{
-		Item:    &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(trust.LockOutID(issuerID, "ann"))},
+		Item:    &storepb.PairItem{Kind: storepb.PairItem_LOCK_OUT, Name: []byte(workload.LockOutID(issuerID, "ann"))},
 		LockOut: &storepb.LockOut{IssuerId: issuerID, Person: "ann"},
 	}
 	for name, c := range map[string]*storepb.PairChange{

@@ -27,7 +27,7 @@
 //
 // Each key, user and policy has a home region, which alone changes it. A paired key is a replicated key whose regions
 // include the partner, and its home is its primary region. A local object stays in its region. Issuers have no home
-// (see package trust).
+// (see package workload).
 //
 // Either region may disable a key, a user or an access key. Each region records the time of its last revocation of the
 // object, and the home records which of those times it has lifted. The regions merge these times by taking the maximum.

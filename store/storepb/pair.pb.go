@@ -158,7 +158,7 @@ const (
 	PairItem_DELETED_KEY PairItem_Kind = 4 // only in Pair.convert_from: the soft-deleted keys
 	PairItem_KEY         PairItem_Kind = 5 // by its 16-byte id
 	PairItem_ISSUER      PairItem_Kind = 6 // by id
-	PairItem_LOCK_OUT    PairItem_Kind = 7 // by trust.LockOutID
+	PairItem_LOCK_OUT    PairItem_Kind = 7 // by workload.LockOutID
 )
 
 // Enum value maps for PairItem_Kind.

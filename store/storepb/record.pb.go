@@ -3353,7 +3353,7 @@ func (x *Person) GetName() string {
 	return ""
 }
 
-// Trust lets workloads exchange an issuer's token for a session of a user. Package trust has its rules.
+// Trust lets workloads exchange an issuer's token for a session of a user. Package workload has its rules.
 type Trust struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	IssuerId          string                 `protobuf:"bytes,1,opt,name=issuer_id,json=issuerId,proto3" json:"issuer_id,omitempty"`

@@ -3,7 +3,7 @@ package actions
 import (
 	"context"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 
@@ -16,7 +16,7 @@ type Action struct {
 	Summary        string // for docs/api.md
 	Params         []ParamSpec
 	ResponseFields []ResponseField // in addition to RequestId, which every response has
-	// TakesRows is set if the request body holds rows (see package batch). A crypto action then responds with rows too.
+	// TakesRows is set if the request body holds rows (see package rows). A crypto action then responds with rows too.
 	TakesRows bool
 	// DryRun is set if the action supports dry runs. Params must then include DryRunParam.
 	DryRun bool

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 )
 
 // A call's audit record has the keys that the call looked up or was authorized on (see key_ref.go), and the parameters

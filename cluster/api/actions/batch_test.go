@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 	"meridian/crypto/strictjson"
 )
 

@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -21,7 +21,7 @@ type Call struct {
 	RequestID      string // lower-case UUID
 	Action         *Action
 	Params         wire.Params
-	Body           []byte              // the rows of a batch action (see package batch), otherwise nil
+	Body           []byte              // the rows of a batch action (see package rows), otherwise nil
 	Index          uint64              // log index for X-Meridian-Index; zero means the node's applied index
 	ReadOptions    cluster.ReadOptions // the consistency that the request's headers ask for
 	Conventions    Conventions         // set by another wire format

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 )
 
 // intactNodeMaxAge is how long a node remembers whether the region has a node with an intact state.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

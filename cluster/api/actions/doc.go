@@ -32,7 +32,7 @@
 //     writes with [Call.Propose], and adds its fields to Call.Response. A function that is given a view may run more
 //     than once, and nothing from the Call may be kept after the handler returns.
 //  4. Describe the action in cluster/api/testdata/actions.json or ram-actions.json, including its state_matrix row. New
-//     error codes go in cluster/api/protocol/errorkind and testdata/errors.json, and [ToAPIError] maps errors to them. A test must
+//     error codes go in cluster/protocol/errorkind and testdata/errors.json, and [ToAPIError] maps errors to them. A test must
 //     produce every declared code.
 //  5. Add new permissions to policycatalog/system_policies.go, and parameters worth recording to auditedParamNames.
 //  6. Add a valid request to the fixtures in package api, whose tests check every action's permissions, parameters,

@@ -3,8 +3,8 @@ package actions
 import (
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // paramDryRun asks to run all checks of an action without performing it.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

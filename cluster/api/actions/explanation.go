@@ -3,8 +3,8 @@ package actions
 import (
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // Explain returns the problem that ExplainRefusal shows for the call's failure, which may be nil. It says more than the

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/fairshare"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/base/wait"
 	"meridian/crypto"
 )
 

@@ -3,8 +3,8 @@ package actions
 import (
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

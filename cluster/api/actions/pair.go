@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )

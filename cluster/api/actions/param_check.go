@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/typo"
 )

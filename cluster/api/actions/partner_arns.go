@@ -3,7 +3,7 @@ package actions
 import (
 	"context"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"

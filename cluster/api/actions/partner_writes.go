@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"

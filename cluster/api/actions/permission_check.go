@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // Limits of the work that waits and runs on a node.

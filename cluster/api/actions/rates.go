@@ -7,8 +7,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // limiterKey identifies one of this node's rate limiters.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -10,8 +10,8 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/actions/crypt"
 	"meridian/cluster/api/actions/key"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -174,7 +174,7 @@ func (c *Call) takeRows(x *wire.Request) *wire.Error {
 	case x.Rows && !c.Action.TakesRows:
 		return wire.Malformed("the body of " + c.Action.Name + " must be of type " + wire.FormType)
 	case !x.Rows && c.Action.TakesRows:
-		return wire.Malformed(c.Action.Name + " needs a body of type " + batch.ContentType + ", signed with V3")
+		return wire.Malformed(c.Action.Name + " needs a body of type " + rows.ContentType + ", signed with V3")
 	case x.Rows:
 		c.Body = x.Body
 	}

@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/protocol"
+import "meridian/cluster/protocol"
 
 // Parameter specs that several actions share.
 var (

@@ -1,7 +1,7 @@
 package actions
 
 import (
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/policy"
 )

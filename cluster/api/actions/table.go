@@ -3,8 +3,8 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // Table holds the actions that a server serves. It is immutable and safe for concurrent use.

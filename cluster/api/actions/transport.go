@@ -3,8 +3,8 @@ package actions
 import (
 	"errors"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -27,7 +27,7 @@ func (c *Call) TransportVersion() uint32 { return uint32(c.IntParam(ParamTranspo
 // DecryptMessage reads the next message from r and decrypts it with the version of this region's transport key that the
 // request names. The message must be bound to the region in From, to this region, and to purpose. The caller must wipe
 // the result.
-func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.TransferPurpose) (crypto.Secret, error) {
+func (c *Call) DecryptMessage(v *store.View, r *rows.Reader, purpose crypto.TransferPurpose) (crypto.Secret, error) {
 	message := r.Message()
 	if r.Err() != nil {
 		return nil, ErrMalformedRows()

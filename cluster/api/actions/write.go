@@ -11,9 +11,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/auth"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"

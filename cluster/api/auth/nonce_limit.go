@@ -3,9 +3,9 @@ package auth
 import (
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 )
 
 // nonceSetting is the setting from which both limits on nonces derive.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 )
 
 // burst is a number of requests from one user (the owner) that all arrive at the time nonceStart. Their timestamp is

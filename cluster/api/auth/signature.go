@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // MaxEchoedStringToSign limits the string to sign that a SignatureDoesNotMatch error includes. SDKs compare the whole

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // V4Window is the maximum skew between the timestamp of an AWS request and the node's clock. It is shorter than

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto/fuzztest"
 )
 

@@ -2,8 +2,8 @@ package aws
 
 import (
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto/strictjson"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // The error types that several causes share.

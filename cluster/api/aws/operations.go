@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // operation describes an operation of the AWS API.

@@ -5,8 +5,8 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/awspolicy"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto/strictjson"
 	"meridian/store/policy"
 )

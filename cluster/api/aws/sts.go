@@ -4,8 +4,8 @@ import (
 	"net/url"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 // Programs such as OpenTofu call GetCallerIdentity to check their credentials.

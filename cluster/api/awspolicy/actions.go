@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/policycatalog"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/store/policy"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/policy"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/store/policy"
 )
 

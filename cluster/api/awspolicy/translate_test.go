@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/store/policy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // BatchResponse is the result of a batch action. T is the response of the single action.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A client has connections to both regions, and a probe of its own region that hangs. Close must end the probe at once,

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"

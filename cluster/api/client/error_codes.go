@@ -1,6 +1,6 @@
 package client
 
-import "meridian/cluster/api/protocol"
+import "meridian/cluster/protocol"
 
 // This file lets a program handle an [Error] without package protocol, which is not a supported API. The API reference
 // explains each code. The codes of the RAM API have no constants here, so compare them as strings.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // detailsFrom returns the details of the error that a call to a server with this handler fails with.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // probeInterval is how long calls skip an unreachable region before one of them tries it again.

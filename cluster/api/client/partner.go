@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // checkPartner returns the mistakes in the settings for a partner.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // testPair is a client for a pair of regions, its own and the partner, with one fake node in each. Its clock moves only

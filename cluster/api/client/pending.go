@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Pending describes a write that has succeeded in a paired region, but has not reached the partner yet. The region

@@ -18,7 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Every node of the client's region is "silent": it drops packets or is frozen, so that a call gets neither a response

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // serviceClient has one endpoint for each region, as with two Kubernetes Services.

@@ -21,7 +21,7 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // simNode is a TLS server on a simulated network, for use with testing/synctest.

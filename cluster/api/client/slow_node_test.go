@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // slowCall is a slow node's response time. It is far longer than raceDelay, after which the client checks whether the

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // BatchEncryptRequest is the input of [Client.BatchEncrypt].

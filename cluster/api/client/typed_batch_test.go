@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A batch with the maximum number of items is encrypted and decrypted under both signature versions. It is too large for

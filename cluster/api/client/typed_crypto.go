@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // KeyMetadata describes a key. Times are strings in RFC 3339, and are empty where they do not apply.

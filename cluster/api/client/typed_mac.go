@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // GenerateMacRequest is the input of [Client.GenerateMac].

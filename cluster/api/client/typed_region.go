@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // ClusterNode describes one member of a region. Times are strings in RFC 3339, and are empty if they are not known.

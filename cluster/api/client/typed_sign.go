@@ -6,7 +6,7 @@ import (
 	"encoding/pem"
 	"fmt"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

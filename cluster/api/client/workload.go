@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/textfile"
 )

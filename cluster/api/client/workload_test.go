@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // sessionRegion is a fake region that gives out sessions of one hour, numbered from 1. Its response to any other call

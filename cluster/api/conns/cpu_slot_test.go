@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // Unauthenticated connections share a few slots, which limit how many of them may use the CPU at once. Here a

@@ -24,7 +24,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // HeaderTimeout is the time allowed for a PROXY header, for a TLS handshake, and for the headers of a request. An idle

@@ -10,7 +10,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // helloOnly passes a ClientHello on, and replaces the client's next flight with a call of instead.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 	"meridian/store/storetest/tier"
 )
 

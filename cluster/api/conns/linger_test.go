@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
 )
 
 // lingeringConn returns a connection whose request was rejected, and the client's end of it.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"meridian/cluster/fairshare"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/base/wait"
 )
 
 func isProxy(from net.Addr, proxies []netip.Prefix) bool {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 // readFormOrRows reads the request body into x.Body and sets x.Rows. The body must be a form or, in a V3 request, the
 // rows of a migration. An empty body may have any content type.
 func (x *Request) readFormOrRows(reserve ReserveFunc) *Error {
-	x.Rows = !x.BodyComplete && x.V3 && Header(x.HTTP, "Content-Type") == batch.ContentType
+	x.Rows = !x.BodyComplete && x.V3 && Header(x.HTTP, "Content-Type") == rows.ContentType
 	if err := x.ReadBody(x.bodyLimit(), reserve); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (x *Request) bodyLimit() int {
 	declared := x.HTTP.ContentLength
 	switch {
 	case x.Rows:
-		return batch.MaxBytes
+		return rows.MaxBytes
 	case 0 <= declared && declared <= MaxBodyBytes:
 		return MaxBodyBytes
 	case x.V3:

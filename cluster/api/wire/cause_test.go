@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // recordedArguments lists the functions that set an error's Cause, which goes into the audit log. For each, it gives

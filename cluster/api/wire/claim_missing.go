@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // claimPart is a parameter or header that every signed request has. Its value is empty if it is missing.

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // testPart is a required parameter or header, with a valid value and the error code for its absence.

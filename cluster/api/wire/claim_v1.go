@@ -4,7 +4,7 @@ import (
 	"crypto/fips140"
 	"unicode/utf8"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 const (

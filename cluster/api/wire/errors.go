@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/protocol/errorkind"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/errorkind"
 )
 
 // Error is an API error as the client receives it. It never contains a plaintext, a ciphertext or a secret, except that

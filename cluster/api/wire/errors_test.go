@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/protocol/errorkind"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/errorkind"
 )
 
 func TestErrorCodesMatchThePublishedStatusesAndMessages(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto/fuzztest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Request is a parsed API request. Parse fills it in, and Wipe prepares it for reuse.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -132,7 +132,7 @@ func (r *Response) SetRows(b []byte) { r.buf = b }
 var (
 	typeJSON = []string{"application/json;charset=utf-8"}
 	typeXML  = []string{"text/xml;charset=utf-8"}
-	typeRows = []string{batch.ContentType}
+	typeRows = []string{rows.ContentType}
 )
 
 // ContentType returns the value of the Content-Type header, in the form that http.Header stores.

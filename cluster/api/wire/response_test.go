@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto/fuzztest"
 )
 

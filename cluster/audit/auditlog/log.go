@@ -14,7 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // Default and minimum values of [Config.KeepChanges] and [Config.KeepUses].

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // A cleanup job or logrotate can remove, rename or truncate a file while the node writes to it. The writes keep

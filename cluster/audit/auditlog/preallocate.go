@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/durable"
 )
 

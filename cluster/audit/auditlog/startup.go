@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/durable"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 const (

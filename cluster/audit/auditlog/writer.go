@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/disk"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/wait"
 )
 
 const (

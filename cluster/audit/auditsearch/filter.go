@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/api/protocol/errorkind"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/errorkind"
 	"meridian/store/typo"
 )
 

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -5,7 +5,7 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
-	"meridian/cluster/wait"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

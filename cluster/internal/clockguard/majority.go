@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/protocol"
 )
 
 // MajorityOffset asks the voters for their clocks, and returns how far the time on which a majority agrees is ahead of

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/wait"
 )
 
 // MarkRunning creates the marker of a running node. If the marker still exists, the last run did not stop cleanly.

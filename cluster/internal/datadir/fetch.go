@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
@@ -20,7 +21,6 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/keys"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 )
 
 // reportInterval is how often a node logs that it is still waiting for a snapshot.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
 )

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
-	"meridian/cluster/wait"
 	"meridian/store/boltfile"
 )
 

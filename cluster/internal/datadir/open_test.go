@@ -11,12 +11,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/metrics"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"

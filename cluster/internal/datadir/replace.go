@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/raftlog"
 	"meridian/store/durable"
 )

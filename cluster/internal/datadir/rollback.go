@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/keys"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/lifecycle"
@@ -30,9 +30,9 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

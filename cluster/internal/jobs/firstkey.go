@@ -3,7 +3,7 @@ package jobs
 import (
 	"fmt"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -3,7 +3,7 @@ package jobs
 import (
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

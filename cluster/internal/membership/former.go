@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/roster"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/join"
 	"meridian/cluster/roster"
-	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

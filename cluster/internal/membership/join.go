@@ -14,19 +14,19 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/join"
 	"meridian/cluster/joinsecret"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // JoinServer serves hosts that ask to join the region (see package join). It runs all checks before it consumes a use

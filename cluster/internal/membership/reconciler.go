@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/roster"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/cluster/transport"
 )
 

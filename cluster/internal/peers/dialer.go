@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/transport"
 )
 

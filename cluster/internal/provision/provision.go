@@ -17,15 +17,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/join"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/crypto/seal"
 	"meridian/store/durable"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/join"

@@ -12,11 +12,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/members"
-	"meridian/cluster/wait"
 )
 
 // Config holds the settings and dependencies of a Confirmer.

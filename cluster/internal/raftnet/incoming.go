@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // ErrLogReplaced is returned by Run and must end the process. Raft has emptied its log to install a snapshot, but still

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // The transport edits AppendEntries before Raft sees it. It drops entries that the local snapshot covers, and caps the

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // These times are multiples of the heartbeat timeout. With its default, they are 5 s, 1 min and 10 min.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // DrainTimeout limits how long a stopping node waits for operations in flight. A partitioned leader fails them when its

@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/raftnet"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

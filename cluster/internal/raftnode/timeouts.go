@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/raftnet"
-	"meridian/cluster/wait"
 )
 
 // A candidate and then its voters each store a term and a vote. On slow disks that takes longer than the configured

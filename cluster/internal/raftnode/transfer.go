@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // Leadership is transferred here and not by Raft's LeadershipTransfer, which can block forever if the target is down.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/peers"
+	"meridian/cluster/protocol"
 	"meridian/cluster/transport"
 )
 

@@ -24,7 +24,6 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/custody"
 	"meridian/cluster/internal/datadir"
@@ -34,6 +33,7 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/cluster/settings"
 	"meridian/store"

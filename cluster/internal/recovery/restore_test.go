@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -11,14 +11,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

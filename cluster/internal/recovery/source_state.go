@@ -12,11 +12,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/membership"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
 	"meridian/store"

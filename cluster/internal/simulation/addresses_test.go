@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // copyOf returns another host that has a copy of the node's current disk, and so the same id.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/crypto"
 	"meridian/store"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/protocol"
 )
 
 const day = 24 * time.Hour

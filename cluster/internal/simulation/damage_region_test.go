@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/cluster"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/disk"
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/raftlog"
 	"meridian/crypto"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/join"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/store"
 	"meridian/store/storetest/memdir"

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/custody"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

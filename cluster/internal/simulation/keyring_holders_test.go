@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

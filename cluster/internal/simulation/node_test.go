@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storetest/memdir"
 )
 

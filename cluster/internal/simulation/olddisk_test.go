@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

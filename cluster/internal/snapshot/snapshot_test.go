@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 	"meridian/store/storetest/tier"

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/settings"
 	"meridian/store/storetest/memdir"

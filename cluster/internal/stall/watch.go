@@ -19,9 +19,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/settings"
-	"meridian/cluster/wait"
 )
 
 // confirmations is the number of consecutive checks that must fail before a leader steps down, and that must pass

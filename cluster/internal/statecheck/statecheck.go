@@ -18,11 +18,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/peers"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 

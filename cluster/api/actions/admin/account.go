@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 )
 
 var describeAccountKmsStatusAction = actions.Action{

@@ -14,16 +14,16 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
-	"meridian/store/trust"
 	"meridian/store/typo"
+	"meridian/store/workload"
 )
 
 // digestChars is the length of a SHA-256 in hex.
@@ -58,8 +58,8 @@ var searchAuditTrailAction = actions.Action{
 			Note: "comma-separated user names, user ARNs, access key ids, root or meridian",
 		},
 		{Name: actions.ParamIssuer, Max: 64, Note: "the name of the issuer of a workload's session"},
-		{Name: actions.ParamSubject, Max: trust.MaxSubjectBytes, Note: "the whole subject of a session; * is not allowed"},
-		{Name: "Session", Max: trust.MaxNameBytes, Note: "the name of a session"},
+		{Name: actions.ParamSubject, Max: workload.MaxSubjectBytes, Note: "the whole subject of a session; * is not allowed"},
+		{Name: "Session", Max: workload.MaxNameBytes, Note: "the name of a session"},
 		{Name: "ActionName", Max: 2048, Note: "comma-separated actions or permissions"},
 		{Name: "Request", Max: 64, Note: "request id"},
 		actions.ContextParam,

@@ -10,10 +10,10 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/authority"
 	"meridian/cluster/joinsecret"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )

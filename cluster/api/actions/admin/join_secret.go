@@ -5,9 +5,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/joinsecret"
+	"meridian/cluster/protocol"
 )
 
 var setJoinSecretAction = actions.Action{

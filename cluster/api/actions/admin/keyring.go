@@ -6,9 +6,9 @@ import (
 	"regexp"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/custody"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 var describeStatusAction = actions.Action{

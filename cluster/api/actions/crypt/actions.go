@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Actions returns the table entries of this package, for [actions.NewTable].

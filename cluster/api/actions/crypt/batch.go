@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -177,7 +177,7 @@ func (b *batchCall) findEncryptionCipher(id crypto.KeyID) (found cachedCipher, e
 
 // readBlobRow reads a row that consists of a blob and its encryption context. The caller must check r.Err, which alone
 // tells a truncated body from an invalid row.
-func readBlobRow(r *batch.Reader) (blob crypto.Blob, encContext crypto.Context, rejection *wire.Error) {
+func readBlobRow(r *rows.Reader) (blob crypto.Blob, encContext crypto.Context, rejection *wire.Error) {
 	raw := r.Bytes()
 	canonical := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)
@@ -206,7 +206,7 @@ func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]
 // that call. If exported is set, a blob that holds text is rejected. A dry run does not call work, and returns the
 // first row error or else ErrDryRun.
 func (b *batchCall) decryptRows(
-	r *batch.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error),
+	r *rows.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error),
 ) error {
 	for rows := 0; r.More(); {
 		if err := countRow(&rows); err != nil {
@@ -241,7 +241,7 @@ func (b *batchCall) decryptRows(
 }
 
 // finish checks that the body was well formed. For a dry run it then returns ErrDryRun.
-func (b *batchCall) finish(r *batch.Reader) error {
+func (b *batchCall) finish(r *rows.Reader) error {
 	switch {
 	case r.Err() != nil:
 		return actions.ErrMalformedRows()
@@ -252,10 +252,10 @@ func (b *batchCall) finish(r *batch.Reader) error {
 }
 
 // countRow increments *rows and enforces the limit of rows in a body.
-func countRow(rows *int) error {
-	*rows++
-	if *rows > batch.MaxRows {
-		return wire.Malformed("the body has more than " + actions.Decimal(batch.MaxRows) + " rows")
+func countRow(items *int) error {
+	*items++
+	if *items > rows.MaxRows {
+		return wire.Malformed("the body has more than " + actions.Decimal(rows.MaxRows) + " rows")
 	}
 	return nil
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -61,15 +61,15 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 		plaintext := append(buffer, tagKey...)
 		outcomes := []byte(nil)
 		index := 0 // index of the next data key in the message
-		r := batch.NewReader(b.Body)
+		r := rows.NewReader(b.Body)
 		r.Bytes() // skip the transport key
 		exportsKeys := transfer.Purpose == crypto.CarriesDataKeys
 		err := b.decryptRows(r, exportsKeys, func(_ int, dataKey []byte, rejection *wire.Error) {
 			if rejection != nil {
-				outcomes = batch.AppendRowError(outcomes, rejection.Code, rejection.Message)
+				outcomes = rows.AppendRowError(outcomes, rejection.Code, rejection.Message)
 				return
 			}
-			outcomes = b.tags.Append(batch.AppendSuccess(outcomes), index, dataKey)
+			outcomes = b.tags.Append(rows.AppendSuccess(outcomes), index, dataKey)
 			index++
 			if exportsKeys {
 				plaintext = append(binary.BigEndian.AppendUint16(plaintext, uint16(len(dataKey))), dataKey...)
@@ -82,14 +82,14 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 		if err != nil {
 			return err
 		}
-		b.Response.SetRows(append(batch.AppendMessage(b.Response.Bytes(), message), outcomes...))
+		b.Response.SetRows(append(rows.AppendMessage(b.Response.Bytes(), message), outcomes...))
 		return nil
 	})
 }
 
 // readTransportPublic parses the destination's public transport key, which precedes the rows in the body.
 func readTransportPublic(c *actions.Call) (*crypto.TransportPublic, error) {
-	r := batch.NewReader(c.Body)
+	r := rows.NewReader(c.Body)
 	b := r.Bytes()
 	if r.Err() != nil {
 		return nil, actions.ErrMalformedRows()

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -33,13 +33,13 @@ var importDataKeysAction = actions.Action{
 
 func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
 	return runBatch(ctx, c, func(b *batchCall) error {
-		r := batch.NewReader(b.Body)
+		r := rows.NewReader(b.Body)
 		plaintext, err := b.DecryptMessage(b.view, r, crypto.CarriesDataKeys)
 		if err != nil {
 			return err
 		}
 		defer plaintext.Wipe()
-		dataKeys := batch.NewReader(plaintext)
+		dataKeys := rows.NewReader(plaintext)
 		tagKey := dataKeys.TagKey()
 		if dataKeys.Err() != nil {
 			return wire.Malformed("the message does not start with a tag key")
@@ -52,7 +52,7 @@ func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
 // importRows pairs each row of r with the next data key of the message, encrypts the data key under the row's key and
 // encryption context, and writes the row's outcome. It fails if the numbers of rows and data keys differ. A dry run
 // returns the first row error or else ErrDryRun.
-func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
+func (b *batchCall) importRows(r, dataKeys *rows.Reader) error {
 	for index := 0; r.More(); {
 		at := index
 		if err := countRow(&index); err != nil {
@@ -77,7 +77,7 @@ func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
 		case rejection != nil && b.IsDryRun():
 			return rejection
 		case rejection != nil:
-			b.Response.SetRows(batch.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
+			b.Response.SetRows(rows.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
 		}
 	}
 	if dataKeys.More() || dataKeys.Err() != nil {
@@ -107,7 +107,7 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	header := crypto.Header{
 		Algorithm: found.cipher.Algorithm(), Region: region, KeyID: id, VersionID: found.key.PrimaryVersion,
 	}
-	out := batch.AppendSuccess(b.Response.Bytes())
+	out := rows.AppendSuccess(b.Response.Bytes())
 	tagAt := len(out)
 	out = append(out, make([]byte, crypto.DataKeyTagBytes)...)
 	out = binary.BigEndian.AppendUint16(out, uint16(crypto.BlobBytes(region, len(dataKey))))

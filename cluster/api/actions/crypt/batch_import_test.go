@@ -6,9 +6,9 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -60,7 +60,7 @@ func TestImportComputesItsTagFromTheNewCiphertext(t *testing.T) {
 	if rejection, err := b.importRow(row, id, none.Canonical(), dataKey); rejection != nil || err != nil {
 		t.Fatalf("importRow returned the rejection %+v and the error %v; want neither", rejection, err)
 	}
-	r := batch.NewReader(b.Response.Bytes())
+	r := rows.NewReader(b.Response.Bytes())
 	tag, rowErr := r.Outcome()
 	raw := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 )
 
@@ -34,7 +34,7 @@ var tagDataKeysAction = actions.Action{
 // region sent. Equal tags prove that both regions hold the same data key.
 func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
 	return runBatch(ctx, c, func(b *batchCall) error {
-		r := batch.NewReader(b.Body)
+		r := rows.NewReader(b.Body)
 		plaintext, err := b.DecryptMessage(b.view, r, crypto.CarriesTagKey)
 		if err != nil {
 			return err
@@ -46,10 +46,10 @@ func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
 		b.tags = crypto.NewDataKeyTags(plaintext)
 		return b.decryptRows(r, false, func(row int, dataKey []byte, rejection *wire.Error) {
 			if rejection != nil {
-				b.Response.SetRows(batch.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
+				b.Response.SetRows(rows.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
 				return
 			}
-			b.Response.SetRows(b.tags.Append(batch.AppendSuccess(b.Response.Bytes()), row, dataKey))
+			b.Response.SetRows(b.tags.Append(rows.AppendSuccess(b.Response.Bytes()), row, dataKey))
 		})
 	})
 }

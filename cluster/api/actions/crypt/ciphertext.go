@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

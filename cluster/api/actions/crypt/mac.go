@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -5,7 +5,7 @@ import (
 	"crypto/rand"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 var generateRandomAction = actions.Action{

@@ -2,7 +2,7 @@ package key
 
 import (
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Actions returns the table entries of this package, for [actions.NewTable].

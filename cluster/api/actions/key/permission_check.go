@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/crypto"
 	"meridian/store"
 )

@@ -13,7 +13,7 @@ import (
 	"meridian/crypto"
 	"meridian/store/policy"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // Parameters of the tag actions.
@@ -109,7 +109,7 @@ func parseTag(row map[string]any, limits actions.TagLimits) (*storepb.Tag, strin
 // newer characters, so that a stored tag with one can be found and removed. tagProblem rejects them in a new tag.
 func isTagText(text string) bool {
 	for _, r := range text {
-		if trust.IsNewerCharacter(r) {
+		if workload.IsNewerCharacter(r) {
 			continue
 		}
 		if !policy.IsTagCharacter(r) {
@@ -231,8 +231,8 @@ func tagProblem(key, value string, limits actions.TagLimits) string {
 		return "the value must have at most " + strconv.Itoa(limits.ValueChars) + " characters"
 	case !isTagText(value):
 		return reasonTagCharacters
-	case trust.HasNewerCharacter(key + value):
-		return trust.ErrNewerCharacter.Error()
+	case workload.HasNewerCharacter(key + value):
+		return workload.ErrNewerCharacter.Error()
 	}
 	return ""
 }

@@ -10,9 +10,9 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/policycatalog"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/policycatalog"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"

@@ -5,7 +5,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )

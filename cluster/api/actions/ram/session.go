@@ -8,13 +8,13 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/oidc"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 var assumeRoleWithOIDCAction = actions.Action{
@@ -31,9 +31,9 @@ var assumeRoleWithOIDCAction = actions.Action{
 		{
 			Name:    paramDuration,
 			Type:    actions.TypeInteger,
-			Default: actions.Decimal(int64(trust.DefaultSession.Seconds())),
+			Default: actions.Decimal(int64(workload.DefaultSession.Seconds())),
 			Min:     1,
-			Max:     int64(trust.MaxSession.Seconds()),
+			Max:     int64(workload.MaxSession.Seconds()),
 			Note:    "the session ends earlier if the trust allows less",
 		},
 		{Name: "Policy", UnsupportedReason: "a session always has the permissions of its user, so it takes no Policy"},

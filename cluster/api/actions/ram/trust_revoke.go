@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 var removeUserTrustAction = actions.Action{
@@ -61,8 +61,8 @@ func removeUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error
 	if len(overlapping) == 0 {
 		return wire.NewError(protocol.CodeEntityNotExistUserTrust, u.Name, "trust that covers "+actions.Quoted(requested.Describe()))
 	}
-	hasNewerCharacter := func(k *storepb.AccessKey) bool { return trust.HasNewerCharacter(k.Trust.Describe()) }
-	if trust.HasNewerCharacter(subject) && !slices.ContainsFunc(overlapping, hasNewerCharacter) {
+	hasNewerCharacter := func(k *storepb.AccessKey) bool { return workload.HasNewerCharacter(k.Trust.Describe()) }
+	if workload.HasNewerCharacter(subject) && !slices.ContainsFunc(overlapping, hasNewerCharacter) {
 		return newerPersonError(actions.ParamSubject, subject)
 	}
 	mayDelete := !u.Pairing.IsPaired() || u.Pairing.Home == c.Config().RegionID && !pair.IsSuspended()
@@ -76,7 +76,7 @@ func removeUserTrust(c *actions.Call, v *store.View, set *storepb.SetUser) error
 		case isExact(k):
 			k.Inactive = true
 		case k.Inactive:
-		case removesTrust && !trust.Match(k.Trust.Subject, subject): // it may be meant to replace the removed one
+		case removesTrust && !workload.Match(k.Trust.Subject, subject): // it may be meant to replace the removed one
 			remaining = append(remaining, k.Trust.Subject)
 		default:
 			exceptedFrom = append(exceptedFrom, k.Trust.Subject)
@@ -118,7 +118,7 @@ func overlappingTrusts(v *store.View, u *storepb.User, issuerName, pattern strin
 			return nil, err
 		}
 		isOfIssuer := issuerName == "" || issuerName == k.Trust.IssuerId || issuerName == issuer.GetName()
-		if isOfIssuer && trust.Overlap(k.Trust.Subject, pattern) {
+		if isOfIssuer && workload.Overlap(k.Trust.Subject, pattern) {
 			all = append(all, k)
 		}
 	}
@@ -127,19 +127,19 @@ func overlappingTrusts(v *store.View, u *storepb.User, issuerName, pattern strin
 
 // denySubject makes a subject an exception in a trust of u.
 func denySubject(u *storepb.User, k *storepb.AccessKey, subject string) error {
-	if trust.Denies(k.Trust, subject) {
+	if workload.Denies(k.Trust, subject) {
 		return nil
 	}
 	denied := 0
 	for _, other := range u.Trusts() {
 		denied += len(other.Trust.DeniedSubjects)
 	}
-	if denied >= trust.MaxDeniedSubjects {
-		failure := wire.NewError(protocol.CodeRejectedLimitExceeded, trust.MaxDeniedSubjects, "exceptions of a user")
+	if denied >= workload.MaxDeniedSubjects {
+		failure := wire.NewError(protocol.CodeRejectedLimitExceeded, workload.MaxDeniedSubjects, "exceptions of a user")
 		failure.Recommend = "Remove the " + k.Describe() + " instead, and add narrower ones."
 		return failure
 	}
-	k.Trust = trust.Restrict(k.Trust, &storepb.Trust{DeniedSubjects: []string{subject}})
+	k.Trust = workload.Restrict(k.Trust, &storepb.Trust{DeniedSubjects: []string{subject}})
 	return nil
 }
 
@@ -177,7 +177,7 @@ func endUserSessions(c *actions.Call, _ *store.View, set *storepb.SetUser) error
 	}
 	now := c.Config().Now()
 	for _, k := range u.Trusts() {
-		k.Trust = trust.EndSessions(k.Trust, now)
+		k.Trust = workload.EndSessions(k.Trust, now)
 		if actions.IsTrue(c.Param("NewSecrets")) && !k.Inactive {
 			if err := renewSecret(c, u, k); err != nil {
 				return err

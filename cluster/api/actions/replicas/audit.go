@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"

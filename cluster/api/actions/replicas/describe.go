@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )

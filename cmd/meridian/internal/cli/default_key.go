@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 

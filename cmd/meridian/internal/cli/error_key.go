@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // keyErrorText returns the message, usually with a command to run next, for an error about a key's state, material or

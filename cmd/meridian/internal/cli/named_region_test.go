@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/kms"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // OpsNotFoundText is the ops listener's response to an unknown path. It helps a client that has the wrong port.

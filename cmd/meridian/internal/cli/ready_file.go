@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"syscall"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"

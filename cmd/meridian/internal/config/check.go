@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
 	"meridian/crypto"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // comparedPaths are the settings that must agree within a region, because they affect safety or which calls work.

@@ -21,9 +21,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
 )
 

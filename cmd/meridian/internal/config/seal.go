@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"meridian/cmd/meridian/internal/provider"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // Values of Seal.Type.

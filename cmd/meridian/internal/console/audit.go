@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/crypto"

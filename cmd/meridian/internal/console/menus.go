@@ -3,7 +3,7 @@ package console
 import (
 	"cmp"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/regionstatus"

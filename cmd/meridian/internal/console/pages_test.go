@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/regionstatus"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store"
 )

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/api/conns"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 

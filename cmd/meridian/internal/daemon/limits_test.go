@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 

@@ -7,18 +7,18 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/join"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
-	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/nodeconfig"
-	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/bounded"
+	"meridian/store/seal"
 	"meridian/store/textfile"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"meridian/cluster/api/conns"
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/fairshare"
+	"meridian/cluster/base/fairshare"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -13,7 +13,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )

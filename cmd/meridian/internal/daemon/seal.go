@@ -8,7 +8,7 @@ import (
 	"log/slog"
 
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // openSeal returns the provider of the key at seal.path. A node that has a node key needs no such file. Any other node

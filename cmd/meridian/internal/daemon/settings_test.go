@@ -20,7 +20,7 @@ import (
 	"meridian/cluster/audit"
 	"meridian/cluster/clustertest"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storetest/fields"
 	"meridian/store/storetest/tier"
 )

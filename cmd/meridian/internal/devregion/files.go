@@ -14,8 +14,8 @@ import (
 
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/crypto/seal"
 	"meridian/store/durable"
+	"meridian/store/seal"
 )
 
 // renewBefore is the remaining validity below which existing certificates are reissued.

@@ -22,7 +22,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/bounded"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/authority"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/join"
 	"meridian/store/bounded"
 	"meridian/store/durable"

@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
 	"meridian/deploy/systemd"
 	"meridian/store/bounded"
 	"meridian/store/durable"
+	"meridian/store/seal"
 )
 
 // SystemDataDir is the parent of the data directories of nodes that systemd runs. The unit may write only there.

@@ -10,7 +10,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // servingRegion is a fake of whichever region of a pair currently serves the plugin's calls.

@@ -15,7 +15,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/healthcheck/healthchecktest"
 )

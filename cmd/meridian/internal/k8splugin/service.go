@@ -12,7 +12,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // encryptionContext is bound to every ciphertext, so that the socket cannot decrypt other data under the same key.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // AccessKey is an access key as the command line shows it.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Alias is an alias in the form in which commands print it.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // clientOf returns a client for a fake node. The callback returns the response body for a request, or "" to deny the

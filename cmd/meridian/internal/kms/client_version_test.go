@@ -3,7 +3,7 @@ package kms
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // These actions exist in two API versions. The client must use the version that nodes of earlier releases also serve.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Member is a member of a region in the form in which commands print it. See client.ClusterNode for the meaning

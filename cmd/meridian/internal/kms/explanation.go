@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 

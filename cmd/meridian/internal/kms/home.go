@@ -6,7 +6,7 @@ import (
 	"maps"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // CanTurnTo reports whether the client may send changes to a region of its pair.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
-	"meridian/store/trust"
+	"meridian/cluster/protocol"
+	"meridian/store/workload"
 )
 
 // Issuer is a service that signs the tokens of workloads.
@@ -93,7 +93,7 @@ func peopleParams(issuer string, people []string) params {
 	return params{"Issuer": issuer, "People": jsonArray(people)}
 }
 
-// LockOutPeople locks up to trust.MaxPeoplePerCall people out of an issuer.
+// LockOutPeople locks up to workload.MaxPeoplePerCall people out of an issuer.
 func (c *Client) LockOutPeople(ctx context.Context, issuer string, people []string) (ResponseInfo, error) {
 	return c.send(ctx, protocol.ActionLockOutPeople, peopleParams(issuer, people))
 }
@@ -111,7 +111,7 @@ func (c *Client) LockOuts(ctx context.Context, issuer string) ([]LockOut, error)
 // CreatedCredentials returns the credentials in the client's region that any number of people have created.
 func (c *Client) CreatedCredentials(ctx context.Context, issuer string, people []string) ([]CreatedCredential, error) {
 	var all []CreatedCredential
-	for part := range slices.Chunk(people, trust.MaxPeoplePerCall) {
+	for part := range slices.Chunk(people, workload.MaxPeoplePerCall) {
 		body, info, err := call[struct{ Credentials []CreatedCredential }](
 			ctx, c, protocol.ActionListCreatedCredentials, peopleParams(issuer, part))
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // KeyScan selects keys. A key must have one of the states, if there are any, and all the tags.

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strconv"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // RegionResult is the result of a change in one region of a key.

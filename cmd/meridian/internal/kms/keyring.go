@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // KeyringReport is the response to DescribeKeyring, in the form in which commands print it.

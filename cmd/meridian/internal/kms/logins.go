@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/protocol"
 )
 
 // Limits of the search for logins. An operator waits for it, so in a large audit log it reads only the newest part.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // LostRegions describes each region that has the key from, but is not known to decrypt under the key to of the client's

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A key's replica in region west counts as usable only if that region has confirmed all versions of the key, and has it

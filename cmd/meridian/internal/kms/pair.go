@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Pairing says how a key, a user or a policy takes part in a pair of regions. It is nil unless the object is local or

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/crypto"
 )
 

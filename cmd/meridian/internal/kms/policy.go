@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // The values of RAM's PolicyType.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/policy"
 )
 

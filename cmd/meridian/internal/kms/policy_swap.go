@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // ErrPolicyChanged means that SwapPolicy lost against another client, and that its document is not in effect.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // ReplicatedKey is the response of DescribeKeyReplicas, and an entry in that of ListReplicatedKeys.

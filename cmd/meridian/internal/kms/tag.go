@@ -3,7 +3,7 @@ package kms
 import (
 	"context"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Tag is a tag as the command line shows it.

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
@@ -145,7 +145,7 @@ func (c *Client) RotateTransportKey(ctx context.Context) (ResponseInfo, error) {
 
 // CheckExport makes a dry run of exporting a ciphertext, which has no encryption context, to the region of a key.
 func (c *Client) CheckExport(ctx context.Context, to TransportKey, blob []byte) error {
-	rows := batch.AppendBytes(batch.AppendBytes(batch.AppendBytes(nil, to.PublicKey), blob), crypto.Context{}.Canonical())
+	rows := rows.AppendBytes(rows.AppendBytes(rows.AppendBytes(nil, to.PublicKey), blob), crypto.Context{}.Canonical())
 	p := params{"To": to.RegionID, "TransportKeyVersion": fmt.Sprint(to.TransportKeyVersion), "DryRun": "true"}
 	_, err := c.sendRows(ctx, protocol.ActionExportDataKeys, p, rows, nil)
 	return ignorePassedDryRun(err)

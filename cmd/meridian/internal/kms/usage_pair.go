@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // This file adds the uses that the partner has counted to those of the client's region.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	"meridian/cluster/protocol/rows"
 )
 
 // User is a user as the command line shows it.
@@ -210,7 +210,7 @@ func (c *Client) ImportUser(
 	ctx context.Context, r ImportUserRequest, name string, encrypted []byte,
 ) (ImportedUser, ResponseInfo, error) {
 	u := ImportedUser{User: name, Changes: []string{}, Skipped: []string{}}
-	info, err := c.sendRows(ctx, protocol.ActionImportUser, encode(r), batch.AppendMessage(nil, encrypted), &u)
+	info, err := c.sendRows(ctx, protocol.ActionImportUser, encode(r), rows.AppendMessage(nil, encrypted), &u)
 	return u, info, err
 }
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storepb"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // UserTrust lets the workloads with a subject get sessions of a user.
@@ -69,7 +69,7 @@ func (s TrustSelector) addTo(p params, isExact bool) params {
 	if len(s.Claims) == 0 && !isExact {
 		return p.set("Subject", s.Subject)
 	}
-	return p.set("Claims", jsonArray(append([]string{trust.SubjectClaim + s.Subject}, s.Claims...)))
+	return p.set("Claims", jsonArray(append([]string{workload.SubjectClaim + s.Subject}, s.Claims...)))
 }
 
 func jsonArray(items []string) string {

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/crypto"
 )

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"maps"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // BatchParams returns the parameters of a batch action with these defaults and items.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
 )
 

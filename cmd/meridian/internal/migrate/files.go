@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/store/durable"
 )

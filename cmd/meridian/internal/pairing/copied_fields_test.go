@@ -3,7 +3,7 @@ package pairing
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/storetest/fields"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
 )

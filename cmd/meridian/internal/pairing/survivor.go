@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // This file helps the operator to choose the survivor of a rejoin. The regions' states never prove that one has all the

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // Command is a [seal.Protector] that runs two programs, which read standard input and write standard output. Each list

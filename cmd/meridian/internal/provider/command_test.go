@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 func shell(script string, args ...string) []string {

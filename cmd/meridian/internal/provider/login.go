@@ -3,7 +3,7 @@ package provider
 import (
 	"regexp"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // The exit codes with which a program can say why it has failed. They are those of sysexits.h.

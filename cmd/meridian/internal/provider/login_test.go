@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // The node must not retry a rejected PIN, because an HSM locks itself after a few attempts. It may retry after an

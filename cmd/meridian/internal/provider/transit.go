@@ -14,8 +14,8 @@ import (
 
 	"meridian/cmd/meridian/internal/transit"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store/bounded"
+	"meridian/store/seal"
 	"meridian/store/textfile"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 const testToken = "hvs.test-token"

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store"
 )
 

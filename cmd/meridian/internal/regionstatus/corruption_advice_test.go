@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A node has a corrupt state. Each key of the table is the number of bytes that a rebuild needs. If the node lacks that

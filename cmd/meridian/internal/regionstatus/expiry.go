@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )

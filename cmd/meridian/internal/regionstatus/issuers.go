@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Clients of a load balancer can fail over between paired regions only if the balancer polls /readyz/pair. Status warns

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // addOverdueKeys reports the keys whose scheduled operation is late. That does not change the region's state, because

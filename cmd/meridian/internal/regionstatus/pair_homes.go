@@ -3,7 +3,7 @@ package regionstatus
 import (
 	"fmt"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // describeHomes says where the paired objects are changed, and whether a handover is moving them.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 

@@ -1,6 +1,6 @@
 package regionstatus
 
-import "meridian/cluster/api/protocol"
+import "meridian/cluster/protocol"
 
 // Problem is one thing that is wrong with a region. In JSON it is only its text.
 type Problem struct {

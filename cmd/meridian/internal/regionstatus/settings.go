@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // valuesByNode holds the values of one setting, by the ids of the nodes that report it.

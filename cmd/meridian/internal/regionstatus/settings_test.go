@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Status warns if nodes report different values for a setting, and ignores nodes that do not report it. Each case gives

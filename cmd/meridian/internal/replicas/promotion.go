@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"

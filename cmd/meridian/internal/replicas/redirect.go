@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 )

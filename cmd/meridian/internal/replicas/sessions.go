@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/kms"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
-	"meridian/store/trust"
+	"meridian/cluster/protocol"
+	"meridian/store/workload"
 )
 
 // DefaultRedirectURI has no port, so each login takes a free one.
@@ -102,7 +102,7 @@ func (s *Settings) Workload(token string) *client.Workload {
 		ProviderARN: protocol.ProviderARN(s.Account, s.IssuerName),
 		Token:       token,
 		SessionName: "login",
-		Duration:    trust.MaxSession,
+		Duration:    workload.MaxSession,
 	}
 }
 

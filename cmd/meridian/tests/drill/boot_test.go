@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
-	"meridian/cluster/wait"
 	"meridian/cmd/meridian/tests/harness"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 )
 
 // application is a user with an access key, a KMS key of its own, and a policy that allows it to use that KMS key.

@@ -5,7 +5,7 @@ package drill
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // backups are two backups of the region that is going to be lost.

@@ -14,8 +14,8 @@ import (
 
 	"meridian/cluster/backup"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // lapse is the script command "lapse BACKUP ROOT-KEY KEY-ID-FILE [destroyed]". It rewrites a backup so that a key in it

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )

@@ -13,8 +13,8 @@ import (
 	"filippo.io/age/plugin"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"

@@ -28,7 +28,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // No secret that protects the keyring may appear in any file, command output, metric or status, or in the traffic of a

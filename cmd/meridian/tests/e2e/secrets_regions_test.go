@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"

@@ -19,8 +19,8 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // A region serves good and bad calls of every kind, and goes through kill -9, a restart and a clean stop. The test then

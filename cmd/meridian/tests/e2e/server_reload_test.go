@@ -20,7 +20,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // reload sends SIGHUP to each node, and waits until the node logs one more occurrence of the given event.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // statusOf waits until a node has opened its data directory, and returns its status.

@@ -17,7 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"meridian/cluster/transport"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"fmt"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // DescribeKeyring returns a region's keyring and, if keyID is not empty, the status of that key's deletion and erasure.

@@ -13,8 +13,8 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store/durable"
+	"meridian/store/seal"
 )
 
 // providerScript "encrypts" a node key with Base64 and ROT13, and appends every key that it is given to the file

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // erasure is a test region in which one KMS key has been destroyed. Like an attacker, the fixture keeps a copy of all

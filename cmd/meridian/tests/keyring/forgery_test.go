@@ -16,16 +16,16 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -17,8 +17,8 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 type (

@@ -19,8 +19,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/storepb"
 )
 

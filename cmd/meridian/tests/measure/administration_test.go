@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/tests/harness"
 )
 

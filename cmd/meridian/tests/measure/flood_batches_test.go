@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"

@@ -21,9 +21,9 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/conns"
+	"meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"
@@ -47,7 +47,7 @@ func attacks() []attack {
 	repeated := manyHeaders(18_000, func(int64) string { return "a" })
 	long := strings.Repeat("a", 56_000)
 	form := "Content-Type: " + formType + "\r\nContent-Length: 65000\r\n\r\n"
-	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + batch.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
+	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + rows.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
 	aws := "X-Amz-Target: TrentService.Encrypt\r\nContent-Type: application/x-amz-json-1.1\r\n" +
 		"Content-Length: 65000\r\n\r\n"
 
@@ -241,11 +241,11 @@ func (f *flooded) export() apiCall {
 	dataKey := harness.Must[harness.CryptResponse](f.T, c, "GenerateDataKey", dataKeyParams)
 	blob, err := base64.StdEncoding.DecodeString(dataKey.CiphertextBlob)
 	f.check(err)
-	row := batch.AppendBytes(batch.AppendBytes(nil, blob), "")
+	row := rows.AppendBytes(rows.AppendBytes(nil, blob), "")
 	return apiCall{
 		action: "ExportDataKeys",
 		params: map[string]string{"To": f.region.ID, "TransportKeyVersion": fmt.Sprint(transport.TransportKeyVersion)},
-		rows:   append(batch.AppendBytes(nil, transport.PublicKey), bytes.Repeat(row, batch.MaxRows)...),
+		rows:   append(rows.AppendBytes(nil, transport.PublicKey), bytes.Repeat(row, rows.MaxRows)...),
 	}
 }
 

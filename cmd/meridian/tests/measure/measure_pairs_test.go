@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"

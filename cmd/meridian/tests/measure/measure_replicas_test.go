@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/wait"
+	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
-	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"

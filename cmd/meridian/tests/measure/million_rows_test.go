@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/batch"
+	"meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
@@ -70,7 +70,7 @@ func TestMillionRows(t *testing.T) {
 
 // makeRows creates a key with the alias alias/pay in each region, and writes rows with distinct data keys that the
 // first region has encrypted.
-func makeRows(r *harness.Regions, path string, rows int) {
+func makeRows(r *harness.Regions, path string, items int) {
 	r.T.Helper()
 	var ids []crypto.KeyID
 	for _, region := range r.Layout.Regions {
@@ -105,26 +105,26 @@ func makeRows(r *harness.Regions, path string, rows int) {
 		r.T.Fatal(err)
 	}
 	w := bufio.NewWriter(file)
-	for at := 0; at < rows; at += batch.MaxRows {
+	for at := 0; at < items; at += rows.MaxRows {
 		inside := []byte(crypto.NewTagKey())
-		for range batch.MaxRows {
-			inside = batch.AppendBytes(inside, crypto.NewTagKey()) // Any random key will do as a data key.
+		for range rows.MaxRows {
+			inside = rows.AppendBytes(inside, crypto.NewTagKey()) // Any random key will do as a data key.
 		}
 		message, err := public.Seal(transfer, inside)
 		if err != nil {
 			r.T.Fatal(err)
 		}
-		body := batch.AppendMessage(nil, message)
-		for range batch.MaxRows {
-			body = batch.AppendBytes(append(body, ids[0][:]...), context.Canonical())
+		body := rows.AppendMessage(nil, message)
+		for range rows.MaxRows {
+			body = rows.AppendBytes(append(body, ids[0][:]...), context.Canonical())
 		}
 		response, err := c.CallRows(r.T.Context(), "ImportDataKeys",
 			map[string]string{"From": "nowhere", "TransportKeyVersion": strconv.Itoa(k.TransportKeyVersion)}, body)
 		if err != nil {
 			r.T.Fatal(err)
 		}
-		read := batch.NewReader(response.Body)
-		for i := range batch.MaxRows {
+		read := rows.NewReader(response.Body)
+		for i := range rows.MaxRows {
 			if _, why := read.Outcome(); why != nil {
 				r.T.Fatalf("importing a data key failed: %+v", why)
 			}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/cmd/meridian/tests/harness"

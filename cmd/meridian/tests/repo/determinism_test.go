@@ -18,7 +18,7 @@ Before you add a line, consider whether the outcome can depend on:
   - the host: its clock, time zone, environment, processor or FIPS mode;
   - chance: random numbers, the order of a map, or the scheduling of goroutines.
 If it can, compute the value before the command is proposed and put it into the command, or freeze the behavior as
-store/trust/characters.go does. If it cannot, edit the list.`
+store/workload/characters.go does. If it cannot, edit the list.`
 
 const adviceOnTexts = `The state hash covers the texts in results and records. If a released command stores another text,
 even with a corrected spelling, nodes stop with "the state differs" during a rolling upgrade.

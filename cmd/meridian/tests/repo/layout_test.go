@@ -52,7 +52,7 @@ var importRules = []struct {
 	{"a node knows nothing of its API server", []string{"cluster"}, []string{"cluster/api", "cluster/api/wire", "net/http"}},
 	{
 		"the protocol has no dependencies",
-		[]string{"cluster/api/protocol"},
+		[]string{"cluster/protocol"},
 		[]string{"cmd/...", "cluster/...", "store/...", "crypto/..."},
 	},
 	{"clients never link the server", clients, server},
@@ -192,8 +192,8 @@ func TestLayoutViolationsAreFound(t *testing.T) {
 		{"a test", map[string]string{"cluster/internal/lease/a_test.go": "os"}, ""},
 		{
 			"through another package",
-			map[string]string{"cluster/a.go": "meridian/cluster/disk", "cluster/disk/a.go": "net/http"},
-			"cluster imports cluster/disk imports net/http",
+			map[string]string{"cluster/a.go": "meridian/cluster/base/disk", "cluster/base/disk/a.go": "net/http"},
+			"cluster imports cluster/base/disk imports net/http",
 		},
 		{"another command", map[string]string{commands + "key/a.go": "meridian/" + commands + "user"}, "independent"},
 		{"a new top-level directory", map[string]string{"pkg/a_test.go": "os"}, "Go files belong in cmd"},

@@ -27,7 +27,7 @@ var unwipedSecrets = map[string][]string{
 		"command/crypt.reencryptFlags.reencryptInRegion: result.Plaintext",
 		"command/setup.host.checkProvider: key",
 		"crypto.convertPrivateKey: material",
-		"crypto/seal.readKey: raw (early return)",
+		"store/seal.readKey: raw (early return)",
 	},
 	"its memory has another owner": {
 		"cluster/api/actions/crypt.handleImportDataKeys: tagKey",

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 )

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // A node keeps decrypting while its block device is paused, even if the kernel evicts its files from the page cache.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // Meridian warns about a data directory on Btrfs, which cannot reserve space, but not about one on XFS or ext4.

@@ -22,7 +22,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/config"

@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Param returns a parameter's specification from the server's action table.

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/textfile"
 )
 

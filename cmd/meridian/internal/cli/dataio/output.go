@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"io"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 // Write writes data to the file of --out, or to stdout.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditsearch"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/store/durable"
 )
 

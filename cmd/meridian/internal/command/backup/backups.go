@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 

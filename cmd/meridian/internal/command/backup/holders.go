@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 

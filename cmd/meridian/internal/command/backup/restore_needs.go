@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
 	"meridian/cluster/keys"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 

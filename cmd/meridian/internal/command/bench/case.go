@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/crypto"

@@ -7,7 +7,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/loadgen"
-	"meridian/store/trust"
+	"meridian/store/workload"
 )
 
 // findSigningKey returns the key that signs the load: the target's access key or session, or a workload's longest
@@ -21,7 +21,7 @@ func (b *benchRun) findSigningKey(ctx context.Context) (loadgen.Key, error) {
 	if t.Workload != nil && t.Workload.Cache == nil { // a kept session may have outlived its token
 		longest := *t.Workload
 		longest.SessionName = cmp.Or(longest.SessionName, "meridian-bench")
-		longest.Duration = trust.MaxSession
+		longest.Duration = workload.MaxSession
 		t.Workload = &longest
 	}
 	s, err := b.WithTarget(&t)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/console"
 	"meridian/cmd/meridian/internal/kms"

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/disk"
-	"meridian/cmd/meridian/internal/filemeta"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/filemeta"
 	"meridian/store/durable"
 )
 

@@ -13,13 +13,13 @@ import (
 
 	"filippo.io/age/armor"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 // signalDelay is how long an interrupt may take to arrive after it has killed the program that feeds a pipe.

@@ -13,12 +13,12 @@ import (
 	"syscall"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/outfile"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 // defaultDevPort is the first of the consecutive ports that `meridian dev` uses.

@@ -13,12 +13,12 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/dataio"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/store/textfile"
 )

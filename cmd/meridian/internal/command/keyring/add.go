@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // addView is the result of `meridian seal add`.

@@ -3,9 +3,9 @@ package keyring
 import (
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/outfile"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 const newKeyAdvice = "It opens nothing until you add it to a region with meridian seal add, or create a region with " +

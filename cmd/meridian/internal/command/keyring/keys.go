@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 	"meridian/store/textfile"
 )
 

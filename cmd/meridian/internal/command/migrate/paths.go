@@ -13,11 +13,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/migrate/rowdir"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/undo"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 // namedFile is a path from the command line with the flag or argument that it belongs to.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/report"
 	"meridian/cmd/meridian/internal/migrate/undo"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 func newReportCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cluster/joinsecret"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/kms"
-	"meridian/cmd/meridian/internal/outfile"
 )
 
 // secretView is the result of the subcommands of `meridian cluster secret`.

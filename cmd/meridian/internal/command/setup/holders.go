@@ -16,15 +16,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
-	"meridian/crypto/seal"
 	"meridian/store/bounded"
 	"meridian/store/durable"
+	"meridian/store/seal"
 )
 
 // recoveryIDFile is the file in the staging directory that has the id of the new region's recovery key. It tells an

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // A set-up is interrupted after it has created the region, and is run again with a recovery key. That key is accepted

@@ -15,16 +15,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/base/outfile"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/kms"
 	"meridian/cmd/meridian/internal/nodeconfig"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 const defaultAccount = "100000000000001"

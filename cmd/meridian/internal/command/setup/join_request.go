@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"meridian/cluster/authority"
+	"meridian/cluster/base/wait"
 	"meridian/cluster/join"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/seal"
 )
 
 // joinRetryTimeout is how long a join is retried while the member is temporarily unavailable, as during an election.

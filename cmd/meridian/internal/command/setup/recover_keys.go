@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/nodeconfig"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // openKeys sets r.cluster, with this host's node key, the key at seal.path if that is readable, and the key of

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/protocol"
 	"meridian/cluster/roster"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
@@ -22,7 +22,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/nodeconfig"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // restorer implements `meridian backup restore`: it makes this host the first node of a region that is restored from a

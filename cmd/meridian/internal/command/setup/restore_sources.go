@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 )

@@ -16,7 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
-	"meridian/crypto/seal"
+	"meridian/store/seal"
 )
 
 // The files in the configuration directory that hold the root key and the secret of root's access key, unless the

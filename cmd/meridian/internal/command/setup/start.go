@@ -20,9 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
+	"meridian/cluster/protocol"
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"

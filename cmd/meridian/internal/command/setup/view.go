@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/kms"
 )
 

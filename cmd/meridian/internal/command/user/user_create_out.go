@@ -13,8 +13,8 @@ import (
 	"regexp"
 	"syscall"
 
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/textfile"
 )
 

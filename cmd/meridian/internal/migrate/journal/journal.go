@@ -11,11 +11,11 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"meridian/cluster/api/protocol"
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/outfile"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/crypto"
 	"meridian/store/durable"
 )

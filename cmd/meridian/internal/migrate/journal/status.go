@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 // RunStatus says whether a process is working on a run, as far as the operating system can tell.

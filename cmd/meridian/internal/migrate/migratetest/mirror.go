@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )

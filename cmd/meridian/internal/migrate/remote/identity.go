@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"

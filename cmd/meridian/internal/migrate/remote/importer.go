@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	wire "meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	wire "meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	wire "meridian/cluster/api/batch"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
+	wire "meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"

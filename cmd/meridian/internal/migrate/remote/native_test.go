@@ -19,7 +19,7 @@ import (
 	"sync"
 	"testing"
 
-	wire "meridian/cluster/api/batch"
+	wire "meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/rowfile"

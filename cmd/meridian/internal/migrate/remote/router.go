@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/journal"
 )
 

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 

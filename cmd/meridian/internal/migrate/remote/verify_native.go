@@ -3,7 +3,7 @@ package remote
 import (
 	"context"
 
-	wire "meridian/cluster/api/batch"
+	wire "meridian/cluster/protocol/rows"
 	"meridian/cmd/meridian/internal/migrate"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"

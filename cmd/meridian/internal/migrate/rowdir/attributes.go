@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"meridian/cmd/meridian/internal/filemeta"
+	"meridian/cluster/base/filemeta"
 )
 
 // modTimeAfter returns the modification time for a file whose content changes.

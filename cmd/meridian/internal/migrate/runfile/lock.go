@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
 )
 
 var (

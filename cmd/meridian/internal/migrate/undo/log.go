@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"unicode/utf8"
 
-	"meridian/cluster/disk"
+	"meridian/cluster/base/disk"
+	"meridian/cluster/base/outfile"
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/runfile"
-	"meridian/cmd/meridian/internal/outfile"
 	"meridian/store/durable"
 )
 

@@ -1,4 +1,4 @@
-// Package trust has the rules for the issuers of workloads' tokens, and for the trust of users in their subjects.
+// Package workload has the rules for the issuers of workloads' tokens, and for the trust of users in their subjects.
 //
 // A trust is stored as an access key of its user. So everything that protects access keys protects trusts too: they
 // follow to a partner, a restore does not revive them, and the keyring's rotation rewraps their secrets.
@@ -58,4 +58,4 @@
 // A user export carries trusts, issuers and lock-outs, but no grant and no secret of a trust, so the workload exchanges
 // its token again in the other region. A session of an unknown trust gets the error of an expired one, which makes
 // current SDKs do that.
-package trust
+package workload

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/store/durable"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 	"meridian/store/policy"
 )
 

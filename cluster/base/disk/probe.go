@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"meridian/cluster/wait"
+	"meridian/cluster/base/wait"
 	"meridian/store/durable"
 )
 

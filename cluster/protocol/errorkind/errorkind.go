@@ -4,7 +4,7 @@ package errorkind
 import (
 	"net/http"
 
-	"meridian/cluster/api/protocol"
+	"meridian/cluster/protocol"
 )
 
 // Kind holds the HTTP status and the texts of an error code.

@@ -1,4 +1,4 @@
-// Package batch encodes and decodes the binary bodies of the batch actions, with which a migration client moves data
+// Package rows encodes and decodes the binary bodies of the batch actions, with which a migration client moves data
 // keys from one region to another.
 //
 // Numbers are unsigned and big-endian. "u16 x" and "u32 x" stand for the length of x as a number of that size, followed
@@ -22,4 +22,4 @@
 //
 // Regions are upgraded independently, so these formats never change: a new format needs a new action. The only project
 // package that batch may import is crypto.
-package batch
+package rows
