@@ -13,11 +13,11 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/base/disk"
 	"meridian/cluster/base/wait"
-	"meridian/cluster/custody"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/peers"
-	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/keys/custody"
+	"meridian/cluster/membership/join"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

@@ -13,8 +13,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/seal"

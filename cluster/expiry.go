@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/membership/clusterpb"
 )
 
 // leaseDenial is a response to a renewal that brought no lease. It serves only to explain why reads fail.

@@ -3,8 +3,8 @@ package cluster
 import (
 	"cmp"
 
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store/workload"
 )
 

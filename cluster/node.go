@@ -11,7 +11,6 @@ import (
 
 	"meridian/cluster/base/disk"
 	"meridian/cluster/base/wait"
-	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/datadir"
@@ -25,10 +24,11 @@ import (
 	"meridian/cluster/internal/stall"
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/transport"
 	"meridian/store"
 )
 

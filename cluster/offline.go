@@ -9,9 +9,9 @@ import (
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/provision"
 	"meridian/cluster/internal/recovery"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 )
 
 // Bootstrap creates the CAs of a new region and prepares this host for the first node, whose certificates are issued

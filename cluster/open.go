@@ -13,7 +13,6 @@ import (
 
 	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/clockguard"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/logging"
@@ -22,10 +21,11 @@ import (
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/keys"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 	"meridian/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/peers"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/crypto"
 )
 

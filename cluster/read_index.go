@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/raftlog"
 )
 

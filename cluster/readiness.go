@@ -12,8 +12,8 @@ import (
 
 	"meridian/cluster/internal/metrics"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/membership/clusterpb"
 )
 
 // Five lease renewals end in this order: failed, failed, granted, denied, failed. The metric must count each, and the

@@ -13,9 +13,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 )
 
 // A certificate from the region's CA does not make a node a member. A follower accepts Raft messages from an unknown

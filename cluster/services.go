@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 )
 
 // Membership returns the operations that inspect and change the region's members.

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnode"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/raftnode"
+	"meridian/cluster/membership/clusterpb"
 )
 
 // A follower has forwarded two writes, and decodes the leader's response. If the response does not have exactly two

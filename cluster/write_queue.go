@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/raftnode"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/store/storepb"
 )
 

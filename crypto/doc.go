@@ -21,7 +21,7 @@
 //  1. Add an [Algorithm] with the next number, and its row, at a new feature level (see docs/contributing/formats.md).
 //     Another NIST curve needs no other code. Another RSA size needs a reserve in cluster/api/actions/key_pair_pool.go,
 //     and a new family of key pairs implements pairFamily.
-//  2. Add each new signature scheme to signatureSchemes, and its AWS name to cluster/api/aws/names.go. For a new hash,
+//  2. Add each new signature scheme to signatureSchemes, and its AWS name to cluster/api/internal/aws/names.go. For a new hash,
 //     import its package here, and update the digest's description in cluster/api/actions/crypt/asymmetric.go. A scheme
 //     also needs its entries in cluster/api/client/signer.go, and a new length of signatures or MACs belongs in
 //     cmd/meridian/internal/command/crypt/proof.go.

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/store/storepb"
 	"meridian/store/storetest/fields"
 )

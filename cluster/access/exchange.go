@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"

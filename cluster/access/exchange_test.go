@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/oidc"
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/store/storepb"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/access/oidc"
 	"meridian/cluster/base/fairshare"
-	"meridian/cluster/oidc"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

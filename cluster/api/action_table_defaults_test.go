@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // An absent or empty parameter takes its default from the action table. The default is itself a valid value.

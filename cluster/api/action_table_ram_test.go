@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/actions/ram"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/cluster/protocol/errorkind"
 	"meridian/cluster/protocol/rows"

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/auth"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/crypto/fuzztest"

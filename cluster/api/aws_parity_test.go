@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/aws"
+	"meridian/cluster/api/internal/aws"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/awspolicy"
+	"meridian/cluster/api/internal/awspolicy"
 	"meridian/cluster/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/backup"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/protocol"
 )

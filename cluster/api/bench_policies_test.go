@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/api/auth"
+	"meridian/cluster/api/internal/auth"
 )
 
 // usualCalls returns an application's typical requests, by action. Its user has a policy with conditions, and its key

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/auth"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/wait"
 )
 

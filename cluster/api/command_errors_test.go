@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"meridian/cluster"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )
 

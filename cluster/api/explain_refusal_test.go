@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/aws"
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
+	"meridian/cluster/api/internal/aws"
 	"meridian/store/storetest/tier"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/aws"
+	"meridian/cluster/api/internal/aws"
 	"meridian/cluster/protocol"
 )
 

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 )
 

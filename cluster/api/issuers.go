@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )

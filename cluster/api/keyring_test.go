@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"meridian/cluster/clustertest"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/store/seal"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/conns"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/protocol/rows"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )

@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )

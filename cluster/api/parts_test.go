@@ -17,7 +17,7 @@ import (
 	"meridian/cluster/api"
 	"meridian/cluster/audit"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/joinsecret"
+	"meridian/cluster/membership/joinsecret"
 	"meridian/store/storetest/fields"
 	"meridian/store/storetest/tier"
 )

@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"

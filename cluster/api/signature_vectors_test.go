@@ -15,7 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/wait"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"

@@ -8,8 +8,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 )
 
 // newTrusting returns a region that trusts no other region yet. It also returns the parameters of a TrustRegion call

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/access"
-	"meridian/cluster/oidc"
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/store"
 	"meridian/store/storepb"
 )

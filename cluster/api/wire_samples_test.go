@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/crypto"
 )
 

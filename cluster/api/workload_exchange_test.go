@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/access"
-	"meridian/cluster/oidc"
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/storetest/tier"

@@ -13,8 +13,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/oidc"
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/store"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/store/workload"
 )

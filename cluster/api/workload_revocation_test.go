@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 	"meridian/store/workload"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/auth"
+	"meridian/cluster/api/internal/auth"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"

@@ -17,7 +17,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 	"meridian/crypto"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"

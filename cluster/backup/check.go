@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 
-	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/membership/join"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/seal"

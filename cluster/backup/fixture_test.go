@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/membership/join"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/seal"

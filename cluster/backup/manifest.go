@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/membership/join"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -15,8 +15,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/base/wait"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 	"meridian/store"
 	"meridian/store/seal"
 	"meridian/store/storetest/memdir"

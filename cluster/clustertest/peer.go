@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/base/disk"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 )
 
 // AppendUncommitted appends entries to the log of a stopped node, as if it had been a partitioned leader. It ignores

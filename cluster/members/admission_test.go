@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/store/storetest/tier"
 )

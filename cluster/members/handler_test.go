@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 )
 

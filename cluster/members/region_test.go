@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 )

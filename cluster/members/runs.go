@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 )

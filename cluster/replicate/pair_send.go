@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/oidc"
+	"meridian/cluster/access/oidc"
 	"meridian/store"
 	"meridian/store/pair"
 	"meridian/store/storepb"

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"meridian/cluster/access/oidc"
 	"meridian/cluster/keys"
-	"meridian/cluster/oidc"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -5,7 +5,7 @@ import (
 	"net"
 	"regexp"
 
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 )
 
 // Voter is one of the members that form a new region.

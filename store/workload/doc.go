@@ -6,7 +6,7 @@
 // A trust's restrictions only grow, an issuer's removal is permanent, and its key sets are ordered. So two regions, or a
 // backup and a revocation list, merge what they know in any order without undoing a revocation.
 //
-// The package has no I/O, and depends on no clock. Package cluster/oidc verifies tokens, and package cluster/access
+// The package has no I/O, and depends on no clock. Package cluster/access/oidc verifies tokens, and package cluster/access
 // issues sessions.
 //
 // # Issuers and trusts

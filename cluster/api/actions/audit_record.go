@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/protocol"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // The audit log keeps only a sample of "minor" requests, such as an ordinary user's failures. Two kinds of failure are

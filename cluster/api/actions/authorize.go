@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/auth"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

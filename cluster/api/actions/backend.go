@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

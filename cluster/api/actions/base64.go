@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // strictBase64 rejects non-zero padding bits. It still skips CR and LF, which DecodeBase64 rejects.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/protocol"
 	"meridian/crypto/strictjson"

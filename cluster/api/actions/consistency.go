@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // By default a response reflects every acknowledged write. These request headers ask for stronger guarantees. They are

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/auth"
+	"meridian/cluster/api/internal/auth"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/protocol"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

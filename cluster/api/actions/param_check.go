@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/typo"

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // Names of the parameters that this package reads or audits, or that several groups of actions share.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

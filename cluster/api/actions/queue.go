@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"time"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/fairshare"
 )
 

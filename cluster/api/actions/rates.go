@@ -7,7 +7,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 )
 

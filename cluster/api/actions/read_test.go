@@ -10,7 +10,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/actions/crypt"
 	"meridian/cluster/api/actions/key"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/base/fairshare"
 	"meridian/cluster/protocol"

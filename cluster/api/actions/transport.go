@@ -3,7 +3,7 @@ package actions
 import (
 	"errors"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol/rows"
 	"meridian/crypto"
 	"meridian/store"

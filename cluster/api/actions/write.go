@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/auth"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/auth"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/base/disk"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"

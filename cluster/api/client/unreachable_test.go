@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 )
 
 func must[T any](value T, err error) T {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )
 

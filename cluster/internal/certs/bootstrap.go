@@ -3,8 +3,8 @@ package certs
 import (
 	"crypto"
 
-	"meridian/cluster/authority"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
 	"meridian/store/seal"
 	"meridian/store/storepb"
 )

@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"time"
 
-	"meridian/cluster/authority"
-	"meridian/cluster/join"
 	"meridian/cluster/keys"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"meridian/cluster/authority"
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/store/storepb"
 )

@@ -11,10 +11,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

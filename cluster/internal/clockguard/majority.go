@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 )
 

@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc"
 
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/keys"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 )
 
 // reportInterval is how often a node logs that it is still waiting for a snapshot.

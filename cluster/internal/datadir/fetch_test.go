@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/store"
 	"meridian/store/storepb"
 	"meridian/store/storetest/memdir"

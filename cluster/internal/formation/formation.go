@@ -22,7 +22,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
@@ -30,9 +29,10 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/transport"
 	"meridian/store"
 	"meridian/store/storepb"
 )

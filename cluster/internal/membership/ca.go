@@ -8,12 +8,12 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/peers"
-	"meridian/cluster/roster"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/roster"
+	"meridian/cluster/membership/transport"
 	"meridian/store/storepb"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/peers"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 )
 

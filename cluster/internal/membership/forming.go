@@ -8,8 +8,8 @@ import (
 
 	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/join"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 	"meridian/store/storepb"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster/base/wait"
 	"meridian/cluster/internal/lease"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 )
 
 // A new member is unhealthy at one check. The time for which it must keep up before it votes then starts over.

@@ -13,10 +13,10 @@ import (
 
 	"google.golang.org/grpc"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 )
 
 // Timeout limits a request to one member.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 )
 
 // Dialer connects to other nodes with this node's certificate. It needs no running node.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"meridian/cluster/members"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 )
 
 // Without the pinned keys and the identity, a node would trust any certificate of the CA, and nodes from before a

@@ -4,9 +4,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
 )
 
 // Policy authorizes incoming RPCs. Any holder of a certificate from the region's CA can connect, and certificates

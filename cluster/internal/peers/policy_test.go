@@ -11,9 +11,9 @@ import (
 
 	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/boottime"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 )

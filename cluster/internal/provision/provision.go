@@ -17,11 +17,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/join"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
 	"meridian/cluster/protocol"
 	"meridian/cluster/raftlog"
 	"meridian/store/durable"

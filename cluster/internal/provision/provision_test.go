@@ -10,7 +10,7 @@ import (
 	"meridian/cluster/base/disk"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
 	"meridian/store/durable/durabletest"
 	"meridian/store/storetest/memdir"
 	"meridian/store/storetest/tier"

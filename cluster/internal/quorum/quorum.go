@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/members"
+	"meridian/cluster/membership/clusterpb"
 )
 
 // Config holds the settings and dependencies of a Confirmer.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 )
 
 // deadEnd is a stream layer whose peers cannot be reached.

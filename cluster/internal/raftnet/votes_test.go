@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 )
 
 // pipes is an in-memory Raft stream layer that connects to itself. The client end of each new stream is sent to the

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"meridian/cluster/internal/peers"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 )
 
 // Preflight lists the log position of each member, as seen from one node, and decides whether that node may continue as

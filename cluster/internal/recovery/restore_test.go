@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cluster/protocol"
 )
 

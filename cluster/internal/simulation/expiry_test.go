@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster"
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/store/storepb"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/authority"
-	"meridian/cluster/join"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 )
 

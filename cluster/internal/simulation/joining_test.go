@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store"
 	"meridian/store/storetest/memdir"
 )

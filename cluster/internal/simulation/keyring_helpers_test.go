@@ -14,7 +14,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

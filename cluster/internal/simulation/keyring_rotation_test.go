@@ -12,7 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

@@ -16,9 +16,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 	"meridian/store/seal"
 	"meridian/store/storetest/memdir"
 )

@@ -11,7 +11,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 	"meridian/store"
 )
 

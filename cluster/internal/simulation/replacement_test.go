@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
 )
 
 // isReady returns the result of /readyz.

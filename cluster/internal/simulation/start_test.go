@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/joinsecret"
+	"meridian/cluster/membership/joinsecret"
 	"meridian/cluster/protocol"
 	"meridian/store"
 )

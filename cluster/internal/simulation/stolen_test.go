@@ -17,8 +17,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/internal/clusterpb"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/clusterpb"
+	"meridian/cluster/membership/transport"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

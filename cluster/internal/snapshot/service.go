@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/base/disk"
-	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/cluster/settings"
 	"meridian/store/storetest/memdir"
 )

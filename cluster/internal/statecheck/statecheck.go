@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/base/wait"
-	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/peers"
+	"meridian/cluster/membership/clusterpb"
 	"meridian/store"
 )
 

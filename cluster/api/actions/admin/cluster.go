@@ -10,11 +10,11 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
-	"meridian/cluster/authority"
-	"meridian/cluster/joinsecret"
+	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/joinsecret"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )
 

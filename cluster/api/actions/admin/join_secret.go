@@ -5,8 +5,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
-	"meridian/cluster/joinsecret"
+	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/membership/joinsecret"
 	"meridian/cluster/protocol"
 )
 

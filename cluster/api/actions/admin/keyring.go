@@ -6,8 +6,8 @@ import (
 	"regexp"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
-	"meridian/cluster/custody"
+	"meridian/cluster/api/internal/wire"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store"

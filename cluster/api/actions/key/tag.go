@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"

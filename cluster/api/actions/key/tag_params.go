@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/crypto"
 	"meridian/store/policy"
 	"meridian/store/storepb"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 )
 
 // numberedParams returns count parameters with different values. For the format "TagKey.%d", their names are TagKey.1,

@@ -7,7 +7,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/crypto"
 	"meridian/crypto/fuzztest"
 	"meridian/store"

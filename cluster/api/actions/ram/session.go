@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/access/oidc"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/oidc"
 	"meridian/cluster/protocol"
 	"meridian/store"
 	"meridian/store/storepb"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/internal/wire"
 	"meridian/cluster/protocol"
 	"meridian/cluster/replicate"
 	"meridian/crypto"

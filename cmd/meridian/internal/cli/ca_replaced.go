@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 )
 
 // updatedCA returns the CA certificates to print for other clients, given those that this session trusts. A workstation

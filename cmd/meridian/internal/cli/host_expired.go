@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/joinsecret"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/joinsecret"
+	"meridian/cluster/membership/roster"
 	"meridian/store/textfile"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/clustertest"
-	"meridian/cluster/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/regionstatus"
 )

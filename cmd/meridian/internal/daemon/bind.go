@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 )
 
 // boundSockets holds the sockets that are bound before the node opens, so that a port conflict fails the start

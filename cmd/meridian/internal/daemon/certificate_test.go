@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	clustertransport "meridian/cluster/transport"
+	clustertransport "meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 

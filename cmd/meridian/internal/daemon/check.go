@@ -15,8 +15,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/authority"
-	clustertransport "meridian/cluster/transport"
+	"meridian/cluster/membership/authority"
+	clustertransport "meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/bounded"
 	"meridian/store/textfile"

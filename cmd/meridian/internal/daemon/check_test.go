@@ -10,9 +10,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/roster"
+	"meridian/cluster/membership/roster"
+	clustertransport "meridian/cluster/membership/transport"
 	"meridian/cluster/settings"
-	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
 )

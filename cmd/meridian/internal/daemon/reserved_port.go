@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 )
 
 // reservedPort is a TCP socket that is bound but not yet listening. Until Listen is called the kernel refuses

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/durable"
 	"meridian/store/seal"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/config"
 )
 

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"meridian/cluster/authority"
 	"meridian/cluster/base/disk"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 )

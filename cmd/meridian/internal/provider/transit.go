@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"meridian/cmd/meridian/internal/transit"
+	"meridian/cluster/keys/transit"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/seal"

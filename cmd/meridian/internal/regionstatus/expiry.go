@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/api/client"
-	"meridian/cluster/oidc/oidctest"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 )
 
 func newSettings(issuer string) *Settings {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/authority"
+	"meridian/cluster/membership/authority"
 	"meridian/cmd/meridian/internal/agefile"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/command"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster/clustertest"
-	"meridian/cluster/joinsecret"
+	"meridian/cluster/membership/joinsecret"
 	"meridian/cmd/meridian/internal/devregion"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/clustertest"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 )

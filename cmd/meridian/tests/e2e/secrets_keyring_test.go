@@ -23,8 +23,8 @@ import (
 	"testing"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/join"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"

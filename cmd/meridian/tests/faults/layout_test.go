@@ -16,7 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/transport"
 	"meridian/store/seal"
 )
 

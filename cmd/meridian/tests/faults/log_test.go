@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"meridian/cluster/clustertest"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/settings"
-	"meridian/cluster/transport"
 )
 
 func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.cluster} }

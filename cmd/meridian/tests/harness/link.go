@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
 )

@@ -21,7 +21,7 @@ func TestMutants(t *testing.T) {
 	if !*tryMutants {
 		t.Skip("builds two more servers: pass -keyring.mutants")
 	}
-	const dir = "cluster/custody"
+	const dir = "cluster/keys/custody"
 	const skipAccessKeys = " && s.Binding.Purpose != crypto.PurposeAccessKey {"
 	for _, c := range []struct {
 		bug, test, failure string

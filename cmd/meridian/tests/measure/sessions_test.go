@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/access/oidc"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/api/client"
-	"meridian/cluster/oidc"
-	"meridian/cluster/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"

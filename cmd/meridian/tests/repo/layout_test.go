@@ -49,7 +49,7 @@ var importRules = []struct {
 		[]string{"crypto/..."},
 		[]string{"cmd/...", "cluster/...", "store", "net/...", "go.etcd.io/...", "google.golang.org/..."},
 	},
-	{"a node knows nothing of its API server", []string{"cluster"}, []string{"cluster/api", "cluster/api/wire", "net/http"}},
+	{"a node knows nothing of its API server", []string{"cluster"}, []string{"cluster/api", "cluster/api/internal/wire", "net/http"}},
 	{
 		"the protocol has no dependencies",
 		[]string{"cluster/protocol"},

@@ -98,9 +98,9 @@ var lifecycleMutants = []struct {
 	},
 	{
 		"the end of a bridge is not announced",
-		"cluster/authority", "TestBridgeEndsWhenTheNextOldRootStopsWorking",
+		"cluster/membership/authority", "TestBridgeEndsWhenTheNextOldRootStopsWorking",
 		mutant.Edit{
-			Path: "cluster/authority",
+			Path: "cluster/membership/authority",
 			Old:  "end = Earlier(end, cert.NotAfter)\n\t\tprevious",
 			New:  "previous",
 		},

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/oidc/oidctest"
+	"meridian/cluster/access/oidc/oidctest"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )

@@ -14,7 +14,7 @@ import (
 
 	"meridian/cluster/backup"
 	"meridian/cluster/base/disk"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/custody"
 	"meridian/cluster/keys"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 )

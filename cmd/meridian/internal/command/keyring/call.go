@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/backup"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"

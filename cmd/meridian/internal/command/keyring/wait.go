@@ -14,7 +14,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/base/wait"
-	"meridian/cluster/custody"
+	"meridian/cluster/keys/custody"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"

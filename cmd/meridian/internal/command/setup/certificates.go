@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/authority"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/authority"
 	"meridian/cluster/base/wait"
-	"meridian/cluster/join"
-	"meridian/cluster/transport"
+	"meridian/cluster/membership/authority"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/transport"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store"

@@ -13,8 +13,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/backup"
+	"meridian/cluster/membership/roster"
 	"meridian/cluster/protocol"
-	"meridian/cluster/roster"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"

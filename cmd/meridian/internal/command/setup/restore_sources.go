@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"meridian/cluster/access"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"

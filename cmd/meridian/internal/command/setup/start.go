@@ -21,9 +21,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/backup"
-	"meridian/cluster/join"
+	"meridian/cluster/membership/join"
+	"meridian/cluster/membership/transport"
 	"meridian/cluster/protocol"
-	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"

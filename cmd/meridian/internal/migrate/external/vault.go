@@ -15,10 +15,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"meridian/cluster/keys/transit"
 	"meridian/cluster/protocol"
 	"meridian/cmd/meridian/internal/migrate/remote"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/transit"
 	"meridian/crypto/blobtext"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"meridian/cluster/keys/transit"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
-	"meridian/cmd/meridian/internal/transit"
 )
 
 // limitedVault is a fake Vault. It rejects a request that has more than maxStrings JSON strings, or that contains
